@@ -62,6 +62,16 @@ func dealt() (*savepoint.DB, *savepoint.Store[Round]) {
 }
 
 // Each player sees his own hand, and how many cards the others have.
+func ExampleNew() {
+	db, rounds := dealt()
+	defer db.Close()
+	tables := view.New(rounds, seen)
+	bob, err := tables.Load(context.Background(), "r-1", "bob")
+	fmt.Printf("%+v %v\n", bob.Value, err)
+	// Output: {Hand:[] Others:map[ann:2]} <nil>
+}
+
+// A player sees the game as it is, and again after each move.
 func ExampleView_Watch() {
 	db, rounds := dealt()
 	defer db.Close()
@@ -89,18 +99,7 @@ func ExampleView_Watch() {
 func ExampleView_Watch_eventSource() {
 	db, rounds := dealt()
 	defer db.Close()
-	tables := view.New(rounds, seen)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		for now, err := range tables.Watch(r.Context(), r.FormValue("round"), "ann") { // the name is that of the login
-			if err != nil {
-				return
-			}
-			b, _ := json.Marshal(now.Value)
-			fmt.Fprintf(w, "id: %d\ndata: %s\n\n", now.Seq, b)
-			http.NewResponseController(w).Flush()
-		}
-	}))
+	server := httptest.NewServer(live(view.New(rounds, seen)))
 	defer server.Close()
 	page, err := http.Get(server.URL + "?round=r-1")
 	if err != nil {
@@ -113,4 +112,18 @@ func ExampleView_Watch_eventSource() {
 	// Output:
 	// id: 1
 	// data: {"Hand":[7,9],"Others":{}}
+}
+
+func live(tables *view.View[Round, Seen]) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		for now, err := range tables.Watch(r.Context(), r.FormValue("round"), "ann") { // the name comes from your login
+			if err != nil {
+				return
+			}
+			b, _ := json.Marshal(now.Value)
+			fmt.Fprintf(w, "id: %d\ndata: %s\n\n", now.Seq, b)
+			http.NewResponseController(w).Flush()
+		}
+	}
 }
