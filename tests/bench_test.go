@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -172,6 +173,30 @@ func BenchmarkDB_Update_Transfers(b *testing.B) {
 			}
 			all.Wait()
 			b.ReportMetric(float64(runs.Load())/float64(b.N), "runs/op")
+		})
+	}
+}
+
+// BenchmarkOldMoment rebuilds a game of 100,000 moves at moments all over its log: with the default snapshots, and with the newest ten alone.
+func BenchmarkOldMoment(b *testing.B) {
+	const moves = 100_000
+	for _, keep := range []int{0, 10} {
+		b.Run(fmt.Sprint("Keep=", keep), func(b *testing.B) {
+			s := counters(b, open(b, filepath.Join(b.TempDir(), "game.db"), &savepoint.Options{Snapshot: savepoint.SnapshotPolicy{Keep: keep}}))
+			var last *savepoint.Ack
+			for range moves {
+				last = s.Go(b.Context(), "g", counted{1, "7H", longNote})
+			}
+			require.NoError(b, last.Err())
+			var slowest time.Duration
+			for seq := uint64(0); b.Loop(); {
+				seq = (seq + 61_803) % moves
+				start := time.Now()
+				_, err := s.At(b.Context(), "g", savepoint.AtSeq(seq))
+				require.NoError(b, err)
+				slowest = max(slowest, time.Since(start))
+			}
+			b.ReportMetric(slowest.Seconds()*1000, "slowest-ms")
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -367,4 +368,37 @@ func TestStore_DeleteSnapshot_Damaged(t *testing.T) {
 		_, err = s.Verify(ctx, "g")
 		require.NoError(t, err)
 	})
+}
+
+// TestSnapshot_Spread: a long game keeps snapshots all over its log, also across a restart, unless somebody has said how many it keeps.
+func TestSnapshot_Spread(t *testing.T) {
+	newest := []uint64{3100, 3200, 3300, 3400, 3500, 3600, 3700, 3800, 3900, 4000}
+	for name, c := range map[string]struct {
+		options, kind int
+		older         []uint64
+	}{"default": {0, 0, []uint64{0, 1100, 2100}}, "options": {10, 0, []uint64{0}}, "kind": {0, 10, []uint64{0}}} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "games.db")
+			var kept []uint64
+			for _, moves := range []int{2500, 1500} {
+				db := open(t, path, &savepoint.Options{Snapshot: savepoint.SnapshotPolicy{Keep: c.options}})
+				s, err := savepoint.Register(db, savepoint.Kind[counter]{Name: "counter", Events: savepoint.Events[counter]{"counted": counted{}},
+					Snapshot: savepoint.SnapshotPolicy{Keep: c.kind}})
+				require.NoError(t, err)
+				for range moves {
+					s.Go(t.Context(), "g", counted{By: 1})
+				}
+				kept = nil
+				for info, err := range s.Snapshots(t.Context(), "g", savepoint.SnapshotRange{}) {
+					require.NoError(t, err)
+					kept = append(kept, info.Seq)
+				}
+				then, err := s.At(t.Context(), "g", savepoint.AtSeq(1234))
+				require.NoError(t, err)
+				assert.EqualValues(t, 1234, then.Value.N)
+				require.NoError(t, db.Close())
+			}
+			assert.Equal(t, append(c.older, newest...), kept)
+		})
+	}
 }
