@@ -4,9 +4,16 @@ package document
 
 import (
 	"fmt"
+	"reflect"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/codec"
 )
+
+func init() {
+	codec.KeepSettled[reflect.TypeFor[Transition]()] = true
+	codec.KeepSettled[reflect.TypeFor[Update]()] = true
+}
 
 // Phase is the field of a Doc that names the machine's phase.
 const Phase = "phase"

@@ -73,7 +73,7 @@ var rules = []rule{
 	{"mirror", []string{root + "/internal/atomicfile"}},
 	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/report"}},
 	{"encryption", []string{root + "/internal/textfile"}},
-	{"document", []string{root}},
+	{"document", []string{root, root + "/internal/codec"}},
 	{"view", []string{root, root + "/internal/changes"}},
 	{"project", []string{root, root + "/internal/pace"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},

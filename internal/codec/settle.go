@@ -14,6 +14,10 @@ type Settler struct {
 	root bool // pointers or slices in a value can lead into the value itself
 }
 
+// KeepSettled has the types of the library's own events that put nothing into a state but parts of their decoded selves, each part once and no
+// deeper than it was. They leave nothing to settle, so they need not cost a walk through the whole state. It is written by init functions only.
+var KeepSettled = map[reflect.Type]bool{}
+
 // SettlerOf returns the Settler of type t, in which Problems finds nothing. It is nil if there is nothing to settle: every
 // value of t is equal to what Unmarshal makes of its encoding, and no two parts of it can share memory.
 func SettlerOf(t reflect.Type) *Settler {
