@@ -32,11 +32,7 @@ func (h *handler) post(do func(ctx context.Context, me string, q *request) error
 			http.Error(w, "That is no move: "+err.Error(), http.StatusBadRequest)
 			return
 		}
-		me := keyOf(r)
-		if me == "" {
-			me = newKey(w, r)
-		}
-		if err := do(r.Context(), me, &q); err != nil {
+		if err := do(r.Context(), keyOf(w, r), &q); err != nil {
 			h.fail(w, r, q.ID, err)
 			return
 		}

@@ -11,26 +11,30 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// A player is who has the secret that the server gave him when he first sat down. It is in a cookie that scripts cannot read. The game has only a hash of it, his
-// key: so he is known after a restart, and nobody can play for him who reads the file, a backup or the page of package inspect.
+// A player is whoever has the secret that the server gave to their browser, in a cookie that scripts cannot read. The game has only a hash of it, the player's
+// key: so players are known after a restart, and reading the file, a backup or the page of package inspect lets nobody play for them.
 const cookieName = "liaptui"
 
-// keyOf returns the key of who sends a request, or "" for somebody who has never sat down.
-func keyOf(r *http.Request) string {
+// keyOf returns the key of who sends a request, and gives a secret to a browser that has none. So visitors have their key before they sit down, and the stream
+// that they are watching shows their hand from then on.
+func keyOf(w http.ResponseWriter, r *http.Request) string {
+	if key := knownKey(r); key != "" {
+		return key
+	}
+	secret := rand.Text()
+	http.SetCookie(w, &http.Cookie{ // not strict: a link from another site would come without it, and get a new one
+		Name: cookieName, Value: secret, Path: "/", MaxAge: 365 * 24 * 3600, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: r.TLS != nil,
+	})
+	return hash(secret)
+}
+
+// knownKey is the key of who sends a request, or "" if the browser has no secret.
+func knownKey(r *http.Request) string {
 	c, err := r.Cookie(cookieName)
 	if err != nil || c.Value == "" {
 		return ""
 	}
 	return hash(c.Value)
-}
-
-// newKey makes somebody a player.
-func newKey(w http.ResponseWriter, r *http.Request) string {
-	secret := rand.Text()
-	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: secret, Path: "/", MaxAge: 365 * 24 * 3600, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
-	})
-	return hash(secret)
 }
 
 func hash(secret string) string {

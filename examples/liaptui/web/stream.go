@@ -30,10 +30,10 @@ func (h *handler) watch(w http.ResponseWriter, r *http.Request) {
 		savepoint.State[Table]
 		err error
 	}
-	states := make(chan state)
+	id, me, states := r.FormValue("id"), keyOf(w, r), make(chan state)
 	go func() {
 		defer close(states)
-		for seen, err := range h.tables.Watch(ctx, r.FormValue("id"), keyOf(r)) {
+		for seen, err := range h.tables.Watch(ctx, id, me) {
 			select {
 			case states <- state{seen, err}:
 			case <-ctx.Done():
@@ -49,7 +49,7 @@ func (h *handler) watch(w http.ResponseWriter, r *http.Request) {
 		case s, ok := <-states:
 			if !ok || s.err != nil {
 				if ok && !begun {
-					h.fail(w, r, r.FormValue("id"), s.err)
+					h.fail(w, r, id, s.err)
 				}
 				return
 			}
@@ -93,7 +93,7 @@ const (
 // list sends the tables at which the player has a seat, and those that he can watch.
 func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	var answer struct{ Yours, People, Bots []listed }
-	me := keyOf(r)
+	me := knownKey(r)
 	for label, to := range map[string]*[]listed{stored.Player + me: &answer.Yours, stored.People: &answer.People, stored.Bots: &answer.Bots} {
 		for head, err := range h.games.List(r.Context(), savepoint.ListOptions{Label: label}) {
 			if err != nil || time.Since(head.Updated) > asleep {

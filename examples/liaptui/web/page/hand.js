@@ -1,13 +1,14 @@
-// What the player does: he sits down, declares, and plays pieces of his hand.
+// What the player does: sit down, declare, and play pieces.
 import { el, put, at, count } from './dom.js';
 import { disc, nameOf, wordsOf } from './pieces.js';
 import { act, isLocal } from './server.js';
 import { setName } from './words.js';
 
 const chosen = new Set(); // places in the hand
-let table, id, held = '', busy = false;
+let table, id, held = '';
+let sent = 0; // the record after which a move is on its way. The next state may come before its answer.
 
-// hand shows what the player has, and what he can do now.
+// hand shows what the player has, and can do now.
 export function hand(of, t) {
 	[id, table] = [of, t];
 	const now = JSON.stringify(t.Hand);
@@ -31,11 +32,14 @@ function choose(place) {
 	draw();
 }
 
-// draw shows what is chosen and the actions. Who uses the keyboard stays where he was.
+// draw shows what is chosen and the actions. The focus stays where it was.
 function draw() {
 	for (const b of at('hand').children) b.setAttribute('aria-pressed', chosen.has(Number(b.id.slice(6))));
+	at('mine').classList.toggle('busy', sent === table.Seq);
 	const focus = document.activeElement?.id;
-	put(at('actions'), actions());
+	const next = el('div', {}, actions());
+	if (at('name') && next.querySelector('#name')) return; // somebody may be typing
+	put(at('actions'), [...next.children]);
 	if (focus) at(focus)?.focus();
 }
 
@@ -79,15 +83,16 @@ async function move(what, how) {
 }
 
 async function send(what, how) {
-	if (busy) return;
-	busy = true;
-	at('mine').classList.add('busy');
+	if (sent === table.Seq) return;
+	const after = (sent = table.Seq);
+	draw();
 	try {
 		await act(what, { ID: id, ...how });
 	} catch (e) {
 		at('refusal').textContent = e.message;
 	}
-	busy = false;
+	if (sent !== after) return;
+	sent = 0;
 	at('mine').classList.remove('busy');
 }
 
@@ -96,7 +101,7 @@ function waiting(t) {
 	const free = t.Seats.filter(s => !s.Name).length;
 	if (!free) return null;
 	if (t.You < 0) {
-		const name = el('input', { id: 'name', maxlength: 24, autocomplete: 'nickname', 'aria-label': 'Your name', placeholder: 'Your name', value: at('name')?.value ?? localStorage.getItem('name') ?? '' });
+		const name = el('input', { id: 'name', maxlength: 24, autocomplete: 'nickname', 'aria-label': 'Your name', placeholder: 'Your name', value: localStorage.getItem('name') ?? '' });
 		return el('form', { class: 'sit', onsubmit: e => { e.preventDefault(); localStorage.setItem('name', name.value); send('sit', { Name: name.value }); } },
 			name, el('button', { id: 'do-sit', class: 'main' }, 'Sit down'));
 	}
@@ -106,16 +111,17 @@ function waiting(t) {
 		try { await navigator.clipboard.writeText(link.value); e.target.textContent = 'Copied'; } catch { document.execCommand('copy'); }
 	};
 	return [el('p', { class: 'hint' }, 'Send this link to your friends. ' + count(free, 'seat is', 'seats are') + ' free.',
-		isLocal && el('small', {}, ' It works on this computer; for others, start the server with -http 0.0.0.0:8080.')),
+		isLocal && el('small', {}, 'It works on this computer only. For others, run the server with ', el('code', {}, '-http 0.0.0.0:8080'), ' and open the second address that it prints.')),
 		el('div', { class: 'sit' }, link, button('copy', 'Copy', copy)), button('bots', 'Start with bots on the free seats', () => send('bots', {}), { class: 'main' })];
 }
 
-// The digits choose pieces, and Enter plays them.
+// The digits choose pieces, as Space does with the one in focus, and Enter plays them.
 addEventListener('keydown', e => {
 	if (e.metaKey || e.ctrlKey || e.altKey || e.target.matches?.('input') || document.querySelector('dialog[open]')) return;
 	const place = Number(e.key) - 1;
 	if (table?.Phase === 'declaration' && at('do-declare-' + e.key)) at('do-declare-' + e.key).focus();
 	else if (table?.Hand && place >= 0 && place < table.Hand.length) choose(place);
+	else if (e.key === 'Enter' && e.target.matches?.('.own') && at('do-play')?.disabled === false) at('do-play').click();
 	else if (e.key === 'Enter' && !e.target.matches?.('button, a')) at('do-play')?.click();
 	else return;
 	e.preventDefault();

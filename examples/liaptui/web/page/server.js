@@ -19,12 +19,15 @@ function away(is) {
 // ask returns what the server answers. Where no answer came it asks again.
 export async function ask(path, options) {
 	for (;; await pause()) {
-		let r;
-		try { r = await fetch(path, options); } catch { /* it is away */ }
-		away(!r || r.status === 503); // or about to go
+		let r, text;
+		try {
+			r = await fetch(path, options);
+			text = await r.text();
+		} catch { /* it is away */ }
+		away(text === undefined || r.status === 503); // or about to go
 		if (!notice.hidden) continue;
-		if (!r.ok) throw new Error((await r.text()).trim() || r.statusText);
-		return r.json();
+		if (!r.ok) throw new Error(text.trim() || r.statusText);
+		return JSON.parse(text);
 	}
 }
 

@@ -10,7 +10,7 @@ const places = ['south', 'west', 'north', 'east']; // from who looks on, in the 
 
 let shown, until; // the newest table, and when the time of who is to move is up
 
-watch(id, show, text => put(at('centre'), el('p', { class: 'status' }, text), el('a', { class: 'button', href: './' }, 'All tables')));
+watch(id, show, text => put(at('centre'), el('h1', { class: 'status' }, text), el('a', { class: 'button', href: './' }, 'All tables')));
 
 function show(t) {
 	const old = shown;
@@ -23,6 +23,7 @@ function show(t) {
 	document.title = (t.ToMove >= 0 && t.ToMove === t.You ? '● ' : '') + 'Liap Tui';
 
 	const felt = at('felt');
+	felt.dataset.seq = t.Seq;
 	felt.dataset.phase = t.Phase;
 	at('mine').classList.toggle('watches', t.You < 0 || t.Phase === 'waiting');
 	felt.style.setProperty('--time', t.Time + 'ms');
@@ -33,7 +34,7 @@ function show(t) {
 	hand(id, t);
 	tick();
 
-	at('history').hidden = !isLocal || t.Phase !== 'game_over' && t.Seats.some(s => s.Name && !s.Bot);
+	at('history').hidden = !isLocal || t.Phase !== 'game_over' && t.Seats.some((s, seat) => !s.Bot && seat !== t.You); // it shows all hands
 	at('history').href = 'debug/savepoint/machine?' + new URLSearchParams({ kind: 'liaptui', id });
 }
 
@@ -45,10 +46,10 @@ function place(t, s, seat, old) {
 	const fresh = play && old && !old.Plays.some(p => p.Seat === seat);
 	const moves = t.ToMove === seat;
 	return el('div', { class: 'seat ' + placeOf(t, seat), id: 'seat-' + seat, 'data-moves': moves },
-		el('div', { class: 'plate' },
+		el('div', { class: s.Name ? 'plate' : 'plate free' },
 			el('b', { class: 'name' }, s.Name || 'Free seat'),
 			s.Missed > 0 && el('small', {}, 'away'),
-			t.Round > 0 && el('span', { class: 'score', title: 'Points', 'aria-label': count(s.Score, 'point') }, s.Score),
+			t.Round > 0 && el('span', { class: 'score', title: 'Points' }, s.Score, el('span', { class: 'unseen' }, ' points')),
 			piles(s),
 			moves && !s.Bot && t.Time > 0 && [el('small', { id: 'seconds', role: 'timer' }), el('i', { class: 'time', style: { '--left': t.Left + 'ms', '--from': t.Left / t.Time } })]),
 		seat !== t.You && el('div', { class: 'backs', role: 'img', 'aria-label': count(s.Pieces, 'piece') + ' in the hand' }, Array.from({ length: s.Pieces }, () => el('i'))),
@@ -69,7 +70,7 @@ function centre(t) {
 	return [
 		el('h1', { class: 'status', id: 'status' }, status(t)),
 		over && el('table', { class: 'scores' },
-			el('thead', {}, el('tr', {}, ['', 'Said', 'Took', 'Points', 'Total'].map(h => el('th', { scope: 'col' }, h)))),
+			el('thead', {}, el('tr', {}, ['Player', 'Said', 'Took', 'Points', 'Total'].map(h => el('th', { scope: 'col' }, h)))),
 			el('tbody', {}, t.Seats.map((s, seat) => el('tr', { class: t.Winners?.includes(seat) && 'winner' },
 				el('th', { scope: 'row' }, nameAt(t, seat)), el('td', {}, s.Declared), el('td', {}, s.Piles), el('td', {}, (s.Gained > 0 ? '+' : '') + s.Gained), el('td', {}, s.Score + (t.Phase === 'scoring' ? s.Gained : 0)))))),
 		t.Phase === 'game_over' && el('a', { class: 'button', href: './' }, t.You < 0 ? 'Play yourself' : 'Play again'),
