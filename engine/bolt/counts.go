@@ -242,14 +242,14 @@ func (l *liveCounts) all() []engine.Count {
 	return out
 }
 
-// countChanges returns how a new memtable, which has one generation, changes the number of heads per group. oldest has the oldest write of
-// each machine in generation.newest, and follows is called with it, unless both are nil.
-func (t *memtable) countChanges(e *Engine, oldest [][]byte, follows followCheck) (headCounts, error) {
+// countChanges returns how a new memtable, which has one generation, changes the number of heads per group. follows, which may be nil,
+// is called with the oldest write of each machine.
+func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, error) {
 	change, names := headCounts{}, phaseNames{}
 	var w format.StepWrite
 	err := e.view(func(tx *txn) error {
 		gen := t.active()
-		for i, newest := range gen.newest {
+		for _, newest := range gen.newest {
 			if err := w.Parse(gen.ref(newest.last).write); err != nil {
 				return err
 			}
@@ -268,7 +268,8 @@ func (t *memtable) countChanges(e *Engine, oldest [][]byte, follows followCheck)
 			if follows == nil {
 				continue
 			}
-			if err := w.Parse(oldest[i]); err != nil {
+			oldest := gen.writes.oldest(newest.last, func(*writeRef) bool { return true })
+			if err := w.Parse(gen.ref(oldest).write); err != nil {
 				return err
 			}
 			if err := follows(&w, &before); err != nil {
