@@ -132,6 +132,8 @@ func TestAnalyze(t *testing.T) {
 		assert.Equal(t, 48*time.Hour, a.Took.Max)
 		assert.Equal(t, start, a.First)
 		assert.Equal(t, []analysis.DayCount{{Day: start.Truncate(24 * time.Hour), Count: 10}, {Day: start.Add(51 * time.Hour).Truncate(24 * time.Hour), Count: 1}}, a.Days)
+		require.Len(t, a.DaysTook, 2)
+		assert.Equal(t, []time.Duration{20 * time.Minute, 48 * time.Hour}, []time.Duration{a.DaysTook[0].Mean, a.DaysTook[1].Mean})
 		assert.InDelta(t, 11.0/3, a.PerDay, 0.001)
 
 		a, err = analysis.Analyze(ctx, s, "a", analysis.Options{Since: start.Add(30 * time.Minute), Until: start.Add(time.Hour)})

@@ -11,7 +11,7 @@ import (
 type counter struct {
 	o      Options
 	out    Report
-	days   map[int64]int // by the day's beginning in microseconds
+	days   map[int64]*timed // by the day's beginning in microseconds
 	paths  map[[2]string]*timed
 	events map[string]*timed
 
@@ -30,7 +30,7 @@ type timed struct {
 }
 
 func newCounter(kind, id string, o Options) *counter {
-	return &counter{o: o.withDefaults(), out: Report{Kind: kind, ID: id}, days: map[int64]int{}, paths: map[[2]string]*timed{},
+	return &counter{o: o.withDefaults(), out: Report{Kind: kind, ID: id}, days: map[int64]*timed{}, paths: map[[2]string]*timed{},
 		events: map[string]*timed{}, phases: map[string]int{}, actors: map[string]int{}, origins: map[string]int{}, seen: map[string]bool{}}
 }
 
@@ -62,10 +62,14 @@ func (c *counter) count(m *savepoint.Meta, label string) {
 		out.Last = m.Time
 	}
 	day := m.Time.Truncate(24 * time.Hour).UnixMicro()
-	if _, ok := c.days[day]; ok || len(c.days) < maxDays {
-		c.days[day]++
+	if c.days[day] == nil && len(c.days) < maxDays {
+		c.days[day] = &timed{}
 	}
-	times := []*histogram.Histogram{&c.took, countTimed(c, c.events, label), nil}
+	times := []*histogram.Histogram{&c.took, countTimed(c, c.events, label), nil, nil}
+	if t := c.days[day]; t != nil {
+		t.n++
+		times[3] = &t.took
+	}
 	if m.From != m.To {
 		times[2] = countTimed(c, c.paths, [2]string{m.From, m.To})
 	}

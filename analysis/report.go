@@ -19,9 +19,10 @@ type Report struct {
 	Records  int
 	Lost     int // records that were passed over: they are damaged or a recovery gave them up
 
-	First, Last time.Time  // the earliest and the latest time of a record
-	PerDay      float64    // records a day from First to Last; a part of a day counts as one
-	Days        []DayCount // days with records, in order, at most 4,000
+	First, Last time.Time        // the earliest and the latest time of a record
+	PerDay      float64          // records a day from First to Last; a part of a day counts as one
+	Days        []DayCount       // days with records, in order, at most 4,000
+	DaysTook    []report.Latency // Took of the records of each of Days
 
 	UniquePaths  int // different changes of phase
 	UniquePhases int // phases that records begin or end in
@@ -73,7 +74,8 @@ func (c *counter) report() *Report {
 		out.PerDay = float64(out.Records) / float64(max(1, (out.Last.Sub(out.First)+day-1)/day))
 	}
 	for _, day := range slices.Sorted(maps.Keys(c.days)) {
-		out.Days = append(out.Days, DayCount{time.UnixMicro(day).UTC(), c.days[day]})
+		out.Days = append(out.Days, DayCount{time.UnixMicro(day).UTC(), c.days[day].n})
+		out.DaysTook = append(out.DaysTook, report.Latency(c.days[day].took.Summary()))
 	}
 	for path, t := range c.paths {
 		out.Paths = append(out.Paths, PathCount{path[0], path[1], t.n, report.Latency(t.took.Summary())})
