@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"encoding/json"
@@ -9,7 +10,9 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
+	"strconv"
 	"strings"
 	"time"
 
@@ -72,19 +75,48 @@ func writeBytes(w http.ResponseWriter, b []byte) error {
 	return nil
 }
 
-// usageError is an error of the request.
-type usageError struct{ error }
+// requestError is an error of the request, with the status of the answer.
+type requestError struct {
+	error
+	status int
+}
 
-func wrongf(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+func refusef(status int, format string, args ...any) error {
+	return requestError{fmt.Errorf(format, args...), status}
+}
+
+func wrongf(format string, args ...any) error { return refusef(http.StatusBadRequest, format, args...) }
+
+// seqOf returns the number of a record in a query, 0 if it is left out.
+func seqOf(q url.Values, name string) (uint64, error) {
+	seq, err := strconv.ParseUint(cmp.Or(q.Get(name), "0"), 10, 63)
+	if err != nil {
+		return 0, wrongf("%s is %.30q: use the number of a record", name, q.Get(name))
+	}
+	return seq, nil
+}
+
+// limitOf returns how many things a query asks for.
+func limitOf(q url.Values, usual, most int) (int, error) {
+	n, err := strconv.Atoi(cmp.Or(q.Get("n"), strconv.Itoa(usual)))
+	if err != nil || n < 1 || n > most {
+		return 0, wrongf("n is %.20q: use 1 to %d", q.Get("n"), most)
+	}
+	return n, nil
+}
 
 // writeError writes why there is no answer.
 func writeError(w http.ResponseWriter, err error) {
 	status := http.StatusInternalServerError
-	_, wrong := errors.AsType[usageError](err)
+	refused, wrong := errors.AsType[requestError](err)
 	switch {
-	case wrong || errors.Is(err, savepoint.ErrBadCursor) || errors.Is(err, savepoint.ErrBadID):
+	case wrong:
+		status = refused.status
+	case errors.Is(err, savepoint.ErrConflict) || errors.Is(err, savepoint.ErrReadOnly):
+		status = http.StatusConflict
+	case errors.Is(err, savepoint.ErrBadCursor) || errors.Is(err, savepoint.ErrBadID):
 		status = http.StatusBadRequest
-	case errors.Is(err, savepoint.ErrNotFound) || errors.Is(err, savepoint.ErrNoPoint) || errors.Is(err, savepoint.ErrCompacted):
+	case errors.Is(err, savepoint.ErrNotFound) || errors.Is(err, savepoint.ErrDeleted) || errors.Is(err, savepoint.ErrNoPoint) || errors.Is(err, savepoint.ErrCompacted):
 		status = http.StatusNotFound
 	case errors.Is(err, savepoint.ErrUnsupported):
 		status = http.StatusNotImplemented

@@ -2,53 +2,53 @@ package inspect
 
 import (
 	"net/http"
-	"strconv"
 	"time"
 )
 
-// followEvery is how often a machine that is followed is looked at.
-const followEvery = 100 * time.Millisecond
+// followEvery returns how often a machine that is followed is looked at: ten times a second, and less often while many pages are open, so that together
+// they take little from the games.
+func (h *handler) followEvery() time.Duration {
+	return min(max(time.Duration(len(h.streams))*25*time.Millisecond, 100*time.Millisecond), 3*time.Second)
+}
 
-// follow sends the timeline of a machine after a record, and then what is added to it.
+// follow sends the timeline of a machine after a record, and then what is added to it. A client that is further behind than a timeline is long, or that has
+// records which the machine has no more, gets the event "reset" with the newest record, after which the stream goes on.
 func (h *handler) follow(w http.ResponseWriter, r *http.Request) error {
-	q := r.URL.Query()
+	ctx, q := r.Context(), r.URL.Query()
 	kind, id := q.Get("kind"), q.Get("id")
-	after, err := strconv.ParseUint(q.Get("after"), 10, 63)
+	after, err := seqOf(q, "after")
 	if err != nil {
-		return wrongf("after: %w", err)
+		return err
 	}
-	if _, ok := h.head(r.Context(), kind, id); !ok {
-		return h.missing(r.Context(), kind, id)
+	head, ok := h.head(ctx, kind, id)
+	if !ok {
+		return h.missing(ctx, kind, id)
 	}
 	s, end, err := h.open(w, r)
 	if err != nil {
 		return err
 	}
 	defer end()
-	tick := time.NewTicker(followEvery)
-	defer tick.Stop()
-	for idle := 0; ; idle++ {
-		head, ok := h.head(r.Context(), kind, id)
-		if !ok {
-			return nil // it was purged, or the database is closed
-		}
+	for sent := (time.Time{}); ok; head, ok = h.head(ctx, kind, id) { // until it is purged, or the database is closed
+		var b []byte
 		switch {
+		case head.Seq < after || head.Seq-after > mostRecords:
+			b = appendEvent(b, "reset", head.Seq)
 		case head.Seq > after:
-			t, err := h.timelineAfter(r.Context(), kind, id, after)
-			if err != nil || s.send("records", t) != nil {
+			t := newTimeline(&head)
+			if h.fill(ctx, t, &head, after) != nil {
 				return nil
 			}
-			after, idle = head.Seq, 0
-			if n := len(t.Runs); n > 0 { // there may be newer ones than the head's
-				after = max(after, t.Runs[n-1][1])
-			}
-		case idle%10 == 0: // the client sees that the server is there, and one that has gone is noticed
-			if s.send("alive", after) != nil {
-				return nil
-			}
+			b = appendEvent(b, "records", t)
+		case time.Since(sent) >= time.Second: // the client sees that the server is there, and one that has gone is noticed
+			b = appendEvent(b, "alive", after)
 		}
-		if !s.wait(tick) {
-			return nil
+		if b != nil {
+			after, sent, err = head.Seq, time.Now(), s.write(b)
+		}
+		if err != nil || !s.wait(h.followEvery()) {
+			break
 		}
 	}
+	return nil
 }

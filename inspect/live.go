@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// mostStreams is how many streams may be open at once: each costs a goroutine and a look at the counters every second.
-const mostStreams = 100
+// mostStreams is how many streams may be open at once.
+const mostStreams = 256
 
 var errStreams = errors.New("too many pages are open")
 
@@ -44,12 +45,13 @@ func (h *handler) open(w http.ResponseWriter, r *http.Request) (s *stream, end f
 	}, nil
 }
 
-// wait waits for the next tick. It reports whether the stream goes on.
-func (s *stream) wait(tick *time.Ticker) bool {
+// wait waits until the clock is at a multiple of every, so that all streams wake together. It reports whether the stream goes on.
+func (s *stream) wait(every time.Duration) bool {
+	now := time.Now()
 	select {
 	case <-s.client:
 	case <-s.server:
-	case <-tick.C:
+	case <-time.After(now.Truncate(every).Add(every).Sub(now)):
 		return true
 	}
 	return false
@@ -82,14 +84,15 @@ func (s *shutdowns) of(r *http.Request) <-chan struct{} {
 	return begun
 }
 
-// send sends an event. The error means that the client has gone, or does not read.
-func (s *stream) send(event string, v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
+func appendEvent(b []byte, event string, v any) []byte {
+	data, _ := json.Marshal(v) // of the package's own types
+	return fmt.Appendf(b, "event: %s\ndata: %s\n\n", event, data)
+}
+
+// write sends events. The error means that the client has gone, or does not read.
+func (s *stream) write(events []byte) error {
 	_ = s.ctrl.SetWriteDeadline(time.Now().Add(10 * time.Second)) // a writer without deadlines does not need one
-	if _, err := fmt.Fprintf(s.w, "event: %s\ndata: %s\n\n", event, b); err != nil {
+	if _, err := s.w.Write(events); err != nil {
 		return err
 	}
 	return s.ctrl.Flush()
@@ -105,40 +108,71 @@ type sample struct {
 	Queue  int     `json:"queue"` // writes that wait for the disk
 }
 
-// live sends a sample each second, and the overview every other second.
+// live sends a sample each second, and the overview with the latest machines every other second.
 func (h *handler) live(w http.ResponseWriter, r *http.Request) error {
 	s, end, err := h.open(w, r)
 	if err != nil {
 		return err
 	}
 	defer end()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	before, _, err := h.status(r.Context())
+	b, err := h.appendOverview(r.Context(), nil)
 	if err != nil {
 		return err
 	}
-	at := time.Now()
-	for n := 0; ; n++ {
-		if n%2 == 0 {
-			o, err := h.overviewOf(r.Context())
-			if err != nil && n == 0 {
-				return err // nothing was sent yet
-			}
-			if err != nil || s.send("overview", o) != nil {
-				return nil // the database is closed, or the client has gone
-			}
-		}
-		if !s.wait(tick) {
-			return nil
-		}
-		now, _, err := h.status(r.Context())
-		t := time.Now()
-		if err != nil || s.send("sample", sampleOf(&before, &now, t, t.Sub(at).Seconds())) != nil {
-			return nil
-		}
-		before, at = now, t
+	for err == nil && s.write(b) == nil && s.wait(time.Second) { // until the database is closed, or the client has gone
+		b, err = h.beat(r.Context())
 	}
+	return nil
+}
+
+// pulse is what all streams of live send in one second. The first of them makes it, so that nothing runs while no page is open.
+type pulse struct {
+	mu     sync.Mutex
+	at     time.Time
+	stats  report.Stats
+	events []byte
+}
+
+// beat returns the events of this second.
+func (h *handler) beat(ctx context.Context) ([]byte, error) {
+	p := &h.pulse
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if now.Unix() == p.at.Unix() {
+		return p.events, nil
+	}
+	stats, _, err := h.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var b []byte
+	if since := now.Sub(p.at); since < 5*time.Second { // otherwise nobody has looked
+		b = appendEvent(b, "sample", sampleOf(&p.stats, &stats, now, since.Seconds()))
+	}
+	if b == nil || now.Unix()/2 != p.at.Unix()/2 {
+		if b, err = h.appendOverview(ctx, b); err != nil {
+			return nil, err
+		}
+	}
+	p.at, p.stats, p.events = now, stats, b
+	return b, nil
+}
+
+// latestMachines is how many machines the overview lists.
+const latestMachines = 11
+
+func (h *handler) appendOverview(ctx context.Context, b []byte) ([]byte, error) {
+	o, err := h.overviewOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b = appendEvent(b, "overview", o)
+	s := search{handler: h, ctx: ctx, most: latestMachines, deadline: time.Now().Add(searchTime / 3), found: []json.RawMessage{}}
+	if _, err := s.run(); err == nil { // the list of machines says what is wrong
+		b = appendEvent(b, "latest", s.found[:min(len(s.found), latestMachines)])
+	}
+	return b, nil
 }
 
 func sampleOf(before, now *report.Stats, at time.Time, seconds float64) sample {

@@ -1,8 +1,8 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"iter"
 	"net/http"
@@ -29,20 +29,25 @@ const (
 type state struct {
 	savepoint.State[savepoint.Doc]
 	ordered any
+	viewers []string        // the names of those whose views can be shown
+	seen    json.RawMessage // what the one sees who was asked for; nil if nobody was
 }
 
-// statesFrom is States of the database, with the order of the fields.
+// statesFrom is States of the database, with the order of the fields, and as the player sees them whom the query names.
 func (h *handler) statesFrom(ctx context.Context, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
 		var stored carry.Stored
 		for st, err := range h.db.States(carry.With(ctx, &stored), q.Get("kind"), q.Get("id"), p) {
-			one := state{st, st.Value}
+			one := state{State: st, ordered: st.Value}
 			if ordered, unread := codec.Ordered(stored.State); err == nil && unread == nil {
 				if _, ok := ordered.(codec.Fields); ok { // a state that is stored as a list has names in Value only
 					one.ordered = ordered
 				}
 			}
-			if !yield(one, err) {
+			if err == nil {
+				err = h.players[st.Kind].show(&one, stored.Typed, q.Get("as"))
+			}
+			if !yield(one, err) || err != nil {
 				return
 			}
 		}
@@ -86,9 +91,9 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 // states returns up to n states in a row, the first of them at the moment at. They cost one replay together, so that a game can be played back.
 func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	n, err := strconv.Atoi(cmp.Or(q.Get("n"), "1"))
-	if err != nil || n < 1 || n > mostStates {
-		return wrongf("n is %.20q: use 1 to %d", q.Get("n"), mostStates)
+	n, err := limitOf(q, 1, mostStates)
+	if err != nil {
+		return err
 	}
 	at, err := momentOf(q.Get("at"))
 	if err != nil {
@@ -118,6 +123,9 @@ func (h *handler) appendProblem(ctx context.Context, b []byte, q url.Values, pro
 	if !ok {
 		return b, problem
 	}
+	if q.Get("as") != "" {
+		rec.Event = nil
+	}
 	b = jsonform.Head(b, &savepoint.Head{Kind: rec.Kind, ID: rec.ID}, problem)
 	b = strconv.AppendUint(append(b[:len(b)-1], `,"seq":`...), seq, 10)
 	return append(jsonform.Form{}.Record(append(b, `,"record":`...), &rec), '}'), nil
@@ -138,9 +146,18 @@ func (h *handler) appendMoment(ctx context.Context, b []byte, st *state) []byte 
 	}
 	b = jsonform.Head(b, &head, nil)
 	b = b[:len(b)-1] // of the }
+	if st.seen != nil {
+		rec.Event = nil // a view says nothing of events
+	}
 	if ok {
 		b = jsonform.Form{}.Record(append(b, `,"record":`...), &rec)
 		b = append(strconv.AppendInt(append(b[:len(b)-1], `,"took_us":`...), rec.Took.Microseconds(), 10), '}')
+	}
+	if len(st.viewers) > 0 {
+		b = jsonform.Form{}.Append(append(b, `,"viewers":`...), st.viewers)
+	}
+	if st.seen != nil {
+		return append(append(append(b, `,"state":`...), st.seen...), '}')
 	}
 	return append(jsonform.Form{}.Append(append(b, `,"state":`...), st.ordered), '}')
 }
@@ -152,16 +169,31 @@ func (h *handler) record(ctx context.Context, kind, id string, seq uint64) (rec 
 	}
 	var stored carry.Stored
 	for rec, err := range h.db.Events(carry.With(ctx, &stored), kind, id, savepoint.EventRange{After: seq - 1, To: seq}) {
-		event := stored.Record.Payload
-		if _, plain := rec.Event.(savepoint.Doc); !plain && rec.Event != nil { // it may have been migrated
-			event, _ = codec.Marshal(rec.Event) // nil, if it is none that could be stored
-		}
-		if ordered, unread := codec.Ordered(event); unread == nil && rec.Event != nil {
-			rec.Event = ordered
-		}
+		orderEvent(&rec, stored.Record.Payload)
 		return rec, err == nil
 	}
 	return rec, false
+}
+
+// orderEvent gives the fields of an event the order of their struct. stored is the event as the file has it, nil if that is not known.
+func orderEvent(rec *savepoint.AnyRecord, stored []byte) {
+	if rec.Event == nil {
+		return
+	}
+	if _, plain := rec.Event.(savepoint.Doc); !plain { // it may have been migrated
+		stored, _ = codec.Marshal(rec.Event) // nil, if it is none that could be stored
+	}
+	if ordered, unread := codec.Ordered(stored); unread == nil {
+		rec.Event = ordered
+	}
+}
+
+// docAt returns a state that is to be compared, and not shown.
+func (h *handler) docAt(ctx context.Context, kind, id string, p savepoint.Point) (st savepoint.State[savepoint.Doc], err error) {
+	for st, err = range h.db.States(ctx, kind, id, p) {
+		break
+	}
+	return st, err
 }
 
 func (h *handler) stateAt(ctx context.Context, q url.Values, m moment) (st state, err error) {
@@ -180,6 +212,8 @@ type moment struct {
 // lostPlus is an offset whose + was not escaped in the address, so that it became a blank.
 var lostPlus = regexp.MustCompile(`(:[0-9.]+) ([0-9]{2}:?[0-9]{2})$`)
 
+func withPlus(text string) string { return lostPlus.ReplaceAllString(text, "$1+$2") }
+
 // momentOf returns the moment that a text names: the number of a record, a time, or nothing for the newest.
 func momentOf(text string) (moment, error) {
 	if text == "" || text == "latest" {
@@ -188,7 +222,7 @@ func momentOf(text string) (moment, error) {
 	if seq, err := strconv.ParseUint(text, 10, 63); err == nil {
 		return moment{Point: savepoint.AtSeq(seq)}, nil
 	}
-	t, err := when.Past(lostPlus.ReplaceAllString(text, "$1+$2"), time.Now())
+	t, err := when.Past(withPlus(text), time.Now())
 	if err != nil {
 		return moment{}, wrongf("%w; the number of a record is a moment too", err)
 	}

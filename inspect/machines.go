@@ -33,18 +33,20 @@ type search struct {
 	ctx          context.Context
 	kind, prefix string // only this kind; only ids that begin with this
 	phase        string
+	where        where     // of the newest state
 	since, until time.Time // of the newest record
 	next         string
 	most         int
 	deadline     time.Time
 
-	found []json.RawMessage
+	found  []json.RawMessage
+	unread int // machines whose newest state could not be compared with where
 }
 
-// machines returns those with the newest records first. With a text they are those whose ids begin with it, in the order of ids.
+// machines returns those with the newest records first. A search by the beginning of ids or by fields has the order of ids.
 func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	s := search{handler: h, ctx: r.Context(), kind: q.Get("kind"), prefix: q.Get("id"), phase: q.Get("phase"), next: q.Get("next"), most: machinesPage,
+	s := search{handler: h, ctx: r.Context(), kind: q.Get("kind"), prefix: q.Get("id"), phase: q.Get("phase"), next: q.Get("next"),
 		deadline: time.Now().Add(searchTime), found: []json.RawMessage{}}
 	for name, t := range map[string]*time.Time{"within": &s.since, "idle": &s.until} {
 		if q.Get(name) == "" {
@@ -56,17 +58,23 @@ func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 		}
 		*t = time.Now().Add(-ago)
 	}
-	if n := q.Get("n"); n != "" {
-		var err error
-		if s.most, err = strconv.Atoi(n); err != nil || s.most < 1 || s.most > mostMachines {
-			return wrongf("n is %.20q: use 1 to %d", n, mostMachines)
+	var err error
+	if s.most, err = limitOf(q, machinesPage, mostMachines); err != nil {
+		return err
+	}
+	if s.where, err = parseWhere(q.Get("where")); err != nil {
+		return err
+	}
+	for _, c := range s.where {
+		if c.op == changed {
+			return wrongf("where: %.40q needs a value, as in Round=3; a text with blanks needs quotes", c.name)
 		}
 	}
 	next, err := s.run()
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, map[string]any{"machines": s.found, "next": next})
+	return writeJSON(w, map[string]any{"machines": s.found, "next": next, "unread": s.unread, "unknown": s.where.unknown()})
 }
 
 // Cursors begin with how the list is ordered.
@@ -78,7 +86,7 @@ const (
 
 func (s *search) run() (next string, err error) {
 	switch {
-	case s.prefix != "" || strings.HasPrefix(s.next, byID):
+	case s.prefix != "" || s.where != nil || strings.HasPrefix(s.next, byID):
 		return s.list()
 	case strings.HasPrefix(s.next, byRecord):
 		return s.fromRecords(strings.TrimPrefix(s.next, byRecord))
@@ -96,9 +104,8 @@ func (s *search) run() (next string, err error) {
 
 // newestHeads are the heads of all machines, that with the newest record first.
 type newestHeads struct {
-	mu   sync.Mutex
-	read time.Time
-	all  []listed
+	mu  sync.Mutex
+	all []listed
 }
 
 // listed is a head, and why it cannot be read.
@@ -111,10 +118,9 @@ type listed struct {
 func (n *newestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.all != nil && time.Since(n.read) < time.Second {
+	if n.all != nil {
 		return n.all, nil
 	}
-	n.all = nil
 	kinds, err := db.Kinds(ctx)
 	if err != nil {
 		return nil, err
@@ -136,8 +142,15 @@ func (n *newestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, er
 		}
 	}
 	slices.SortFunc(all, func(a, b listed) int { return cmp.Compare(b.Pos, a.Pos) }) // those that are damaged are the last: their position is 0
-	n.all, n.read = all, time.Now()
+	n.all = all
+	time.AfterFunc(time.Second, n.forget)
 	return all, nil
+}
+
+func (n *newestHeads) forget() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.all = nil
 }
 
 // fromHeads finds machines in the order of their newest records. Those that are damaged come at once, for they share a position.
@@ -201,7 +214,7 @@ func (s *search) list() (next string, err error) {
 		}
 		for head, err := range s.handler.db.List(s.ctx, name, savepoint.ListOptions{Prefix: s.prefix, After: after}) {
 			if errors.Is(err, savepoint.ErrUnsupported) { // hidden ids have no beginning
-				if head, ok := s.handler.head(s.ctx, name, s.prefix); ok {
+				if head, ok := s.handler.head(s.ctx, name, s.prefix); ok && s.matches(&head) {
 					s.found = append(s.found, jsonform.Head(nil, &head, nil))
 				}
 				break
@@ -221,7 +234,20 @@ func (s *search) list() (next string, err error) {
 }
 
 func (s *search) matches(h *savepoint.Head) bool {
-	return (s.phase == "" || h.Phase == s.phase) && !h.Updated.Before(s.since) && (s.until.IsZero() || !h.Updated.After(s.until))
+	return (s.phase == "" || h.Phase == s.phase) && !h.Updated.Before(s.since) && (s.until.IsZero() || !h.Updated.After(s.until)) && s.holds(h)
+}
+
+// holds reports whether the newest state of a machine has the values that are asked for.
+func (s *search) holds(h *savepoint.Head) bool {
+	if s.where == nil {
+		return true
+	}
+	st, err := s.handler.docAt(s.ctx, h.Kind, h.ID, savepoint.Latest())
+	if err != nil || st.Behind > 0 {
+		s.unread++
+		return false
+	}
+	return s.where.holds(st.Value)
 }
 
 // head returns the head of a machine, also of a deleted one.

@@ -25,6 +25,7 @@ type overview struct {
 	Backup        backup        `json:"backup"`
 	Scrub         scrub         `json:"scrub"`
 	Quarantined   []quarantined `json:"quarantined"`
+	Actions       bool          `json:"actions,omitempty"` // who asks may act; never set in a stream
 }
 
 type health struct {
@@ -39,11 +40,12 @@ type reason struct {
 }
 
 type kind struct {
-	Name       string  `json:"name"`
-	Registered bool    `json:"registered"`
-	Machines   int64   `json:"machines"`
-	Deleted    int64   `json:"deleted,omitempty"`
-	Phases     []phase `json:"phases"` // in the order in which machines come through them
+	Name       string   `json:"name"`
+	Registered bool     `json:"registered"`
+	Machines   int64    `json:"machines"`
+	Deleted    int64    `json:"deleted,omitempty"`
+	Events     []string `json:"events,omitempty"`
+	Phases     []phase  `json:"phases"` // in the order in which machines come through them
 }
 
 type phase struct {
@@ -83,6 +85,9 @@ func (h *handler) overview(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if h.actor != nil {
+		_, o.Actions = h.actor(r)
+	}
 	return writeJSON(w, o)
 }
 
@@ -108,7 +113,7 @@ func (h *handler) overviewOf(ctx context.Context) (*overview, error) {
 	for i := range kinds {
 		k := &kinds[i]
 		order := h.phases.of(ctx, h.db, k)
-		one := kind{Name: k.Name, Registered: k.Registered || served, Machines: k.Machines, Deleted: k.Deleted, Phases: []phase{}}
+		one := kind{Name: k.Name, Registered: k.Registered || served, Machines: k.Machines, Deleted: k.Deleted, Events: k.Events, Phases: []phase{}}
 		for _, name := range order {
 			one.Phases = append(one.Phases, phase{name, k.Phases[name]})
 		}

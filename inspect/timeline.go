@@ -6,31 +6,39 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strconv"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 )
 
-// mostRecords is how many records a timeline has at most: the newest ones.
-const mostRecords = 100_000
+// A long history comes in two levels: a part of it record by record, and the outline of all of it. Neither costs more for a longer one.
+const (
+	mostRecords   = 10_000 // of a part
+	outlinePoints = 400
+)
 
 // timeline is the history of a machine without what its events say. It has a column for each property, so that a game of 10,000 moves is
 // some 100 KB. Names are in lists, and the columns have their indexes.
 type timeline struct {
-	Head      json.RawMessage `json:"head"`
-	Events    []string        `json:"events"`
-	Actors    []string        `json:"actors"`
-	Phases    []string        `json:"phases"`
-	Runs      [][2]uint64     `json:"runs"`  // the numbers of the records: each run has the first and the last of some that follow each other
-	Event     []int           `json:"event"` // of each record
-	Actor     []int           `json:"actor"`
-	Phase     []int           `json:"phase"` // after it
-	Time      []int64         `json:"time"`  // in microseconds: of the first since 1970, of each other since the one before
-	Snapshots []uint64        `json:"snapshots"`
-	Marks     []mark          `json:"marks"`
-	Gaps      []gap           `json:"gaps"`
-	Problem   string          `json:"problem,omitempty"` // with the machine itself: there may be more records
+	Head      json.RawMessage   `json:"head"`
+	Base      uint64            `json:"base,omitempty"`    // the log begins after this record
+	After     uint64            `json:"after"`             // the part begins after this record
+	To        uint64            `json:"to"`                // and ends with this one
+	Outline   []int             `json:"outline,omitempty"` // of a history that is longer than a part: phases at even distances, -1 where none can be read
+	Events    []string          `json:"events"`
+	Actors    []string          `json:"actors"`
+	Phases    []string          `json:"phases"`
+	Runs      runs              `json:"runs"`  // the numbers of the records
+	Event     []int             `json:"event"` // of each record
+	Actor     []int             `json:"actor"`
+	Phase     []int             `json:"phase"` // after it
+	Time      []int64           `json:"time"`  // in microseconds: of the first since 1970, of each other since the one before
+	Snapshots []uint64          `json:"snapshots"`
+	Reasons   map[uint64]string `json:"reasons,omitempty"` // of snapshots with a tag
+	Marks     []mark            `json:"marks"`
+	Gaps      []gap             `json:"gaps"`
+	Problem   string            `json:"problem,omitempty"` // with the machine itself: there may be more records
 
 	names map[string]map[string]int
 	last  int64
@@ -50,47 +58,76 @@ type gap struct {
 	Why  string `json:"why"`
 }
 
-func newTimeline() *timeline {
-	return &timeline{Events: []string{}, Actors: []string{}, Phases: []string{}, Runs: [][2]uint64{}, Event: []int{}, Actor: []int{}, Phase: []int{}, Time: []int64{},
+func newTimeline(head *savepoint.Head) *timeline {
+	return &timeline{Head: jsonform.Head(nil, head, nil), To: head.Seq, Reasons: map[uint64]string{},
+		Events: []string{}, Actors: []string{}, Phases: []string{}, Runs: runs{}, Event: []int{}, Actor: []int{}, Phase: []int{}, Time: []int64{},
 		Snapshots: []uint64{}, Marks: []mark{}, Gaps: []gap{}, names: map[string]map[string]int{"event": {}, "actor": {}, "phase": {}}}
 }
 
+// timeline returns a part of a machine's history: after a record, around one, or the newest.
 func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
-	q := r.URL.Query()
-	after := uint64(0)
-	if text := q.Get("after"); text != "" {
-		var err error
-		if after, err = strconv.ParseUint(text, 10, 63); err != nil {
-			return wrongf("after: %w", err)
-		}
-	}
-	t, err := h.timelineAfter(r.Context(), q.Get("kind"), q.Get("id"), after)
+	ctx, q := r.Context(), r.URL.Query()
+	after, err := seqOf(q, "after")
 	if err != nil {
+		return err
+	}
+	around, err := seqOf(q, "around")
+	if err != nil {
+		return err
+	}
+	head, ok := h.head(ctx, q.Get("kind"), q.Get("id"))
+	if !ok {
+		return h.missing(ctx, q.Get("kind"), q.Get("id"))
+	}
+	t := newTimeline(&head)
+	for _, p := range h.phaseOrder(ctx, head.Kind) {
+		index(&t.Phases, t.names["phase"], p)
+	}
+	if t.Base = h.base(ctx, &head); head.Seq-t.Base > mostRecords && h.outline(ctx, t, &head) {
+		if !q.Has("after") {
+			after = head.Seq - mostRecords
+		}
+		if q.Has("around") {
+			after = min(head.Seq-mostRecords, around-min(around, mostRecords/2))
+		}
+		after = max(after, t.Base)
+		t.To = min(head.Seq, after+mostRecords)
+	}
+	if err := h.fill(ctx, t, &head, after); err != nil {
 		return err
 	}
 	return writeJSON(w, t)
 }
 
-// timelineAfter returns the history of a machine after a record.
-func (h *handler) timelineAfter(ctx context.Context, kind, id string, after uint64) (*timeline, error) {
-	head, ok := h.head(ctx, kind, id)
-	if !ok {
-		return nil, h.missing(ctx, kind, id)
-	}
-	t := newTimeline()
-	t.Head = jsonform.Head(nil, &head, nil)
-	if after == 0 {
-		for _, p := range h.phaseOrder(ctx, kind) {
-			index(&t.Phases, t.names["phase"], p)
+// base returns after which record the log of a machine begins; 0 if its head is damaged.
+func (h *handler) base(ctx context.Context, head *savepoint.Head) uint64 {
+	_, base, _ := carry.Head(ctx, h.db, head.Kind, head.ID)
+	return min(base, head.Seq)
+}
+
+// outline adds the phases at even distances. It reports whether the machine keeps records.
+func (h *handler) outline(ctx context.Context, t *timeline, head *savepoint.Head) bool {
+	for i := range uint64(outlinePoints) {
+		seq, phase := t.Base+(head.Seq-t.Base)*i/outlinePoints, -1
+		for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: seq, To: seq + 1}) {
+			if errors.Is(err, savepoint.ErrUnsupported) {
+				return false
+			} else if err == nil {
+				phase = index(&t.Phases, t.names["phase"], rec.To)
+			}
 		}
+		t.Outline = append(t.Outline, phase)
 	}
-	if head.Seq > mostRecords {
-		after = max(after, head.Seq-mostRecords)
+	return true
+}
+
+// fill adds the records and snapshots after a record, up to t.To.
+func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, after uint64) error {
+	kind, id := head.Kind, head.ID
+	if t.After = after; after >= t.To {
+		return nil
 	}
-	if after >= head.Seq {
-		return t, nil
-	}
-	for rec, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: after}) {
+	for rec, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: after, To: t.To}) {
 		g, isGap := errors.AsType[*savepoint.GapError](err)
 		switch {
 		case isGap:
@@ -99,26 +136,25 @@ func (h *handler) timelineAfter(ctx context.Context, kind, id string, after uint
 		case errors.Is(err, savepoint.ErrCorrupt) && rec.Seq == 0: // the head is damaged: the records that are found are shown
 			t.Problem = plain(err)
 		case err != nil && rec.Seq == 0:
-			return nil, err
+			return err
 		default: // a record that the program cannot read has its Meta
 			t.add(&rec)
 		}
 	}
 	for s, err := range h.db.Snapshots(ctx, kind, id, savepoint.SnapshotRange{}) {
-		if err == nil && s.Err == nil && s.Seq > after {
+		if err == nil && s.Err == nil && s.Seq > after && s.Seq <= t.To {
+			if len(s.Tags) > 0 && s.Reason != "" {
+				t.Reasons[s.Seq] = s.Reason
+			}
 			t.Snapshots = append(t.Snapshots, s.Seq)
 		}
 	}
 	slices.Sort(t.Snapshots)
-	return t, nil
+	return nil
 }
 
 func (t *timeline) add(r *savepoint.AnyRecord) {
-	if n := len(t.Runs); n > 0 && t.Runs[n-1][1]+1 == r.Seq {
-		t.Runs[n-1][1] = r.Seq
-	} else {
-		t.Runs = append(t.Runs, [2]uint64{r.Seq, r.Seq})
-	}
+	t.Runs.add(r.Seq)
 	t.Event = append(t.Event, index(&t.Events, t.names["event"], jsonform.EventName(&r.Meta)))
 	t.Actor = append(t.Actor, index(&t.Actors, t.names["actor"], r.Actor))
 	t.Phase = append(t.Phase, index(&t.Phases, t.names["phase"], r.To))

@@ -74,7 +74,7 @@ var rules = []rule{
 	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/report"}},
 	{"encryption", []string{root + "/internal/textfile"}},
 	{"document", []string{root, root + "/internal/codec"}},
-	{"view", []string{root, root + "/internal/changes"}},
+	{"view", []string{root, root + "/internal/carry", root + "/internal/changes"}},
 	{"project", []string{root, root + "/internal/pace"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},
 	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record"}},
@@ -83,7 +83,7 @@ var rules = []rule{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/keystore", root + "/report", root + "/salvage",
 		root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/pgn", root + "/internal/record", root + "/internal/settings", root + "/internal/textfile", root + "/internal/when",
 	}},
-	{"inspect", []string{root, root + "/admin", root + "/report", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/when"}},
+	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/when"}},
 	{"examples/*", []string{root, root + "/cli", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
 	{"cmd/*", []string{root + "/cli"}},
 }

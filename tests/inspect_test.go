@@ -3,10 +3,12 @@ package savepoint_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/inspect"
 )
 
@@ -30,4 +32,29 @@ func TestDamage_Head_Inspected(t *testing.T) {
 	state := get("states?kind=ledger&id=b&at=12")
 	assert.Contains(t, state, `"problem":"`)
 	assert.Contains(t, state, `"event":"booked"`)
+}
+
+// TestDamage_Event_Inspected reads the report of a machine in quarantine, and ends the quarantine from the page.
+func TestDamage_Event_Inspected(t *testing.T) {
+	k := ledgerKind(5)
+	k.Strategy = savepoint.EventSourced
+	path := ledgers(t, k, nil, 12, "a")
+	spoil(t, path, "events", "a", 9)
+	db, s := reopen(t, path, k, nil)
+	page := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }, Actions: func(*http.Request) (string, bool) { return "", true }})
+	ask := func(method, address, body string) string {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(method, address, strings.NewReader(body))
+		r.Header.Set("Content-Type", "application/json")
+		page.ServeHTTP(w, r)
+		assert.Equal(t, http.StatusOK, w.Code, w.Body)
+		return w.Body.String()
+	}
+	_, err := s.Load(t.Context(), "a")
+	assert.ErrorIs(t, err, savepoint.ErrQuarantined)
+	assert.Regexp(t, `corrupt.*"since":.*"head":12,"good":8,"intact":3`, ask("GET", "/quarantine?kind=ledger&id=a", ""))
+	assert.Regexp(t, `(?s)"problem":.*"seq":12.*"damaged":\["`, ask("GET", "/download?kind=ledger&id=a", ""))
+	assert.Contains(t, ask("GET", "/days?all", ""), `"lost":1`)
+	ask("POST", "/action", `{"action":"revert","kind":"ledger","id":"a","at":8,"head":12,"reason":"a bad disk"}`)
+	assert.Empty(t, db.Quarantined())
+	assert.Equal(t, "{}\n", ask("GET", "/quarantine?kind=ledger&id=a", ""))
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
 )
 
 // A View shows the machines of a Store. V is what a player gets: a type of its own, so that a field that the state gets later stays hidden until
@@ -41,6 +42,13 @@ func (v *View[S, V]) At(ctx context.Context, id, viewer string, p savepoint.Poin
 	st, err := v.games.At(ctx, id, p)
 	return v.show(&st, viewer, err)
 }
+
+// Package inspect shows many states in a row as a player sees them, which At would replay one by one.
+func init() {
+	carry.View = func(v any) (string, any) { return v.(interface{ parts() (string, any) }).parts() }
+}
+
+func (v *View[S, V]) parts() (kind string, see any) { return v.games.Kind(), v.see }
 
 func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (savepoint.State[V], error) {
 	if err != nil {

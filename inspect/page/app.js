@@ -4,34 +4,44 @@ import { ask, address, onSilence } from './server.js';
 import { overview } from './overview.js';
 import { machines } from './machines.js';
 import { machine } from './machine.js';
+import { records } from './records.js';
+import { days } from './days.js';
 
-const views = { '': overview, machines, machine };
+const views = { '': overview, machines, machine, records, days };
 const nav = el('nav', { 'aria-label': 'Views' });
 const status = el('a', { class: 'status', href: address('') });
 const notice = el('p', { class: 'notice', role: 'status' });
 const main = el('main', {});
-const help = el('dialog', { class: 'help' });
+const help = el('dialog', { class: 'help', 'aria-label': 'Keys' });
 put(document.body,
 	el('header', {},
 		el('a', { class: 'brand', href: address(''), title: 'Overview' },
 			el('svg', { viewBox: '0 0 20 16', width: 20, height: 16, 'aria-hidden': 'true' },
 				el('path', { d: 'M1 8h18', class: 'rail' }), el('circle', { cx: 12, cy: 8, r: 4 })),
 			'savepoint'),
-		nav, el('a', { class: 'json', href: '', target: '_blank', title: 'What this page shows, as JSON', onclick: e => { e.target.href = location.href + (location.search ? '&' : '?') + 'json'; } }, 'JSON'), status),
+		nav, el('a', { class: 'json', href: '', target: '_blank', title: 'What this page shows, as JSON', onclick: e => { e.target.href = asJSON(); } }, 'JSON'),
+		el('a', { class: 'download', href: '', download: 'savepoint.json', title: 'Save as JSON', onclick: e => { e.target.href = shown.download?.() || asJSON(); } }, 'Download'), status),
 	notice, main, help);
 
-let shown = {};
+let shown = {}, leaving;
+
+const asJSON = () => location.pathname + (location.search ? location.search + '&' : '?') + 'json';
 
 // show shows the view of the address.
 function show() {
 	const name = location.pathname.slice(location.pathname.lastIndexOf('/') + 1);
 	const query = Object.fromEntries(new URLSearchParams(location.search));
 	shown.end?.();
+	document.querySelector('dialog.action')?.remove();
+	leaving?.abort();
+	const { signal } = (leaving = new AbortController());
+	const about = new Promise(done => { ask('', {}, signal).then(done, e => signal.aborted || put(notice, e.message)); }); // never comes for a view that was left
+	about.then(condition);
 	main.className = name || 'overview';
 	put(main);
-	shown = (views[name] || overview)(main, query, { name: title => { document.title = title ? title + ' · savepoint' : 'savepoint'; }, condition }) || {};
-	put(nav, [['', 'Overview'], ['machines', 'Machines']].map(([to, text]) =>
-		el('a', { href: address(to), 'aria-current': (to ? name.startsWith('machine') : !name) && 'page' }, text)));
+	shown = (views[name] || overview)(main, query, { name: title => { document.title = title ? title + ' · savepoint' : 'savepoint'; }, condition, about, visit: go }) || {};
+	put(nav, [['', 'Overview'], ['machines', 'Machines'], ['records', 'Records'], ['days', 'Days']].map(([to, text]) =>
+		el('a', { href: address(to), 'aria-current': to === (name === 'machine' ? 'machines' : name) && 'page' }, text)));
 }
 
 // condition shows the file and its health in the header.
@@ -44,7 +54,9 @@ function condition(o) {
 onSilence((since, why) => {
 	document.body.classList.toggle('silent', !!since);
 	put(notice, since && [el('i', { class: 'health failing' }), why ? 'Nothing new since ' + clock(since) + '. The server says: ' + why : 'The server has not answered since ' + clock(since) + '. This page goes on when it does.']);
-	if (!since) ask('').then(condition, () => {});
+	if (since) return;
+	ask('').then(condition, () => {});
+	shown.back?.();
 });
 
 function go(to) { history.pushState(null, '', to); show(); scrollTo(0, 0); }
@@ -52,20 +64,20 @@ function go(to) { history.pushState(null, '', to); show(); scrollTo(0, 0); }
 addEventListener('popstate', show);
 document.addEventListener('click', e => {
 	const a = e.target.closest?.('a[href]');
-	if (!a || e.defaultPrevented || e.button || e.metaKey || e.ctrlKey || e.shiftKey || a.target || a.origin !== location.origin) return;
+	if (!a || e.defaultPrevented || e.button || e.metaKey || e.ctrlKey || e.shiftKey || a.target || a.download || a.origin !== location.origin) return;
 	e.preventDefault();
 	go(a.href);
 });
 
 const keys = [
 	['← →', 'one move back or on'], ['⇧ ← →', 'ten moves'], ['Home End', 'the first move, the newest one'], ['Space', 'play, or stop'],
-	['C', 'compare with this move from here on'], ['+ −', 'zoom the timeline'], ['/', 'find a machine, or filter the moves'], ['G', 'the list of machines'], ['?', 'these keys'],
+	['C', 'compare with this move from here on'], ['+ −', 'zoom the timeline'], ['/', 'find a machine, or moves'], ['A', 'actions, where they are allowed'], ['G', 'the list of machines'], ['?', 'these keys'],
 ];
 put(help, el('h2', {}, 'Keys'), el('dl', {}, keys.map(([k, what]) => [el('dt', {}, k.split(' ').map(x => el('kbd', {}, x))), el('dd', {}, what)])),
-	el('form', { method: 'dialog' }, el('button', {}, 'Close')));
+	el('button', { onclick: () => help.close() }, 'Close'));
 
 addEventListener('keydown', e => {
-	if (e.metaKey || e.ctrlKey || e.altKey || help.open) return;
+	if (e.metaKey || e.ctrlKey || e.altKey || document.querySelector('dialog[open]')) return;
 	if (e.target.matches?.('input, select, textarea')) {
 		if (e.key === 'Escape') e.target.blur();
 		return;
@@ -78,4 +90,3 @@ addEventListener('keydown', e => {
 });
 
 show();
-if (main.className === 'machine') ask('').then(condition, () => {});

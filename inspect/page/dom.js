@@ -10,7 +10,7 @@ export function el(name, properties, ...children) {
 		if (value === undefined || value === null || value === false) continue;
 		if (key.startsWith('on')) e.addEventListener(key.slice(2), value);
 		else if (key === 'style') for (const [k, v] of Object.entries(value)) e.style.setProperty(k, v);
-		else if (svg || key === 'class' || key === 'role' || key === 'for' || key.includes('-')) e.setAttribute(key, value);
+		else if (svg || key === 'class' || key === 'role' || key === 'for' || key === 'list' || key.includes('-')) e.setAttribute(key, value);
 		else e[key] = value;
 	}
 	put(e, ...children);
@@ -74,6 +74,21 @@ export function colour(place) {
 export function soon(fn) {
 	let waits = 0;
 	return () => { waits ||= requestAnimationFrame(() => { waits = 0; fn(); }); };
+}
+
+// eventName returns the name of a record's event; that of the library's own ones is in brackets, as in the timeline.
+export const eventName = r => (r.event[0] === '_' ? '(' + (r.reason && r.reason !== 'created' ? r.reason : r.event.slice(1)) + ')' : r.event);
+
+// options fills a select with names, after a first entry for all of them. A value that is not among them is added: it still filters.
+export function options(select, all, names, value) {
+	return put(select, all && el('option', { value: '' }, all), [...new Set([...names, value])].filter(Boolean).map(n => el('option', { value: n, selected: n === value }, n)));
+}
+
+// walkLinks moves the focus through the links of a list, and reports whether the key was one for that.
+export function walkLinks(list, e) {
+	const links = [...list.querySelectorAll('a')], by = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1 }[e.key];
+	if (by) links[Math.max(0, Math.min(links.length - 1, links.indexOf(document.activeElement) + by))]?.focus();
+	return !!by;
 }
 
 export function dot(place) { return el('i', { class: 'dot', style: { background: colour(place) } }); }

@@ -1,6 +1,7 @@
 // The machines of the file: those with the newest records, or those whose ids begin with a text.
-import { el, put, number, ago, date, clock, dot } from './dom.js';
+import { el, put, number, ago, date, clock, dot, count, options, walkLinks } from './dom.js';
 import { ask, address, listen } from './server.js';
+import { whereField, noField } from './finder.js';
 
 export function row(m, phases, kinds) {
 	const to = address('machine', { kind: m.kind, id: m.id });
@@ -15,17 +16,17 @@ export const head = () => el('thead', {}, el('tr', {}, ['Machine', 'Phase', 'Mov
 
 const ages = [['', 'Any time'], ['within=10m', 'Last 10 minutes'], ['within=1h', 'Last hour'], ['within=24h', 'Last day'], ['idle=1h', 'Idle for an hour'], ['idle=24h', 'Idle for a day'], ['idle=720h', 'Idle for 30 days']];
 
-export function machines(main, query, { name, condition }) {
+export function machines(main, query, { name, condition, about }) {
 	name('Machines');
 	const id = el('input', { type: 'search', placeholder: 'Id begins with …', value: query.id || '', 'aria-label': 'Id begins with', autocomplete: 'off', spellcheck: false });
 	const kind = el('select', { 'aria-label': 'Kind' }), phase = el('select', { 'aria-label': 'Phase' });
-	const age = el('select', { 'aria-label': 'Newest record' }, ages.map(([value, text]) => el('option', { value }, text)));
-	const body = el('tbody', {}), foot = el('p', { class: 'foot' });
-	put(main, el('h1', { class: 'unseen' }, 'Machines'), el('div', { class: 'filters' }, id, kind, phase, age),
+	const age = el('select', { 'aria-label': 'Newest record' }, ages.map(([value, text]) => el('option', { value, selected: ['within=' + query.within, 'idle=' + query.idle].includes(value) }, text)));
+	const body = el('tbody', {}), foot = el('p', { class: 'foot', role: 'status' });
+	const where = whereField(query.where, 'Fields, such as Round=3', () => more(true));
+	put(main, el('h1', { class: 'unseen' }, 'Machines'), el('div', { class: 'filters' }, id, where.element, kind, phase, age),
 		el('table', { class: 'machines' }, head(), body), foot);
 
-	let kinds = [], next = '', asking = null, seen = new Set(), total = 0;
-	const options = (select, all, names, value) => put(select, el('option', { value: '' }, all), names.map(n => el('option', { value: n, selected: n === value }, n)));
+	let kinds = [], next = '', asking = null, seen = new Set(), total = 0, unread, unknown;
 	const phasesOf = name => kinds.find(k => k.name === name)?.phases.map(p => p.name) || [];
 	const choose = () => {
 		options(phase, 'All phases', [...new Set(kinds.filter(k => !kind.value || k.name === kind.value).flatMap(k => k.phases.map(p => p.name)))], phase.value || query.phase);
@@ -36,29 +37,34 @@ export function machines(main, query, { name, condition }) {
 		asking?.abort();
 		const mine = (asking = new AbortController());
 		const [by, value] = age.value.split('=');
-		const q = { id: id.value, kind: kind.value, phase: phase.value, [by || 'within']: value };
+		const q = { id: id.value, kind: kind.value, phase: phase.value, where: where.text(), [by || 'within']: value };
 		if (first) {
-			next = ''; seen = new Set();
-			history.replaceState(null, '', address('machines', { id: id.value, kind: kind.value, phase: phase.value }));
+			next = ''; seen = new Set(); unread = 0; unknown = null;
+			history.replaceState(null, '', address('machines', q));
 		}
 		try {
-			for (let found = 0, rounds = 0; found < 40 && rounds < 20; rounds++) {
+			for (let found = 0, rounds = 0; found < 40 && rounds < 100; rounds++) {
 				const a = await ask('machines', { ...q, next }, mine.signal);
 				const fresh = a.machines.filter(m => !seen.has(m.kind + '/' + m.id));
 				fresh.forEach(m => seen.add(m.kind + '/' + m.id));
 				const rows = fresh.map(m => row(m, phasesOf(m.kind), kinds.length > 1));
 				first && rounds === 0 ? put(body, rows) : body.append(...rows);
+				unread += a.unread;
+				unknown = a.unknown.filter(n => !unknown || unknown.includes(n));
 				found += fresh.length;
 				if (!(next = a.next)) break;
 				put(foot, 'Searching …');
 			}
-			put(foot, next ? el('button', { onclick: () => more() }, 'More') : seen.size ? number(seen.size) + (id.value || phase.value || age.value ? ' found' : ' machines') : 'No machine matches.');
+			put(foot, next ? el('button', { onclick: () => more() }, 'More') : seen.size ? number(seen.size) + (id.value || phase.value || age.value || q.where ? ' found' : ' machines') : noField(unknown) || 'No machine matches.',
+				unread > 0 && el('small', {}, count(unread, 'machine'), ' left out: the newest state cannot be rebuilt here.'));
 			asking = null;
 		} catch (e) {
-			if (e.name !== 'AbortError') put(foot, el('span', { class: 'bad' }, e.message));
+			if (mine.signal.aborted) return;
+			if (first) put(body);
+			put(foot, el('span', { class: 'bad' }, e.message));
 		}
 	};
-	ask('').then(o => {
+	about.then(o => {
 		kinds = o.kinds;
 		total = kinds.reduce((n, k) => n + k.machines, 0);
 		id.placeholder = 'Id begins with … (' + number(total) + ' machines)';
@@ -76,14 +82,10 @@ export function machines(main, query, { name, condition }) {
 	if (query.find) id.focus();
 	const unlisten = listen(() => address('live'), { overview: condition });
 	return {
-		end: () => { unlisten(); watch.disconnect(); asking?.abort(); },
+		end: () => { clearTimeout(typing); unlisten(); watch.disconnect(); asking?.abort(); },
 		key(e) {
-			const links = [...body.querySelectorAll('a')], at = links.indexOf(document.activeElement);
 			if (e.key === '/') id.focus();
-			else if (e.key === 'ArrowDown' || e.key === 'j') links[Math.min(at + 1, links.length - 1)]?.focus();
-			else if (e.key === 'ArrowUp' || e.key === 'k') links[Math.max(at - 1, 0)]?.focus();
-			else return false;
-			return true;
+			return e.key === '/' || walkLinks(body, e);
 		},
 	};
 }

@@ -1,22 +1,25 @@
 // What the database does now, what it holds, and whether it is well.
 import { el, put, number, count, bytes, span, ago, dot, colour } from './dom.js';
-import { ask, address, listen } from './server.js';
+import { address, listen } from './server.js';
 import { plot } from './plot.js';
+import { act } from './actions.js';
 import { head, row } from './machines.js';
 
 let samples = []; // they stay while another view is shown
 
-export function overview(main, _, { name, condition }) {
+export function overview(main, _, { name, condition, about }) {
 	name();
 	const writes = figure('Writes a second'), latency = figure('Until on disk', 'p50', 'p99');
 	const kinds = el('div', {}), facts = el('dl', { class: 'facts' }), health = el('div', { class: 'reasons' }), latest = el('tbody', {});
+	const backup = el('button', { name: 'backup', hidden: true, onclick: () => act() }, 'Back up now …');
+	about.then(o => { backup.hidden = !o.actions; });
 	put(main, el('h1', { class: 'unseen' }, 'Overview'),
 		el('section', { class: 'figures' }, writes.element, latency.element),
 		el('div', { class: 'columns' },
 			el('div', {},
 				el('section', {}, el('h2', {}, 'Machines by phase'), kinds),
 				el('section', {}, el('h2', {}, 'Latest', el('a', { href: address('machines') }, 'All machines')), el('table', { class: 'machines' }, head(), latest))),
-			el('aside', {}, health, facts)));
+			el('aside', {}, health, facts, backup)));
 
 	const show = o => {
 		condition(o);
@@ -31,15 +34,23 @@ export function overview(main, _, { name, condition }) {
 		writes.show([samples.map(s => s.writes)], [number(last.writes)], number);
 		latency.show([samples.map(s => s.p99), samples.map(s => s.p50)], [last.writes ? span(last.p50 / 1000) : '–', last.writes ? span(last.p99 / 1000) : '–'], v => span(v / 1000));
 	};
-	const newest = () => ask('machines', { n: 11 }).then(a => put(latest, a.machines.slice(0, 11).map(m => row(m, places(m.kind)))), () => {});
 	let known = {};
 	const places = k => known[k] || [];
 	const remember = o => { known = Object.fromEntries(o.kinds.map(k => [k.name, k.phases.map(p => p.name)])); };
 	draw();
 	return { end: listen(() => address('live'), {
-		overview: o => { remember(o); show(o); newest(); },
+		overview: o => { remember(o); renew(() => show(o)); },
+		latest: list => renew(() => put(latest, list.map(m => row(m, places(m.kind))))),
 		sample: s => { samples = samples.slice(-179).concat(s); draw(); },
 	}) };
+}
+
+// renew keeps the focus on a link while draw replaces it; if the link is gone, on the one that has its place. A link that is being clicked stays.
+function renew(draw) {
+	if (document.querySelector('main a:active')) return;
+	const links = () => [...document.querySelectorAll('main a')], focused = document.activeElement, place = links().indexOf(focused);
+	draw();
+	if (!focused.isConnected) (links().find(a => a.href === focused.href) || links()[place])?.focus({ preventScroll: true });
 }
 
 // figure is a plot with the newest values above it.
@@ -73,7 +84,7 @@ function factsOf(o) {
 		fact('Backup', b.continuous ? 'continuous' : b.newest ? ago(b.newest) : 'none since the start', b.error || (b.continuous && (b.behind_seconds ? span(b.behind_seconds) + ' behind' : 'up to date')), b.error),
 		fact('Damage', o.scrub.damaged ? count(o.scrub.damaged, 'value') : 'none found', o.scrub.ended ? 'read ' + ago(o.scrub.ended) : 'not read to the end yet', o.scrub.damaged > 0),
 		fact('Quarantine', o.quarantined.length ? count(o.quarantined.length, 'machine') : 'empty', null, o.quarantined.length > 0),
-		o.quarantined.slice(0, 5).map(q => el('dd', { class: 'wide' }, el('a', { href: address('machine', { kind: q.kind, id: q.id }) }, q.id), el('small', {}, q.cause))),
+		o.quarantined.slice(0, 50).map((q, i) => el('dd', { class: 'wide' }, el('a', { href: address('machine', { kind: q.kind, id: q.id }) }, q.id), i < 3 && el('small', {}, q.cause))),
 		fact('Running', span(o.uptime_seconds)),
 	];
 }

@@ -30,7 +30,7 @@ export function plot(label, low) {
 }
 
 // ceiling returns the next of 1, 2 and 5 with zeros.
-function ceiling(n) {
+export function ceiling(n) {
 	const ten = 10 ** Math.floor(Math.log10(n));
 	return [1, 2, 5, 10].find(f => f * ten >= n * 0.999) * ten;
 }

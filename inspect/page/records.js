@@ -1,58 +1,76 @@
-// The list of a game's records. Only the rows that can be seen are elements, so that it may have any length.
-import { el, put, number, span, colour, soon } from './dom.js';
+// The records of all machines, the newest first.
+import { el, put, number, count, date, clock, dot, eventName, options, walkLinks } from './dom.js';
+import { ask, address, listen } from './server.js';
+import { text } from './state.js';
 
-const height = 26;
+export function records(main, query, { name, condition, about }) {
+	name('Records');
+	const select = (name, label) => el('select', { name, 'aria-label': label });
+	const input = (name, label, example) => el('input', { type: 'search', name, value: query[name] || '', 'aria-label': label, placeholder: label + (example ? ': ' + example : ''),
+		title: example && 'How long ago, such as 10m or 2d, or a date or time in UTC', autocomplete: 'off', spellcheck: false });
+	const kind = select('kind', 'Kind'), event = select('event', 'Event'), from = select('from', 'Phase before'), to = select('to', 'Phase after'), id = input('id', 'Machine');
+	const fields = [kind, id, event, input('actor', 'Actor'), from, to, options(select('origin', 'Origin'), 'Any origin', ['user', 'system', 'timeout', 'recovery', 'admin'], query.origin),
+		input('tag', 'Tag'), input('correlation', 'Correlation'), input('since', 'Since', '2h'), input('until', 'Until', '10m')];
+	const body = el('tbody', {}), foot = el('span', { role: 'status' }), button = el('button', { hidden: true, onclick: () => more() }, 'More');
+	let kinds = [], next = '', asking, typing, damaged;
+	put(main, el('h1', { class: 'unseen' }, 'Records'),
+		el('div', { class: 'filters', role: 'search', oninput: e => { if (e.target === kind) choose(filters()); clearTimeout(typing); typing = setTimeout(more, 250, true); } }, fields),
+		el('table', { class: 'machines log' }, el('thead', {}, el('tr', {}, ['Machine and move', 'Event', 'Actor', 'Phase', 'Data', 'Time'].map(t => el('th', { class: t === 'Time' && 'n' }, t)))), body),
+		el('p', { class: 'foot' }, button, foot));
 
-export class Records {
-	constructor(seek, filter) {
-		this.draw = soon(() => this.paint());
-		this.events = el('select', { 'aria-label': 'Event', onchange: filter });
-		this.actors = el('select', { 'aria-label': 'Actor', onchange: filter });
-		this.rows = el('div', { class: 'rows' });
-		this.scroll = el('div', { class: 'scroll', tabIndex: 0, onscroll: () => this.draw() }, this.rows);
-		this.element = el('section', { class: 'records', 'aria-label': 'Moves' }, el('div', { class: 'filters' }, this.events, this.actors), this.scroll);
-		this.rows.addEventListener('click', e => { const r = e.target.closest('[data-i]'); if (r) seek(+r.dataset.i); });
-		this.sizes = new ResizeObserver(() => this.draw());
-		this.sizes.observe(this.scroll);
+	const filters = () => Object.fromEntries(fields.map(f => [f.name, f.value]));
+
+	function choose(values) {
+		const chosen = kinds.filter(k => !kind.value || k.name === kind.value), phases = chosen.flatMap(k => k.phases.map(p => p.name));
+		options(event, 'All events', chosen.flatMap(k => k.events || []), values.event);
+		options(from, 'From phase', phases, values.from);
+		options(to, 'To phase', phases, values.to);
 	}
 
-	end() { this.sizes.disconnect(); }
-
-	// set shows the records that match, and the one at a place in the middle if it is out of sight.
-	set(game, at) {
-		const options = (select, all, names) => {
-			if (select.options.length === names.length + 1) return;
-			const value = select.value;
-			put(select, el('option', { value: '' }, all), names.map((n, i) => el('option', { value: i, selected: String(i) === value }, n || 'nobody')));
-		};
-		options(this.events, 'All events', game.events);
-		options(this.actors, 'All actors', game.actors);
-		this.reveal ||= at !== this.at;
-		this.game = game; this.at = at;
-		this.list = game.match ? [...game.match.keys()].filter(i => game.match[i]) : null;
-		const n = this.list ? this.list.length : game.seq.length;
-		this.rows.style.height = n * height + 'px';
-		this.draw();
+	function row(r) {
+		const data = [r.large ? 'too long for this list' : r.event[0] !== '_' && Object.keys(r.data ?? {}).length > 0 && text(r.data), r.because || r.error].filter(Boolean).join(' · ');
+		return el('tr', {},
+			el('td', { class: 'id' }, el('a', { href: address('machine', { kind: r.kind, id: r.id, at: r.seq }) }, el('span', {}, r.id), el('small', {}, number(r.seq))), !kind.value && el('small', {}, r.kind)),
+			el('td', {}, eventName(r)), el('td', {}, r.actor), el('td', {}, r.to && [dot(kinds.find(k => k.name === r.kind)?.phases.findIndex(p => p.name === r.to) ?? -1), r.to]),
+			el('td', {}, data), el('td', { class: 'n' }, date(r.time) !== date(Date.now()) && el('small', {}, date(r.time)), clock(r.time)));
 	}
 
-	paint() {
-		const g = this.game;
-		if (!g) return;
-		const seen = this.scroll.clientHeight;
-		if (this.reveal && seen) {
-			const top = (this.list ? this.list.findIndex(i => i >= this.at) : this.at) * height;
-			if (top < this.scroll.scrollTop + height || top + 2 * height > this.scroll.scrollTop + seen) this.scroll.scrollTop = top - seen / 2 + height;
-			this.reveal = false;
+	async function more(first) {
+		asking?.abort();
+		const { signal } = (asking = new AbortController());
+		if (first) {
+			next = ''; damaged = [];
+			history.replaceState(null, '', address('records', filters()));
+			put(body);
+			put(foot, 'Searching …');
+			button.hidden = true;
 		}
-		const first = Math.max(0, Math.floor(this.scroll.scrollTop / height) - 2), n = this.list ? this.list.length : g.seq.length;
-		const last = Math.min(n, first + Math.ceil(seen / height) + 5), rows = [];
-		for (let r = first; r < last; r++) {
-			const i = this.list ? this.list[r] : r, problem = g.problems.get(g.seq[i]);
-			rows.push(el('div', { class: (i === this.at ? 'row now' : 'row') + (problem ? ' bad' : ''), 'data-i': i, style: { top: r * height + 'px' } },
-				el('span', { class: 'n' }, number(g.seq[i])), el('i', { style: { background: problem ? 'var(--bad)' : colour(g.phase[i]) } }),
-				el('span', { class: 'event' }, problem || g.events[g.event[i]]), el('span', { class: 'actor' }, problem ? '' : g.actors[g.actor[i]]),
-				el('span', { class: 'n took' }, i && !problem ? '+' + span(Math.max(0, g.time[i] - g.time[i - 1]) / 1e6) : '')));
+		try {
+			const a = await ask('records', { ...filters(), next }, signal), rows = a.records.map(row);
+			body.append(...rows);
+			if (!first) rows[0]?.querySelector('a').focus({ preventScroll: true });
+			damaged.push(...a.damaged);
+			button.hidden = !(next = a.next);
+			put(foot, !next && (body.rows.length ? count(body.rows.length, 'record') : 'No record matches.'), damaged.length > 0 && el('small', { class: 'bad' }, count(damaged.length, 'record'), ' cannot be read: ', damaged[0]));
+		} catch (e) {
+			if (!signal.aborted) put(foot, el('span', { class: 'bad' }, e.message));
 		}
-		put(this.rows, rows);
 	}
+
+	about.then(o => {
+		kinds = o.kinds;
+		options(kind, kinds.length !== 1 && 'All kinds', kinds.map(k => k.name), query.kind);
+		kind.hidden = kind.options.length < 2;
+		choose(query);
+		more(true);
+	});
+	const unlisten = listen(() => address('live'), { overview: condition });
+	return {
+		end() { clearTimeout(typing); unlisten(); asking?.abort(); },
+		download: () => address('download', filters()),
+		key(e) {
+			if (e.key === '/') id.focus();
+			return e.key === '/' || walkLinks(body, e);
+		},
+	};
 }

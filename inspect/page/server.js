@@ -32,12 +32,25 @@ export async function ask(view, query = {}, signal) {
 			if (signal?.aborted) throw e;
 			continue;
 		}
-		return answer(r, text);
+		if (r.status < 502 || r.status > 504) return answer(r, text); // otherwise its database is closed, or a proxy waits for it too
+		try { answer(r, text); } catch (e) { lost(e.message); }
 	}
 }
 
+// post sends an action, once: a second time could do it twice.
+export async function post(action) {
+	let r, text;
+	try {
+		r = await fetch(address('action'), { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(action) });
+		text = await r.text();
+	} catch {
+		throw new Error('The server did not answer.' + (action.dry_run ? '' : ' It may have done it: look before you try again.'));
+	}
+	return answer(r, text);
+}
+
 // recordAt returns the number of the record that an address names, which may name a time.
-export const recordAt = async (kind, id, at) => (at && isNaN(at) ? (await ask('machine', { kind, id, at })).seq : at);
+export const recordAt = async (kind, id, at) => (at && !/^\d+$/.test(at) ? (await ask('machine', { kind, id, at })).seq : at);
 
 function answer(r, text) {
 	let a;
@@ -91,7 +104,7 @@ async function hear(to, events, signal) {
 			text = messages.pop();
 			for (const m of messages) {
 				const [, name, data] = m.match(/^event: (.*)\ndata: (.*)$/s);
-				queueMicrotask(() => events[name]?.(JSON.parse(data))); // an error of the page is none of the stream
+				queueMicrotask(() => signal.aborted || events[name]?.(JSON.parse(data))); // an error of the page is none of the stream
 			}
 		}
 	} finally {

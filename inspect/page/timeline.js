@@ -10,9 +10,9 @@ export class Timeline {
 		this.draw = soon(() => this.paint());
 		this.canvas = el('canvas', {});
 		this.tip = el('div', { class: 'tip', hidden: true });
-		this.element = el('div', { class: 'timeline', role: 'slider', tabIndex: 0, 'aria-label': 'Move' }, this.canvas, this.tip);
+		this.element = el('div', { class: 'timeline', role: 'slider', tabIndex: 0, 'aria-label': 'Move', 'aria-valuenow': 0 }, this.canvas, this.tip);
 		this.element.addEventListener('pointerdown', e => {
-			if (e.button) return;
+			if (e.button || !this.game) return;
 			this.element.setPointerCapture(e.pointerId);
 			this.inStrip = this.long() && e.offsetY < strip + 4;
 			this.drag = true;
@@ -27,7 +27,7 @@ export class Timeline {
 			if (e.ctrlKey) this.scale(e.deltaY < 0 ? 1 : -1);
 			else this.move((e.deltaX || e.deltaY) / this.cell);
 		}, { passive: false });
-		this.sizes = new ResizeObserver(() => this.draw());
+		this.sizes = new ResizeObserver(() => { this.reveal = true; this.draw(); });
 		this.sizes.observe(this.element);
 		this.theme = matchMedia('(prefers-color-scheme: dark)');
 		this.theme.addEventListener('change', this.draw);
@@ -38,6 +38,7 @@ export class Timeline {
 	// set shows a game at a place, with the place that it is compared with or -1. Places are indexes of game.seq.
 	set(game, at, base) {
 		const moved = this.at !== at || this.game !== game;
+		if (this.game !== game) this.laned = this.stripOf = this.from = undefined;
 		Object.assign(this, { game, at, base });
 		this.lanes();
 		if (moved && !(this.drag && !this.inStrip)) this.reveal = true;
@@ -179,7 +180,7 @@ export class Timeline {
 		while (step * this.cell < 90) step *= step % 3 ? 5 : 2;
 		c.fillStyle = ink('--faint');
 		for (let i = Math.max(0, Math.floor(this.from)); i < Math.min(n, this.from + this.fit); i++) {
-			if (g.seq[i] % step === 0 && [this.at, this.base].every(l => l < 0 || Math.abs(x(i) - x(l)) > 44) && x(i) < this.width - 30) c.fillText(number(g.seq[i]), x(i), y + 8);
+			if (g.seq[i] % step === 0 && [this.at, this.base].every(l => l < 0 || Math.abs(x(i) - x(l)) > 56) && x(i) < this.width - 30) c.fillText(number(g.seq[i]), x(i), y + 8);
 		}
 		c.fillStyle = ink('--muted');
 		for (const s of g.snapshots) { // a diamond

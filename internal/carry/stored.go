@@ -10,6 +10,7 @@ import (
 // Stored is what a database has of the value that a loop over DB.States or DB.Events is at. A document tells less: not the order of fields, for example.
 type Stored struct {
 	State  []byte          // encoded, as the newest version of the kind has it
+	Typed  any             // the same as a *S, which is lent; nil if the kind is not registered
 	Record record.Envelope // as it was stored
 }
 
@@ -32,7 +33,12 @@ var (
 	Head func(ctx context.Context, db any, kind, id string) (head any, base uint64, err error)
 	// Engine returns where the machines are, decrypted, for what copies them as they are stored.
 	Engine func(db any) engine.Engine
+	// Store returns the *savepoint.Store[S] of a kind, nil if it is not registered.
+	Store func(db any, kind string) any
 )
+
+// View returns the kind of a *view.View[S, V], and its func(*S, string) V. Package view sets it.
+var View func(v any) (kind string, see any)
 
 // Errors are the errors of the root package that a client of the admin socket can tell apart. Their order is part of the protocol.
 var Errors []error

@@ -1,0 +1,289 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"mime"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/report"
+)
+
+const (
+	mostActionBytes  = 16 << 10
+	mostReasonBytes  = 1000
+	shownDifferences = 10
+	snapshotTag      = "inspect" // keeps a snapshot, and so its reason, from being pruned
+)
+
+// store has the methods of a *savepoint.Store[S] that do not depend on S.
+type store interface {
+	Snapshot(ctx context.Context, id string, opts ...savepoint.WriteOption) (savepoint.SnapshotInfo, error)
+	Fork(ctx context.Context, id string, p savepoint.Point, newID string, opts ...savepoint.WriteOption) (savepoint.Head, error)
+	Recover(ctx context.Context, id string, o savepoint.RecoverOptions) (*report.Recover, error)
+	Mark(ctx context.Context, id string, seq uint64, problem error, opts ...savepoint.WriteOption) (savepoint.Head, error)
+	Rebuild(ctx context.Context, id string, o savepoint.RebuildOptions) (*report.Rebuild, error)
+}
+
+// action is a request to change the database, or to say what that would do.
+type action struct {
+	Action string `json:"action"`
+	DryRun bool   `json:"dry_run"`
+	Reason string `json:"reason"`
+	Kind   string `json:"kind"`
+	ID     string `json:"id"`
+	At     uint64 `json:"at"`
+	NewID  string `json:"new_id"`
+	Head   uint64 `json:"head"` // of revert: the newest record that the user has seen
+
+	h     *handler
+	actor string
+	store store
+	head  savepoint.Head
+}
+
+// outcome is what an action has done, or would do.
+type outcome struct {
+	Text        string   `json:"text"`
+	Differences []string `json:"differences,omitempty"` // from the newest state, the first ones
+	Head        uint64   `json:"head,omitempty"`        // the newest record before the action
+}
+
+func said(format string, args ...any) outcome { return outcome{Text: fmt.Sprintf(format, args...)} }
+
+var actions = map[string]struct {
+	do func(*action, context.Context) (outcome, error)
+
+	machine, at bool // what it needs
+}{
+	"snapshot": {(*action).snapshot, true, false},
+	"fork":     {(*action).fork, true, true},
+	"revert":   {(*action).revert, true, true},
+	"mark":     {(*action).mark, true, true},
+	"rebuild":  {(*action).rebuild, true, false},
+	"backup":   {(*action).backup, false, false},
+}
+
+func (h *handler) action(w http.ResponseWriter, r *http.Request) error {
+	ctx := r.Context()
+	a, err := h.actionOf(w, r)
+	if err != nil {
+		return err
+	}
+	what, ok := actions[a.Action]
+	switch {
+	case !ok:
+		return wrongf("there is no action %.30q: use one of %s", a.Action, strings.Join(slices.Sorted(maps.Keys(actions)), ", "))
+	case !a.DryRun && strings.TrimSpace(a.Reason) == "":
+		return wrongf("the reason is missing: say why, for those who read the history")
+	case len(a.Reason) > mostReasonBytes:
+		return wrongf("the reason has %d bytes: use at most %d", len(a.Reason), mostReasonBytes)
+	case !what.at && a.At != 0:
+		return wrongf("%s is of the newest state: leave out at", a.Action)
+	}
+	if what.machine {
+		if a.head, ok = h.head(ctx, a.Kind, a.ID); !ok {
+			return h.missing(ctx, a.Kind, a.ID)
+		}
+		if a.store, ok = carry.Store(h.db, a.Kind).(store); !ok {
+			return fmt.Errorf("%w: kind %.60q is not registered: use the page of a program that has its types", savepoint.ErrUnsupported, a.Kind)
+		}
+	}
+	if what.at && (a.At == 0 || a.At > a.head.Seq) {
+		return wrongf("at is %d: use a move from 1 to %d", a.At, a.head.Seq)
+	}
+	out, err := what.do(a, ctx)
+	if err != nil {
+		return err
+	}
+	if out.Head = a.head.Seq; !a.DryRun {
+		h.newest.forget()
+	}
+	return writeJSON(w, out)
+}
+
+// actionOf reads a request of somebody who may act. Two checks keep other sites out, each of them enough: browsers say where a request comes from, and they send
+// JSON to another site only if that agrees beforehand, which this one never does.
+func (h *handler) actionOf(w http.ResponseWriter, r *http.Request) (*action, error) {
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		return nil, refusef(http.StatusMethodNotAllowed, "use POST for an action")
+	}
+	if err := new(http.CrossOriginProtection).Check(r); err != nil {
+		return nil, refusef(http.StatusForbidden, "other sites cannot act here: %w", err)
+	}
+	a, ok := &action{h: h}, false
+	if h.actor != nil {
+		a.actor, ok = h.actor(r)
+	}
+	if !ok {
+		return nil, refusef(http.StatusForbidden, "you may only look: inspect.Options.Actions says who may act")
+	}
+	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
+		return nil, refusef(http.StatusUnsupportedMediaType, "send the action with Content-Type: application/json")
+	}
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, mostActionBytes))
+	d.DisallowUnknownFields() // a dry_run that is misspelled must not act
+	if err := d.Decode(a); err != nil {
+		return nil, wrongf("the action cannot be read: %w; send a JSON object of at most %d bytes", err, mostActionBytes)
+	}
+	if d.More() {
+		return nil, wrongf("something follows the action: send one at a time")
+	}
+	return a, nil
+}
+
+func (a *action) options() []savepoint.WriteOption {
+	return []savepoint.WriteOption{savepoint.By(a.actor), savepoint.Because(a.Reason), savepoint.OriginAdmin}
+}
+
+// signed is the reason for where no actor is stored.
+func (a *action) signed() string {
+	if a.actor == "" {
+		return a.Reason
+	}
+	return a.Reason + " (" + a.actor + ")"
+}
+
+func (a *action) snapshot(ctx context.Context) (outcome, error) {
+	reason := a.signed()
+	for s := range a.h.db.Snapshots(ctx, a.Kind, a.ID, savepoint.SnapshotRange{}) {
+		if s.Seq == a.head.Seq && len(s.Tags) > 0 && s.Reason != "" { // the new snapshot replaces it
+			reason = s.Reason + "; " + reason
+		}
+	}
+	if a.DryRun {
+		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
+		return said("Stores the newest state, now that after move %d, as a snapshot that is not pruned. The game does not change.", a.head.Seq), err
+	}
+	s, err := a.store.Snapshot(ctx, a.ID, savepoint.Because(reason), savepoint.Tag(snapshotTag))
+	return said("The state after move %d is stored as a snapshot.", s.Seq), err
+}
+
+func (a *action) fork(ctx context.Context) (outcome, error) {
+	if _, err := a.h.docAt(ctx, a.Kind, a.NewID, savepoint.Latest()); errors.Is(err, savepoint.ErrBadID) {
+		return outcome{}, wrongf("the new id: %s", plain(err))
+	}
+	if _, taken := a.h.head(ctx, a.Kind, a.NewID); taken {
+		return outcome{}, refusef(http.StatusConflict, "there is a machine %q already: choose another id", a.NewID)
+	}
+	if a.DryRun {
+		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.At))
+		return said("Makes the machine %q, which begins with the state after move %d. This game does not change.", a.NewID, a.At), err
+	}
+	_, err := a.store.Fork(ctx, a.ID, savepoint.AtSeq(a.At), a.NewID, a.options()...)
+	return said("%q begins with the state after move %d.", a.NewID, a.At), err
+}
+
+// revert is a recovery, so that it also ends a quarantine.
+func (a *action) revert(ctx context.Context) (outcome, error) {
+	if a.DryRun {
+		return a.wouldRevert(ctx)
+	}
+	if a.Head == 0 {
+		return outcome{}, wrongf("head is missing: pass that of the dry run, so that no move is taken back unseen")
+	}
+	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), IfSeq: a.Head, Reason: a.Reason, Actor: a.actor})
+	if c, ok := errors.AsType[*savepoint.ConflictError](err); ok {
+		err = refusef(http.StatusConflict, "the game has gone on to move %d, and nothing was changed: look again at what would be taken back", c.Have)
+	}
+	return said("The game is back at the state after move %d, stored as move %d.", a.At, r.Restored), err
+}
+
+func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
+	then, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.At))
+	if err != nil {
+		return outcome{}, err
+	}
+	moves := fmt.Sprintf("moves %d to %d", a.At+1, a.head.Seq)
+	switch a.head.Seq - a.At {
+	case 0:
+		return outcome{}, wrongf("move %d is the newest one: go to an earlier move first", a.At)
+	case 1:
+		moves = fmt.Sprint("move ", a.head.Seq)
+	}
+	out := said("Takes back %s: the game goes on from the state after move %d. Nothing is removed from the history.", moves, a.At)
+	if now, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.head.Seq)); err == nil { // in quarantine there is none
+		out.Differences = codec.Diff(map[string]any(now.Value), map[string]any(then.Value), shownDifferences)
+	}
+	return out, nil
+}
+
+func (a *action) mark(ctx context.Context) (outcome, error) {
+	if a.DryRun {
+		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
+		return said("Adds a record which says that move %d led to an error, with your reason as its text. The state does not change.", a.At), err
+	}
+	_, err := a.store.Mark(ctx, a.ID, a.At, errors.New(a.Reason), a.options()...)
+	return said("Move %d is marked.", a.At), err
+}
+
+func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
+	r, err := a.store.Rebuild(ctx, a.ID, savepoint.RebuildOptions{DryRun: a.DryRun, Reason: a.Reason, Actor: a.actor})
+	const would = "Replays the game up to move %d with the rules of the running program, and replaces its snapshots. "
+	switch {
+	case err != nil:
+	case a.DryRun && len(r.Differences) == 0:
+		out = said(would+"The state stays the same.", r.Head)
+	case a.DryRun:
+		out = said(would+"The state changes.", r.Head)
+	case r.Rebuilt > 0:
+		out = said("The rebuilt state is stored as move %d.", r.Rebuilt)
+	default: // no record has the reason
+		a.Reason = "rebuilt: " + a.Reason
+		if _, err := a.snapshot(ctx); err != nil {
+			return out, fmt.Errorf("the game is rebuilt, but the reason is not stored: %w", err)
+		}
+		out = said("The rebuilt state is the same. It is stored as a snapshot.")
+	}
+	out.Differences = r.Differences
+	return out, err
+}
+
+func (a *action) backup(ctx context.Context) (outcome, error) {
+	db := a.h.db
+	if _, ok := contract.As[engine.Backuper](carry.Engine(db)); !ok {
+		return outcome{}, fmt.Errorf("%w: the database is not in a file, so there is nothing to copy", savepoint.ErrUnsupported)
+	}
+	dir, err := filepath.Abs(cmp.Or(a.h.backups, filepath.Dir(db.Path())))
+	if err == nil {
+		_, err = os.Stat(dir)
+	}
+	if err != nil {
+		return outcome{}, fmt.Errorf("inspect.Options.BackupDirectory: make the directory, or mount its disk: %w", err)
+	}
+	if a.DryRun {
+		return said("Copies the database, up to %.1f MB, to a new file in %s, with your reason in a text file beside it. Games go on meanwhile.", float64(db.Stats().FileBytes)/1e6, dir), nil
+	}
+	path := filepath.Join(dir, filepath.Base(db.Path())+time.Now().UTC().Format(".20060102-150405.000")+".backup")
+	note, err := os.OpenFile(path+".txt", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // first: it claims the name
+	if err != nil {
+		return outcome{}, err
+	}
+	_, err = fmt.Fprintln(note, a.signed())
+	var r engine.BackupReport
+	if err = errors.Join(err, note.Sync(), note.Close()); err == nil {
+		r, err = db.BackupFile(ctx, path)
+	}
+	if err != nil {
+		return outcome{}, errors.Join(err, os.Remove(note.Name()))
+	}
+	if r.Damaged > 0 {
+		return said("The backup is %s. It has the %d damaged values of the database as they are.", path, r.Damaged), nil
+	}
+	return said("The backup is %s.", path), nil
+}

@@ -1,0 +1,179 @@
+package inspect_test
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/inspect"
+)
+
+func operator(*http.Request) (string, bool) { return "operator", true }
+
+// post sends the fields of an action as the page does. It is of the machine a, unless they name another.
+func post(h http.Handler, fields string, headers ...string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(http.MethodPost, "http://localhost/x/action", strings.NewReader(`{"kind":"tables","id":"a",`+fields+`}`))
+	r.RemoteAddr = "127.0.0.1:9"
+	r.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	return w
+}
+
+type outcome struct {
+	Text        string
+	Differences []string
+	Head        uint64
+}
+
+// everything is what the page shows of all records, and of the snapshots of a.
+func everything(db *savepoint.DB) string {
+	h := inspect.Handler(db, inspect.Options{})
+	return get(h, "download").Body.String() + get(h, "timeline", "kind", "tables", "id", "a").Body.String()
+}
+
+// program opens a file as a program whose bets are event. It takes no snapshots.
+func program(t testing.TB, path string, event savepoint.Event[Table]) (*savepoint.Store[Table], http.Handler) {
+	db := must(savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced}))
+	t.Cleanup(func() { _ = db.Close() })
+	return must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": event}})), inspect.Handler(db, inspect.Options{Actions: operator})
+}
+
+func TestAction_Each(t *testing.T) {
+	for _, c := range []struct {
+		fields, would, id, stored string
+		pot                       int
+	}{
+		{`"action":"snapshot"`, "move 4", "a", `"reasons":{"4":"<why> \(operator\)"}`, 10},
+		{`"action":"rebuild"`, "stays the same", "a", `"reasons":{"4":"rebuilt: <why> \(operator\)"}`, 10},
+		{`"action":"fork","at":2,"new_id":"b"`, `"b"`, "b", `"actor":"operator".*"reason":"forked","because":"<why>"`, 3},
+		{`"action":"revert","at":2,"head":4`, "moves 3 to 4", "a", `"actor":"operator".*"reason":"restored","because":"<why>"`, 3},
+		{`"action":"mark","at":2`, "move 2", "a", `"actor":"operator","origin":"admin".*"marked":2,"error":"<why>"`, 10},
+	} {
+		db, s := tables(t)
+		bet(t, s, "a", 4)
+		h, before := inspect.Handler(db, inspect.Options{Actions: operator}), everything(db)
+		assert.Contains(t, answer[outcome](t, post(h, c.fields+`,"dry_run":true`)).Text, c.would)
+		assert.Contains(t, post(h, c.fields+`,"reason":" "`).Body.String(), "the reason is missing")
+		assert.Equal(t, before, everything(db), c.fields)
+		answer[outcome](t, post(h, c.fields+`,"reason":"<why>"`))
+		assert.Regexp(t, c.stored, everything(db))
+		assert.Equal(t, c.pot, must(s.Load(t.Context(), c.id)).Value.Pot, c.fields)
+	}
+}
+
+func TestAction_SnapshotTwice(t *testing.T) {
+	db, s := tables(t)
+	bet(t, s, "a", 1)
+	for _, reason := range []string{"one", "two"} {
+		answer[outcome](t, post(inspect.Handler(db, inspect.Options{Actions: operator}), `"action":"snapshot","reason":"`+reason+`"`))
+	}
+	assert.Contains(t, everything(db), "one (operator); two (operator)")
+}
+
+func TestAction_Refused(t *testing.T) {
+	db, s := tables(t)
+	bet(t, s, "a", 4)
+	h, before := inspect.Handler(db, inspect.Options{Actions: operator}), everything(db)
+	const mark = `"action":"mark","at":1,"reason":"x"`
+	for _, o := range []inspect.Options{{}, {Actions: func(*http.Request) (string, bool) { return "guest", false }}, {Actions: operator, Allow: func(*http.Request) bool { return false }}} {
+		assert.Equal(t, http.StatusForbidden, post(inspect.Handler(db, o), mark).Code)
+		assert.NotContains(t, get(inspect.Handler(db, o), "").Body.String(), `"actions"`)
+	}
+	assert.Contains(t, get(h, "").Body.String(), `"actions":true`)
+	assert.Equal(t, http.StatusMethodNotAllowed, get(h, "action").Code)
+	for _, headers := range [][]string{{"Origin", "http://localhost:81"}, {"Origin", "null"}, {"Sec-Fetch-Site", "same-site", "Sec-Fetch-Mode", "navigate"}, {"Via", "proxy"}} {
+		assert.Equal(t, http.StatusForbidden, post(h, mark, headers...).Code, headers)
+	}
+	for _, form := range []string{"", "text/plain", "application/x-www-form-urlencoded", "multipart/form-data"} {
+		assert.Equal(t, http.StatusUnsupportedMediaType, post(h, mark, "Content-Type", form).Code, form)
+	}
+	for fields, want := range map[string]string{
+		`"action":"purge"`: "use one of", `"dryrun":true`: "unknown field", `"at":0`: "from 1 to 4", `"at":5`: "from 1 to 4", `"id":"b"`: "not found", `"at":1}{`: "one at a time",
+		`"action":"snapshot"`: "leave out at", `"action":"revert"`: "head is missing", `"action":"revert","head":3`: "gone on to move 4",
+		`"action":"fork"`: "the new id", `"action":"fork","new_id":"a"`: "choose another id",
+		`"reason":"` + strings.Repeat("x", 1001) + `"`: "at most 1000", `"id":"` + strings.Repeat("x", 1<<15) + `"`: "too large",
+	} {
+		w := post(h, mark+","+fields)
+		assert.Equal(t, 4, w.Code/100, want)
+		assert.Contains(t, w.Body.String(), want)
+	}
+	assert.Equal(t, http.StatusNotImplemented, post(h, `"action":"backup","dry_run":true`).Code, "in memory")
+	assert.Equal(t, before, everything(db))
+}
+
+func TestAction_Backup(t *testing.T) {
+	s, _ := program(t, filepath.Join(t.TempDir(), "a.db"), Bet{})
+	bet(t, s, "a", 2)
+	dir := filepath.Join(t.TempDir(), "backups")
+	h := inspect.Handler(s.DB(), inspect.Options{Actions: operator, BackupDirectory: dir})
+	assert.Contains(t, post(h, `"action":"backup","dry_run":true`).Body.String(), "make the directory")
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	assert.Contains(t, answer[outcome](t, post(h, `"action":"backup","dry_run":true`)).Text, dir)
+	assert.Empty(t, must(os.ReadDir(dir)))
+	done := answer[outcome](t, post(h, `"action":"backup","reason":"before the update"`))
+	copies := must(filepath.Glob(filepath.Join(dir, "a.db.*.backup")))
+	require.Len(t, copies, 1)
+	assert.Contains(t, done.Text, copies[0])
+	assert.Equal(t, "before the update (operator)\n", string(must(os.ReadFile(copies[0]+".txt"))))
+	restored, _ := program(t, copies[0], Bet{})
+	assert.Equal(t, 3, must(restored.Load(t.Context(), "a")).Value.Pot)
+}
+
+// laterBet is Bet in a later program, which counts chips twice and cannot apply a bet of 5.
+type laterBet Bet
+
+func (e laterBet) Apply(t *Table, m savepoint.Meta) error {
+	if e.Chips == 5 {
+		return errors.New("no fives")
+	}
+	t.Pot += e.Chips
+	return Bet(e).Apply(t, m)
+}
+
+func TestAction_Rebuild(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a.db")
+	s, _ := program(t, path, Bet{})
+	bet(t, s, "a", 2)
+	must(s.Snapshot(t.Context(), "a"))
+	require.NoError(t, s.DB().Close())
+	s, h := program(t, path, laterBet{})
+	assert.Equal(t, []string{"Pot: 3 != 6"}, answer[outcome](t, post(h, `"action":"rebuild","dry_run":true`)).Differences)
+	assert.Equal(t, 3, must(s.Load(t.Context(), "a")).Value.Pot)
+	answer[outcome](t, post(h, `"action":"rebuild","reason":"new rules"`))
+	assert.Equal(t, 6, must(s.Load(t.Context(), "a")).Value.Pot)
+	assert.Regexp(t, `"actor":"operator".*"because":"new rules"`, everything(s.DB()))
+}
+
+// TestQuarantine reads the report of a game that the program cannot replay, takes the game back to its good prefix, and searches across what was taken back.
+func TestQuarantine(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a.db")
+	s, _ := program(t, path, Bet{})
+	bet(t, s, "a", 7)
+	require.NoError(t, s.DB().Close())
+	s, h := program(t, path, laterBet{})
+	report := func() string {
+		return string(answer[json.RawMessage](t, get(h, "quarantine", "kind", "tables", "id", "a")))
+	}
+	assert.Regexp(t, `no fives.*"head":7,"good":4,"intact":3`, report())
+	assert.Contains(t, get(h, "machines", "where", "pot>0").Body.String(), `"unread":1`)
+
+	assert.EqualValues(t, 7, answer[outcome](t, post(h, `"action":"revert","at":4,"dry_run":true`)).Head)
+	answer[outcome](t, post(h, `"action":"revert","at":4,"head":7,"reason":"x"`))
+	assert.Equal(t, "{}", report())
+	f := find(t, h, "where", "pot=20")
+	assert.Equal(t, []uint64{4, 8}, f.moves)
+	assert.Equal(t, 3, f.unread)
+}

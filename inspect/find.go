@@ -1,0 +1,143 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/jsonform"
+)
+
+// findTime is how long one request searches a game, the replay up to its first state not counted.
+const findTime = 250 * time.Millisecond
+
+// finding is a part of a search for moves.
+type finding struct {
+	Runs    runs     `json:"runs"`    // of the records that match
+	To      uint64   `json:"to"`      // the last record that was searched
+	More    bool     `json:"more"`    // there are records after it
+	Unread  uint64   `json:"unread"`  // records that could not be compared
+	Unknown []string `json:"unknown"` // names of fields that no state had
+
+	query url.Values
+	head  savepoint.Head
+}
+
+// runs are numbers of records: each run has the first and the last of some that follow each other.
+type runs [][2]uint64
+
+func (r *runs) add(seq uint64) {
+	if n := len(*r); n > 0 && (*r)[n-1][1]+1 == seq {
+		(*r)[n-1][1] = seq
+	} else {
+		*r = append(*r, [2]uint64{seq, seq})
+	}
+}
+
+// find returns the moves of a game, after a record, that have an event, an actor, and a state with certain values.
+func (h *handler) find(w http.ResponseWriter, r *http.Request) error {
+	ctx, q := r.Context(), r.URL.Query()
+	conditions, err := parseWhere(q.Get("where"))
+	if err != nil {
+		return err
+	}
+	f := finding{Runs: runs{}, query: q}
+	if f.To, err = seqOf(q, "after"); err != nil {
+		return err
+	}
+	var ok bool
+	if f.head, ok = h.head(ctx, q.Get("kind"), q.Get("id")); !ok {
+		return h.missing(ctx, q.Get("kind"), q.Get("id"))
+	}
+	if conditions == nil {
+		err = h.findRecords(ctx, &f)
+	} else {
+		err = h.findStates(ctx, &f, conditions)
+	}
+	if err != nil {
+		return err
+	}
+	f.More, f.Unknown = f.To < f.head.Seq, conditions.unknown()
+	return writeJSON(w, &f)
+}
+
+func (f *finding) wants(m *savepoint.Meta) bool {
+	q := f.query
+	return (!q.Has("event") || q.Get("event") == jsonform.EventName(m)) && (!q.Has("actor") || q.Get("actor") == m.Actor)
+}
+
+func (h *handler) findRecords(ctx context.Context, f *finding) error {
+	start := time.Now()
+	for rec, err := range h.db.Events(ctx, f.head.Kind, f.head.ID, savepoint.EventRange{After: f.To, To: f.head.Seq}) {
+		if g, ok := errors.AsType[*savepoint.GapError](err); ok {
+			f.Unread += g.To - g.From + 1
+			continue
+		}
+		if rec.Seq == 0 {
+			return err
+		}
+		if f.To = rec.Seq; f.wants(&rec.Meta) {
+			f.Runs.add(rec.Seq)
+		}
+		if time.Since(start) > findTime {
+			return nil
+		}
+	}
+	f.To = f.head.Seq
+	return nil
+}
+
+// findStates replays the game. Where that cannot go on, it begins again at the next state that is stored.
+func (h *handler) findStates(ctx context.Context, f *finding, conditions where) error {
+	kind, id, base := f.head.Kind, f.head.ID, h.base(ctx, &f.head)
+	var start time.Time
+	for from := f.To; from <= f.head.Seq && f.To < f.head.Seq; from = h.storedAfter(ctx, &f.head, max(from, f.To)) {
+		for st, err := range h.db.States(ctx, kind, id, savepoint.AtSeq(from)) {
+			if errors.Is(err, savepoint.ErrClosed) || ctx.Err() != nil {
+				return errors.Join(err, ctx.Err())
+			}
+			if err != nil || st.Seq > f.head.Seq {
+				break
+			}
+			match := conditions.holds(st.Value)
+			if st.Seq <= f.To { // the state that the first move is compared with
+				continue
+			}
+			if match && (f.query.Has("event") || f.query.Has("actor")) {
+				rec, ok := h.record(ctx, kind, id, st.Seq)
+				match = ok && f.wants(&rec.Meta)
+			}
+			if match {
+				f.Runs.add(st.Seq)
+			}
+			f.Unread, f.To = f.Unread+max(base, st.Seq-1)-max(base, f.To), st.Seq
+			if start.IsZero() {
+				start = time.Now()
+			}
+			if f.To == f.head.Seq || time.Since(start) > findTime {
+				return nil
+			}
+		}
+	}
+	f.Unread, f.To = f.Unread+f.head.Seq-min(max(base, f.To), f.head.Seq), f.head.Seq
+	return nil
+}
+
+// storedAfter returns the first record after seq whose whole state is stored, in a snapshot or in the log; head.Seq+1 if there is none.
+func (h *handler) storedAfter(ctx context.Context, head *savepoint.Head, seq uint64) uint64 {
+	next := head.Seq + 1
+	for s, err := range h.db.Snapshots(ctx, head.Kind, head.ID, savepoint.SnapshotRange{}) {
+		if err == nil && s.Err == nil && s.Seq > seq {
+			next = min(next, s.Seq)
+		}
+	}
+	for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: seq, To: next}) {
+		if err == nil && rec.Name == "_replaced" {
+			return rec.Seq
+		}
+	}
+	return next
+}

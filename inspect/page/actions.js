@@ -1,0 +1,67 @@
+// The dialog of the actions: it shows what one would do, asks why, and does it.
+import { el, put, number } from './dom.js';
+import { post } from './server.js';
+
+const names = { snapshot: 'Snapshot', fork: 'Fork from here', revert: 'Take back to here', mark: 'Mark', rebuild: 'Rebuild' };
+
+// arrow writes a difference as a change, unless a value has the sign too.
+const arrow = line => (line.split(' != ').length === 2 ? line.replace(' != ', ' → ') : line);
+
+// act offers the actions for a move of a game; without one, a backup. then is called with what was done, once the dialog is closed.
+export function act(move, then) {
+	let action = move ? 'snapshot' : 'backup', asked = 0, head, done, busy = false;
+	const newID = el('input', { name: 'new_id', value: move && `${move.id}-at-${move.at}`, autocomplete: 'off', spellcheck: false, oninput: () => preview() });
+	const reason = el('input', { name: 'reason', required: true, autocomplete: 'off' });
+	const forked = el('label', { class: 'field' }, 'Id of the new machine', newID), why = el('label', { class: 'field' }, 'Reason, which is stored', reason);
+	const would = el('div', { class: 'would', role: 'status' }), failed = el('div', { role: 'alert' });
+	const confirm = el('button', { name: 'confirm' }), close = el('button', { name: 'close', type: 'button', onclick: () => dialog.close() }, 'Cancel');
+	const choices = el('div', { class: 'choices', role: 'radiogroup', 'aria-label': 'Action', hidden: !move }, Object.entries(names).map(([value, text]) =>
+		el('label', {}, el('input', { type: 'radio', name: 'action', value, checked: value === action, onchange: () => { action = value; put(failed); preview(); } }), text)));
+	const form = el('form', { onsubmit: submit }, choices, would, forked, why, failed, el('div', { class: 'buttons' }, close, confirm));
+	const dialog = el('dialog', { class: 'action', 'aria-labelledby': 'acting', oncancel: e => busy && e.preventDefault(), onclose: () => { dialog.remove(); if (done) then?.(done); } },
+		el('h2', { id: 'acting' }, move ? [el('span', {}, move.id), el('small', {}, 'at move ' + number(move.at))] : 'Back up now'), form);
+
+	const request = () => ({ action, ...move, at: ['fork', 'revert', 'mark'].includes(action) ? move.at : undefined, new_id: action === 'fork' ? newID.value : undefined });
+	const problem = e => el('p', { class: 'problem' }, e.message);
+	const lock = on => { busy = on; for (const e of form.elements) e.disabled = on; };
+
+	async function preview() {
+		const mine = ++asked;
+		confirm.disabled = true;
+		forked.hidden = action !== 'fork';
+		put(confirm, names[action] || 'Back up');
+		put(would, el('p', { class: 'none' }, '…'));
+		try {
+			const a = await post({ ...request(), dry_run: true });
+			if (mine !== asked) return;
+			head = a.head;
+			put(would, el('p', {}, a.text), a.differences && [el('h3', {}, a.differences.length < 10 ? 'What would change' : 'The first changes'), el('ul', {}, a.differences.map(d => el('li', {}, arrow(d))))]);
+			confirm.disabled = false;
+		} catch (e) {
+			if (mine === asked) put(would, problem(e));
+		}
+	}
+
+	async function submit(e) {
+		e.preventDefault();
+		lock(true);
+		put(failed);
+		try {
+			const a = await post({ ...request(), reason: reason.value, head });
+			done = request();
+			lock(false);
+			put(would, el('p', { class: 'done' }, a.text));
+			for (const part of [choices, forked, why, confirm]) part.remove();
+			put(close, action === 'fork' ? 'Open it' : 'Close').focus();
+		} catch (error) {
+			lock(false);
+			put(failed, problem(error));
+			reason.focus();
+			preview();
+		}
+	}
+
+	document.body.append(dialog);
+	preview();
+	dialog.showModal();
+}

@@ -1,0 +1,109 @@
+// The search for the values of fields, and the moves of a game that it finds.
+import { el, put, number, count } from './dom.js';
+import { ask } from './server.js';
+
+// whereField returns the field that a search is typed into, with examples below it. send is called at Enter, and when the field is emptied.
+export function whereField(value, label, send) {
+	let text = value || '';
+	const submit = () => { text = input.value.trim(); element.classList.toggle('sent', !!text); send(); };
+	const input = el('input', { type: 'search', name: 'where', value: text, placeholder: label, 'aria-label': label, 'aria-describedby': 'hint', autocomplete: 'off', spellcheck: false,
+		oninput: () => (input.value ? element.classList.remove('sent') : submit()),
+		onkeydown: e => { if (e.key === 'Enter') submit(); else if (e.key === 'Escape') e.preventDefault(); } }); // Escape leaves the field, and would empty it
+	const hint = el('dl', { class: 'hint', id: 'hint' }), element = el('div', { class: 'where' }, input, hint);
+	const explain = (field, ...more) => put(hint, [[field + '=3', 'a field has the value; also != < > <= >='], ...more, ['Name~"bot 1"', 'a field contains the text'], ['Enter', 'searches']]
+		.map(([example, what]) => [el('dt', {}, example), el('dd', {}, what)]));
+	explain('Round');
+	return { element, input, explain, text: () => text };
+}
+
+export const noField = names => names?.length > 0 && `No state has a field “${names[0]}”.`;
+
+// Finder searches a game, part by part. runs has the first and the last record of each row of moves that match; it is null without a search.
+export class Finder {
+	runs = null;
+
+	constructor({ kind, id, where }, filters, go, changed) {
+		Object.assign(this, { kind, id, filters, go, changed });
+		this.field = whereField(where, 'Find moves', () => this.start(true));
+		this.input = this.field.input;
+		this.said = el('span', { role: 'status' });
+		this.ends = [el('button', { name: 'first', hidden: true, onclick: () => go(this.runs[0][0]) }, 'First'), el('button', { name: 'last', hidden: true, onclick: () => go(this.runs.at(-1)[1]) }, 'Last')];
+		this.element = el('div', { class: 'finder', role: 'search' }, this.field.element, el('div', { class: 'found' }, this.said, this.ends));
+	}
+
+	get where() { return this.field.text(); }
+
+	end() { this.asking?.abort(); this.asking = null; }
+
+	// suggest takes the examples from the fields of a state.
+	suggest(state) {
+		if (!state || this.suggested) return;
+		this.suggested = true;
+		const numbers = Object.keys(state).filter(k => typeof state[k] === 'number' && /^\w+$/.test(k)), first = numbers[0] || 'Round', other = numbers.slice(1).at(-1) || 'Score';
+		this.input.placeholder = `Find moves, such as ${first}=3`;
+		this.field.explain(first, [other, 'the move changed a field, at any depth'], [`${first}=3 ${other}`, 'both']);
+	}
+
+	// start begins a search. With jump the first move that is found is shown.
+	start(jump) {
+		this.end();
+		const query = { where: this.where, ...this.filters() };
+		Object.assign(this, { query, jump, runs: Object.values(query).some(Boolean) ? [] : null, to: 0, unread: 0, unknown: null });
+		this.say(this.runs && 'Searching …');
+		this.more();
+	}
+
+	// more searches the moves that have not been searched.
+	async more() {
+		this.wanted = true;
+		if (!this.runs || this.asking) return;
+		const { signal } = (this.asking = new AbortController());
+		try {
+			while (this.wanted) {
+				this.wanted = false;
+				this.take(await ask('find', { kind: this.kind, id: this.id, ...this.query, after: this.to }, signal));
+			}
+		} catch (e) {
+			if (signal.aborted) return;
+			this.runs = null;
+			this.say(el('span', { class: 'bad' }, e.message.replace(/^where: /, '')));
+		}
+		this.asking = null;
+	}
+
+	take(part) {
+		this.runs = this.runs.concat(part.runs);
+		this.to = part.to;
+		this.unread += part.unread;
+		this.unknown = part.unknown.filter(n => !this.unknown || this.unknown.includes(n));
+		this.wanted ||= part.more;
+		const n = this.runs.reduce((n, [from, to]) => n + to - from + 1, 0);
+		this.say(part.more ? `${count(n, 'move')} up to ${number(this.to)} …` : n ? count(n, 'move') : noField(this.unknown) || 'No move matches.', this.unread > 0 && ` (${number(this.unread)} cannot be searched)`);
+		if (n && this.jump) { this.jump = false; this.go(this.runs[0][0]); }
+	}
+
+	say(...what) {
+		put(this.said, what);
+		for (const b of this.ends) b.hidden = !this.runs?.length;
+		this.changed();
+	}
+
+	// runAt returns the index of the first run that does not end before a record.
+	runAt(seq) {
+		let low = 0, high = this.runs.length;
+		while (low < high) { const mid = (low + high) >> 1; this.runs[mid][1] < seq ? (low = mid + 1) : (high = mid); }
+		return low;
+	}
+
+	// mark notes in a game which of its records match.
+	mark(game) { game.match = this.runs && game.seq.map(seq => this.runs[this.runAt(seq)]?.[0] <= seq); }
+
+	// step returns the record that is n matches from seq, or as far as there are any.
+	step(seq, n) {
+		for (const d = Math.sign(n); n; n -= d) {
+			const i = this.runAt(seq + d), run = this.runs[i];
+			seq = run?.[0] <= seq + d ? seq + d : (d > 0 ? run?.[0] : this.runs[i - 1]?.[1]) ?? seq;
+		}
+		return seq;
+	}
+}

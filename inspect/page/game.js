@@ -1,0 +1,57 @@
+// A part of a game's history, as the server's timelines tell it.
+import { number } from './dom.js';
+
+// Game has the records of a game in columns. Gaps are places too.
+export class Game {
+	seq = []; event = []; actor = []; phase = []; time = [];
+	events = []; actors = []; phases = [];
+	snapshots = []; marks = []; problems = new Map(); match = null; reasons = {};
+
+	constructor(t) {
+		Object.assign(this, { base: t.base || 0, after: t.after, outline: t.outline || [], outlined: t.head.seq });
+		this.add(t);
+	}
+
+	// has reports whether a record is in this part, or would be if it existed.
+	has(seq) { return (seq > this.after || this.after <= this.base) && (seq <= this.to || this.to >= this.head.seq); }
+
+	add(t) {
+		this.head = t.head;
+		this.to = t.to;
+		Object.assign(this.reasons, t.reasons);
+		const known = {};
+		for (const list of ['events', 'actors', 'phases']) {
+			known[list] = t[list].map(name => {
+				const i = this[list].indexOf(name);
+				return i >= 0 ? i : this[list].push(name) - 1;
+			});
+		}
+		let i = 0, time = 0;
+		const put = (seq, event, actor, phase, time) => { this.seq.push(seq); this.event.push(event); this.actor.push(actor); this.phase.push(phase); this.time.push(time); };
+		const gaps = [...t.gaps];
+		for (const [from, to] of t.runs) {
+			while (gaps.length && gaps[0].from < from) this.gap(gaps.shift(), put, time);
+			for (let seq = from; seq <= to; seq++, i++) put(seq, known.events[t.event[i]], known.actors[t.actor[i]], known.phases[t.phase[i]], (time += t.time[i]));
+		}
+		for (const g of gaps) this.gap(g, put, time);
+		this.snapshots.push(...t.snapshots);
+		this.marks.push(...t.marks);
+		if (this.states || (!this.seq.length && t.snapshots.length)) { // a kind that keeps states only
+			this.states = true;
+			this.events = ['snapshot']; this.actors = [''];
+			for (const s of t.snapshots) if (!(s <= this.seq.at(-1))) put(s, 0, 0, 0, 0);
+		}
+	}
+
+	gap(g, put, time) {
+		this.problems.set(g.from, g.to > g.from ? number(g.from) + ' to ' + number(g.to) + ' cannot be read' : 'cannot be read');
+		put(g.from, 0, 0, this.phase.at(-1) ?? 0, time);
+	}
+
+	// placeOf returns the index of a record: -1 if it is not there, or with near that of the next one.
+	placeOf(seq, near) {
+		let low = 0, high = this.seq.length;
+		while (low < high) { const mid = (low + high) >> 1; this.seq[mid] < seq ? (low = mid + 1) : (high = mid); }
+		return near ? Math.min(low, this.seq.length - 1) : this.seq[low] === seq ? low : -1;
+	}
+}

@@ -1,0 +1,76 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// diagnosis is the report of a machine whose newest state cannot be rebuilt. That of any other is empty.
+type diagnosis struct {
+	Cause     string    `json:"cause,omitempty"`
+	Since     time.Time `json:"since,omitzero"`              // in quarantine; zero if the program is at fault, or has not asked for the machine yet
+	Head      uint64    `json:"head,omitempty"`              // the newest record
+	Good      uint64    `json:"good,omitempty"`              // the last record of the good prefix
+	Intact    uint64    `json:"intact,omitempty"`            // how many records after it can be read
+	Snapshots []uint64  `json:"damaged_snapshots,omitempty"` // by their records
+}
+
+// quarantine reports on a machine by reading alone. A dry run of Recover would hold the machine's lock, call the program's hooks, and might restore a whole backup.
+func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
+	ctx, kind, id := r.Context(), r.URL.Query().Get("kind"), r.URL.Query().Get("id")
+	head, ok := h.head(ctx, kind, id)
+	if !ok {
+		return h.missing(ctx, kind, id)
+	}
+	var d diagnosis
+	_, cause := h.docAt(ctx, kind, id, savepoint.Latest())
+	for _, q := range h.db.Quarantined() {
+		if q.Kind == kind && q.ID == id {
+			d.Since, cause = q.Since, q.Cause
+		}
+	}
+	switch {
+	case cause == nil || errors.Is(cause, savepoint.ErrDeleted) || errors.Is(cause, savepoint.ErrUnsupported):
+		return writeJSON(w, d)
+	case errors.Is(cause, savepoint.ErrClosed) || errors.Is(cause, savepoint.ErrUnavailable):
+		return cause
+	}
+	d.Cause, d.Head, d.Good = plain(cause), head.Seq, h.goodPrefix(ctx, &head)
+	for _, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: d.Good}) {
+		if err == nil {
+			d.Intact++
+		}
+	}
+	for s := range h.db.Snapshots(ctx, kind, id, savepoint.SnapshotRange{}) {
+		if s.Err != nil {
+			d.Snapshots = append(d.Snapshots, s.Seq)
+		}
+	}
+	return writeJSON(w, d)
+}
+
+// goodPrefix returns the last record that a replay reaches from the newest stored state that is good, 0 if there is none.
+func (h *handler) goodPrefix(ctx context.Context, head *savepoint.Head) (good uint64) {
+	reached := func(seq uint64) bool {
+		_, err := h.docAt(ctx, head.Kind, head.ID, savepoint.AtSeq(seq))
+		return err == nil
+	}
+	for from := uint64(0); from <= head.Seq; from = h.storedAfter(ctx, head, max(from, good)) {
+		if !reached(from) {
+			continue
+		}
+		good = from
+		for bad := head.Seq + 1; bad-good > 1; {
+			if middle := good + (bad-good)/2; reached(middle) {
+				good = middle
+			} else {
+				bad = middle
+			}
+		}
+	}
+	return good
+}

@@ -1,0 +1,176 @@
+package inspect
+
+import (
+	"cmp"
+	"encoding/json"
+	"mime"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/when"
+)
+
+const (
+	recordsPage = 50
+	mostListed  = 1000
+	listedBytes = 8 << 10 // a longer record is listed without its data
+)
+
+// queryOf returns the query for the filters in an address.
+func queryOf(q url.Values) (out savepoint.Query, err error) {
+	out = savepoint.Query{Kind: q.Get("kind"), ID: q.Get("id"), Name: q.Get("event"), Actor: q.Get("actor"), From: q.Get("from"), To: q.Get("to"),
+		Tag: q.Get("tag"), Correlation: q.Get("correlation")}
+	if out.ID != "" && out.Kind == "" {
+		return out, wrongf("an id needs its kind: choose one")
+	}
+	if name := q.Get("origin"); name != "" {
+		for out.Origin = savepoint.OriginAdmin; out.Origin.String() != name; out.Origin-- {
+			if out.Origin == savepoint.OriginUser {
+				return out, wrongf("origin is %.20q: use user, system, timeout, recovery or admin", name)
+			}
+		}
+	}
+	out.Since, out.Until, err = windowOf(q)
+	return out, err
+}
+
+// windowOf returns the times since and until of an address, zero for one that is left out.
+func windowOf(q url.Values) (since, until time.Time, err error) {
+	if text := q.Get("since"); text != "" {
+		if since, err = when.Past(withPlus(text), time.Now()); err != nil {
+			return since, until, wrongf("since: %w", err)
+		}
+	}
+	if text := q.Get("until"); text != "" {
+		if until, err = when.Until(withPlus(text), time.Now()); err != nil {
+			return since, until, wrongf("until: %w", err)
+		}
+		if until.Before(since) {
+			return since, until, wrongf("until is before since: swap them")
+		}
+	}
+	return since, until, nil
+}
+
+// records returns a page of the records of all machines, the newest first.
+func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
+	q := r.URL.Query()
+	if q.Get("next") != "" { // a cursor is of one query, and "10m" is another time by now
+		cursor, window, _ := strings.Cut(q.Get("next"), "|")
+		since, until, _ := strings.Cut(window, "|")
+		q["next"], q["since"], q["until"] = []string{cursor}, []string{since}, []string{until}
+	}
+	query, err := queryOf(q)
+	if err != nil {
+		return err
+	}
+	if query.Limit, err = limitOf(q, recordsPage, mostListed); err != nil {
+		return err
+	}
+	query.Newest, query.Cursor = true, q.Get("next")
+	page, err := h.db.Query(r.Context(), query)
+	if err != nil {
+		return err
+	}
+	list := make([]json.RawMessage, len(page.Records))
+	for i := range list {
+		rec := &page.Records[i]
+		orderEvent(rec, nil)
+		if list[i] = (jsonform.Form{}).Record(nil, rec); len(list[i]) > listedBytes {
+			rec.Event = nil
+			b := jsonform.Form{}.Record(nil, rec)
+			list[i] = append(b[:len(b)-1], `,"large":true}`...)
+		}
+	}
+	if page.Next != "" {
+		page.Next += "|" + exactTime(query.Since) + "|" + exactTime(query.Until)
+	}
+	return writeJSON(w, map[string]any{"records": list, "next": page.Next, "damaged": appendTexts([]any{}, page.Damaged)})
+}
+
+func exactTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format("2006-01-02T15:04:05.000000000Z")
+}
+
+func appendTexts(texts []any, errs []error) []any {
+	for _, err := range errs {
+		texts = append(texts, plain(err))
+	}
+	return texts
+}
+
+// download sends all records that match as a file, the oldest first; with those of one machine, its state at the moment at.
+func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
+	ctx, q := r.Context(), r.URL.Query()
+	query, err := queryOf(q)
+	if err != nil {
+		return err
+	}
+	if q.Get("as") != "" {
+		return wrongf("a download has what players do not see: leave out as, or use the address machine")
+	}
+	b, damaged := []byte("{"), []any{}
+	if query.ID != "" {
+		at, err := momentOf(q.Get("at"))
+		if err != nil {
+			return err
+		}
+		if _, ok := h.head(ctx, query.Kind, query.ID); !ok {
+			return h.missing(ctx, query.Kind, query.ID)
+		}
+		b = append(b, `"machine":`...)
+		if st, err := h.stateAt(ctx, q, at); err == nil {
+			b = h.appendMoment(ctx, b, &st)
+		} else {
+			b = jsonform.Head(b, &savepoint.Head{Kind: query.Kind, ID: query.ID}, err)
+		}
+		b = append(b, ",\n"...)
+	}
+	last := query // the download ends with the record that is the newest now, however fast others are written
+	last.Newest, last.Limit = true, 1
+	newest, err := h.db.Query(ctx, last)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": fileName(cmp.Or(query.ID, "records"))}))
+	b, query.Limit = append(b, `"records":[`...), 256
+	for n, more := 0, true; more; b = b[:0] {
+		page, err := h.db.Query(ctx, query)
+		query.Cursor, more, damaged = page.Next, page.Next != "", appendTexts(damaged, page.Damaged)
+		for i := range page.Records {
+			rec := &page.Records[i]
+			if len(newest.Records) > 0 && rec.Pos > newest.Records[0].Pos {
+				more = false
+				break
+			}
+			orderEvent(rec, nil)
+			b = jsonform.Form{}.Record(append(jsonform.Form{}.Comma(b, n), '\n'), rec)
+			n++
+		}
+		if err == nil {
+			_, err = w.Write(b)
+		}
+		if err != nil {
+			panic(http.ErrAbortHandler) // so the client does not take a part for the whole
+		}
+	}
+	return writeBytes(w, append(jsonform.Form{}.Append([]byte("\n],\"damaged\":"), damaged), '}'))
+}
+
+func fileName(id string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' {
+			return r
+		}
+		return '_'
+	}, id) + ".json"
+}

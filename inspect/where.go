@@ -1,0 +1,211 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"math/big"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// Limits of a search for fields.
+const (
+	mostWhereBytes = 1000
+	mostConditions = 16
+)
+
+// where is a search for the values of fields: all its conditions hold. The package comment has the syntax.
+type where []*condition
+
+// changed is the operator of a name that stands alone.
+const changed = ""
+
+type condition struct {
+	name   string
+	path   []string
+	op     string
+	text   string // in lower case
+	number any    // what text is as a number, or nil
+
+	known  bool           // a state had the field
+	before map[string]any // for changed: the values in the state before, by their paths
+}
+
+// term is a name, and then an operator with a value, or a number as in "round 3", or nothing.
+var term = regexp.MustCompile(`^("[^"]+"|[^\s,"=!<>~]+)(?:\s*(==?|!=|<=?|>=?|~)\s*("(?:[^"\\]|\\.)*"|[^\s,"=<>~][^\s,"]*)|\s+(-?[0-9]+))?(?:[\s,]+|$)`)
+
+// parseWhere returns nil for a text without conditions.
+func parseWhere(text string) (w where, err error) {
+	if len(text) > mostWhereBytes {
+		return nil, wrongf("where has %d bytes: use at most %d", len(text), mostWhereBytes)
+	}
+	for text = strings.TrimSpace(text); text != ""; {
+		m := term.FindStringSubmatch(text)
+		if m == nil {
+			return nil, wrongf(`where: %.40q is no condition: write Round=3, Score>=10 or Name="Bot 1"`, text)
+		}
+		c := &condition{name: strings.Trim(m[1], `"`), op: m[2], text: m[3] + m[4]}
+		if c.op == "==" || m[4] != "" {
+			c.op = "="
+		}
+		if strings.HasPrefix(c.text, `"`) {
+			if c.text, err = strconv.Unquote(c.text); err != nil {
+				return nil, wrongf(`where: %.40s cannot be read: write \ as \\`, m[3])
+			}
+		}
+		c.path, c.number, c.text = strings.Split(c.name, "."), numberOf(c.text), strings.ToLower(c.text)
+		if w, text = append(w, c), text[len(m[0]):]; len(w) > mostConditions {
+			return nil, wrongf("where has too many conditions: use at most %d", mostConditions)
+		}
+	}
+	return w, nil
+}
+
+// numberOf returns a number as documents have it, nil if the text is none.
+func numberOf(text string) any {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n
+	}
+	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return n
+	}
+	if n, err := strconv.ParseFloat(text, 64); err == nil {
+		return n
+	}
+	return nil
+}
+
+// holds reports whether a state matches. What has changed is told from the state of the call before.
+func (w where) holds(state map[string]any) bool {
+	all := true
+	for _, c := range w {
+		all = c.holds(state) && all
+	}
+	return all
+}
+
+// unknown returns the names that no state has had so far.
+func (w where) unknown() []string {
+	names := []string{}
+	for _, c := range w {
+		if !c.known {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
+func (c *condition) holds(state map[string]any) bool {
+	there, match, now := false, false, map[string]any{}
+	walk(state, make([]step, 0, 8), func(path []step, v any) {
+		if !c.names(path) {
+			return
+		}
+		if there = true; c.op == changed {
+			now[fmt.Sprint(path)] = v
+		} else {
+			match = match || c.matches(v)
+		}
+	})
+	c.known = c.known || there
+	switch c.op {
+	case changed:
+		match, c.before = c.before != nil && !codec.Equal(c.before, now), now
+	case "!=":
+		match = there && !match
+	}
+	return match
+}
+
+// step leads to a field, or to an element of a list.
+type step struct {
+	name  string
+	index bool
+}
+
+// walk calls visit with each value in a document.
+func walk(v any, path []step, visit func([]step, any)) {
+	visit(path, v)
+	switch v := v.(type) {
+	case []any:
+		for i, e := range v {
+			walk(e, append(path, step{strconv.Itoa(i), true}), visit)
+		}
+	case map[string]any:
+		for k, e := range v {
+			walk(e, append(path, step{k, false}), visit)
+		}
+	case map[int64]any:
+		for k, e := range v {
+			walk(e, append(path, step{strconv.FormatInt(k, 10), true}), visit)
+		}
+	case map[uint64]any:
+		for k, e := range v {
+			walk(e, append(path, step{strconv.FormatUint(k, 10), true}), visit)
+		}
+	}
+}
+
+// names reports whether a path ends with the condition's, in which indexes may be left out. An index alone names nothing: it is what is left of Name=Bot 1.
+func (c *condition) names(path []step) bool {
+	left := len(c.path)
+	for i := len(path) - 1; i >= 0 && left > 0; i-- {
+		if strings.EqualFold(path[i].name, c.path[left-1]) && (left > 1 || !path[i].index) {
+			left--
+		} else if !path[i].index || left == len(c.path) {
+			return false
+		}
+	}
+	return left == 0
+}
+
+// matches compares a value, or each element of a list. != is answered as =: it holds if no value is equal.
+func (c *condition) matches(v any) bool {
+	var order int
+	switch v := v.(type) {
+	case []any:
+		return slices.ContainsFunc(v, c.matches)
+	case nil:
+		return c.text == "null" && (c.op == "=" || c.op == "!=")
+	case bool:
+		return c.matches(strconv.FormatBool(v))
+	case time.Time:
+		return c.matches(v.Format(time.RFC3339Nano))
+	case string:
+		if v = strings.ToLower(v); c.op == "~" {
+			return strings.Contains(v, c.text)
+		}
+		order = cmp.Compare(v, c.text)
+	default:
+		have, want := exact(v), exact(c.number)
+		if have == nil || want == nil {
+			return false
+		}
+		if c.op == "~" {
+			return c.matches(fmt.Sprint(v))
+		}
+		order = have.Cmp(want)
+	}
+	return strings.IndexByte(c.op, "<=>"[order+1]) >= 0
+}
+
+// exact returns a number without rounding, nil for any other value.
+func exact(v any) *big.Float {
+	switch v := v.(type) {
+	case int64:
+		return new(big.Float).SetInt64(v)
+	case uint64:
+		return new(big.Float).SetUint64(v)
+	case float64:
+		if !math.IsNaN(v) {
+			return big.NewFloat(v)
+		}
+	}
+	return nil
+}
