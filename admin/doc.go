@@ -5,6 +5,10 @@
 // file of the server's user.
 //
 // The socket has the name of the file and ".admin". Only the user of the server may connect.
+//
+// The next start replaces a socket that a crash has left, and a database works without one if it cannot be made. Server
+// and client need the same version of the protocol. A path that is too long for a socket is reached through
+// /proc/self/fd on Linux, and has no socket on other systems. Windows has none.
 package admin
 
 import "path/filepath"

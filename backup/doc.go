@@ -11,4 +11,27 @@
 //
 // What one opening of the database writes is a generation of the backup. It continues the generation before, if no change was
 // lost in between. A restored file, and one that was written without a backup, begin with a new full copy.
+//
+// # Format
+//
+// The notation is that of docs/FORMAT.md. A generation is named after its number and the id of the era.
+//
+//   - generations/000012-9f3c5a1200b7d4e8/start: id of the file, position, and which change of which generation it
+//     continues; then a line for each era: id and the last position before.
+//   - generations/.../log/FIRST-LAST-pPOSITION-TIME-TIME: a segment: the changes FIRST to LAST, the position after
+//     them, the earliest and latest time.
+//   - generations/.../copies/CHANGE-pPOSITION-TIME: a full copy: its last change, position and time; then a line for
+//     each chunk with its SHA-256.
+//   - chunks/9f/9f86...: a chunk of 131,072 bytes or less, under its SHA-256. The chunks of a copy, in order, are the
+//     file.
+//   - busy/9f3c5a1200b7d4e8: a full copy is being made: all chunks stay.
+//
+// The first three are a line of JSON, a body, and a line of "sha256 " and the SHA-256 of all before the newline in
+// front of it. A segment is a sequence of changes: v time, uv LSN, uv position, bytes. The first byte is:
+//
+//   - g: a group, as the journal has it; also those that bypass it.
+//   - v: values of meta (notes only) and history: operation 1 (0 remove all, 1 put, 2 remove), number of the bucket 1,
+//     bytes key, bytes value.
+//
+// After a change that cannot be expressed a full copy follows.
 package backup

@@ -4,6 +4,20 @@
 //
 // A lost key store is the loss of all its machines. A copy of it is needed as much as a backup of the file, and it has to be a copy
 // that forgets: a key that a purge has deleted must leave the copies as well, within the time after which a machine has to be forgotten.
+//
+// A key store is asked once for a machine that is not in memory, and has 10 seconds to answer.
+//
+// # Several databases
+//
+// Databases may share a key store, an archive and mirrors: Purge deletes only what is the database's own. A copy reads
+// what its original has there, and becomes the original if it lies in its place, as a restored backup does.
+//
+//   - Anywhere else Purge in a copy leaves what the original needs, and returns an error that names it. The same holds
+//     for games that version 0.1.0 has stored, which gave equal names to the games of all databases. If no other
+//     database needs them, set OUTSIDE_ONLY_USER=true, and purge again.
+//   - A cloned volume or a pod with an equal path and host name counts as the original, and so does a copy in the place
+//     of a file that was moved. Give such a copy a key store, an archive and mirrors of its own; otherwise a Purge in
+//     it deletes what the other one needs.
 package keystore
 
 import (

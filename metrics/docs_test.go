@@ -13,22 +13,34 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// documented is a row of a table of metrics: the name, the type and the label.
-var documented = regexp.MustCompile("(?m)^\\| `(savepoint_\\w+)` \\| (\\w+) \\| (?:`(\\w+)`)? *\\|")
-
-// TestDocs_Metrics compares the tables of docs/METRICS.md with the metrics, in their order.
+// TestDocs_Metrics compares the table of docs/METRICS.md with the metrics, in their order, and their types with what the page says of the ends of names.
 func TestDocs_Metrics(t *testing.T) {
 	page, err := os.ReadFile("../docs/METRICS.md")
 	require.NoError(t, err)
-	var want, got [][]string
+	var want []string
 	for _, m := range metrics.Of(&report.Stats{}) {
-		want = append(want, []string{m.Name, string(m.Type), m.Label})
+		want = append(want, strings.TrimSuffix(m.Name+"{"+m.Label+"}", "{}"))
+		assert.Equal(t, m.Type == metrics.Counter, strings.HasSuffix(m.Name, "_total"), m.Name)
+		assert.Equal(t, m.Type == metrics.Histogram, strings.HasSuffix(m.Name, "_duration_seconds"), m.Name)
 	}
-	for _, row := range documented.FindAllStringSubmatch(string(page), -1) {
-		got = append(got, row[1:])
+	assert.Equal(t, want, regexp.MustCompile(`savepoint_[\w{}]+`).FindAllString(string(page), -1))
+}
+
+// TestDocs_Alerts compares the alerts of docs/METRICS.md, and their severities, with alerts.yml.
+func TestDocs_Alerts(t *testing.T) {
+	page, err := os.ReadFile("../docs/METRICS.md")
+	require.NoError(t, err)
+	rules, err := os.ReadFile("alerts.yml")
+	require.NoError(t, err)
+	want, got := map[string][]string{}, map[string][]string{}
+	for _, m := range regexp.MustCompile(`(?s)- alert: (\w+).*?severity: (\w+)`).FindAllStringSubmatch(string(rules), -1) {
+		want[m[2]] = append(want[m[2]], m[1])
 	}
+	for _, m := range regexp.MustCompile(`(?m)^- (\w+): ([^.]+)`).FindAllStringSubmatch(string(page), -1) {
+		got[strings.ToLower(m[1])] = regexp.MustCompile(`Savepoint\w+`).FindAllString(m[2], -1)
+	}
+	require.NotEmpty(t, want)
 	assert.Equal(t, want, got)
-	checkNames(t, string(page))
 }
 
 // TestDocs_Queries finds each metric that the board and the alerts ask for.

@@ -1,6 +1,20 @@
 // Package mirror keeps the newest snapshot of each machine outside of the database's file, for the day on which
 // the file does not lead to the machine's state any more. [Mirror] is the interface, [Dir] and [Memory] are two of them. A
 // program passes them to the database as savepoint.Options.Mirrors.
+//
+// # Operation
+//
+//   - Put the directory on another disk. Each snapshot costs two syncs there, and is not compressed.
+//   - Mirrors are asked in their order, and only if nothing in the file leads to a machine's state. A snapshot counts
+//     only if the records in the file lead from there to the newest state. So a mirror does not help if a record after
+//     the newest snapshot is damaged, and it cannot prove a state that somebody has changed on purpose.
+//   - The game is served from then on, and its next move, or Store.Recover, stores the state in the file.
+//   - A machine without a snapshot since the mirror was added is not in it: Store.Snapshot stores one.
+//   - No write waits for a mirror. While one fails, up to 64 MiB of snapshots wait in memory, and Health reports it.
+//     Close waits as long as it takes snapshots, Purge for a second.
+//   - Deleted and purged machines leave the mirrors. While one fails, the file remembers whom to remove, also after a
+//     restart; with 1,000 such machines Purge is refused. A mirror that you take out of the options keeps what it has:
+//     delete it.
 package mirror
 
 import "context"

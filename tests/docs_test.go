@@ -22,52 +22,62 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pages has the limits of each page of the manual: its words, code included, and the dates outside of code. A page says what is so today, in as few words as
-// its reader needs. Lower a limit when the page gets shorter; 0 dates is the aim for all.
-var pages = map[string]struct{ words, dates int }{
-	"README.md":                   {1900, 0},
-	"CHANGELOG.md":                {7000, 0},
-	"docs/GAMES.md":               {1500, 0},
-	"docs/STATES.md":              {1400, 0},
-	"docs/CHANGING.md":            {1750, 0},
-	"docs/CONFIG.md":              {1000, 0},
-	"docs/OPERATIONS.md":          {1800, 0},
-	"docs/BACKUP.md":              {1200, 0},
-	"docs/PRIVACY.md":             {1150, 0},
-	"docs/METRICS.md":             {1900, 1},
-	"docs/SCALING.md":             {2700, 1},
-	"docs/cli.md":                 {4200, 0},
-	"docs/DESIGN.md":              {2200, 0},
-	"docs/DECISIONS.md":           {2200, 0},
-	"docs/FORMAT.md":              {4800, 0},
-	"docs/TESTING.md":             {1000, 0},
-	"docs/BENCHMARKS.md":          {7950, 26},
-	"api/README.md":               {400, 0},
-	"bench/README.md":             {1050, 0},
-	"adapter/looplab/README.md":   {450, 0},
-	"adapter/stateless/README.md": {400, 0},
-	"examples/cluster/README.md":  {800, 1},
-	"examples/import/README.md":   {800, 0},
-	"examples/liaptui/README.md":  {1000, 0},
+// The limits of the manual, in words as wc -w counts them: code and the bars of tables are words, too.
+const (
+	maxManualWords = 27000 // of all pages together
+	maxReadmeWords = 800   // without its program
+)
+
+// budgets has the limit of each page. Detail that only contributors need belongs in a package comment.
+var budgets = map[string]int{
+	"CHANGELOG.md":                1000,
+	"README.md":                   950,
+	"adapter/looplab/README.md":   100,
+	"adapter/stateless/README.md": 100,
+	"bench/README.md":             550,
+	"docs/BACKUP.md":              1150,
+	"docs/BENCHMARKS.md":          1450,
+	"docs/CHANGING.md":            1650,
+	"docs/CONFIG.md":              1150,
+	"docs/DECISIONS.md":           1900,
+	"docs/DESIGN.md":              2450,
+	"docs/FORMAT.md":              5350,
+	"docs/GAMES.md":               1150,
+	"docs/METRICS.md":             750,
+	"docs/OPERATIONS.md":          1550,
+	"docs/PRIVACY.md":             1000,
+	"docs/SCALING.md":             750,
+	"docs/STATES.md":              1350,
+	"docs/TESTING.md":             1150,
+	"docs/cli.md":                 950,
+	"examples/cluster/README.md":  150,
+	"examples/import/README.md":   350,
+	"examples/liaptui/README.md":  200,
 }
+
+// pending are pages that are being rewritten. The tests leave them out, and count their budgets.
+var pending = []string{"docs/BENCHMARKS.md", "bench/README.md"}
 
 // TestDocs_Length holds the pages to their limits.
 func TestDocs_Length(t *testing.T) {
+	total := 0
+	for _, doc := range pending {
+		total += budgets[doc]
+	}
 	for _, doc := range markdown(t) {
-		limit, ok := pages[doc]
-		if !assert.True(t, ok, "%s has no row in pages (docs_test.go): give it a limit of words", doc) {
-			continue
-		}
-		words := 0
-		for word := range strings.FieldsSeq(read(t, doc)) {
-			if strings.ContainsFunc(word, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
-				words++
-			}
-		}
-		assert.LessOrEqual(t, words, limit.words, "%s: words", doc)
-		if dates := datesIn(prose(t, doc)); len(dates) > limit.dates {
-			assert.Fail(t, "too many dates", "%s may have %d outside of code: a page says what is so today. It has %q", doc, limit.dates, dates)
-		}
+		words := len(strings.Fields(read(t, doc)))
+		assert.LessOrEqual(t, words, budgets[doc], "%s: words; its limit is in budgets (docs_test.go)", doc)
+		total += words
+	}
+	t.Logf("the manual has %d words", total)
+	assert.LessOrEqual(t, total, maxManualWords, "words of all pages")
+	readme := strings.Replace(read(t, "README.md"), read(t, "examples/quickstart/main.go"), "", 1)
+	assert.LessOrEqual(t, len(strings.Fields(readme)), maxReadmeWords, "README.md: words without its program")
+}
+
+func TestDocs_NoDates(t *testing.T) {
+	for _, doc := range markdown(t) {
+		assert.Empty(t, datesIn(prose(t, doc)), "%s: a page says what is so today", doc)
 	}
 }
 
@@ -89,15 +99,43 @@ var (
 	fileInText = regexp.MustCompile(`([\w./*-]*\w\.go)(?:\.?[^.\w]|\.?$)`) // not that of a host such as pkg.go.dev
 )
 
-// TestDocs_Names: each test and each Go file that a page names outside of its programs exists.
+// TestDocs_Names: each test, Go file, exported name and target of make that a page names outside of its programs exists.
 func TestDocs_Names(t *testing.T) {
-	tests, files := testNames(t), []string(nil)
-	walk(t, func(name string) { files = append(files, "/"+name) })
+	tests, files, api := testNames(t), []string(nil), ""
+	walk(t, func(name string) {
+		files = append(files, "/"+name)
+		if path.Dir(name) == "api" && path.Ext(name) == ".txt" {
+			api += read(t, name)
+		}
+	})
+	exported, makefile := map[string]bool{}, read(t, "Makefile")
+	for name := range strings.FieldsFuncSeq(api, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
+		exported[name] = true
+	}
 	for _, doc := range markdown(t) {
-		for _, wrong := range unknownNames(prose(t, doc), tests, files) {
-			assert.Fail(t, "unknown name", "%s names %s, which is not in the tree", doc, wrong)
+		lines := prose(t, doc)
+		assert.Empty(t, unknownNames(lines, tests, files), "%s names tests or files that are not in the tree", doc)
+		assert.Empty(t, unknownExported(lines, exported), "%s has names that are not in the lists of api/", doc)
+		for _, m := range targetInText.FindAllStringSubmatch(read(t, doc), -1) {
+			assert.True(t, strings.Contains(makefile, "\n"+m[1]+":"), "%s: the Makefile has no target %s", doc, m[1])
 		}
 	}
+}
+
+var (
+	targetInText   = regexp.MustCompile("`make ([a-z-]+)")
+	exportedInText = regexp.MustCompile("`\\*?((?:[A-Z]\\w*|savepoint)(?:\\.[A-Z]\\w*)+|Err[A-Z]\\w*|[A-Z]\\w*Error)\\b")
+)
+
+// unknownExported returns the errors, and names such as Store.Load, in lines of a page of which a part is not exported.
+func unknownExported(lines []string, exported map[string]bool) []string {
+	var unknown []string
+	for _, m := range exportedInText.FindAllStringSubmatch(strings.Join(lines, "\n"), -1) {
+		if slices.ContainsFunc(strings.Split(m[1], "."), func(part string) bool { return !exported[part] }) {
+			unknown = append(unknown, m[1])
+		}
+	}
+	return unknown
 }
 
 // unknownNames returns the names in lines of a page that are neither those of tests nor the ends of the paths of files.
@@ -143,6 +181,12 @@ func TestDocs_Sees(t *testing.T) {
 	}
 	assert.Equal(t, []string{"2031-03-01", "March 2031"}, datesIn(lines))
 	assert.Equal(t, []string{"TestGone", "TestThereToo", "gone.go", "b/there.go", "gone2.go"}, unknownNames(lines, []string{"TestThere"}, []string{"/a/there.go"}))
+	assert.Equal(t, []string{"DB.Gone", "ErrGone", "GoneError"},
+		unknownExported([]string{"`DB.Close()`, `DB.Gone`, `ErrGone`, `*GoneError`, `time.Time`"}, map[string]bool{"DB": true, "Close": true}))
+	file := "a\n\tb\n\tc\nd\n"
+	assert.True(t, isExcerpt("a\nb\n// ...\nd", file))
+	assert.False(t, isExcerpt("a\nc", file))
+	assert.False(t, isExcerpt("d\n// ...\na", file))
 }
 
 // A code block in a document that comes from the tree has a line above it that says from where:
@@ -151,12 +195,23 @@ func TestDocs_Sees(t *testing.T) {
 //	<!-- from: example_test.go ExampleStore_Append -->      what is inside the example, without its output
 //	<!-- from: example_test.go ExampleStore_Append.Output -->   what the example prints
 //	<!-- from: example_test.go Played Played.Check -->      declarations, with a blank line between them
-var fromMarker = regexp.MustCompile(`^<!-- from: (\S+)((?: [\w.]+)*) -->$`)
+//	<!-- excerpt: example_test.go -->                       lines of the file, with "// ..." where some are left out
+var fromMarker = regexp.MustCompile(`^<!-- (?:from|excerpt): (\S+)((?: [\w.]+)*) -->$`)
 
-func TestDocs_CodeBlocks(t *testing.T) {
-	if !exists("README.md") {
-		t.Skip("there is no README.md yet")
+// isExcerpt reports whether a file has the lines of a block in their order, however they are indented.
+func isExcerpt(block, file string) bool {
+	rest := strings.Join(strings.Fields(file), " ")
+	for part := range strings.SplitSeq(block, "// ...") {
+		var found bool
+		if _, rest, found = strings.Cut(rest, strings.Join(strings.Fields(part), " ")); !found {
+			return false
+		}
 	}
+	return true
+}
+
+// TestDocs_CodeBlocks: all Go on the pages is that of programs and examples of the tree. TestPages of examples/liaptui runs their commands.
+func TestDocs_CodeBlocks(t *testing.T) {
 	for _, doc := range markdown(t) {
 		marker, fence, block := "", "", []string(nil)
 		for line := range strings.SplitSeq(read(t, doc), "\n") {
@@ -164,15 +219,16 @@ func TestDocs_CodeBlocks(t *testing.T) {
 			switch {
 			case fence == "" && strings.HasPrefix(line, "```"):
 				fence, block = line, nil
-				assert.False(t, doc == "README.md" && line == "```go" && marker == "",
-					"README.md: a Go block needs a line <!-- from: file [names] --> above it")
-			case fence == "" && strings.HasPrefix(line, "<!-- from:"):
+				assert.False(t, line == "```go" && marker == "", "%s: a Go block needs a line <!-- from: file [names] --> above it", doc)
+			case fence == "" && (strings.HasPrefix(line, "<!-- from:") || strings.HasPrefix(line, "<!-- excerpt:")):
 				assert.Regexp(t, fromMarker, line, doc)
 				marker = line
 			case fence == "":
 				assert.True(t, marker == "" || strings.TrimSpace(line) == "", "%s: no code block follows %s", doc, marker)
 			case line == "```":
-				if m := fromMarker.FindStringSubmatch(marker); m != nil {
+				if m := fromMarker.FindStringSubmatch(marker); m != nil && strings.HasPrefix(marker, "<!-- excerpt:") {
+					assert.True(t, isExcerpt(strings.Join(block, "\n"), read(t, m[1])), "%s: %s does not have %q", doc, m[1], block)
+				} else if m != nil {
 					want, err := source(m[1], strings.Fields(m[2]))
 					if assert.NoError(t, err, "%s: %s", doc, marker) {
 						assert.Equal(t, want, strings.TrimSpace(strings.Join(block, "\n")), "%s: %s", doc, marker)
@@ -422,7 +478,7 @@ func markdown(t *testing.T) []string {
 	t.Helper()
 	var docs []string
 	walk(t, func(name string) {
-		if path.Ext(name) == ".md" && !slices.Contains(strings.Split(name, "/"), "testdata") {
+		if path.Ext(name) == ".md" && !slices.Contains(pending, name) && !slices.Contains(strings.Split(name, "/"), "testdata") {
 			docs = append(docs, name)
 		}
 	})

@@ -40,4 +40,35 @@
 //
 // A snapshot of the cluster (etcdctl snapshot save) is a backup of all shards. After one was restored, the next owner of a shard begins a new era of
 // its positions, which shows the readers of its feed that records may be missing.
+//
+// # Settings
+//
+//   - --auto-compaction-mode=periodic --auto-compaction-retention=10m: without them the cluster fills up.
+//   - --quota-backend-bytes: DB.Stats shows what is left as the free space of the disk, and DB.Health warns. Before
+//     etcd 3.6 the cluster does not report its quota: set Options.QuotaBackendBytes to the same number.
+//   - --max-txn-ops is 128 by default. For servers with hundreds of writes at once set it to 1024, and
+//     Options.MaxTxnOps to the same number.
+//   - --max-request-bytes is 1.5 MiB by default. If you raise it, set Options.MaxRequestBytes to the same number, and
+//     MaxCallSendMsgSize of the client (2 MiB by default) to 1 MiB more.
+//
+// Open finds out if cluster or client take less than the options say, and the engine then sends less at once.
+//
+// Give the client a DialKeepAliveTime of 10 seconds, which is the least that gRPC takes, and a DialKeepAliveTimeout of
+// 3: a silent member is then found after 13 seconds. Until then the engine sends requests again after a second, to
+// another member if the client has several endpoints. With a single endpoint set Options.Lease to 20 seconds, so that
+// reads go on meanwhile.
+//
+// # Moving a file
+//
+// Package engine/transfer copies a file to a shard and back, as the example shows; transfer.Digest of both sides is the
+// same if they hold the same. A file with a single record or state of more than Limits().MaxStep bytes does not fit
+// into the cluster.
+//
+// # What is stored
+//
+// All keys of a shard start with its name and a zero byte. Then follow c (the state), o (the owner), a (the eras of the
+// positions), h and the key of a machine (its head), e (blocks of events), s (snapshots), p (which events a transaction
+// has written), k (counts) or n (notes). Each value ends with a checksum of its key and content: a changed value is
+// found when it is read, and its machine can be recovered. Loading a machine that is not in memory takes two round
+// trips.
 package etcd

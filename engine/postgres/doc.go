@@ -24,7 +24,87 @@
 // and none is stored twice. While the database does not respond, calls wait up to Options.Timeout, and return
 // engine.ErrUnavailable after that. The engine goes on when the database is back.
 //
-// # Operation
+// # Leases
 //
-// docs/SCALING.md describes when to use this engine, backups, standbys, pgbouncer and what to watch.
+// docs/SCALING.md says when to use this engine, and what happens when something fails. Open waits for the lease of an
+// owner that is gone, and watches that owner for a third of the lease first: call it as soon as a server is missed.
+// Each machine is read when it is first used. If the clock of the database is set, an owner that is alive keeps its
+// shard, and one that is gone loses it after its lease. This shows who owns a shard:
+//
+//	SELECT addr, owner, until > now() AS alive, pos, writes FROM "eu-17".state;
+//
+// # Followers
+//
+// A follower (Options.ReadOnly) needs ReadOnly and Shared in savepoint.Options, and has Feed, Watch, Load and queries.
+// Its URL may lead to a standby, which is a little late. There it looks for news ten times a second; otherwise writers
+// notify it.
+//
+// # Rights
+//
+// Open creates the schema of a shard, for which the role needs CREATE on the database. Or create it yourself, owned by
+// the role: CREATE SCHEMA "eu-17" AUTHORIZATION game. Followers and gateways need USAGE on the schema and SELECT on its
+// tables; a follower is only notified if it may also UPDATE the table state, and otherwise looks for news.
+//
+// # Connections
+//
+// Each engine has one connection that writes, up to 4 that read (pool_max_conns in the URL; more if the database is far
+// away), and a shared one or a follower has one that listens: up to 6 for each shard, so 64 shards need max_connections
+// above 384. TLS, timeouts and several servers are settings of the URL, as for psql:
+//
+//	postgres://game@db1.example,db2.example/games?sslmode=verify-full&sslrootcert=/etc/ca.pem&target_session_attrs=read-write&pool_max_conns=32
+//
+// pgbouncer has to be in session mode (pool_mode = session), because the engine uses prepared statements, settings of
+// the session and LISTEN. Open refuses other modes before it sets anything. The pool of a database (default_pool_size,
+// 20 unless it is set) needs 6 connections for each shard. Where it has fewer, connections wait: Open returns
+// ErrUnavailable after Options.Timeout, and an owner that has lost its connection may not get one back in the time of
+// its lease.
+//
+// # Standby
+//
+// Set synchronous_standby_names on both servers, because the standby uses its own setting after it was promoted:
+// without it, the next fail-over loses acknowledged writes. Name both servers in the URL with
+// target_session_attrs=read-write. The engine finds the new primary by itself after the standby was promoted. Writes
+// wait while there is no standby that responds. If somebody cancels such a wait (pg_cancel_backend), the write is not
+// acknowledged: the engine waits again, until a standby has it.
+//
+// # Durability
+//
+// Open refuses a server with fsync or synchronous_commit off, unless Options.AcceptLoss is set. An open shard keeps the
+// synchronous_commit with which its connection began, and never uses off: after you set a stronger one, such as
+// remote_apply, end its connections, and it makes new ones. Each new connection looks at fsync; while that is off,
+// writes return ErrUnavailable. Time limits that the role has, such as statement_timeout, do not count for the engine:
+// Options.Timeout does.
+//
+// # Backups
+//
+// Backups are those of PostgreSQL: pg_dump -n '"eu-17"' copies one shard, and a base backup with its WAL restores all
+// of them at any moment. DB.BackupFile returns ErrUnsupported; savepoint-copy makes a file of a shard, which every verb
+// of the command line reads. Encryption, too, is that of the database and its disks: savepoint.Options.Encryption is
+// for files. Keys of single machines (Kind.Erasable) work as with a file.
+//
+// # Vacuum
+//
+// The table state has one row that changes with each write: autovacuum keeps it small, if no transaction stays open for
+// hours. Look for those in pg_stat_activity.
+//
+// # Queries
+//
+// Queries by actor or name read the records in the order of their positions. If they are frequent in a large shard, add
+// an index, which the engine's statements use: CREATE INDEX CONCURRENTLY ON "eu-17".events (actor, pos).
+//
+// # Limits
+//
+// One step has at most 64 MiB (Options.MaxStep, up to 256 MiB), and all writes of the shard wait while it is on its
+// way. The key of a machine, its kind and id together, has at most 2,000 bytes.
+//
+// The engine needs no extension. Other databases with the protocol of PostgreSQL, such as YugabyteDB and CockroachDB,
+// are not tested. They would need the same isolation of transactions, functions in PL/pgSQL, and statements with
+// several changes; the row that all writes of a shard update may be slow there.
+//
+// # Moving a file
+//
+// docs/SCALING.md shows the command savepoint-copy. In a module that requires this one, this builds it for machines
+// without Go:
+//
+//	go build -o . github.com/liap-tui/savepoint/engine/postgres/cmd/savepoint-copy
 package postgres

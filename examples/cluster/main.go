@@ -1,5 +1,3 @@
-// Command cluster plays Liap Tui on several servers that share one PostgreSQL. Its first argument says what it is: a server, the gateway
-// in front of the servers, or many players. Kill a server while they play: another one continues its games.
 package main
 
 import (

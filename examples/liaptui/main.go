@@ -1,6 +1,3 @@
-// Command liaptui lets bots play Liap Tui at many tables at once and keeps
-// every move in one savepoint file. Stop it or kill it at any time: the next run
-// continues at the last acknowledged move of each table. With -http people play, too.
 package main
 
 import (

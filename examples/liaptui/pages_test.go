@@ -2,85 +2,206 @@ package main
 
 import (
 	"bytes"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// TestPages runs the commands that the manual shows, and compares what they print with the page, but for times, sizes and what else mask replaces. A block of
-// code is run if it begins with "$ ". The commands of a page share a folder, which has a link to the examples. With the variable of
-// savepointtest.UpdateVariable the output that differs is written into the page.
+// notRun has the commands of the manual that TestPages does not run, each with the reason and with what covers it.
+var notRun = []struct{ command, why string }{
+	{`^(mkdir cards |go get |go install |go run \.$)`, "needs a module proxy: the CI step installable installs the same from one"},
+	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
+	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
+	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long proof, which CI runs in a smaller size; that of etcd only make long runs"},
+	{`go test .*-bench|go run (-C bench )?\./cmd/compare`, "measures for minutes: the CI steps bench-short and modules run it briefly"},
+	{`liaptui -http \S+$`, "serves until it is stopped: TestRun_Page"},
+	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
+	{`^(docker run |go build -o cluster |\./cluster )`, "needs PostgreSQL: TestCluster_Kill of examples/cluster"},
+	{`^go tool savepoint-copy `, "needs PostgreSQL: TestCommand of engine/postgres"},
+}
+
+// pendingPages are being rewritten, and are not run.
+var pendingPages = []string{"docs/BENCHMARKS.md", "bench/README.md"}
+
+// TestPages runs the commands of all pages of the manual. Those of a page share a folder, which has a link to the examples.
+// Where the page shows the output, it is compared, except for what mask replaces; other commands have to succeed. With the
+// variable of savepointtest.UpdateVariable, output that differs is written into the page.
 func TestPages(t *testing.T) {
+	if long.Quick() {
+		t.Skip("the commands of the manual run with " + long.Variable)
+	}
 	root, err := filepath.Abs("../..")
 	require.NoError(t, err)
-	for _, page := range []string{"docs/BACKUP.md", "docs/OPERATIONS.md", "docs/PRIVACY.md", "examples/import/README.md"} {
+	programs := t.TempDir()
+	for _, page := range manualPages(t, root) {
 		t.Run(page, func(t *testing.T) {
-			page := filepath.Join(root, page)
-			text, err := os.ReadFile(page)
+			text, err := os.ReadFile(filepath.Join(root, page))
 			require.NoError(t, err)
-			s := &script{t: t, dir: t.TempDir()}
+			s := &pageShell{script: script{t: t, dir: t.TempDir()}, root: root, programs: programs}
 			t.Chdir(s.dir)
 			require.NoError(t, os.Symlink(filepath.Join(root, "examples"), "examples"))
-			blocks := strings.Split(string(text), "```") // text and code take turns
-			for i := 1; i < len(blocks); i += 2 {
-				if commands, ok := strings.CutPrefix(blocks[i], "\n$ "); ok {
-					blocks[i] = s.session(strings.Split(strings.TrimSuffix(commands, "\n"), "\n$ "))
+			now := string(text)
+			for _, c := range pageCommands(now) {
+				if got := s.check(c); got != c.output {
+					now = strings.Replace(now, "$ "+c.line+"\n"+c.output, "$ "+c.line+"\n"+got, 1)
 				}
 			}
-			if now := strings.Join(blocks, "```"); os.Getenv(savepointtest.UpdateVariable) != "" && now != string(text) {
-				require.NoError(t, os.WriteFile(page, []byte(now), 0o666))
+			if now != string(text) {
+				require.NoError(t, os.WriteFile(filepath.Join(root, page), []byte(now), 0o666))
 			}
 		})
 	}
 }
 
-// fullCopy is a line of "backups ls". Which full copies there are depends on how long the bots have played.
-var fullCopy = regexp.MustCompile(`(?m)^.* full copy\n`)
-
-// session runs commands, each of which has its output in the lines after it, and returns the block with what they print now.
-func (s *script) session(commands []string) string {
-	var b strings.Builder
-	for _, c := range commands {
-		command, want, _ := strings.Cut(c, "\n")
-		got := strings.TrimSuffix(s.shell(command), "\n")
-		wanted, printed := fullCopy.ReplaceAllString(mask(want, s.dir), ""), fullCopy.ReplaceAllString(mask(got, s.dir), "")
-		if wanted == printed {
-			got = want // with the times of the page
-		} else if os.Getenv(savepointtest.UpdateVariable) == "" {
-			assert.Equal(s.t, wanted, printed, "$ %s\n%s=1 writes the page again", command, savepointtest.UpdateVariable)
-		}
-		b.WriteString("\n$ " + command)
-		if got != "" {
-			b.WriteString("\n" + got)
-		}
+func manualPages(t *testing.T, root string) (pages []string) {
+	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md"} {
+		found, err := fs.Glob(os.DirFS(root), pattern)
+		require.NoError(t, err)
+		pages = append(pages, found...)
 	}
-	return b.String() + "\n"
+	require.Contains(t, pages, "docs/cli.md")
+	return slices.DeleteFunc(pages, func(page string) bool { return strings.HasPrefix(page, "bin/") || slices.Contains(pendingPages, page) })
 }
 
-// shell runs a line as a shell does, and returns what it prints. A verb without anything for a shell runs in this process, which is faster.
-func (s *script) shell(line string) string {
-	var out bytes.Buffer
+// pageCommand is a command of a page. If shown is set, the page has its output.
+type pageCommand struct {
+	line, output string
+	shown        bool
+}
+
+var (
+	codeInText  = regexp.MustCompile("`([^`]+)`|(?m)^ {4}(\\S.*)")
+	commandLike = regexp.MustCompile(`^(\w+=\S+ )*(savepoint|liaptui|go|make|cd) `)
+)
+
+// pageCommands returns the commands in the blocks of a page, and then those in its text, which may use the files of the first.
+// A block has commands unless it names another language than sh, or comes from a file. Output follows only after "$ ".
+func pageCommands(page string) []pageCommand {
+	var blocks, inText []pageCommand
+	parts := strings.Split(page, "```") // text and code take turns
+	for i, part := range parts {
+		language, code, _ := strings.Cut(part, "\n")
+		switch {
+		case i%2 == 0:
+			for _, m := range codeInText.FindAllStringSubmatch(part, -1) {
+				if line := strings.Join(strings.Fields(m[1]+m[2]), " "); commandLike.MatchString(line) {
+					inText = append(inText, pageCommand{line: line})
+				}
+			}
+		case strings.HasPrefix(code, "$ "):
+			for line := range strings.Lines(code) {
+				if command, ok := strings.CutPrefix(line, "$ "); ok {
+					blocks = append(blocks, pageCommand{line: strings.TrimSpace(command), shown: true})
+				} else {
+					blocks[len(blocks)-1].output += line
+				}
+			}
+		case language == "sh" || language == "" && !strings.HasSuffix(parts[i-1], "-->\n"):
+			for line := range strings.Lines(code) {
+				if line = strings.TrimSpace(line); line != "" {
+					blocks = append(blocks, pageCommand{line: line})
+				}
+			}
+		}
+	}
+	return append(blocks, inText...)
+}
+
+func TestPageCommands(t *testing.T) {
+	page := "Run `savepoint ls\na.db`, not `Load`.\n```\n$ one\n1\n$ two\n```\n```sh\nthree\n```\n```\nfour\n```\n" +
+		"```go\ngo f()\n```\n<!-- from: a.go A.Output -->\n```\nprinted\n```\n\n    A=1 go vet\n"
+	assert.Equal(t, []pageCommand{
+		{"one", "1\n", true}, {"two", "", true}, {line: "three"}, {line: "four"}, {line: "savepoint ls a.db"}, {line: "A=1 go vet"},
+	}, pageCommands(page))
+}
+
+// pageShell runs the commands of one page.
+type pageShell struct {
+	script
+	root     string // of the repository
+	programs string // the folder of the examples that were built
+}
+
+// mention is the name of a verb or of flags in a text, without a file to work on.
+var mention = regexp.MustCompile(`^((?:savepoint|liaptui)(?: [a-z]+)*)((?: -[a-z-]+)*)$`)
+
+// check runs a command, and returns the output that the page is to have.
+func (s *pageShell) check(c pageCommand) string {
+	for _, n := range notRun {
+		if regexp.MustCompile(n.command).MatchString(c.line) {
+			s.t.Logf("not run: %s: it %s", c.line, n.why)
+			assert.Empty(s.t, c.output, "%s is not run, so nothing compares its output", c.line)
+			return c.output
+		}
+	}
+	s.t.Log("$", c.line)
+	got, ok := s.shell(c.line)
+	m := mention.FindStringSubmatch(c.line)
+	switch {
+	case !c.shown && !ok && m != nil:
+		help, ok := s.shell(m[1] + " -help 2>&1")
+		assert.True(s.t, ok, "%s: %s", c.line, help)
+		assert.Subset(s.t, strings.Fields(help), strings.Fields(m[2]), c.line)
+	case c.output == "" && !ok:
+		assert.Fail(s.t, "the command fails", "$ %s\n%s", c.line, got)
+	case !c.shown || mask(c.output, s.dir) == mask(got, s.dir):
+	case os.Getenv(savepointtest.UpdateVariable) != "":
+		return got
+	default:
+		assert.Equal(s.t, mask(c.output, s.dir), mask(got, s.dir), "$ %s\n%s=1 writes the page again", c.line, savepointtest.UpdateVariable)
+	}
+	return c.output
+}
+
+// ourCommands lets a shell find the two commands in this test's program. Its go works in the repository, but an example runs in the
+// folder of the page.
+const ourCommands = `
+liaptui() { ` + childEnv + `=main "$SELF" "$@"; }
+savepoint() { ` + childEnv + `=savepoint "$SELF" "$@"; }
+go() {
+	case "$1 $2" in
+	"run ./examples/liaptui") shift 2; liaptui "$@" ;;
+	run*)
+		program=$PROGRAMS/${2##*/}
+		[ -x "$program" ] || command go build -C "$ROOT" -ldflags='-s -w' -o "$program" "$2"
+		shift 2; "$program" "$@" ;;
+	*) command go -C "$ROOT" "$@" ;;
+	esac
+}
+`
+
+// shell runs a line, and returns what it prints and whether it succeeds. The standard error is part of it only after a failure, because a
+// slow run prints its progress there. A verb without anything for a shell runs in this process, which is faster.
+func (s *pageShell) shell(line string) (printed string, ok bool) {
+	var out, errs bytes.Buffer
 	args := strings.Fields(line)
-	switch plain := !strings.ContainsAny(line, `'"|<>&;$*`); {
+	switch plain := !strings.ContainsAny(line, `'"|<>&;$*#`); {
 	case args[0] == "export" && plain:
 		name, value, _ := strings.Cut(args[1], "=")
 		s.t.Setenv(name, value)
+		ok = true
 	case (args[0] == "savepoint" || args[0] == "liaptui") && !strings.HasPrefix(args[1], "-") && plain:
-		s.call(args, &out, &out)
+		ok = s.call(args, &out, &errs) == 0
 	default:
 		self, err := os.Executable()
 		require.NoError(s.t, err)
-		cmd := exec.Command("sh", "-c", `liaptui() { `+childEnv+`=main "$SELF" "$@"; }; `+line)
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "SELF="+self), &out, &out
-		assert.NoError(s.t, cmd.Run(), "%s: %s", line, &out)
+		cmd := exec.Command("bash", "-c", ourCommands+line)
+		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "SELF="+self, "ROOT="+s.root, "PROGRAMS="+s.programs), &out, &errs
+		ok = cmd.Run() == nil
 	}
-	return out.String()
+	if !ok {
+		out.Write(errs.Bytes())
+	}
+	return out.String(), ok
 }

@@ -19,9 +19,13 @@ import (
 
 // TestMain_Remembers runs the quick start as its reader would, twice.
 func TestMain_Remembers(t *testing.T) {
+	readme, err := os.ReadFile("../../README.md")
+	require.NoError(t, err)
 	t.Chdir(t.TempDir())
-	assert.Equal(t, "move 1: [card 1], before it: []\n", output(t))
-	assert.Equal(t, "move 2: [card 1 card 2], before it: [card 1]\n", output(t))
+	for _, want := range []string{"move 1: [card 1], before it: []", "move 2: [card 1 card 2], before it: [card 1]"} {
+		assert.Equal(t, want+"\n", output(t))
+		assert.Contains(t, string(readme), "`"+want+"`")
+	}
 }
 
 // TestReadme_Page makes of the program what the README says under it, and looks at the page.
@@ -30,7 +34,7 @@ func TestReadme_Page(t *testing.T) {
 	require.NoError(t, err)
 	program, err := os.ReadFile("main.go")
 	require.NoError(t, err)
-	said := regexp.MustCompile("import `([^`]+)` and `([^`]+)`, end `main` with this in place of `([^`]+)`, and open .*:\n`([^`]+)`").FindSubmatch(readme)
+	said := regexp.MustCompile("import `([^`]+)` and `([^`]+)`,\\sreplace\\s`([^`]+)`[^`]+```text\n([^`]+)```").FindSubmatch(readme)
 	require.NotNil(t, said)
 	l, err := net.Listen("tcp", "localhost:0")
 	require.NoError(t, err)

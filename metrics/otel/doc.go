@@ -3,6 +3,9 @@
 //
 // The metrics have the names and units of docs/METRICS.md, so that its board and its alerts work with them too, whether
 // they reach Prometheus by OTLP or by an exporter. Each has the attribute database with the path of the database.
+//
+// The histograms need a producer because OpenTelemetry has no instrument that passes on a histogram which somebody else
+// has counted. A span has the operation, kind, id, seq and events of its write, and the error of one that was refused.
 package otel
 
 import (
