@@ -19,6 +19,8 @@ type Counts struct {
 	NoCache       bool
 	CacheMachines int   // Options.Cache.Machines
 	Unsure        error // why the store may belong to another process by now, because it does not respond; nil if that is not so
+
+	Reasons []report.HealthReason // of the program
 }
 
 // Judge judges the counts of one database. Its method may be called from several goroutines.
@@ -79,6 +81,11 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	}
 	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.data} {
 		judge()
+	}
+	for _, r := range c.Reasons {
+		if r.Status > report.Good {
+			v.add(min(r.Status, report.Failing), r.What, "%s", r.Text)
+		}
 	}
 	slices.SortStableFunc(v.Reasons, func(a, b report.HealthReason) int { return cmp.Compare(b.Status, a.Status) })
 	if len(v.Reasons) > 0 {
