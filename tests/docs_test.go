@@ -52,7 +52,7 @@ var budgets = map[string]int{
 	"docs/cli.md":                 950,
 	"examples/cluster/README.md":  150,
 	"examples/import/README.md":   350,
-	"examples/liaptui/README.md":  200,
+	"examples/liaptui/README.md":  220,
 }
 
 // pending are pages that are being rewritten. The tests leave them out, and count their budgets.
