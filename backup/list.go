@@ -24,6 +24,8 @@ type Generation struct {
 	// Gaps are parts of the log that are missing, because the target failed for too long. The moments between the first one and the
 	// next full copy cannot be restored.
 	Gaps []Gap
+	// Database is the Identity.ID of the database that wrote it, as its OpenReport has it; "" if the beginning of the generation is damaged.
+	Database string
 }
 
 // Gap is a missing part of a log.
@@ -42,8 +44,10 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 	var all []Generation
 	for _, g := range f.all {
 		one := Generation{Name: g.name, Newest: g.newest(math.MaxUint64), Gaps: g.gaps()}
-		if s := f.starts[g]; s != nil && s.Follows != nil {
-			one.Follows = s.Follows.Generation
+		if s := f.starts[g]; s != nil {
+			if one.Database = s.Store; s.Follows != nil {
+				one.Follows = s.Follows.Generation
+			}
 		}
 		for _, c := range g.copies {
 			one.Copies = append(one.Copies, Moment{Generation: g.name, Pos: c.pos, Time: c.time})

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -138,8 +140,43 @@ then.`,
 			if !found.OK() {
 				return foundf("parts of the backup are damaged or missing")
 			}
-			return nil
+			return compareWithFile(ctx, c, target)
 		}}
+}
+
+// compareWithFile returns an error if a backup, however sound, would not bring back the file that the first argument names.
+func compareWithFile(ctx context.Context, c *call, target backup.Target) error {
+	d, err := c.open(ctx, c.args[0])
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			c.note("whether it is the backup of this file is not known: %v", err)
+		}
+		return nil
+	}
+	id := d.OpenReport().Identity.ID
+	last, err := lastPosition(ctx, d)
+	if err = errors.Join(err, d.Close()); err != nil {
+		return err
+	}
+	generations, err := backup.List(ctx, target)
+	if err != nil {
+		return err
+	}
+	if ofAnother(generations, id) {
+		return foundf("this is the backup of another database: %s has none there, give it a directory of its own", c.args[0])
+	}
+	if d.live == nil && last > 0 && !slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Newest != nil && g.Newest.Pos >= last }) {
+		c.note("the file has records up to position %s, and the backup does not: %s", thousands(last), backupCatchesUp)
+	}
+	return nil
+}
+
+const backupCatchesUp = "it is complete again after the next start of the server"
+
+// ofAnother reports whether a backup was written by other databases only than the one with this id.
+func ofAnother(generations []backup.Generation, id string) bool {
+	return slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database != "" }) &&
+		!slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database == id })
 }
 
 func backupsPruneVerb() *verb {

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"log/slog"
 	"os"
 	"regexp"
 	"testing"
@@ -89,4 +90,39 @@ func TestBackup_Kept(t *testing.T) {
 	kept, err := os.ReadFile("copy.db.kept")
 	require.NoError(t, err)
 	assert.Equal(t, newer, kept)
+}
+
+// TestBackups_NotThatOfTheFile: a sound backup is of no use if it is that of another file of the same name, or lacks what a command has written.
+func TestBackups_NotThatOfTheFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("BACKUP_DIRECTORY", "backups")
+	for _, dir := range []string{"backups", "a", "b"} {
+		require.NoError(t, os.Mkdir(dir, 0o700))
+	}
+	serve := func(path string) error {
+		o, err := savepoint.FromEnv(&savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		db, err := savepoint.Open(path, o)
+		require.NoError(t, err)
+		require.NoError(t, db.SaveFeedPos(t.Context(), "scores", 0))
+		return db.Close()
+	}
+	says := func(want int, text string, args ...string) {
+		t.Helper()
+		code, _, errs := run(t, args...)
+		assert.Equal(t, want, code, errs)
+		assert.Regexp(t, text, errs)
+	}
+	require.NoError(t, serve("a/rooms.db"))
+	require.Error(t, serve("b/rooms.db"))
+	says(0, "^$", "backups", "validate", "a/rooms.db")
+	says(1, "backup of another database", "backups", "validate", "b/rooms.db")
+	says(0, "backup of another database", "info", "b/rooms.db")
+
+	require.NoError(t, os.WriteFile("lines", []byte(`{"kind":"room","id":"r","event":"update","data":{}}`), 0o600))
+	says(0, "does not get what this command changes", "import", "a/rooms.db", "lines")
+	says(0, "up to position 1, and the backup does not", "backups", "validate", "a/rooms.db")
+	require.NoError(t, serve("a/rooms.db"))
+	says(0, "^$", "backups", "validate", "a/rooms.db")
+	says(0, `the reader "scores" begins again`, "export", "a/rooms.db")
 }

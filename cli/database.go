@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
@@ -190,7 +191,8 @@ func (c *call) write(fn func(*savepoint.DB) error) error {
 func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) error {
 	path := c.args[0]
 	quiet(o, path)
-	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the next generation of a continuous backup begins with a full copy
+	target := o.Backup.WithDefaults(path).Target
+	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a copy for a trial, which must not begin a history in the backup
 	if _, err := os.Stat(path); o.MustExist && errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", path, fs.ErrNotExist)
 	}
@@ -201,8 +203,19 @@ func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) err
 	if db.OpenReport().Created {
 		atomicfile.Belong(path, filepath.Dir(path))
 	}
+	if target != nil && hasBackup(target) {
+		defer c.warn("the continuous backup does not get what this command changes: " + backupCatchesUp)
+	}
 	err = fn(db)
 	return errors.Join(err, db.Close())
+}
+
+// hasBackup reports whether there is a continuous backup in a target, or may be because it does not respond.
+func hasBackup(target backup.Target) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	generations, err := backup.List(ctx, target)
+	return err != nil || len(generations) > 0
 }
 
 // writable returns an error if a file cannot be written to, before the user is asked whether it may be.

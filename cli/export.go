@@ -9,12 +9,14 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -49,6 +51,9 @@ reported: import ends where they are missing.`,
 				if n := e.begun.Load(); err == nil && n > 0 {
 					c.note("the first records of %s are not in the database, and not printed: %s", count(n, "machine"), archivedHelp)
 				}
+				if err == nil {
+					e.noteReaders(ctx)
+				}
 				if lost := e.lost.Load(); err == nil && lost > 0 {
 					err = foundf("%s cannot be read and left out", count(lost, "record"))
 				}
@@ -69,6 +74,20 @@ type exporter struct {
 
 // archivedHelp says what to do about records from before the beginning of a log.
 const archivedHelp = "\"compact -undo\" takes back those that are in the archive"
+
+// noteReaders names the readers of the feed: their positions mean nothing in a database that the records are imported to.
+func (e *exporter) noteReaders(ctx context.Context) {
+	contents, ok := contract.As[engine.Contents](e.d.store)
+	if !ok {
+		return
+	}
+	notes, _ := contents.Notes(ctx) // the export is whole without them
+	for _, note := range notes {
+		if name, ok := strings.CutPrefix(note, "feed/"); ok {
+			e.c.note("after an import the reader %q begins again, with other positions: delete what it has built, or it counts records twice", name)
+		}
+	}
+}
 
 // exported is what one batch of machines is printed as. The pieces come while the batch is read: a machine may be larger than the memory.
 type exported struct {

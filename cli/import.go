@@ -49,7 +49,7 @@ in the source of savepoint has two, and says what a mapping file consists of.`,
 		run: func(ctx context.Context, c *call) error { return runImport(ctx, c, mapPath) }}
 }
 
-func runImport(ctx context.Context, c *call, mapPath string) error {
+func runImport(ctx context.Context, c *call, mapPath string) (failed error) {
 	i := importer{c: c, kinds: map[string]machines{}, seen: map[machineName]*importedMachine{}}
 	read := exportedLines
 	if mapPath != "" {
@@ -58,6 +58,11 @@ func runImport(ctx context.Context, c *call, mapPath string) error {
 			return err
 		}
 		read = m.lines
+		defer func() {
+			if failed == nil && i.records > 0 {
+				m.noteUnseen(c)
+			}
+		}()
 	}
 	in := c.stdin
 	if path := c.arg(1); path != "" && path != "-" {

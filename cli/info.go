@@ -114,12 +114,12 @@ func infoOf(ctx context.Context, c *call, d *database) (*fileInfo, error) {
 		}
 		i.Server = &status
 	}
-	i.Backup, err = inspectBackup(ctx, c, d.Path())
+	i.Backup, err = inspectBackup(ctx, c, d.Path(), i.Identity.ID)
 	return i, err
 }
 
-// backupInfo returns what the continuous backup has; nil if the settings name none.
-func inspectBackup(ctx context.Context, c *call, path string) (*backupInfo, error) {
+// inspectBackup returns what the continuous backup has; nil if the settings name none.
+func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, error) {
 	o, err := c.settings()
 	if err != nil {
 		return nil, err
@@ -133,6 +133,10 @@ func inspectBackup(ctx context.Context, c *call, path string) (*backupInfo, erro
 		return nil, fmt.Errorf("the backup: %w", err)
 	}
 	b := &backupInfo{Directory: o.Backup.Directory}
+	if ofAnother(generations, id) {
+		c.note("%v", backup.ErrOther)
+		return b, nil
+	}
 	for _, g := range generations {
 		for _, m := range g.Copies {
 			if b.Copies++; b.Oldest.IsZero() {

@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/liap-tui/savepoint/internal/pgn"
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
@@ -27,6 +30,8 @@ type mapping struct {
 	Time   string
 	Actor  string
 	Events []mappedEvent
+
+	unseen []string // names of fields in it that no line has had so far
 }
 
 // mappedEvent is what lines of one sort become. The first one whose If matches is taken.
@@ -64,6 +69,7 @@ func readMapping(path string) (*mapping, error) {
 		} else if rest := bytes.TrimSpace(text[d.InputOffset():]); len(rest) > 0 {
 			err = fmt.Errorf("line %d: something follows the last }: remove it", lineOf(text, len(text)-len(rest)))
 		} else {
+			m.unseen = m.names()
 			err = m.check()
 		}
 	}
@@ -108,6 +114,40 @@ func (m *mapping) check() error {
 	return nil
 }
 
+// names returns the names of the fields that the mapping uses, in order, without those that games in PGN are known to have at times.
+func (m *mapping) names() (names []string) {
+	values := []any{m.ID, m.Seq, m.Time, m.Actor}
+	for _, e := range m.Events {
+		names, values = slices.AppendSeq(names, maps.Keys(e.If)), append(values, e.Actor, e.Data.any)
+	}
+	for i := 0; i < len(values); i++ {
+		switch v := values[i].(type) {
+		case string:
+			for _, name := range fieldInText.FindAllString(v, -1) {
+				names = append(names, name[1:len(name)-1])
+			}
+		case map[string]any:
+			values = slices.AppendSeq(values, maps.Values(v))
+		case []any:
+			values = append(values, v...)
+		}
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return m.Form == "pgn" && slices.Contains(pgn.Fields, name) })
+}
+
+// noteUnseen names the fields that no line has had: they may be mistyped.
+func (m *mapping) noteUnseen(c *call) {
+	if len(m.unseen) == 0 {
+		return
+	}
+	help := ""
+	if m.Form == "pgn" {
+		help = "; a game has " + strings.Join(pgn.Fields, ", ") + ", and a tag is {tags.White}"
+	}
+	c.note("the mapping file names fields that no line had: {%s}%s", strings.Join(m.unseen, "}, {"), help)
+}
+
 // lines returns the records that the lines of a file become.
 func (m *mapping) lines(in io.Reader, limits lineLimits) iter.Seq2[*importedLine, error] {
 	objects := jsonObjects(in, limits)
@@ -118,6 +158,7 @@ func (m *mapping) lines(in io.Reader, limits lineLimits) iter.Seq2[*importedLine
 		for o, err := range objects {
 			l := &importedLine{}
 			if err == nil {
+				m.unseen = slices.DeleteFunc(m.unseen, func(name string) bool { return field(o.fields, name) != nil })
 				l, err = m.line(o.fields)
 			}
 			l.number, l.mapped = o.number, true
@@ -172,7 +213,7 @@ func (m *mapping) line(fields map[string]any) (*importedLine, error) {
 // name sets which record of which machine a line is, and when it was made.
 func (m *mapping) name(l *importedLine, fields map[string]any) (err error) {
 	if l.id = fillText(m.ID, fields); l.id == "" && m.Form == "pgn" {
-		return fmt.Errorf(`the game that begins here has nothing for the id %s: give it a head with a tag such as [White "Ann"], or remove it if it is text after the end of a game`, m.ID)
+		return fmt.Errorf(`the game that begins here has nothing for the id %s: give it a head with a tag such as [White "Ann"], which a mapping calls {tags.White}, or remove it if it is text after the end of a game`, m.ID)
 	} else if l.id == "" {
 		return fmt.Errorf("it has nothing for the id %s", m.ID)
 	}

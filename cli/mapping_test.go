@@ -122,3 +122,22 @@ func TestImport_Values(t *testing.T) {
 		assert.Contains(t, shown, `"state":{"by":"Ann of red","round":1}`)
 	}
 }
+
+// TestMapping_Mistyped names a field that no line has, wherever the mapping uses it, and none that some line has.
+func TestMapping_Mistyped(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("json", []byte(`{"game":1}`+"\n"+`{"game":1,"move":"e4"}`), 0o600))
+	require.NoError(t, os.WriteFile("pgn", []byte("[White \"Ann\"]\n\n1. e4 *\n"), 0o600))
+	for _, form := range []string{"json", "pgn"} {
+		for _, place := range []string{`"actor":"{NAME}"`, `"if":{"NAME":"*"}`, `"data":{"Reason":"it is {NAME}"}`, `"data":{"Set":{"a":[{"b":"{NAME}"}]}}`} {
+			for name, want := range map[string]string{"move": "^$", "mvoe": "no line had: {mvoe}"} {
+				mapping := `{"form":"` + form + `","kind":"k","id":"{game}","events":[{"event":"update",` + strings.ReplaceAll(place, "NAME", name) + `},{"event":"update"}]}`
+				require.NoError(t, os.WriteFile("map", []byte(mapping), 0o600))
+				code, _, errs := run(t, "import", "new.db", form, "-map", "map")
+				require.Zero(t, code, errs)
+				assert.Regexp(t, want, errs, mapping)
+				require.NoError(t, os.Remove("new.db"))
+			}
+		}
+	}
+}

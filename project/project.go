@@ -28,7 +28,7 @@ type Options struct {
 	// gets what cannot be given to fn: a damaged record, and the first one of those that a compaction has removed before they were read. Default nil: Run
 	// ends with the error, and no record is skipped.
 	Aside func(savepoint.AnyRecord, error) error
-	// Logger receives a warning for each call of fn that has failed. Default: nothing is logged.
+	// Logger receives a warning for each call of fn that has failed. Default: slog.Default().
 	Logger *slog.Logger
 }
 
@@ -44,6 +44,7 @@ const (
 //
 // After each batch the position is stored in the database, under name. Another name begins with the oldest record: so a projection is built anew. After a crash the last batch
 // may come again: store the position of its newest record with its results, in one transaction, and skip records up to it. Who wants to tell of new records only skips those of an old Time.
+// Positions hold in one database, and its backups. After an export and an import they are others, and Run begins with the oldest record: delete the results first.
 //
 // When fn returns an error or panics, the records come again after a pause, now one by one. The pauses grow from a tenth of a second to a minute. An error that matches
 // [savepoint.ErrUnavailable] says that no record is to blame, as when another database is away: Run then tries for as long as that takes. fn may call the database. It must not keep the slice.
@@ -59,7 +60,7 @@ func Run(ctx context.Context, db *savepoint.DB, name string, fn func(context.Con
 	}
 	r.Batch, r.Tries = cmp.Or(r.Batch, 256), cmp.Or(r.Tries, 10)
 	if r.Logger == nil {
-		r.Logger = slog.New(slog.DiscardHandler)
+		r.Logger = slog.Default()
 	}
 	key := running{db, name}
 	if _, busy := runs.LoadOrStore(key, true); busy {

@@ -27,6 +27,9 @@ type Object struct {
 	Fields map[string]any
 }
 
+// Fields are the names that the fields of an Object can have.
+var Fields = []string{"tags", "game", "record", "name", "time", "ply", "number", "colour", "player", "move", "result", "comment", "variations", "nags"}
+
 // Objects returns the objects of a file in UTF-8 or Latin-1. After an error there are no more of them.
 func Objects(in io.Reader) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
