@@ -59,6 +59,7 @@ func TestBeforeLast(t *testing.T) {
 	is("[a b]", undo, undo)
 	enter("e")
 	says(t, back(t, s, "g", redo), savepoint.ErrNoPoint, "newer than any undo")
+	says(t, back(t, s, "g", redo), savepoint.ErrRefused)
 	is("[a]", undo, undo)
 	is("[a b]", redo)
 	_, err = s.Save(ctx, "g", lobby{Players: []string{"x"}})
@@ -67,6 +68,9 @@ func TestBeforeLast(t *testing.T) {
 	is("[x]", redo)
 	is("[]", undo, undo, undo)
 	says(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "no event before it")
+	var no *savepoint.RefusedError
+	require.ErrorAs(t, back(t, s, "g", undo), &no)
+	assert.EqualError(t, no.Why, "there is nothing to undo")
 	is("[x]", redo, redo, redo)
 
 	_, err = s.Delete(ctx, "g")

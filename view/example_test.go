@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -119,6 +120,7 @@ func live(tables *view.View[Round, Seen]) http.HandlerFunc {
 		w.Header().Set("Content-Type", "text/event-stream")
 		for now, err := range tables.Watch(r.Context(), r.FormValue("round"), "ann") { // the name comes from your login
 			if err != nil {
+				fmt.Fprintf(w, "event: ended\ndata: {\"gone\":%t}\n\n", errors.Is(err, savepoint.ErrNotFound))
 				return
 			}
 			b, _ := json.Marshal(now.Value)
