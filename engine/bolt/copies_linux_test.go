@@ -114,7 +114,7 @@ func (h *handle) lastCommit(t *testing.T) uint64 {
 // TestCopyHold_Caps: a file that stays open does not grow without end, and is not kept from being closed. What is given up is counted.
 func TestCopyHold_Caps(t *testing.T) {
 	for name, o := range map[string]config{
-		"bytes": {journalBytes: 64 << 10, hold: holdLimits{bytes: 1 << 20}},
+		"bytes": {journalBytes: 64 << 10, hold: holdLimits{bytes: 16 << 10}},
 		"time":  {journalBytes: 64 << 10, hold: holdLimits{time: 50 * time.Millisecond}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -253,4 +253,23 @@ func TestCopyHold_EventsLost(t *testing.T) {
 		defer e.copies.mu.Unlock()
 		return e.copies.counts.Begun > 1 && e.copies.open == 0 && len(e.copies.trees) == 0
 	})
+}
+
+// TestCopyHold_PagesAreUsedAgain: while a tree is kept the file grows by what differs from it, and not with each transaction. Run it after each update of
+// bbolt: see noteGrowth.
+func TestCopyHold_PagesAreUsedAgain(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	e := openAt(t, path, config{})
+	commitBolt(t, e, writeOf("a", 0, 1))
+	f, err := os.Open(path)
+	require.NoError(t, err)
+	defer f.Close()
+	waitFor(t, func() bool { return e.copies.held.Load() > 0 })
+	before := e.name.size.Load()
+	const transactions = 400
+	for seq := range uint64(transactions) {
+		commitBolt(t, e, writeOf("a", seq+1, 1))
+	}
+	assert.Less(t, e.name.size.Load()-before, transactions*e.handle.pageSize()/2)
+	assert.Zero(t, e.copies.state().GivenUp)
 }

@@ -70,6 +70,13 @@ func (r *reserve) pages() (used, free int64) {
 	return r.end - r.free, r.free
 }
 
+// content returns the bytes of the pages that are in use, without those of journals.
+func (r *reserve) content() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.end - r.free - r.ring
+}
+
 // full returns why a step that frees no space is refused, nil if it is not. u includes
 // the step.
 func (r *reserve) full(u unstored) error {

@@ -285,3 +285,18 @@ func unmapZeros(b []byte) {
 // provide lets the system provide memory of mapZeros before it is used. b starts at a page. All pages of a call take a tenth of the time that they take when each of them
 // is provided at its first use. Linux before 5.14 does only the latter.
 func provide(b []byte) { _ = unix.Madvise(b, unix.MADV_POPULATE_WRITE) }
+
+// hasAttributes reports whether somebody has given a file extended attributes, or an access list. A new file gets the labels of a security module by itself.
+func hasAttributes(f *os.File) bool {
+	names := make([]byte, 4096)
+	n, err := unix.Flistxattr(int(f.Fd()), names)
+	if err != nil {
+		return errors.Is(err, unix.ERANGE)
+	}
+	for name := range strings.SplitSeq(string(names[:n]), "\x00") {
+		if name != "" && !strings.HasPrefix(name, "security.") {
+			return true
+		}
+	}
+	return false
+}

@@ -52,3 +52,6 @@ func mapZeros(n int) ([]byte, error) { return make([]byte, n), nil }
 func unmapZeros([]byte) {}
 
 func provide([]byte) {}
+
+// hasAttributes reports that a file may have extended attributes.
+func hasAttributes(*os.File) bool { return true }

@@ -82,8 +82,12 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 			return errors.Join(err, tx.rollback())
 		}
 		committing, checked = true, tx.checked
+		before := tx.size()
 		if err = e.opt.seams.commit(tx); err == nil {
 			e.follow(e.handle)
+			if page := e.handle.pageSize(); e.copies.held.Load() > 0 {
+				noteGrowth(e.handle.db, id, before/page, e.name.size.Load()/page)
+			}
 			e.copies.follow()
 		}
 		return err
@@ -345,3 +349,28 @@ func unlockAfterPanic(db any) {
 
 // unlockTries is how many milliseconds a lock must be held before it counts as abandoned. Other transactions hold it for microseconds.
 const unlockTries = 100
+
+// noteGrowth tells bbolt that a transaction has added the pages from one up to another to the end of the file. Beside an old read transaction bbolt uses
+// a freed page again only if it knows that a later transaction has made it, and it notes that only for pages from its free list. So once that list is empty,
+// each transaction would make the file longer for as long as somebody copies it. bbolt has no method for that either; if a later version has other
+// fields, nothing is noted. No write transaction may run.
+func noteGrowth(db any, tx uint64, from, to int64) {
+	v := reflect.ValueOf(db)
+	for _, name := range []string{"freelist", "allocs"} {
+		for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+			v = v.Elem()
+		}
+		if v.Kind() != reflect.Struct {
+			return
+		}
+		v = v.FieldByName(name)
+	}
+	if !v.CanAddr() || v.Type().String() != "map[common.Pgid]common.Txid" {
+		return
+	}
+	made := reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem()
+	by := reflect.ValueOf(tx).Convert(v.Type().Elem())
+	for page := from; page < to; page++ {
+		made.SetMapIndex(reflect.ValueOf(page).Convert(v.Type().Key()), by)
+	}
+}

@@ -34,6 +34,7 @@ import (
 type vacuum struct {
 	e       *Engine
 	rate    int64
+	unasked bool    // see shortener
 	path    string  // of the file itself, where the engine's path is a symbolic link
 	next    *Engine // the new file; after the swap the old one
 	changed *changedKeys
@@ -125,7 +126,7 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 		return err
 	}
 	err = v.swap(ctx)
-	if errors.Is(err, errSumsDiffer) {
+	if errors.Is(err, errSumsDiffer) && !v.unasked {
 		if err = v.explain(ctx); err == nil {
 			err = v.swap(ctx)
 		}
@@ -206,8 +207,10 @@ func (v *vacuum) journalSize() (size int64) {
 	if e.opt.journalMaxBytes == 0 {
 		return size
 	}
-	used, _ := e.reserve.pages()
-	return min(size, max(e.opt.journalBytes, used-size))
+	if v.unasked {
+		size = min(size, restSlack/2)
+	}
+	return min(size, max(e.opt.journalBytes, e.reserve.content()))
 }
 
 // note makes changed the keys that transactions note; nil ends that.
@@ -344,6 +347,9 @@ func (v *vacuum) check(ctx context.Context) error {
 	found, err := v.next.Check(ctx)
 	if err == nil && len(found.Differs) > 0 {
 		err = fmt.Errorf("%w: the new file does not hold what was written to it: %s", engine.ErrCorrupt, found.Differs[0])
+	}
+	if err == nil && v.unasked && found.Damaged > 0 {
+		err = errKeptWhole
 	}
 	return err
 }

@@ -1,0 +1,81 @@
+package bolt
+
+import (
+	"bytes"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
+
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+// rested lets an engine be idle so many times, and reports whether another file has its path then.
+func rested(t *testing.T, e *Engine, times int) (replaced bool) {
+	t.Helper()
+	before, err := os.Stat(e.path)
+	require.NoError(t, err)
+	var c checkpointer
+	for range times {
+		c.idle(e.journal)
+		waitFor(t, func() bool { return !c.shortener.busy.Load() })
+	}
+	after, err := os.Stat(e.path)
+	require.NoError(t, err)
+	return !os.SameFile(before, after)
+}
+
+// roomy returns an engine whose journal is most of its file, and that is idle only when the test says so.
+func roomy(t *testing.T) *Engine {
+	e, _ := small(t, 300)
+	t.Cleanup(func() { require.NoError(t, e.Close()) })
+	e.journal.checkpointer.stop()
+	if free, _ := diskSpace(e.file); free < 256<<20 {
+		t.Skip("the disk has too little space for a vacuum that nobody has asked for")
+	}
+	return e
+}
+
+func TestRest_Shortens(t *testing.T) {
+	e := roomy(t)
+	want := holds(t, e)
+	require.False(t, rested(t, e, 1), "groups have come lately")
+	require.True(t, rested(t, e, 2))
+	u, values, _ := usageOf(t, e)
+	require.LessOrEqual(t, u.FileBytes, 2*values+8<<20)
+	require.Equal(t, want, holds(t, e))
+	commitBolt(t, e, writeOf("later", 0, 1))
+	require.False(t, rested(t, e, 2), "it is short enough")
+}
+
+// TestRest_KeepsTheFile: a vacuum that nobody has asked for loses nothing that only the old file has.
+func TestRest_KeepsTheFile(t *testing.T) {
+	e := roomy(t)
+	require.True(t, rest(e.journal))
+	var s shortener
+
+	copier, err := os.Open(e.path)
+	require.NoError(t, err)
+	waitFor(t, func() bool { return e.copies.held.Load() > 0 })
+	require.False(t, rested(t, e, 2), "it is being copied")
+	require.NoError(t, copier.Close())
+	waitFor(t, func() bool { return e.copies.held.Load() == 0 })
+
+	if unix.Setxattr(e.path, "user.note", []byte("x"), 0) == nil {
+		require.ErrorContains(t, s.shorten(e), "extended attributes")
+		require.NoError(t, unix.Removexattr(e.path, "user.note"))
+	}
+
+	require.NoError(t, withoutWrites(e, func() error {
+		return e.handle.db.Update(func(tx *bbolt.Tx) error {
+			b, key := tx.Bucket(bucketMachines), []byte("machine 1")
+			v := bytes.Clone(b.Get(key))
+			v[format.HeaderLen] ^= 1
+			return b.Put(key, v)
+		})
+	}))
+	e.newest.meta = nil
+	require.ErrorIs(t, s.shorten(e), errKeptWhole)
+}
