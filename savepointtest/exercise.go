@@ -110,7 +110,7 @@ func askTimer[S any](ctx context.Context, s *savepoint.Store[S], timer func(*sav
 	timer(&st)
 	after, err := codec.Normalize(st.Value)
 	if err == nil && !codec.Equal(before, after) {
-		err = errors.New("Timer changed a state that it may only read: only Apply may")
+		err = errors.New("Kind.Timer changed a state that it may only read: only Apply may")
 	}
 	return err
 }
