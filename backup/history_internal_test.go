@@ -178,6 +178,23 @@ func TestHistories_Random(t *testing.T) {
 	assert.Positive(t, several)
 }
 
+// TestHistories_BetweenOpenings: the position at which a database was opened again is in both generations, or in all three. It is restored from the one
+// that has a full copy before it.
+func TestHistories_BetweenOpenings(t *testing.T) {
+	for copied := range 3 {
+		w, file := newWorld(t, 1), &worldFile{}
+		for _, records := range []int{5, 0, 5} {
+			w.open(file, records, true)
+		}
+		f, err := newFinder(t.Context(), w.c)
+		require.NoError(t, err)
+		f.all[copied].copies = []full{{change: 6, pos: 5}}
+		to, err := f.find(t.Context(), Moment{Pos: 5})
+		require.NoError(t, err)
+		assert.NotEmpty(t, f.routes(to), "generation %d has the copy", copied)
+	}
+}
+
 // TestHistories_Old: release 0.1 has stored which generation another one continues, and no eras.
 func TestHistories_Old(t *testing.T) {
 	for name, test := range map[string]struct {

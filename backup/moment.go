@@ -162,11 +162,18 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 			continue
 		}
 		if change := g.atPos(when.Pos); change > 0 && f.own(g, end) >= when.Pos {
-			return target{g: g, change: change, until: when.Pos}, nil
+			one := target{g: g, change: change, until: when.Pos}
+			if len(f.routes(one)) > 0 {
+				return one, nil
+			}
+			to = cmp.Or(to, one) // its first full copy is later: the generation before may end at this position
 		}
 		if near := g.newest(min(when.Pos, f.own(g, end))); near != nil && (refused.Nearest == nil || near.Pos > refused.Nearest.Pos) {
 			refused.Nearest = near
 		}
+	}
+	if to.g != nil {
+		return to, nil
 	}
 	return to, refused
 }
