@@ -19,7 +19,11 @@ type Rated struct {
 	Writers  int // goroutines, each with machines of its own
 	Rate     int // appends a second, of all writers
 	Duration time.Duration
+	Slow     func(took time.Duration) // is called after each append that took longer than SlowAppend; may be nil
 }
+
+// SlowAppend is a pause that a player notices.
+const SlowAppend = 50 * time.Millisecond
 
 // Tail is the result of one run of a Rated load.
 type Tail struct {
@@ -90,6 +94,9 @@ func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, sta
 			return h, err
 		}
 		took := time.Since(due)
+		if took > SlowAppend && o.Slow != nil {
+			o.Slow(took)
+		}
 		if err := h.RecordValue(min(max(took.Microseconds(), 1), longest)); err != nil {
 			return h, err
 		}

@@ -40,6 +40,7 @@ type config struct {
 	seed           uint64
 	recorded       string
 	profile        string
+	traces         string
 	deadline       time.Time // of -quick
 }
 
@@ -117,6 +118,7 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.DurationVar(&c.wait, "wait", 5*time.Second, "how long to wait for a calm disk before each cell")
 	f.Uint64Var(&c.seed, "seed", 1, "seed of the order of the peers in each round")
 	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file of the recorded games")
+	f.StringVar(&c.traces, "traces", "", "tail: keep a trace in this directory whenever an append takes over 50 ms, for go tool trace")
 	f.StringVar(&c.profile, "cpuprofile", "", "write a CPU profile of the whole run to this file")
 	if err := f.Parse(args); err != nil {
 		return nil, err

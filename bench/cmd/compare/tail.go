@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,7 +34,15 @@ func (s *session) tail() error {
 	peers := slices.DeleteFunc(slices.Clone(s.peers), func(p peer.Peer) bool { return !slices.Contains(tailPeers, p.Name) })
 	found := map[string]*tailed{}
 	o := measure.Rated{Machines: measure.AuthorGames, Writers: tailWriters, Rate: 2 * measure.AuthorGames, Duration: s.sustained}
-	err = s.interleave(peers, func(_ int, p peer.Peer, dir string) error {
+	err = s.interleave(peers, func(round int, p peer.Peer, dir string) (err error) {
+		if s.traces != "" {
+			r, failed := measure.NewRecorder(filepath.Join(s.traces, fmt.Sprintf("%s-%d", p.Name, round)))
+			if failed != nil {
+				return failed
+			}
+			o.Slow = r.Keep
+			defer func() { err = errors.Join(err, r.Close()) }()
+		}
 		runs, err := measure.Tails(p, dir, load, o, 2)
 		if err != nil {
 			return err
@@ -65,7 +74,7 @@ func (s *session) tail() error {
 		if err := os.MkdirAll(s.config.out, 0o755); err != nil {
 			return err
 		}
-		svg := report.Curves("The author's load on a "+file+" file", int64(o.Duration.Seconds()*float64(o.Rate)), lines)
+		svg := report.Curves("10,000 appends a second on a "+file+" file", int64(o.Duration.Seconds()*float64(o.Rate)), lines)
 		if err := os.WriteFile(filepath.Join(s.config.out, "tail-"+file+".svg"), []byte(svg), 0o644); err != nil {
 			return err
 		}
