@@ -22,6 +22,9 @@ func BenchmarkStore_List_File(b *testing.B) { benchmarkLists(b, filepath.Join(b.
 
 func benchmarkLists(b *testing.B, path string) {
 	c, n := newClock(), 1_000_000
+	if testing.Short() {
+		n = 10_000
+	}
 	o := savepoint.Options{Now: c.Now, NoVerify: true, RetainEvery: -1}
 	db, s := rooms(b, path, o, room(savepoint.EventSourced))
 	var last *savepoint.Ack
@@ -39,7 +42,7 @@ func benchmarkLists(b *testing.B, path string) {
 		require.NoError(b, db.Close())
 		db, s = rooms(b, path, o, room(savepoint.EventSourced))
 	}
-	now := c.Now()
+	now, first := c.Now(), time.Duration(0)
 	for i, q := range []struct {
 		name string
 		o    savepoint.ListOptions
@@ -65,13 +68,14 @@ func benchmarkLists(b *testing.B, path string) {
 		if i == 0 {
 			before := processorTime(b)
 			list()
-			b.Logf("the first list took %v of processor time", processorTime(b)-before)
+			first = processorTime(b) - before
 		}
 		b.Run(q.name, func(b *testing.B) {
 			for b.Loop() {
 				list()
 			}
 			b.ReportMetric(float64(found), "machines")
+			b.ReportMetric(first.Seconds(), "first-cpu-s")
 		})
 	}
 	require.NoError(b, db.Close())

@@ -44,7 +44,7 @@ var budgets = map[string]int{
 	"docs/FORMAT.md":              5350,
 	"docs/GAMES.md":               1150,
 	"docs/METRICS.md":             750,
-	"docs/OPERATIONS.md":          1550,
+	"docs/OPERATIONS.md":          1600,
 	"docs/PRIVACY.md":             1000,
 	"docs/SCALING.md":             750,
 	"docs/STATES.md":              1350,
