@@ -1,7 +1,6 @@
 package savepoint
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,13 +14,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/outbox"
 	"github.com/liap-tui/savepoint/internal/safename"
 	"github.com/liap-tui/savepoint/report"
@@ -192,13 +191,13 @@ func (db *DB) backups() []source {
 }
 
 // Name implements source.
-func (b *backedUp) Name() string { return sourceBackup }
+func (b *backedUp) Name() string { return "backup" }
 
 // Find implements source. Where the newest moment has damaged values, because the last full copy was made after the damage, it looks at
 // the full copies before.
-func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (snapshot []byte, records []archive.Record, err error) {
+func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *machinelog.Copy, err error) {
 	if ctx.Value(onRequest{}) == nil {
-		return nil, nil, errors.New("only Store.Recover asks the continuous backup")
+		return nil, errors.New("only Store.Recover asks the continuous backup")
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -206,8 +205,8 @@ func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (snapsh
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.dir != nil && time.Since(b.made) < restoredFor {
-		if snapshot, records, err = b.load(ctx, kind, id, to); err == nil {
-			return snapshot, records, nil
+		if c, err = b.load(ctx, kind, id, to); err == nil {
+			return c, nil
 		}
 	}
 	target := b.db.opt.Backup.Target
@@ -221,13 +220,13 @@ func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (snapsh
 	}
 	for _, when := range moments {
 		if err = b.restore(ctx, target, when); err == nil {
-			snapshot, records, err = b.load(ctx, kind, id, to)
+			c, err = b.load(ctx, kind, id, to)
 		}
 		if err == nil || ctx.Err() != nil {
 			break
 		}
 	}
-	return snapshot, records, err
+	return c, err
 }
 
 func (b *backedUp) restore(ctx context.Context, target backup.Target, when backup.Moment) (err error) {
@@ -241,29 +240,22 @@ func (b *backedUp) restore(ctx context.Context, target backup.Target, when backu
 }
 
 // load reads a machine from the restored file.
-func (b *backedUp) load(ctx context.Context, kind, id string, to uint64) (snapshot []byte, records []archive.Record, err error) {
+func (b *backedUp) load(ctx context.Context, kind, id string, to uint64) (c *machinelog.Copy, err error) {
 	e, err := openFile(filepath.Join(b.dir.Path, "backup.db"), &Options{ReadOnly: true, Encryption: b.db.opt.Encryption}, nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer e.Close()
-	_, err = e.Load(ctx, keyOf(kind, id), engine.LoadRange{Snapshot: engine.NewestSnapshot, SnapshotTo: to, Events: true, To: to}, func(it engine.Item) error {
-		if it.Err == nil && it.Part == engine.PartSnapshot {
-			snapshot = bytes.Clone(it.Bytes)
-		} else if it.Err == nil {
-			records = append(records, archive.Record{Seq: it.Seq, Pos: it.Pos, Bytes: bytes.Clone(it.Bytes)})
-		}
-		return it.Err
-	})
-	if err == nil && snapshot == nil {
+	c, err = machinelog.Log{Source: e, Key: keyOf(kind, id)}.Copy(ctx, machinelog.NewestSnapshot(to).AndRecords(to))
+	if err == nil && c.Snapshot == nil {
 		err = fs.ErrNotExist
 	}
-	for i := range records {
-		if r := &records[i]; err == nil && b.db.erasure != nil {
+	for i := range c.Records {
+		if r := &c.Records[i]; err == nil && b.db.erasure != nil {
 			r.Bytes, err = b.db.erasure.OpenEvent(ctx, keyOf(kind, id), r.Seq, r.Bytes)
 		}
 	}
-	return snapshot, records, err
+	return c, err
 }
 
 // forget removes the restored file.
@@ -302,7 +294,8 @@ func newMirrors(o *Options, log *slog.Logger, c *claim.Claim, seal func(string, 
 // openMirrors starts the mirrors, and lets them remove what they still have of purged machines.
 func (db *DB) openMirrors() error {
 	x := newMirrors(&db.opt, db.log, &db.claim, db.sealSnapshot)
-	db.mirrors, db.sources = x, append(x.sources(), db.backups()...)
+	db.mirrors = x
+	db.sources = db.openSources()
 	if x == nil || db.opt.ReadOnly {
 		return nil
 	}
@@ -338,10 +331,10 @@ type mirrorSource struct {
 }
 
 // Name implements source.
-func (m mirrorSource) Name() string { return sourceMirror }
+func (m mirrorSource) Name() string { return "mirror" }
 
 // Find implements source.
-func (m mirrorSource) Find(ctx context.Context, kind, id string, _ uint64) ([]byte, []archive.Record, error) {
+func (m mirrorSource) Find(ctx context.Context, kind, id string, _ uint64) (*machinelog.Copy, error) {
 	key := keyOf(kind, id)
 	b, err := m.Get(ctx, m.of.name(key))
 	for _, name := range m.of.otherNames(key) {
@@ -349,7 +342,7 @@ func (m mirrorSource) Find(ctx context.Context, kind, id string, _ uint64) ([]by
 			b, err = m.Get(ctx, name)
 		}
 	}
-	return b, nil, err
+	return &machinelog.Copy{Snapshot: b}, err
 }
 
 // stored passes on what a durable step changes. The committer calls it.

@@ -222,18 +222,19 @@ func (db *DB) storeSum(ctx context.Context, l *lateSum) (*machine, *Ack, error) 
 		var head engine.Head
 		var h record.Head
 		if err = m.awaitQueued(ctx); err == nil && m.idle() && !m.failed.Load() {
-			if head, err = db.eng.Load(ctx, m.key, engine.LoadRange{}, nil); err == nil && head.Number > 0 {
+			if head, err = db.logAt(m.key).Head(ctx); err == nil && head.Number > 0 {
 				err = h.Parse(head.Bytes, m.key)
 			}
 		}
 		if err != nil || head.Seq != l.seq || !l.fits(&h, head.Seq) {
 			db.release(m)
-			return nil, nil, db.wrapEngineError(l.kind, l.id, err)
+			return nil, nil, wrapEngineError(l.kind, l.id, err)
 		}
 		if err = db.reserve(ctx); err == nil {
 			h.State, h.StateSeq = l.sum, l.seq
 			ack := newAck(opFlush, time.Now())
 			db.pushHead(m, &h, writeInPlace(&head, &h), ack)
+			db.release(m)
 			return m, ack, nil
 		}
 		db.release(m)

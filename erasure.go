@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/erasure"
+	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/outbox"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/keystore"
@@ -115,16 +116,20 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn 
 }
 
 func (db *DB) purge(ctx context.Context, k *kind, id string, start time.Time) error {
-	m, err := db.acquireIdle(ctx, k, id, true)
-	if err != nil {
-		return err
-	}
-	head, err := db.eng.Load(ctx, m.key, engine.LoadRange{}, nil)
+	return db.rewrite(ctx, k.at(id), rewriting{
+		queue:   func(ctx context.Context, m *machine) (*Ack, error) { return db.purgeHeld(ctx, m, start) },
+		durable: func(*machine) { db.quarantine.remove(k, id) },
+	})
+}
+
+// purgeHeld queues the removal of a held machine.
+func (db *DB) purgeHeld(ctx context.Context, m *machine, start time.Time) (*Ack, error) {
+	head, err := db.logAt(m.key).Head(ctx)
 	if errors.Is(err, keystore.ErrNoKey) { // what cannot be read can be removed
 		err = nil
 	}
 	if errors.Is(err, engine.ErrDamaged) {
-		head.Seq, err = db.newestItem(ctx, m.key)
+		head.Seq, err = db.logAt(m.key).End(ctx)
 	} else if err == nil && head.Number == 0 {
 		err = notFoundError(m)
 	}
@@ -135,38 +140,15 @@ func (db *DB) purge(ctx context.Context, k *kind, id string, start time.Time) er
 		err = db.erasure.DeleteKey(ctx, m.key)
 	}
 	if err != nil {
-		db.queue.Release()
-		db.release(m)
-		return err
+		return nil, err
 	}
 	m.forget()
 	ack := newAck(opDelete, start)
-	ack.head, ack.kind, ack.digest = Head{Kind: k.name, ID: id}, k, purgeDigest(head.Number)
+	ack.head, ack.kind, ack.digest = Head{Kind: m.kind.name, ID: m.id}, m.kind, purgeDigest(head.Number)
 	m.newest.Store(ack)
 	db.hooks.writeOf(ack, m, nil)
 	db.pushWrite(ack, m, engine.Write{Machine: m.key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
-	if _, err = ack.Wait(ctx); err == nil {
-		db.quarantine.remove(k, id)
-	}
-	db.release(m)
-	return err
-}
-
-// newestItem returns the highest seq among a machine's records and snapshots. It counts
-// as the machine's seq when the head is damaged.
-func (db *DB) newestItem(ctx context.Context, key string) (seq uint64, err error) {
-	want := engine.LoadRange{Snapshot: engine.NewestSnapshot, SnapshotTo: engine.All, Events: true, To: engine.All, Newest: true}
-	_, err = db.eng.Load(ctx, key, want, func(it engine.Item) error {
-		seq = max(seq, it.Seq, it.Last)
-		if it.Part == engine.PartEvent {
-			return engine.Stop
-		}
-		return nil
-	})
-	if errors.Is(err, engine.ErrDamaged) {
-		err = nil
-	}
-	return seq, err
+	return ack, nil
 }
 
 // purgeOutside removes what is left of a purged machine in the archive, among damaged bytes that were kept, and in free pages of the file.
@@ -324,16 +306,16 @@ func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory
 	if err != nil {
 		return h
 	}
-	var chain record.Chain
+	var r replay
+	r.chainFrom(0, record.Digest{})
 	if base != nil {
-		chain.Begin(base.Digest)
+		r.chainFrom(base.Seq, base.Digest)
 		note(base.Seq, base.Digest)
 	}
-	_, _ = db.eng.Load(ctx, k.keyOf(id), engine.LoadRange{Events: true, To: engine.All}, func(it engine.Item) error {
-		if it.Err == nil && it.Seq > u.rep.Base {
-			note(it.Seq, chain.Next(it.Bytes))
-		}
-		return it.Err // what follows is not proven
+	_ = r.run(ctx, db.logOf(k, id), r.upTo(engine.All).Raw(), func(e *machinelog.Entry) error { // what follows an error is not proven
+		err := r.pass(e)
+		note(e.Seq, r.chain.At())
+		return err
 	})
 	for base != nil && base.Seq > 0 && db.opt.Archive != nil {
 		s, err := u.get(ctx, base)
@@ -429,14 +411,13 @@ type redactor struct {
 
 	head    *record.Head
 	base    *record.Snapshot
-	drop    []uint64             // the snapshots that show what the records said
-	records []engine.StoredEvent // all of the log
-	changed int                  // so many of them, from the first on, are stored again
+	drop    []uint64         // the snapshots that show what the records said
+	copied  *machinelog.Copy // all records of the log
+	changed int              // so many of them, from the first on, are stored again
 	replay  replay
-	chain   record.Chain
 }
 
-// run makes the change. It holds the machine's lock until the write is queued.
+// run makes the change. It holds the machine's lock until the write is durable.
 func (r *redactor) run(ctx context.Context) error {
 	db, k := r.db, r.kind
 	if !k.strategy.keepsEvents() {
@@ -445,49 +426,52 @@ func (r *redactor) run(ctx context.Context) error {
 	if len(r.seqs) == 0 {
 		return nil
 	}
-	m, ack, err := db.changePast(ctx, k, r.id, opCompact, func() (engine.Write, *record.Head, error) {
-		w, err := r.write(ctx)
-		return w, r.head, err
-	}, func(m *machine) error {
-		err := db.forgetInMirrors(ctx, m.key)
+	ack := newAck(opCompact, time.Now())
+	err := db.rewrite(ctx, k.at(r.id), rewriting{queue: func(ctx context.Context, m *machine) (*Ack, error) {
+		w, err := r.write(ctx, db.logOf(k, r.id))
 		if err == nil {
-			m.forget()
+			err = db.fits(&w, bytesOf(&w))
 		}
-		return err
-	})
-	if err != nil {
-		return err
+		if err == nil { // only the engine can refuse the write now
+			err = db.forgetInMirrors(ctx, m.key)
+		}
+		if err != nil {
+			return nil, err
+		}
+		m.forget()
+		return db.pushHead(m, r.head, w, ack), nil
+	}})
+	if err == nil {
+		db.log.Info("records were redacted", "kind", k.name, "id", r.id, "records", r.seqs)
 	}
-	if _, err := ack.Wait(ctx); err != nil {
-		return err
-	}
-	db.log.Info("records were redacted", "kind", k.name, "id", r.id, "records", r.seqs)
-	return db.dropUnused(ctx, m)
+	return err
 }
 
 // write returns the write with the changed records, and sets the head after it.
-func (r *redactor) write(ctx context.Context) (w engine.Write, err error) {
-	stored, err := r.read(ctx)
+func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, err error) {
+	stored, err := r.read(ctx, log)
 	if err != nil {
 		return w, err
 	}
 	r.replay = replay{kind: r.kind, id: r.id}
-	if err := r.replay.beginAt(r.base.Seq, r.base.Version, r.base.State); err != nil {
-		return w, corrupt(r.kind, r.id, "snapshot", r.base.Seq, err)
+	if err := r.replay.start(r.base); err != nil {
+		return w, err
 	}
 	h := r.head
 	h.Labels = nil // they may name what is redacted: if it has no others, List asks for them
-	r.chain.Begin(r.base.Digest)
 	h.Bytes = 0
-	for i := range r.records {
-		if ev := &r.records[i]; ev.Seq > r.base.Seq {
-			if err := r.next(i); err != nil {
-				return w, fmt.Errorf("record %d: %w", ev.Seq, err)
-			}
-			h.Digest = r.chain.Next(ev.Bytes)
-			h.Bytes += uint64(len(ev.Bytes))
+	r.replay.chainFrom(r.base.Seq, r.base.Digest)
+	err = r.replay.run(ctx, log.in(r.copied), r.replay.upTo(stored.Seq), func(e *machinelog.Entry) error {
+		if err := r.next(e); err != nil {
+			return fmt.Errorf("record %d: %w", e.Seq, err)
 		}
+		h.Bytes += uint64(len(e.Bytes))
+		return r.replay.pass(e)
+	})
+	if err != nil {
+		return w, r.db.unlessRaced(ctx, log, logStart{stored.Number, h.Base}, err)
 	}
+	h.Digest = r.replay.chain.At()
 	if h.State, h.StateSeq = (record.StateSum{}), 0; !h.Deleted {
 		var enc []byte
 		if enc, err = r.kind.encode(r.kind.value(r.replay.st)); err == nil {
@@ -499,33 +483,30 @@ func (r *redactor) write(ctx context.Context) (w engine.Write, err error) {
 		}
 	}
 	w = writeInPlace(&stored, h)
-	w.Restore, w.Drop = r.records[:r.changed], r.drop
-	var env record.Envelope
-	for i := range w.Restore {
-		ev := &w.Restore[i]
-		if err := env.Parse(ev.Bytes, &env); err != nil {
-			return w, corrupt(r.kind, r.id, "event", ev.Seq, err)
-		}
-		ev.Terms = env.Terms()
+	if w.Drop = r.drop; err == nil {
+		w.Restore, _, err = log.restorable(ctx, r.copied.Records[:r.changed])
 	}
 	return w, err
 }
 
 // read reads the machine, and refuses what cannot be redacted.
-func (r *redactor) read(ctx context.Context) (stored engine.Head, err error) {
+func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head, err error) {
 	k, first, last := r.kind, r.seqs[0], r.seqs[len(r.seqs)-1]
 	newest := uint64(0) // of the snapshots that stay
-	stored, r.head, err = r.db.storedHead(ctx, k, r.id, engine.All, func(s *record.Snapshot) {
-		if s.Seq >= first {
-			r.drop = append(r.drop, s.Seq)
-			return
+	stored, h, err := log.read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+		case e.Seq >= first:
+			r.drop = append(r.drop, e.Seq)
+		default:
+			newest = e.Seq
 		}
-		r.base, newest = s, s.Seq // for now
+		return nil
 	})
 	if err != nil {
 		return stored, err
 	}
-	h := r.head
+	r.head = &h
 	switch {
 	case first <= h.Base:
 		return stored, fmt.Errorf("%w: record %d: the log starts after record %d", ErrCompacted, first, h.Base)
@@ -534,30 +515,17 @@ func (r *redactor) read(ctx context.Context) (stored engine.Head, err error) {
 	case len(h.Gaps) > 0:
 		return stored, fmt.Errorf("%w: a recovery has given up records of it", ErrUnsupported)
 	}
-	if _, _, err = r.db.storedHead(ctx, k, r.id, h.Base, func(s *record.Snapshot) { r.base = s }); err != nil {
+	if r.base, err = log.base(ctx, h.Base); err != nil {
 		return stored, err
 	}
-	if r.base == nil || r.base.Seq != h.Base {
-		return stored, corrupt(k, r.id, "snapshot", h.Base, errNotThere)
-	}
 	h.Snapshot = newest
-	_, err = r.db.eng.Load(ctx, k.keyOf(r.id), engine.LoadRange{Events: true, To: engine.All}, func(it engine.Item) error {
-		if it.Err != nil {
-			return corrupt(k, r.id, "event", it.Seq, it.Err)
-		}
-		r.records = append(r.records, engine.StoredEvent{Seq: it.Seq, Pos: it.Pos, Event: engine.Event{Bytes: slices.Clone(it.Bytes)}})
-		return ctx.Err()
-	})
-	return stored, r.db.wrapEngineError(k, r.id, err)
+	r.copied, err = log.Copy(ctx, machinelog.Records(0, engine.All))
+	return stored, wrapEngineError(k, r.id, err)
 }
 
-// next changes the record of an index if it is asked for, and applies it.
-func (r *redactor) next(i int) error {
-	k, ev := r.kind, &r.records[i]
-	var env record.Envelope
-	if err := env.Parse(ev.Bytes, nil); err != nil {
-		return corrupt(k, r.id, "event", ev.Seq, err)
-	}
+// next changes a record if it is asked for, in the entry and in the copy, and applies it.
+func (r *redactor) next(ev *machinelog.Entry) error {
+	k, env := r.kind, *ev.Record
 	if env.Version != k.packed {
 		return fmt.Errorf("%w: version %s has written it, and only records of version %s can be changed", ErrUnsupported, unpackVersion(env.Version), k.version)
 	}
@@ -570,7 +538,6 @@ func (r *redactor) next(i int) error {
 	if err := r.replay.apply(ev.Seq, &env); err != nil {
 		return err
 	}
-	r.replay.seq = ev.Seq
 	if ev.Seq < r.seqs[0] {
 		return nil
 	}
@@ -595,7 +562,9 @@ func (r *redactor) next(i int) error {
 	if k.erasable {
 		env.Salt = newSalt()
 	}
-	ev.Bytes, r.changed = env.Append(nil), i+1
+	ev.Bytes = env.Append(nil)
+	r.changed += 1 + slices.IndexFunc(r.copied.Records[r.changed:], func(a archive.Record) bool { return a.Seq == ev.Seq })
+	r.copied.Records[r.changed-1].Bytes = ev.Bytes
 	return nil
 }
 

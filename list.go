@@ -222,7 +222,7 @@ func (db *DB) headsOf(ctx context.Context, keys []string, fn func(key string, st
 		})
 	}
 	for _, key := range keys {
-		stored, err := db.eng.Load(ctx, key, engine.LoadRange{}, nil)
+		stored, err := db.logAt(key).Head(ctx)
 		switch {
 		case errors.Is(err, engine.ErrDamaged), errors.Is(err, keystore.ErrNoKey):
 			stored.Err = err
@@ -459,45 +459,37 @@ func (s *Store[S]) Revisions(ctx context.Context, id string) iter.Seq2[Head, err
 }
 
 func (db *DB) revisions(ctx context.Context, k *kind, id string, yield func(Head, error) bool) {
-	m, err := db.awaitDurable(ctx, k, id)
-	if err != nil {
+	log := db.pagesOf(k, id, EventRange{})
+	give := func(e *logEntry) error {
+		return stopUnless(e.gap == nil && e.env.Revision == 0 || yield(revisionHead(log, e)))
+	}
+	log.check = func(error) error { // once, for the revision at the base
+		if log.check = nil; !log.begun || log.head.Base == 0 || log.damage != nil {
+			return nil
+		}
+		base, err := log.Snapshot(ctx, log.head.Base)
+		if err != nil || base == nil || !base.Saved {
+			return nil
+		}
+		return give(&logEntry{seq: base.Seq, env: record.Envelope{Time: base.Updated, Version: base.Version,
+			To: base.Phase, Revision: base.Revision, RevisionName: base.RevisionName}})
+	}
+	_, err := db.awaitDurable(ctx, k, id)
+	if err == nil {
+		err = log.each(ctx, give)
+	}
+	if err != nil && !errors.Is(err, engine.Stop) {
 		yield(Head{}, outwardf("revisions of %s %.60q: %w", k.name, id, err))
-		return
-	}
-	log := logReader{db: db, kind: k, machine: m}
-	for more := true; more && err == nil; {
-		first := !log.begun
-		var page []logEntry
-		page, more, err = log.page(ctx)
-		if first && log.begun && log.head.Base > 0 && log.damage == nil {
-			if base, err := db.baseSnapshot(ctx, m.key, log.head.Base); err == nil && base != nil && base.Saved {
-				page = slices.Insert(page, 0, logEntry{seq: base.Seq, env: record.Envelope{Time: base.Updated, Version: base.Version,
-					To: base.Phase, Revision: base.Revision, RevisionName: base.RevisionName}})
-			}
-		}
-		for i := range page {
-			e := &page[i]
-			if e.gap == nil && e.env.Revision == 0 {
-				continue
-			}
-			h, gap := revisionHead(&log, e)
-			if !yield(h, gap) {
-				return
-			}
-		}
-	}
-	if err != nil {
-		yield(Head{}, outwardf("revisions of %s %.60q: %w", k.name, id, db.wrapEngineError(k, id, err)))
 	}
 }
 
 // revisionHead returns the head after the record of a revision, or the entry's gap as the
 // error.
-func revisionHead(log *logReader, e *logEntry) (Head, error) {
+func revisionHead(log *logPages, e *logEntry) (Head, error) {
 	if e.gap != nil {
-		return Head{Kind: log.kind.name, ID: log.machine.id, Seq: e.gap.From}, e.gap
+		return Head{Kind: log.kind.name, ID: log.id, Seq: e.gap.From}, e.gap
 	}
-	h := publicHead(log.kind, log.machine.id, e.seq, &record.Head{Phase: e.env.To, Version: e.env.Version, Created: log.head.Created,
+	h := publicHead(log.kind, log.id, e.seq, &record.Head{Phase: e.env.To, Version: e.env.Version, Created: log.head.Created,
 		Updated: e.env.Time, Revision: e.env.Revision, RevisionName: e.env.RevisionName})
 	h.Pos = e.pos
 	return h, nil

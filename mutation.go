@@ -402,10 +402,8 @@ func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
 		return nil, err
 	}
 	if d != nil {
-		for _, b := range d.made.records {
-			if err := r.next(r.seq+1, b); err != nil {
-				return nil, err
-			}
+		if err := r.applyTail(len(d.made.records), func(i int) []byte { return d.made.records[i] }); err != nil {
+			return nil, err
 		}
 	}
 	if next != nil {
@@ -512,7 +510,7 @@ func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
 			if err != nil {
 				return err
 			}
-			if fails = r.next(a.seq, a.record); fails == nil {
+			if fails = r.applyTail(1, func(int) []byte { return a.record }); fails == nil {
 				again, err = k.encode(k.value(r.st))
 			}
 			return err

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -18,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -289,16 +289,20 @@ func (p *printer) machine(h *savepoint.Head) error {
 	return nil
 }
 
+func (p *printer) logOf(h *savepoint.Head) machinelog.Log {
+	return machinelog.Log{Source: carry.Engine(p.d.DB), Key: record.MachineKey(h.Kind, h.ID)}
+}
+
 // snapshots returns the head of a machine, and its snapshots that are up to the base of its log or have tags. Only the first state of the machine has its State.
 func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot, error) {
-	key := record.MachineKey(h.Kind, h.ID)
+	log := p.logOf(h)
 	var all []*record.Snapshot
-	stored, err := carry.Engine(p.d.DB).Load(p.ctx, key, engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All}, func(it engine.Item) error {
-		s := &record.Snapshot{}
-		if it.Err != nil || s.Parse(it.Bytes, key) != nil {
-			s = &record.Snapshot{Seq: it.Seq}
+	stored, err := log.Walk(p.ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		s := &record.Snapshot{Seq: e.Seq}
+		if e.Err == nil {
+			s = e.KeepSnapshot()
 		}
-		if s.State = bytes.Clone(s.State); it.Seq > 0 {
+		if e.Seq > 0 {
 			s.State = nil
 		}
 		all = append(all, s)
@@ -306,7 +310,7 @@ func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot
 	})
 	head := &record.Head{}
 	if err == nil {
-		err = head.Parse(stored.Bytes, key)
+		err = head.Parse(stored.Bytes, log.Key)
 	}
 	return head, slices.DeleteFunc(all, func(s *record.Snapshot) bool { return s.Seq > head.Base && len(s.Tags) == 0 }), err
 }
@@ -357,14 +361,10 @@ func (p *printer) tagged(h *savepoint.Head, head *record.Head, s *record.Snapsho
 
 // stateOf returns the state of a snapshot; nil if it is lost.
 func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, err error) {
-	key := record.MachineKey(h.Kind, h.ID)
-	_, err = carry.Engine(p.d.DB).Load(p.ctx, key, engine.LoadRange{Snapshot: engine.NewestSnapshot, SnapshotTo: s.Seq}, func(it engine.Item) error {
-		var one record.Snapshot
-		if it.Seq == s.Seq && it.Err == nil && one.Parse(it.Bytes, key) == nil && !record.IsStateTail(one.State) {
-			doc, _ = codec.Document(one.State) // nil, if it is damaged
-		}
-		return nil
-	})
+	one, err := p.logOf(h).Snapshot(p.ctx, s.Seq)
+	if one != nil && !record.IsStateTail(one.State) {
+		doc, _ = codec.Document(one.State) // nil, if it is damaged
+	}
 	if err == nil && doc == nil {
 		p.lost.Add(1)
 	}

@@ -467,3 +467,27 @@ func TestDamage_EveryValue(t *testing.T) {
 		}
 	}
 }
+
+// A snapshot after a missing record keeps the machine in use. What writes its past anew must not take the other records for all of them.
+func TestDamage_MissingRecord_IsNotWrittenOver(t *testing.T) {
+	for _, seq := range []uint64{4, 8} {
+		ctx, k := t.Context(), ledgerKind(8)
+		path := ledgers(t, k, nil, 8, "a")
+		inFile(t, path, func(tx *bolt.Tx) error { return tx.Bucket([]byte("events")).Delete(valueKey(t, tx, "a", seq)) })
+		_, s := reopen(t, path, k, nil)
+		before, err := s.Load(ctx, "a")
+		require.NoError(t, err)
+		_, rebuilt := s.Rebuild(ctx, "a", savepoint.RebuildOptions{})
+		redacted := s.Redact(ctx, "a", []uint64{2}, func(*savepoint.Record[ledger]) error { return nil })
+		_, verified := s.Verify(ctx, "a")
+		for verb, err := range map[string]error{"Rebuild": rebuilt, "Redact": redacted, "Verify": verified} {
+			var c *savepoint.CorruptError
+			if assert.ErrorAs(t, err, &c, "%s without record %d", verb, seq) {
+				assert.Equal(t, seq, c.Seq, verb)
+			}
+		}
+		after, err := s.Load(ctx, "a")
+		require.NoError(t, err)
+		assert.Equal(t, before, after)
+	}
+}

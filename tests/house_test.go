@@ -204,6 +204,27 @@ func TestHouse_MethodFiles(t *testing.T) {
 	}
 }
 
+// TestHouse_OneReader keeps the engine's Load, the only one with four arguments, to package machinelog and to engines: what is or wraps one.
+func TestHouse_OneReader(t *testing.T) {
+	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/"}
+	inReader := 0
+	eachFunc(houseFiles(t), func(f houseFile, recv string, d *ast.FuncDecl) {
+		wraps := d.Name.Name == "Load" && d.Type.Params.NumFields() == 4
+		if wraps || slices.ContainsFunc(engines, func(dir string) bool { return strings.HasPrefix(f.path, dir) }) {
+			return
+		}
+		for n := range ast.Preorder(d) {
+			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 4 {
+				if s, ok := call.Fun.(*ast.SelectorExpr); ok && s.Sel.Name == "Load" {
+					assert.Equal(t, "internal/machinelog", f.dir(), "%s: read the log with package machinelog", f.fset.Position(call.Pos()))
+					inReader++
+				}
+			}
+		}
+	})
+	assert.Positive(t, inReader)
+}
+
 // TestHouse_Sees holds the counting itself against a file that breaks each limit.
 func TestHouse_Sees(t *testing.T) {
 	fset := token.NewFileSet()

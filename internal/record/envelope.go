@@ -175,9 +175,7 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 	if set&hasRevision != 0 {
 		e.Revision = r.Uvarint()
 	}
-	if set&hasRevisionName != 0 {
-		e.RevisionName = r.String()
-	}
+	r.Text(&e.RevisionName, set&hasRevisionName != 0, "")
 	r.Text(&e.Because, set&hasBecause != 0, "")
 	r.Text(&e.Report, set&hasReport != 0, "")
 	e.State = StateSum{}

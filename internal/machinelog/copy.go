@@ -1,0 +1,106 @@
+package machinelog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// Copy is a piece of a log outside of the engine: what a mirror, a backup or a segment of the archive has of a machine.
+// As a Source it is read oldest first and without a limit, and has no head.
+type Copy struct {
+	Snapshot []byte
+	Records  []archive.Record
+}
+
+// Copy returns the records of a range and its last snapshot. The first damaged value is the error.
+func (l Log) Copy(ctx context.Context, r Range) (*Copy, error) {
+	c := new(Copy)
+	_, err := l.Walk(ctx, r.Raw(), func(e *Entry) error {
+		switch {
+		case e.Err != nil:
+		case e.IsSnapshot:
+			c.Snapshot = bytes.Clone(e.Bytes)
+		default:
+			c.Records = append(c.Records, archive.Record{Seq: e.Seq, Pos: e.Pos, Bytes: bytes.Clone(e.Bytes)})
+		}
+		return e.Err
+	})
+	return c, err
+}
+
+// Load implements Source. A copy is not trusted: records out of order are an error, and so is a snapshot that is asked for and cannot be used.
+func (c *Copy) Load(_ context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (none engine.Head, err error) {
+	if want.Newest || want.Limit > 0 {
+		return none, fmt.Errorf("%w: a copy is read oldest first and without a limit", engine.ErrUnsupported)
+	}
+	if want.Snapshot != engine.NoSnapshot {
+		var s record.Snapshot
+		if err := s.Parse(c.Snapshot, machine); err != nil {
+			return none, err
+		}
+		if s.Seq > want.SnapshotTo {
+			return none, fmt.Errorf("its snapshot is of record %d, which is later", s.Seq)
+		}
+		if want.Snapshot == engine.NewestSnapshot {
+			want.After = max(want.After, s.Seq)
+		}
+		err = fn(engine.Item{Part: engine.PartSnapshot, Seq: s.Seq, Bytes: c.Snapshot})
+	}
+	for i, last := 0, uint64(0); i < len(c.Records) && want.Events && err == nil; i++ {
+		r := &c.Records[i]
+		if r.Seq <= last {
+			return none, fmt.Errorf("record %d comes after %d", r.Seq, last)
+		}
+		if last = r.Seq; r.Seq > want.After && r.Seq <= want.To {
+			err = fn(engine.Item{Part: engine.PartEvent, Seq: r.Seq, Pos: r.Pos, Bytes: r.Bytes})
+		}
+	}
+	return none, unlessStop(err)
+}
+
+// Paged returns the log for a walk through records, oldest first, whose function may call the engine or take long: it copies n records at a time, and
+// so they need not be of one moment. pause, which may be nil, is called after each page is read.
+func (l Log) Paged(n int, pause func() error) Log { return Log{paged{l.Source, n, pause}, l.Key} }
+
+type paged struct {
+	source Source
+	n      int
+	pause  func() error
+}
+
+func (p paged) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (head engine.Head, err error) {
+	if want.Newest || want.Limit > 0 || want.Snapshot != engine.NoSnapshot {
+		return head, fmt.Errorf("%w: pages have records only, oldest first and without a limit", engine.ErrUnsupported)
+	}
+	var page []engine.Item
+	for want.Limit = p.n; ; page = page[:0] {
+		head, err = p.source.Load(ctx, machine, want, func(it engine.Item) error {
+			it.Bytes = bytes.Clone(it.Bytes)
+			page = append(page, it)
+			return nil
+		})
+		if err == nil && p.pause != nil {
+			err = p.pause()
+		}
+		for i := 0; i < len(page) && err == nil; i++ {
+			want.After = max(want.After, page[i].Seq, page[i].Last)
+			err = fn(page[i])
+		}
+		if err != nil || len(page) < p.n || want.After >= want.To {
+			return head, unlessStop(err)
+		}
+	}
+}
+
+func unlessStop(err error) error {
+	if errors.Is(err, engine.Stop) {
+		return nil
+	}
+	return err
+}

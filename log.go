@@ -1,0 +1,431 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// storedLog is the log of a machine of a kind. Package machinelog reads it; the methods here give what it finds the errors of this package.
+type storedLog struct {
+	machinelog.Log
+	kind *kind
+	id   string
+}
+
+// logOf returns the log of a machine in the engine, which has the file and its journal as one.
+func (db *DB) logOf(k *kind, id string) storedLog { return storedLog{db.logAt(k.keyOf(id)), k, id} }
+
+// logAt is logOf for the engine's key of a machine.
+func (db *DB) logAt(key string) machinelog.Log { return machinelog.Log{Source: db.eng, Key: key} }
+
+// in returns the log of the same machine in a copy.
+func (l storedLog) in(c *machinelog.Copy) storedLog {
+	l.Source = c
+	return l
+}
+
+// read walks a range of a machine that has to exist, and returns its head as it is stored and parsed.
+func (l storedLog) read(ctx context.Context, r machinelog.Range, fn func(*machinelog.Entry) error) (head engine.Head, h record.Head, err error) {
+	if head, err = l.Walk(ctx, r, fn); err != nil {
+		return head, h, wrapEngineError(l.kind, l.id, err)
+	}
+	if head.Number == 0 {
+		return head, h, notFoundError(newMachine(l.kind, l.id))
+	}
+	if err := h.Parse(head.Bytes, l.Key); err != nil {
+		return head, h, corrupt(l.kind, l.id, "head", head.Seq, err)
+	}
+	return head, h, nil
+}
+
+// readHead is read for the head alone.
+func (l storedLog) readHead(ctx context.Context) (engine.Head, record.Head, error) {
+	return l.read(ctx, machinelog.Range{}, nil)
+}
+
+// base returns the snapshot at which the log starts, after record seq.
+func (l storedLog) base(ctx context.Context, seq uint64) (*record.Snapshot, error) {
+	s, err := l.Snapshot(ctx, seq)
+	if err != nil || s != nil {
+		return s, wrapEngineError(l.kind, l.id, err)
+	}
+	if _, _, err := l.readHead(ctx); err != nil { // it may have been purged meanwhile
+		return nil, err
+	}
+	return nil, corrupt(l.kind, l.id, "snapshot", seq, machinelog.ErrMissing)
+}
+
+// all selects what a kind keeps of a machine.
+func (l storedLog) all() machinelog.Range {
+	if !l.kind.strategy.keepsEvents() {
+		return machinelog.Snapshots(engine.All)
+	}
+	return machinelog.Snapshots(engine.All).AndRecords(engine.All)
+}
+
+// lost returns the error for an entry that cannot be read.
+func (l storedLog) lost(e *machinelog.Entry) error {
+	switch {
+	case e.IsSnapshot:
+		return corrupt(l.kind, l.id, "snapshot", e.Seq, e.Err)
+	case e.Missing():
+		return l.missing(e.Seq, e.Last)
+	}
+	return corrupt(l.kind, l.id, "event", e.Seq, e.Err)
+}
+
+// missing returns the error for the records from to to, which must be there and are not.
+func (l storedLog) missing(from, to uint64) error {
+	return corrupt(l.kind, l.id, "event", from, &GapError{From: from, To: to, Why: machinelog.ErrMissing})
+}
+
+// restorable returns records of the machine as an engine stores them again, and how many bytes they have.
+func (l storedLog) restorable(ctx context.Context, records []archive.Record) (events []engine.StoredEvent, size int64, err error) {
+	_, err = l.in(&machinelog.Copy{Records: records}).Walk(ctx, machinelog.Records(0, engine.All), func(e *machinelog.Entry) error {
+		if e.Err != nil {
+			return l.lost(e)
+		}
+		events = append(events, engine.StoredEvent{Seq: e.Seq, Pos: e.Pos, Event: engine.Event{Bytes: e.Bytes, Terms: e.Record.Terms()}})
+		size += int64(len(e.Bytes))
+		return nil
+	})
+	return events, size, err
+}
+
+// logStart identifies the log of a machine as it was when it was read.
+type logStart struct{ number, base uint64 }
+
+// logChanged reports whether err may come from a compaction, or from records that
+// were put back, while the log was read in several loads. seen is the log's start
+// at the first of them.
+func (db *DB) logChanged(ctx context.Context, k *kind, id string, seen logStart, err error) bool {
+	if errors.Is(err, engine.ErrChanged) {
+		return true
+	}
+	if !rebuildable(err) || seen.number == 0 {
+		return false
+	}
+	head, h, err := db.logOf(k, id).readHead(ctx)
+	return errors.Is(err, ErrNotFound) || err == nil && seen != logStart{head.Number, h.Base}
+}
+
+// unlessRaced returns the error of a replay of a held machine. Records are not damaged where another process has removed them since the log's start was seen.
+func (db *DB) unlessRaced(ctx context.Context, log storedLog, seen logStart, err error) error {
+	if damaged(err) && db.logChanged(ctx, log.kind, log.id, seen, err) {
+		return racedError{fmt.Errorf("%w: it was purged or compacted meanwhile", ErrConflict)}
+	}
+	return err
+}
+
+// rebuildable reports whether another attempt may succeed where one failed with
+// err: stored bytes were damaged or missing, or the program cannot use them.
+func rebuildable(err error) bool {
+	var p *ProgramError
+	return damaged(err) || errors.As(err, &p)
+}
+
+// damaged reports whether err says that stored bytes are damaged or missing.
+func damaged(err error) bool {
+	var c *CorruptError
+	return errors.As(err, &c)
+}
+
+// corrupt returns the error for a stored value that cannot be used because of why: a
+// *CorruptError, unless only this program is unable to use it. Then the error matches
+// ErrNewer, ErrProgram or keystore.ErrNoKey, or is why itself.
+func corrupt(k *kind, id, part string, seq uint64, why error) error {
+	if errors.Is(why, ErrNewer) || errors.Is(why, record.ErrNewer) {
+		return fmt.Errorf("%w: %s %d of %s %q: %w", ErrNewer, part, seq, k.name, id, why)
+	}
+	if isProgramError(why) || errors.Is(why, keystore.ErrNoKey) {
+		return why
+	}
+	if isProgramFault(why) {
+		path, _ := shapeError(why)
+		return &ProgramError{Kind: k.name, ID: id, Part: part, Seq: seq, Path: path, Why: why}
+	}
+	return &CorruptError{Kind: k.name, ID: id, Part: part, Seq: seq, Why: why}
+}
+
+// source has copies of machines outside of the file. A rebuild asks it where nothing in the file leads to the state. It need
+// not be trusted: what it returns counts only if the digest in the machine's head agrees.
+type source interface {
+	// Name is what reports and the logger call it.
+	Name() string
+	// Find returns the newest snapshot of a machine at or before record to, with the bytes that the file has or had, and the
+	// records that follow it, as far as the source has them. Without a snapshot the error matches fs.ErrNotExist.
+	Find(ctx context.Context, kind, id string, to uint64) (*machinelog.Copy, error)
+}
+
+// openSources returns the sources in the order in which a rebuild asks them. A new one is added here, and nowhere else.
+func (db *DB) openSources() []source { return slices.Concat(db.mirrors.sources(), db.backups()) }
+
+// One load copies so many records, or fewer that have so many bytes.
+const (
+	eventsPage  = 512
+	eventsBytes = 256 << 10
+)
+
+// logPages has a machine's records as the iterators show them, page by page and in one direction. Every seq after
+// the base is in a record or in a gap that it returns: none is left out.
+type logPages struct {
+	storedLog
+	db       *DB
+	want     EventRange
+	upcaster upcaster
+	asked    *carry.Stored // by the caller; nil if not
+	// check, which may be nil, is called with the error of each page before its entries are passed on. Its own error ends the reading.
+	check func(error) error
+
+	begun    bool        // the fields below are set
+	number   uint64      // of the machine
+	head     record.Head // its base is raised when a compaction is seen
+	damage   error       // of the head; the newest record is unknown then
+	low, top uint64      // every seq in (low, top] must be there
+	next     uint64      // the seq expected next, in the direction of reading
+	returned int         // how many records; gaps do not count
+	previous *logEntry   // the record returned last; nil after a gap
+}
+
+// logEntry is one record, or a gap.
+type logEntry struct {
+	seq, pos      uint64
+	env           record.Envelope
+	sincePrevious time.Duration
+	gap           *GapError
+}
+
+func (db *DB) pagesOf(k *kind, id string, want EventRange) *logPages {
+	return &logPages{storedLog: db.logOf(k, id), db: db, want: want, upcaster: upcaster{kind: k, id: id}}
+}
+
+// each calls fn with all entries, and returns its first error. fn may call the database.
+func (r *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
+	for {
+		page, more, err := r.page(ctx)
+		if r.check != nil {
+			if err := r.check(err); err != nil {
+				return err
+			}
+		}
+		for i := range page {
+			if err := fn(&page[i]); err != nil {
+				return err
+			}
+		}
+		if err != nil || !more {
+			return wrapEngineError(r.kind, r.id, err)
+		}
+	}
+}
+
+// stopUnless returns the error that ends a walk where the body of a loop has left it.
+func stopUnless(more bool) error {
+	if more {
+		return nil
+	}
+	return engine.Stop
+}
+
+// page returns the next entries. more reports whether there may be further ones.
+func (r *logPages) page(ctx context.Context) (out []logEntry, more bool, err error) {
+	if r.db.closed.Load() {
+		return nil, false, ErrClosed
+	}
+	if !r.begun {
+		if err := r.begin(ctx); err != nil {
+			return nil, false, err
+		}
+	}
+	if r.full() || r.top <= r.want.After {
+		return nil, false, nil
+	}
+	want := machinelog.Records(r.next-1, r.top)
+	if r.want.Newest {
+		want = machinelog.Records(r.want.After, r.next).Backward(true)
+	}
+	if !r.want.GivenUp {
+		want = want.Gaps(r.head.Gaps)
+	}
+	n, size, first := 0, 0, r.previous == nil
+	head, err := r.Walk(ctx, want.Limit(eventsPage+1).Complete().DespiteHead(), func(e *machinelog.Entry) error {
+		if n >= eventsPage || size >= eventsBytes || r.full() {
+			more = !r.full()
+			return engine.Stop
+		}
+		if size += len(e.Bytes); !e.Missing() {
+			n++
+		}
+		out = r.add(out, e)
+		return nil
+	})
+	if errors.Is(err, engine.ErrChanged) { // the records added are right; the next page reads the rest
+		err, more = nil, true
+	}
+	if err == nil && !more && !r.full() {
+		err = r.damage
+	}
+	if slices.ContainsFunc(out, isMissing) {
+		out = r.dropCompacted(head, out)
+	}
+	if err == nil && len(out) > 0 && (first || r.want.Newest) {
+		r.timeFirst(ctx, out)
+	}
+	return out, more, err
+}
+
+// begin reads the head and sets the bounds.
+func (r *logPages) begin(ctx context.Context) error {
+	head, err := r.Head(ctx)
+	if err != nil && !errors.Is(err, engine.ErrDamaged) {
+		return err
+	}
+	if err == nil {
+		if head.Number == 0 {
+			return notFoundError(newMachine(r.kind, r.id))
+		}
+		err = r.head.Parse(head.Bytes, r.Key)
+	}
+	if err == nil && !r.kind.strategy.keepsEvents() && r.head.Base == head.Seq { // otherwise they are of another strategy
+		return fmt.Errorf("%w: a kind under %s keeps no records", ErrUnsupported, r.kind.strategy)
+	}
+	r.begun, r.number = true, head.Number
+	r.top = r.want.To
+	if r.top == 0 {
+		r.top = engine.All
+	}
+	if err == nil {
+		r.top = min(r.top, head.Seq)
+	} else {
+		r.damage = &CorruptError{Kind: r.kind.name, ID: r.id, Part: "head", Seq: head.Seq, Why: err}
+		r.head.Base = engine.All // no record is known to be missing
+	}
+	r.low = max(r.want.After, r.head.Base)
+	r.next = r.want.After + 1
+	if r.want.Newest {
+		r.next = r.top
+	}
+	return nil
+}
+
+// full reports whether the limit is reached.
+func (r *logPages) full() bool { return r.want.Limit > 0 && r.returned >= r.want.Limit }
+
+// add appends an entry of the log.
+func (r *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
+	from, last := it.Seq, min(it.Last, r.top)
+	if r.next = last + 1; r.want.Newest {
+		r.next = from - 1
+	}
+	if it.Missing() {
+		if from = max(from, r.low+1); from > last { // they are before the base
+			return out
+		}
+	}
+	if it.GivenUp {
+		gap, _ := r.head.Gaps.At(from)
+		return r.addGap(out, gap.From, gap.To, nil)
+	}
+	if it.Err != nil {
+		return r.addGap(out, from, last, it.Err)
+	}
+	e := logEntry{seq: it.Seq, pos: it.Pos, env: it.KeepRecord()}
+	if r.want.Newest {
+		if len(out) > 0 && out[len(out)-1].gap == nil && out[len(out)-1].seq == it.Seq+1 {
+			out[len(out)-1].sincePrevious = microsBetween(e.env.Time, out[len(out)-1].env.Time)
+		}
+	} else if r.previous != nil && r.previous.seq+1 == it.Seq {
+		e.sincePrevious = microsBetween(r.previous.env.Time, e.env.Time)
+	}
+	r.previous = &logEntry{seq: e.seq, env: record.Envelope{Time: e.env.Time}}
+	r.returned++
+	return append(out, e)
+}
+
+// addGap appends a gap, unless it is there already. Damage next to damage becomes one
+// gap. A nil why is a gap that a recovery left.
+func (r *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry {
+	r.previous = nil
+	from, to = max(from, r.want.After+1), min(to, r.top)
+	if n := len(out); n > 0 && out[n-1].gap != nil {
+		g := out[n-1].gap
+		if why == nil && g.Why == nil && g.From == from && g.To == to {
+			return out
+		}
+		if why != nil && g.Why != nil && (g.To+1 == from || to+1 == g.From) {
+			g.From, g.To = min(g.From, from), max(g.To, to)
+			return out
+		}
+	}
+	return append(out, logEntry{seq: from, gap: &GapError{From: from, To: to, Why: why}})
+}
+
+// isMissing reports whether an entry is a gap of records that must be there and are
+// not.
+func isMissing(e logEntry) bool { return e.gap != nil && e.gap.Why == machinelog.ErrMissing }
+
+// dropCompacted removes from the gaps of a page what a compaction has removed. at is
+// the head that the page's load returned: the records of a later moment may be
+// others, since an archive may put them back.
+func (r *logPages) dropCompacted(at engine.Head, out []logEntry) []logEntry {
+	var h record.Head
+	if h.Parse(at.Bytes, r.Key) != nil || h.Base <= r.head.Base {
+		return out
+	}
+	r.head.Base = h.Base
+	r.low = max(r.low, h.Base)
+	return slices.DeleteFunc(out, func(e logEntry) bool {
+		if !isMissing(e) || e.gap.From > h.Base {
+			return false
+		}
+		e.gap.From = h.Base + 1 // the entry shares it
+		return e.gap.From > e.gap.To
+	})
+}
+
+// timeFirst sets sincePrevious of the one record of a page that comes after a record of
+// another page, or before the range.
+func (r *logPages) timeFirst(ctx context.Context, page []logEntry) {
+	e := &page[0]
+	if r.want.Newest {
+		e = &page[len(page)-1]
+	}
+	if e.gap == nil {
+		e.sincePrevious = r.db.sincePrevious(ctx, r.Key, e.seq, e.env.Time)
+	}
+}
+
+// sincePrevious returns the time from the record before seq to record seq, whose time is
+// at. It returns 0 if the one before is not readable, or if there is none.
+func (db *DB) sincePrevious(ctx context.Context, key string, seq uint64, at int64) time.Duration {
+	if seq < 2 {
+		return 0
+	}
+	env, pos, err := db.logAt(key).Record(ctx, seq-1)
+	switch {
+	case err != nil:
+		return 0
+	case pos != 0:
+		return microsBetween(env.Time, at)
+	}
+	base, err := db.logAt(key).Snapshot(ctx, seq-1) // the log may start after it
+	if err != nil || base == nil {
+		return 0
+	}
+	return microsBetween(base.Updated, at)
+}
+
+// microsBetween returns the time between two stored times, 0 if the clock was set back.
+func microsBetween(from, to int64) time.Duration {
+	return max(0, time.Duration(to-from)*time.Microsecond)
+}
