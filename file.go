@@ -146,17 +146,14 @@ func checkName(s string) error {
 }
 
 // Notes are the few values that the database keeps beside its machines. These
-// are all names of notes.
+// are all names of notes, besides those of package kindnote.
 const (
 	noteAges    = "ages"    // how old records are, see ages
 	noteKinds   = "kinds"   // the last number that a kind got
-	noteKind    = "kind/"   // what the file knows of a kind, by its name
 	noteFeed    = "feed/"   // the position of a reader of the feed, by its name
 	noteMirrors = "mirrors" // the purged machines that a mirror may still have
 	noteClaim   = "outside" // what lies outside of the file and belongs to the database, see package claim
 )
-
-func kindNoteName(kind string) string { return noteKind + kind }
 
 // longestFeedName bounds the name of a feed's position.
 const longestFeedName = 255

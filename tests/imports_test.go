@@ -61,6 +61,7 @@ var rules = []rule{
 	{"internal/outbox", []string{root + "/internal/async"}},
 	{"internal/jsonform", []string{root, root + "/internal/codec"}},
 	{"internal/carry", []string{root + "/engine", root + "/internal/record"}},
+	{"internal/kindnote", []string{root + "/engine", root + "/internal/codec"}},
 	{"internal/machinelog", []string{root + "/archive", root + "/engine", root + "/internal/record"}},
 	{"internal/snapshots", []string{root + "/internal/record"}},
 	{"internal/settings", []string{root + "/internal/textfile"}},
@@ -111,6 +112,8 @@ var testRules = []rule{
 	{"internal/pagecheck", []string{bbolt}},
 	{"internal/compat", []string{root + "/backup", bbolt}},
 	{"internal/contract", []string{root + "/engine/*"}},
+	{"internal/kindnote", []string{root + "/engine/memory"}},
+	{"internal/machinelog", []string{root + "/engine/memory"}},
 	{"*", nil},
 }
 
@@ -118,7 +121,7 @@ var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
 		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
-		root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/testhook", root + "/internal/timers",
+		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/testhook", root + "/internal/timers",
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/internal/crashload", root+"/internal/format", root+"/salvage")
 

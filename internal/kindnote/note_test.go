@@ -1,8 +1,7 @@
-package savepoint
+package kindnote
 
 import (
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -13,6 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
@@ -91,16 +92,20 @@ func edited(r *rand.Rand, t reflect.Type) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// kindWithState returns a kind without events whose state has a type.
-func kindWithState(t reflect.Type, without ...string) *kind {
-	k := &kind{kindNames: kindNames{name: "k"}, version: V(1, 0, 0), packed: V(1, 0, 0).pack(), state: t, types: map[string]*eventType{},
-		migrations: collectMigrations(nil, nil)}
-	k.fields.without, k.fields.log = map[string]bool{}, slog.New(slog.DiscardHandler)
+// program has a kind without events and migrations.
+type program struct {
+	Fields
+	state reflect.Type
+}
+
+func (p *program) reads(string, uint64) (string, reflect.Type) { return "", p.state }
+
+func kindWithState(t reflect.Type, without ...string) *program {
+	p := &program{Fields{Without: map[string]bool{}}, t}
 	for _, f := range without {
-		k.fields.without[f] = true
+		p.Without[f] = true
 	}
-	k.setDroppers()
-	return k
+	return p
 }
 
 // TestKindNote_AcceptedIsReadable changes random types at random. What Register accepts can be read from the bytes of the old
@@ -113,15 +118,15 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 		old := randomStruct(r, 2)
 		b, err := codec.Marshal(old.Interface())
 		require.NoError(t, err)
-		var n kindNote
-		n.note(kindWithState(old.Type()))
+		var n Note
+		n.Add(1, old.Type(), nil)
 		now := edited(r, old.Type())
-		read := func(k *kind) error {
-			d := codec.Decoder{Drop: k.fields.drop}
+		read := func(k *program) error {
+			d := codec.Decoder{Drop: k.Dropper("k", "")}
 			return d.Unmarshal(b, reflect.New(now).Interface())
 		}
 		k := kindWithState(now)
-		lost, err := n.lostFields(k)
+		lost, err := n.LostFields(k.reads, k.Without)
 		require.NoError(t, err)
 		if len(lost) == 0 {
 			accepted++
@@ -129,18 +134,18 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 			continue
 		}
 		refused++
-		if slices.ContainsFunc(lost, func(f lostField) bool { return f.What == codec.Gone }) { // another type may hold this value, but not all
+		if slices.ContainsFunc(lost, func(f LostField) bool { return f.What == codec.Gone }) { // another type may hold this value, but not all
 			require.Error(t, read(k), "seed %d: %v\n%v: %v", seed, old.Type(), now, lost)
 		}
 		var without []string
 		for _, f := range lost {
-			assert.Contains(t, f.problem(), f.Path)
+			assert.Contains(t, f.Problem(), f.Path)
 			if f.What == codec.Gone {
 				without = append(without, f.String())
 			}
 		}
 		k = kindWithState(now, without...)
-		lost, err = n.lostFields(k)
+		lost, err = n.LostFields(k.reads, k.Without)
 		require.NoError(t, err)
 		if len(lost) == 0 {
 			listed++
@@ -154,15 +159,16 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 
 // TestKindNote_Numbers gives each shape one number, which stays: also when a program goes back to it, and in another version.
 func TestKindNote_Numbers(t *testing.T) {
-	var n kindNote
+	var n Note
 	types := []reflect.Type{reflect.TypeFor[struct{ A int }](), reflect.TypeFor[struct{ A, B int }](), reflect.TypeFor[struct{ A string }]()}
 	for round := range 3 {
 		for i, typ := range types {
-			k := kindWithState(typ)
-			k.packed = V(1, uint16(round), 0).pack()
-			assert.True(t, n.note(k), "a new version of a shape")
-			assert.False(t, n.note(k))
-			assert.EqualValues(t, i+1, k.shape)
+			shape, changed := n.Add(uint64(1+round), typ, nil)
+			assert.True(t, changed, "a new version of a shape")
+			assert.EqualValues(t, i+1, shape)
+			shape, changed = n.Add(uint64(1+round), typ, nil)
+			assert.False(t, changed)
+			assert.EqualValues(t, i+1, shape)
 		}
 	}
 	assert.Len(t, n.Shapes, 3)
@@ -170,15 +176,40 @@ func TestKindNote_Numbers(t *testing.T) {
 
 // A note with a field that this library does not know is newer, and one that cannot be read at all is damaged.
 func TestDecodeNote(t *testing.T) {
-	b, err := codec.Marshal(kindNote{Number: 3, State: "int64", Events: map[string]string{"played": ""}})
+	b, err := codec.Marshal(Note{Number: 3, State: "int64", Events: map[string]string{"played": ""}})
 	require.NoError(t, err)
-	var n kindNote
+	var n Note
 	require.NoError(t, decodeNote(b, &n))
 	require.Equal(t, uint32(3), n.Number)
-	require.ErrorIs(t, decodeNote(b[:len(b)-1], &n), ErrCorrupt)
+	require.ErrorIs(t, decodeNote(b[:len(b)-1], &n), engine.ErrCorrupt)
 	b, err = codec.Marshal(map[string]any{"Number": 3, "Colour": "blue"})
 	require.NoError(t, err)
 	err = decodeNote(b, &n)
-	require.ErrorIs(t, err, ErrNewer)
-	require.NotErrorIs(t, err, ErrCorrupt)
+	require.ErrorIs(t, err, engine.ErrNewer)
+	require.NotErrorIs(t, err, engine.ErrCorrupt)
+}
+
+// A note is stored with the first write of its kind, and never over what another process has noted since it was read.
+func TestPending(t *testing.T) {
+	ctx, eng := t.Context(), memory.New()
+	var first, same, other Pending
+	require.NoError(t, first.Add("game", &Note{Number: 1, Version: 5}))
+	require.NoError(t, same.Add("game", &Note{Number: 1, Version: 5}))
+	require.NoError(t, other.Add("game", &Note{Number: 1, Version: 6}))
+	write := func(p *Pending, kind uint32) error {
+		return p.Store(ctx, eng, []engine.Step{{Writes: []engine.Write{{Kind: kind}}}})
+	}
+	require.NoError(t, write(&first, 2))
+	_, there, err := Read(ctx, eng, "game")
+	require.NoError(t, err)
+	require.False(t, there)
+
+	require.NoError(t, write(&first, 1))
+	require.NoError(t, write(&same, 1))
+	err = write(&other, 1)
+	require.ErrorIs(t, err, ErrChanged)
+	require.ErrorIs(t, err, engine.ErrNothingStored)
+	n, _, err := Read(ctx, eng, "game")
+	require.NoError(t, err)
+	require.EqualValues(t, 5, n.Version)
 }

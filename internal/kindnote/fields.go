@@ -1,0 +1,214 @@
+package kindnote
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// Reads returns the name and the type as which a program reads an event that a version stored, or the state if event is empty.
+// The type is nil if migrations change it on the way, or if it cannot be read.
+type Reads func(event string, version uint64) (string, reflect.Type)
+
+// LostFields compares what the file may have of the kind with this program's types, and
+// returns each field that Kind.Without does not list and that would be lost.
+func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostField, err error) {
+	seen := map[string]bool{}
+	for i, s := range n.Shapes {
+		for _, version := range s.Versions {
+			event, t := reads(s.Event, version)
+			if t == nil {
+				continue
+			}
+			text := ShapeOf(t)
+			changes, err := codec.CompareShapes(s.Text, text)
+			if err != nil {
+				return nil, fmt.Errorf("the shape of %q: %w", fieldName(s.Event, ""), err)
+			}
+			for _, c := range changes {
+				f := LostField{event: event, Change: c, older: n.shape(s.Event, text) >= 0 && n.shape(s.Event, text) < i}
+				if c.What == codec.Added || c.What == codec.Gone && without[f.String()] || seen[f.String()] {
+					continue
+				}
+				seen[f.String()] = true
+				f.now = renamedField(c, changes)
+				lost = append(lost, f)
+			}
+		}
+	}
+	return lost, nil
+}
+
+// LostField is a field that the file may have and the program has not, or not with a type
+// that can hold its values.
+type LostField struct {
+	event string // of this program
+	codec.Change
+	now   string // the name of a new field with the same type, if there is one such
+	older bool   // a program that is newer than this one had the field
+}
+
+func (f *LostField) String() string { return fieldName(f.event, f.Path) }
+
+// fieldName is how Kind.Without and errors name a field of an event, or of the state if
+// event is empty.
+func fieldName(event, path string) string {
+	if event == "" || path == "" {
+		return event + path
+	}
+	return event + "." + path
+}
+
+// renamedField returns the name of the one new field that may be gone under another name.
+func renamedField(gone codec.Change, changes []codec.Change) (name string) {
+	parent := func(path string) string { return path[:strings.LastIndexByte(path, '.')+1] }
+	for _, c := range changes {
+		if gone.What != codec.Gone || c.What != codec.Added || c.To != gone.From || parent(c.Path) != parent(gone.Path) {
+			continue
+		}
+		if name != "" {
+			return ""
+		}
+		name = c.Path[len(parent(c.Path)):]
+	}
+	return name
+}
+
+// Problem says what is wrong and what to do.
+func (f *LostField) Problem() string {
+	what := "the state"
+	if f.event != "" {
+		what = fmt.Sprintf("event %q", f.event)
+	}
+	at := f.Path
+	if at == "" {
+		at = "the value itself"
+	}
+	switch {
+	case f.What == codec.Retyped:
+		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: list a migration, or give the new field another name and list %q in Kind.Without if the old one may be lost", what, at, f.From, f.To, f)
+	case f.older:
+		return fmt.Sprintf("%s: this program is older than the last one, and has no field for %s (%s), which would be lost: start the newer program again, or accept the loss with %s=true or Options.AcceptLostFields", what, at, f.From, AcceptVariable)
+	case f.now != "":
+		return fmt.Sprintf("%s: the database has %s (%s), and the program has not: if it is called %s now, tag that field `msgpack:\"%s,alias:%s\"` or list a migration; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
+	}
+	return fmt.Sprintf("%s: the database has %s (%s), and the program has not: list a migration, or list %q in Kind.Without if it may be lost", what, at, f.From, f)
+}
+
+// AcceptVariable is the environment variable for Options.AcceptLostFields. Open reads it
+// itself: it is for the night when a program has to go back and nobody can build one.
+const AcceptVariable = "SAVEPOINT_ACCEPT_LOST_FIELDS"
+
+// AcceptsLoss returns whether the variable says so.
+func AcceptsLoss() (bool, error) {
+	text := os.Getenv(AcceptVariable)
+	if text == "" {
+		return false, nil
+	}
+	on, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, fmt.Errorf("savepoint: variable %s is %q: use true or false", AcceptVariable, text)
+	}
+	return on, nil
+}
+
+// Fields is what a kind does with stored fields that its types do not have.
+type Fields struct {
+	Without map[string]bool        // may be lost, as fieldName has them
+	Stored  []Shape                // of the states and events in the file
+	Old     bool                   // see Note.Old
+	Accept  bool                   // see Options.AcceptLostFields
+	Lossy   bool                   // fields are lost as accepted, which a newer program has
+	Drop    func(path string) bool // of fields of the state; nil if none may be left out
+	Log     *slog.Logger
+
+	mu      sync.Mutex
+	ignored []string // fields of format 1 that were left out
+}
+
+// Shapes returns the shapes in which a version of the kind stored an event, or the state
+// if event is empty.
+func (f *Fields) Shapes(event string, version uint64) (texts []string) {
+	for _, s := range f.Stored {
+		if s.Event == event && slices.Contains(s.Versions, version) {
+			texts = append(texts, s.Text)
+		}
+	}
+	return texts
+}
+
+// Dropper returns the codec.Decoder.Drop for an event, or for the state if event is
+// empty; nil if no field may be left out.
+func (f *Fields) Dropper(kind, event string) func(path string) bool {
+	if len(f.Without) == 0 && !f.Old {
+		return nil
+	}
+	return func(path string) bool {
+		name := fieldName(event, path)
+		if f.Without[name] {
+			return true
+		}
+		if f.Old {
+			f.ignore(kind, name)
+		}
+		return f.Old
+	}
+}
+
+// MayLose reports whether a field may be left out that migrations have returned. before is
+// the document that they got: of format 1 it may have fields that no program knew, and
+// that the migrations have left as they were.
+func (f *Fields) MayLose(event, path string, before any) bool {
+	return f.Without[fieldName(event, path)] || f.Old && hasField(before, strings.Split(path, "."))
+}
+
+// hasField reports whether a document has a field, in any element where the path passes
+// slices and maps.
+func hasField(doc any, path []string) bool {
+	if len(path) == 0 {
+		return true
+	}
+	in := func(v any) bool { return hasField(v, path) }
+	switch doc := doc.(type) {
+	case []any:
+		return slices.ContainsFunc(doc, in)
+	case map[int64]any:
+		return slices.ContainsFunc(slices.Collect(maps.Values(doc)), in)
+	case map[uint64]any:
+		return slices.ContainsFunc(slices.Collect(maps.Values(doc)), in)
+	case map[string]any:
+		if v, there := doc[path[0]]; there && hasField(v, path[1:]) {
+			return true
+		}
+		return slices.ContainsFunc(slices.Collect(maps.Values(doc)), in)
+	}
+	return false
+}
+
+// Left returns the fields of format 1 that were left out.
+func (f *Fields) Left() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.ignored)
+}
+
+// ignore notes a field that a program of format 1 had dropped before. The first of a kind
+// is logged.
+func (f *Fields) ignore(kind, field string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if slices.Contains(f.ignored, field) {
+		return
+	}
+	if f.ignored = append(f.ignored, field); len(f.ignored) == 1 {
+		f.Log.Warn("old records have fields that no program since has had: they are left out", "kind", kind, "first", field)
+	}
+}
