@@ -1,3 +1,5 @@
+// Part: writing.
+
 package savepoint
 
 import (

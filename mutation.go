@@ -1,3 +1,5 @@
+// Part: machines.
+
 package savepoint
 
 import (

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -223,6 +224,21 @@ func TestHouse_OneReader(t *testing.T) {
 		}
 	})
 	assert.Positive(t, inReader)
+}
+
+// TestHouse_Parts compares the first line of each file of the root with the picture in DESIGN.md.
+func TestHouse_Parts(t *testing.T) {
+	design := read(t, "docs/DESIGN.md")
+	for _, f := range houseFiles(t) {
+		if !f.inRoot() || f.path == "doc.go" {
+			continue
+		}
+		row := regexp.MustCompile(`  (machines|writing|rebuilding|kinds|upkeep)  .*\b` + regexp.QuoteMeta(f.path)).FindStringSubmatch(design)
+		if assert.NotNil(t, row, "%s is not in the picture", f.path) {
+			first, _, _ := strings.Cut(read(t, f.path), "\n")
+			assert.Equal(t, "// Part: "+row[1]+".", strings.TrimSpace(first), f.path)
+		}
+	}
 }
 
 // TestHouse_Sees holds the counting itself against a file that breaks each limit.
