@@ -87,7 +87,10 @@ func servePage(l net.Listener, store *savepoint.Store[game.Game], clock web.Cloc
 	const all = "/debug/savepoint/"
 	tables := web.Handler(store, clock)
 	mux := http.NewServeMux()
-	mux.Handle(all, inspect.Handler(store.DB(), inspect.Options{}))
+	mux.Handle(all, inspect.Handler(store.DB(), inspect.Options{
+		Actions: func(*http.Request) (string, bool) { return "operator", true }, // whoever may look: the user who runs the server
+		Views:   []inspect.View{web.Views(store)},
+	}))
 	mux.Handle("/", tables)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {
 		if w.Header().Set("Vary", "Accept"); strings.Contains(r.Header.Get("Accept"), "text/html") {

@@ -69,6 +69,10 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 		}
 	}
 	move := func(m *savepoint.Machine[game.Game]) error {
+		if now := actor(m.State()); now != by { // an operator has taken the game back, and it is another's move
+			by = now
+			return nil
+		}
 		e := game.Next(m.State(), dice(t.c.seed, t.number, number, m.Head().Seq+1))
 		if e == nil {
 			return fmt.Errorf("no move in phase %s", m.State().Phase)

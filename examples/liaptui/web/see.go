@@ -1,6 +1,11 @@
 package web
 
-import "github.com/liap-tui/savepoint/examples/liaptui/game"
+import (
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/examples/liaptui/game"
+	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/view"
+)
 
 // Table is what somebody sees of a game. It has no field for what is hidden from him.
 type Table struct {
@@ -44,6 +49,17 @@ type Play struct {
 type Set struct {
 	Set    game.SetType
 	Pieces []game.Piece
+}
+
+// Views lets the page of package inspect show what each person at a table is sent, and what a spectator is.
+func Views(games *savepoint.Store[game.Game]) inspect.View {
+	return inspect.ViewOf(view.New(games, see), func(g *game.Game) map[string]string {
+		viewers := map[string]string{"a spectator": ""}
+		for _, p := range g.People {
+			viewers[g.Players[p.Seat].Name] = p.Key
+		}
+		return viewers
+	})
 }
 
 // see returns what somebody sees of a game: who has the key of a seat sees the hand of that seat, too.
