@@ -161,8 +161,9 @@ func (a *action) signed() string {
 
 func (a *action) snapshot(ctx context.Context) (outcome, error) {
 	reason := a.signed()
+	newest, _ := a.h.head(ctx, a.Kind, a.ID)
 	for s := range a.h.db.Snapshots(ctx, a.Kind, a.ID, savepoint.SnapshotRange{}) {
-		if s.Seq == a.head.Seq && len(s.Tags) > 0 && s.Reason != "" { // the new snapshot replaces it
+		if s.Seq == newest.Seq && len(s.Tags) > 0 && s.Reason != "" { // the new snapshot replaces it
 			reason = s.Reason + "; " + reason
 		}
 	}
@@ -172,6 +173,23 @@ func (a *action) snapshot(ctx context.Context) (outcome, error) {
 	}
 	s, err := a.store.Snapshot(ctx, a.ID, savepoint.Because(reason), savepoint.Tag(snapshotTag))
 	return said("The state after move %d is stored as a snapshot.", s.Seq), err
+}
+
+// keepsRecords reports whether the kind has records, in which a reason can be stored.
+func (a *action) keepsRecords(ctx context.Context) bool {
+	for _, err := range a.h.db.Events(ctx, a.Kind, a.ID, savepoint.EventRange{Limit: 1}) {
+		return !errors.Is(err, savepoint.ErrUnsupported)
+	}
+	return true
+}
+
+// note stores the reason of what was done in a snapshot of a machine, where no record has it.
+func (a *action) note(ctx context.Context, id, done string) error {
+	a.ID, a.Reason = id, done+": "+a.Reason
+	if _, err := a.snapshot(context.WithoutCancel(ctx)); err != nil {
+		return fmt.Errorf("the game is %s, but the reason is not stored: %w", done, err)
+	}
+	return nil
 }
 
 func (a *action) fork(ctx context.Context) (outcome, error) {
@@ -186,6 +204,9 @@ func (a *action) fork(ctx context.Context) (outcome, error) {
 		return said("Makes the machine %q, which begins with the state after move %d. This game does not change.", a.NewID, a.At), err
 	}
 	_, err := a.store.Fork(ctx, a.ID, savepoint.AtSeq(a.At), a.NewID, a.options()...)
+	if err == nil && !a.keepsRecords(ctx) {
+		err = a.note(ctx, a.NewID, "forked")
+	}
 	return said("%q begins with the state after move %d.", a.NewID, a.At), err
 }
 
@@ -200,6 +221,8 @@ func (a *action) revert(ctx context.Context) (outcome, error) {
 	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), IfSeq: a.Head, Reason: a.Reason, Actor: a.actor})
 	if c, ok := errors.AsType[*savepoint.ConflictError](err); ok {
 		err = refusef(http.StatusConflict, "the game has gone on to move %d, and nothing was changed: look again at what would be taken back", c.Have)
+	} else if err == nil && !a.keepsRecords(ctx) {
+		err = a.note(ctx, a.ID, "taken back")
 	}
 	return said("The game is back at the state after move %d, stored as move %d.", a.At, r.Restored), err
 }
@@ -217,6 +240,13 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 		moves = fmt.Sprint("move ", a.head.Seq)
 	}
 	out := said("Takes back %s: the game goes on from the state after move %d. Nothing is removed from the history.", moves, a.At)
+	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), DryRun: true})
+	if err != nil {
+		return outcome{}, err
+	}
+	for _, rule := range r.Violations {
+		out.Text += " That state breaks the rule that " + rule + "."
+	}
 	if now, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.head.Seq)); err == nil { // in quarantine there is none
 		out.Differences = codec.Diff(map[string]any(now.Value), map[string]any(then.Value), shownDifferences)
 	}
@@ -224,6 +254,9 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 }
 
 func (a *action) mark(ctx context.Context) (outcome, error) {
+	if !a.keepsRecords(ctx) {
+		return outcome{}, fmt.Errorf("%w: this kind keeps no records that could be marked: take a snapshot with your reason", savepoint.ErrUnsupported)
+	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
 		return said("Adds a record which says that move %d led to an error, with your reason as its text. The state does not change.", a.At), err
@@ -243,11 +276,8 @@ func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
 		out = said(would+"The state changes.", r.Head)
 	case r.Rebuilt > 0:
 		out = said("The rebuilt state is stored as move %d.", r.Rebuilt)
-	default: // no record has the reason
-		a.Reason = "rebuilt: " + a.Reason
-		if _, err := a.snapshot(ctx); err != nil {
-			return out, fmt.Errorf("the game is rebuilt, but the reason is not stored: %w", err)
-		}
+	default:
+		err = a.note(ctx, a.ID, "rebuilt")
 		out = said("The rebuilt state is the same. It is stored as a snapshot.")
 	}
 	out.Differences = r.Differences

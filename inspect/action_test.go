@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/report"
 )
 
 func operator(*http.Request) (string, bool) { return "operator", true }
@@ -164,16 +165,47 @@ func TestQuarantine(t *testing.T) {
 	bet(t, s, "a", 7)
 	require.NoError(t, s.DB().Close())
 	s, h := program(t, path, laterBet{})
-	report := func() string {
+	diagnosis := func() string {
 		return string(answer[json.RawMessage](t, get(h, "quarantine", "kind", "tables", "id", "a")))
 	}
-	assert.Regexp(t, `no fives.*"head":7,"good":4,"intact":3`, report())
+	assert.Regexp(t, `no fives.*"head":7,"good":4,"intact":3`, diagnosis())
 	assert.Contains(t, get(h, "machines", "where", "pot>0").Body.String(), `"unread":1`)
 
 	assert.EqualValues(t, 7, answer[outcome](t, post(h, `"action":"revert","at":4,"dry_run":true`)).Head)
 	answer[outcome](t, post(h, `"action":"revert","at":4,"head":7,"reason":"x"`))
-	assert.Equal(t, "{}", report())
+	assert.Equal(t, "{}", diagnosis())
 	f := find(t, h, "where", "pot=20")
 	assert.Equal(t, []uint64{4, 8}, f.moves)
 	assert.Equal(t, 3, f.unread)
+}
+
+// TestHooks shows what the program's hooks have found: in the overview, and before a game is taken back.
+func TestHooks(t *testing.T) {
+	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Hooks: []savepoint.Hooks{{
+		Health: func() []report.HealthReason {
+			return []report.HealthReason{{Status: report.Degraded, What: "rules", Text: "a breaks a rule"}}
+		},
+		Violations: func(savepoint.State[savepoint.Doc]) []string { return []string{"Pot is even"} },
+	}}}))
+	defer db.Close()
+	bet(t, must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}})), "a", 2)
+	h := inspect.Handler(db, inspect.Options{Actions: operator})
+	assert.Contains(t, get(h, "").Body.String(), `{"status":"degraded","what":"rules","text":"a breaks a rule"}`)
+	assert.Contains(t, answer[outcome](t, post(h, `"action":"revert","at":1,"dry_run":true`)).Text, "breaks the rule that Pot is even")
+}
+
+// TestAction_StatesOnly acts on a kind that keeps no records: the reason is in a snapshot, or the preview refuses.
+func TestAction_StatesOnly(t *testing.T) {
+	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Strategy: savepoint.SnapshotOnly}))
+	defer db.Close()
+	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}}))
+	bet(t, s, "a", 3)
+	h := inspect.Handler(db, inspect.Options{Actions: operator})
+	for id, fields := range map[string]string{"a": `"action":"revert","at":2,"head":3`, "b": `"action":"fork","at":2,"new_id":"b"`} {
+		answer[outcome](t, post(h, fields+`,"reason":"why"`))
+		assert.Contains(t, get(h, "timeline", "kind", "tables", "id", id).Body.String(), "why (operator)", fields)
+	}
+	for _, fields := range []string{`"action":"mark","at":2`, `"action":"rebuild"`} {
+		assert.Equal(t, http.StatusNotImplemented, post(h, fields+`,"dry_run":true`).Code, fields)
+	}
 }

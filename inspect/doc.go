@@ -44,7 +44,7 @@
 //	rebuild   Store.Rebuild   the record with the new state, or a snapshot if the state is the same
 //	backup    DB.BackupFile   a text file beside the copy; old copies are not removed
 //
-// Forms and scripts of other sites cannot start one.
+// A kind that keeps no records has its reasons in such snapshots, and cannot be marked or rebuilt. Forms and scripts of other sites cannot start an action.
 //
 // # Addresses
 //

@@ -48,7 +48,11 @@ func (e Bet) Apply(t *Table, _ savepoint.Meta) error {
 }
 
 func tables(t testing.TB) (*savepoint.DB, *savepoint.Store[Table]) {
-	db, err := savepoint.Open(savepoint.Memory, nil)
+	return tablesIn(t, savepoint.Memory)
+}
+
+func tablesIn(t testing.TB, path string) (*savepoint.DB, *savepoint.Store[Table]) {
+	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	s, err := savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}, Phase: func(t *Table) string { return t.Phase }})

@@ -115,7 +115,7 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer end()
-	b, err := h.appendOverview(r.Context(), nil)
+	b, err := h.appendOverview(r.Context(), nil, new(time.Time))
 	if err != nil {
 		return err
 	}
@@ -131,6 +131,7 @@ type pulse struct {
 	at     time.Time
 	stats  report.Stats
 	events []byte
+	latest time.Time // when the latest machines are due
 }
 
 // beat returns the events of this second.
@@ -151,7 +152,7 @@ func (h *handler) beat(ctx context.Context) ([]byte, error) {
 		b = appendEvent(b, "sample", sampleOf(&p.stats, &stats, now, since.Seconds()))
 	}
 	if b == nil || now.Unix()/2 != p.at.Unix()/2 {
-		if b, err = h.appendOverview(ctx, b); err != nil {
+		if b, err = h.appendOverview(ctx, b, &p.latest); err != nil {
 			return nil, err
 		}
 	}
@@ -159,18 +160,18 @@ func (h *handler) beat(ctx context.Context) ([]byte, error) {
 	return b, nil
 }
 
-// latestMachines is how many machines the overview lists.
-const latestMachines = 11
-
-func (h *handler) appendOverview(ctx context.Context, b []byte) ([]byte, error) {
+// appendOverview appends the overview, and the latest machines unless it is before *due. Where those are hard to find, they are due less often.
+func (h *handler) appendOverview(ctx context.Context, b []byte, due *time.Time) ([]byte, error) {
 	o, err := h.overviewOf(ctx)
 	if err != nil {
 		return nil, err
 	}
 	b = appendEvent(b, "overview", o)
-	s := search{handler: h, ctx: ctx, most: latestMachines, deadline: time.Now().Add(searchTime / 3), found: []json.RawMessage{}}
-	if _, err := s.run(); err == nil { // the list of machines says what is wrong
-		b = appendEvent(b, "latest", s.found[:min(len(s.found), latestMachines)])
+	if start := time.Now(); start.After(*due) {
+		if list, err := h.latest(ctx, o.Kinds); err == nil { // the list of machines says what is wrong
+			b = appendEvent(b, "latest", list)
+		}
+		*due = start.Add(min(200*time.Since(start), 10*time.Second))
 	}
 	return b, nil
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/when"
 )
@@ -75,6 +76,40 @@ func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, map[string]any{"machines": s.found, "next": next, "unread": s.unread, "unknown": s.where.unknown()})
+}
+
+// The overview lists latestMachines. Up to fewMachines, it costs little to read all heads for that.
+const (
+	latestMachines = 11
+	fewMachines    = 1000
+)
+
+// latest returns the machines that the overview lists. On a busy server the last few records name them.
+func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, error) {
+	var machines int64
+	for i := range kinds {
+		machines += kinds[i].Machines + kinds[i].Deleted
+	}
+	s := search{handler: h, ctx: ctx, most: latestMachines, deadline: time.Now().Add(searchTime)}
+	if machines > fewMachines {
+		page, _ := h.db.Query(ctx, savepoint.Query{Newest: true, Limit: 4 * latestMachines}) // run has other ways
+		seen := map[[2]string]bool{}
+		for i := range page.Records {
+			r := &page.Records[i]
+			if key := [2]string{r.Kind, r.ID}; !seen[key] {
+				seen[key] = true
+				if head, ok := h.head(ctx, r.Kind, r.ID); ok && !head.Deleted {
+					s.found = append(s.found, jsonform.Head(nil, &head, nil))
+				}
+			}
+			if len(s.found) == latestMachines {
+				return s.found, nil
+			}
+		}
+	}
+	s.found = []json.RawMessage{}
+	_, err := s.run()
+	return s.found[:min(len(s.found), latestMachines)], err
 }
 
 // Cursors begin with how the list is ordered.
@@ -252,13 +287,11 @@ func (s *search) holds(h *savepoint.Head) bool {
 
 // head returns the head of a machine, also of a deleted one.
 func (h *handler) head(ctx context.Context, kind, id string) (head savepoint.Head, ok bool) {
-	for head, err := range h.db.List(ctx, kind, savepoint.ListOptions{Prefix: id, Limit: 1, Deleted: true}) {
-		damaged := errors.Is(err, savepoint.ErrCorrupt) && head.ID == id
-		if !damaged && !errors.Is(err, savepoint.ErrUnsupported) {
-			return head, err == nil && head.ID == id
-		}
+	if found, _, err := carry.DurableHead(ctx, h.db, kind, id); !errors.Is(err, savepoint.ErrCorrupt) {
+		head = found.(savepoint.Head)
+		return head, err == nil && head.ID != ""
 	}
-	// With hidden ids there is no such list, and a head may be damaged. The newest record has the same, but for the beginning.
+	// The head is damaged. The newest record has the same, but for the beginning.
 	for r := range h.db.Events(ctx, kind, id, savepoint.EventRange{Newest: true}) {
 		if r.Seq > 0 { // otherwise it is an error, such as that there may be newer ones
 			return savepoint.Head{Kind: kind, ID: id, Seq: r.Seq, Pos: r.Pos, Phase: r.To, Version: r.Version, Created: r.Time, Updated: r.Time}, true

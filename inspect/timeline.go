@@ -15,7 +15,7 @@ import (
 // A long history comes in two levels: a part of it record by record, and the outline of all of it. Neither costs more for a longer one.
 const (
 	mostRecords   = 10_000 // of a part
-	outlinePoints = 400
+	outlinePoints = 200
 )
 
 // timeline is the history of a machine without what its events say. It has a column for each property, so that a game of 10,000 moves is
@@ -101,7 +101,7 @@ func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 
 // base returns after which record the log of a machine begins; 0 if its head is damaged.
 func (h *handler) base(ctx context.Context, head *savepoint.Head) uint64 {
-	_, base, _ := carry.Head(ctx, h.db, head.Kind, head.ID)
+	_, base, _ := carry.DurableHead(ctx, h.db, head.Kind, head.ID)
 	return min(base, head.Seq)
 }
 

@@ -175,8 +175,8 @@ func TestLongGame(t *testing.T) {
 			Outline []int
 		}](t, get(h, "timeline", "kind", "tables", "id", "a", query[0], query[1]))
 		assert.Equal(t, [][2]uint64{want}, line.Runs, query)
-		require.Len(t, line.Outline, 400)
-		assert.Equal(t, []int{0, 1}, line.Outline[199:201])
+		require.Len(t, line.Outline, 200)
+		assert.Equal(t, []int{0, 1}, line.Outline[99:101])
 	}
 	server := httptest.NewServer(h)
 	defer server.Close()
@@ -200,6 +200,9 @@ func TestLongGame(t *testing.T) {
 func TestLive(t *testing.T) {
 	t.Parallel()
 	db, s := tables(t)
+	for i := range 1001 { // so many that the latest are found by their records
+		s.Go(t.Context(), fmt.Sprint(i), Bet{})
+	}
 	server := httptest.NewServer(inspect.Handler(db, inspect.Options{}))
 	defer server.Close()
 	server.Client().Timeout = time.Minute

@@ -1,6 +1,7 @@
 // The dialog of the actions: it shows what one would do, asks why, and does it.
 import { el, put, number } from './dom.js';
-import { post } from './server.js';
+import { ask, post } from './server.js';
+import { changes, changeList } from './state.js';
 
 const names = { snapshot: 'Snapshot', fork: 'Fork from here', revert: 'Take back to here', mark: 'Mark', rebuild: 'Rebuild' };
 
@@ -33,9 +34,11 @@ export function act(move, then) {
 		put(would, el('p', { class: 'none' }, '…'));
 		try {
 			const a = await post({ ...request(), dry_run: true });
+			const states = action === 'revert' && a.differences && (await Promise.all([a.head, move.at].map(at => ask('machine', { ...move, at }))));
 			if (mine !== asked) return;
 			head = a.head;
-			put(would, el('p', {}, a.text), a.differences && [el('h3', {}, a.differences.length < 10 ? 'What would change' : 'The first changes'), el('ul', {}, a.differences.map(d => el('li', {}, arrow(d))))]);
+			put(would, el('p', {}, a.text), states ? [el('h3', {}, 'What would change'), changeList(changes(states[0].state, states[1].state), 8)]
+				: a.differences && [el('h3', {}, a.differences.length < 10 ? 'What would change' : 'The first changes'), el('ul', {}, a.differences.map(d => el('li', {}, arrow(d))))]);
 			confirm.disabled = false;
 		} catch (e) {
 			if (mine === asked) put(would, problem(e));

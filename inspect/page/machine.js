@@ -7,7 +7,7 @@ import { Moves } from './moves.js';
 import { Finder } from './finder.js';
 import { act } from './actions.js';
 import { report } from './quarantine.js';
-import { state, changes, text, unknown } from './state.js';
+import { state, changes, changeList, text, unknown } from './state.js';
 
 const speeds = [1, 2, 5, 10, 30, 60]; // moves a second
 const mostHeld = 20000; // records of a game that is followed; then its newest part is read
@@ -134,7 +134,7 @@ export function machine(main, query, { name, about, visit }) {
 	function by(n) {
 		if (reading || !game) return true;
 		const now = game.seq[at], beyond = n > 0 ? Math.min(game.head.seq, game.to + at + n - game.seq.length + 1) : Math.max(game.base + 1, now + n);
-		const seq = finder.runs ? finder.step(now, n) : game.seq[at + n] ?? beyond, on = !game.has(seq) || game.placeOf(seq, true) !== at;
+		const seq = finder.runs ? finder.step(now, n) : game.seq[at + n] ?? (game.states ? game.seq.at(n > 0 ? -1 : 0) : beyond), on = !game.has(seq) || game.placeOf(seq, true) !== at;
 		go(seq);
 		return on;
 	}
@@ -205,7 +205,7 @@ export function machine(main, query, { name, about, visit }) {
 			game.marks.filter(m => m.marked === now.seq || m.seq === now.seq).map(m => el('p', { class: 'problem' }, 'Marked' + (m.seq === now.seq ? ' move ' + number(m.marked) : '') + ': ' + m.error)),
 			game.reasons[now.seq] && el('p', { class: 'note' }, 'Snapshot: ' + game.reasons[now.seq]),
 			!now.problem && el('h3', {}, base > 0 ? 'Different from move ' + number(before) : 'What it changed'),
-			list.length ? el('ul', { class: 'changes' }, list.slice(0, 60).map(([path, what]) => el('li', {}, el('span', { class: 'path' }, path.slice(0, -1).map(p => p + ' › '), el('b', {}, path.at(-1))), el('span', { class: 'what' }, what))), list.length > 60 && el('li', {}, number(list.length - 60) + ' more'))
+			list.length ? changeList(list, 60)
 				: !now.problem && el('p', { class: 'none' }, was === unknown ? 'The state before is not kept.' : 'Nothing.'),
 			r && el('dl', { class: 'meta' }, meta(r)));
 	}

@@ -28,7 +28,7 @@ export function state(doc, old, path = '') {
 }
 
 // weight says how wide the field of a value is: long ones take a line.
-const weight = v => { const n = Array.isArray(v) ? v.join(' ').length : String(v).length; return n > 46 ? 'long' : n > 16 ? 'wide' : undefined; };
+const weight = v => { const n = Array.isArray(v) ? v.join(' ').length : String(v).length; return n > 46 ? 'long' : n > 13 ? 'wide' : undefined; };
 
 function section(name, v, old, path) {
 	const entries = Array.isArray(v) ? v.map((e, i) => [String(i), e]) : Object.entries(v);
@@ -118,4 +118,11 @@ export function changes(old, now, path = [], out = []) {
 		changes(was, is, path.concat(typeof name === 'string' && name ? name : k), out);
 	}
 	return out;
+}
+
+// changeList returns the element of the first changes.
+export function changeList(list, most) {
+	return el('ul', { class: 'changes' }, list.slice(0, most).map(([path, what]) =>
+		el('li', {}, el('span', { class: 'path' }, path.slice(0, -1).map(p => p + ' › '), el('b', {}, path.at(-1))), el('span', { class: 'what' }, what))),
+	list.length > most && el('li', {}, number(list.length - most) + ' more'));
 }

@@ -31,6 +31,8 @@ func Asked(ctx context.Context) *Stored {
 var (
 	// Head returns the savepoint.Head of a machine, the zero one if there is none, and after which record its log begins.
 	Head func(ctx context.Context, db any, kind, id string) (head any, base uint64, err error)
+	// DurableHead is Head for who asks often: it does not take the machine's lock, nor wait for its writes.
+	DurableHead func(ctx context.Context, db any, kind, id string) (head any, base uint64, err error)
 	// Engine returns where the machines are, decrypted, for what copies them as they are stored.
 	Engine func(db any) engine.Engine
 	// Store returns the *savepoint.Store[S] of a kind, nil if it is not registered.
