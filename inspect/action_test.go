@@ -164,7 +164,7 @@ func TestQuarantine(t *testing.T) {
 	s, _ := program(t, path, Bet{})
 	bet(t, s, "a", 7)
 	require.NoError(t, s.DB().Close())
-	s, h := program(t, path, laterBet{})
+	_, h := program(t, path, laterBet{})
 	diagnosis := func() string {
 		return string(answer[json.RawMessage](t, get(h, "quarantine", "kind", "tables", "id", "a")))
 	}
