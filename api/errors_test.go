@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/invariant"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
@@ -82,6 +83,7 @@ var sentinels = map[string]error{
 	"savepoint/backup.ErrBehind":          backup.ErrBehind,
 	"savepoint/backup.ErrOther":           backup.ErrOther,
 	"savepoint/encryption.ErrKey":         encryption.ErrKey,
+	"savepoint/invariant.ErrTooFew":       invariant.ErrTooFew,
 	"savepoint/keystore.ErrNoKey":         keystore.ErrNoKey,
 	"savepoint/savepointtest.ErrInjected": savepointtest.ErrInjected,
 }

@@ -27,9 +27,10 @@ type call struct {
 	stdin    io.Reader
 	out      *bufio.Writer // to stdout
 	stderr   io.Writer
-	painter           // of stdout
-	terminal bool     // stdout is one
-	warned   sync.Map // texts
+	painter                    // of stdout
+	terminal bool              // stdout is one
+	warned   sync.Map          // texts
+	hooks    []savepoint.Hooks // of the verb, in place of those of the program
 
 	// The flags that several verbs have.
 	json     bool

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 
@@ -13,6 +14,7 @@ import (
 )
 
 func checkVerb() *verb {
+	var rules string
 	return &verb{name: "check", args: "<file.db>", group: checks, about: "whether a file holds what was written to it", opens: true,
 		text: `
 Compare everything that a file holds with the sums that every write keeps: so
@@ -20,8 +22,17 @@ pages are found that are lost, older than the newest, or in another's place.
 
 It also judges a copy that cp, rsync or tar have made while the original was
 written: whether it is right, and which moment it shows. "adopt" makes a
-database of such a copy. Nothing is changed.`,
+database of such a copy. Nothing is changed.
+
+With -rules it compares every state with the rules of "learn" instead, and
+prints where a machine first breaks each.`,
+		flags: func(f *flag.FlagSet) {
+			f.StringVar(&rules, "rules", "", "the `file` of rules that \"learn\" has written")
+		},
 		run: func(ctx context.Context, c *call) error {
+			if rules != "" {
+				return checkRules(ctx, c, rules)
+			}
 			var refused error
 			err := c.read(ctx, func(d *database) error {
 				rep, err := runCheck(ctx, c, d)

@@ -125,7 +125,7 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	// What follows belongs to the file, which is open, or writes. What reading finds is returned: it need not be logged too.
 	o.Logger = slog.New(slog.DiscardHandler)
 	o.Engine, o.ReadOnly, o.Encryption, o.HideIDs, o.Backup, o.Mirrors, o.VacuumAtOpen = store, true, nil, false, backup.Options{}, nil, 0
-	quiet(o, path)
+	c.quiet(o, path)
 	if d.DB, err = savepoint.Open(path, o); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
@@ -155,8 +155,8 @@ func (d *database) dial(ctx context.Context, path string) (engine.Engine, error)
 }
 
 // quiet switches off what a server does in the background: a verb does what it says, and nothing else.
-func quiet(o *savepoint.Options, path string) {
-	o.ScrubEvery, o.RetainEvery, o.NoVerify, o.NoRecoverAll, o.Hooks = -1, -1, true, true, nil
+func (c *call) quiet(o *savepoint.Options, path string) {
+	o.ScrubEvery, o.RetainEvery, o.NoVerify, o.NoRecoverAll, o.Hooks = -1, -1, true, true, c.hooks
 	if o.Archive == nil {
 		o.Archive = archive.Dir(path + ".archive")
 	}
@@ -190,7 +190,7 @@ func (c *call) write(fn func(*savepoint.DB) error) error {
 
 func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) error {
 	path := c.args[0]
-	quiet(o, path)
+	c.quiet(o, path)
 	target := o.Backup.WithDefaults(path).Target
 	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a copy for a trial, which must not begin a history in the backup
 	if _, err := os.Stat(path); o.MustExist && errors.Is(err, fs.ErrNotExist) {

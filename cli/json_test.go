@@ -28,7 +28,7 @@ func TestJSON(t *testing.T) {
 	rooms, err := savepoint.Register(db, document.Kind("room"))
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return db.Stats().Continuous.Copies > 0 }, time.Minute, time.Millisecond)
-	for _, id := range []string{"a", "b", "c"} {
+	for _, id := range strings.Split("abcefghijk", "") {
 		for range 3 {
 			_, err = rooms.Append(t.Context(), id, document.Transition{Action: "deal", To: "turn", Update: map[string]any{"price": 2.5}}, savepoint.By("ann"))
 			require.NoError(t, err)
@@ -48,6 +48,7 @@ func TestJSON(t *testing.T) {
 		{"info rooms.db", false}, {"ls rooms.db", true}, {"ls rooms.db -recent 1", true}, {"ls rooms.db -phase none", true}, {"show rooms.db a", false},
 		{"show rooms.db a -diff 1", false}, {"log rooms.db a", true}, {"query rooms.db", true}, {"tail rooms.db", false}, {"stats rooms.db", true},
 		{"check rooms.db", false}, {"scrub rooms.db", true}, {"verify rooms.db", true}, {"backup rooms.db new.db", false},
+		{"learn rooms.db", false}, {"check rooms.db -rules rules.json", true},
 		{"restore early.db -from backups/rooms.db", false}, {"backups ls rooms.db -from backups", true}, {"backups validate rooms.db -from backups", false},
 		{"backups prune rooms.db -from backups -yes", false}, {"import lines.db lines.jsonl", false}, {"adopt copy.db -yes", false},
 		{"recover rooms.db a -to 2 -yes", false}, {"recover rooms.db", false}, {"fork rooms.db a d", false}, {"compact rooms.db a -to 1", false}, {"migrate rooms.db -dry-run", true},

@@ -25,6 +25,7 @@ var examples = map[string]string{
 	"check":            "savepoint check games.db",
 	"scrub":            "savepoint scrub games.db",
 	"verify":           "liaptui verify games.db",
+	"learn":            "liaptui learn ten.db",
 	"backup":           "savepoint backup games.db copy.db",
 	"restore":          "savepoint restore new.db -from backup/games.db",
 	"backups ls":       "savepoint backups ls games.db -from backup",

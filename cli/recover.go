@@ -28,6 +28,7 @@ cannot be. It needs the program's types; those of package document are known.`,
 			f.BoolVar(&o.takeBack, "take-back", false, "let -partial take back intact records too")
 			f.BoolVar(&o.dryRun, "dry-run", false, "only print what would be done")
 			f.StringVar(&o.reason, "because", "", "the `reason`, which is stored with the record")
+			f.StringVar(&o.rules, "rules", "", "name the rules of this `file` that the state breaks: see \"learn\"")
 		},
 		run: func(ctx context.Context, c *call) error {
 			if c.arg(1) == "" {
@@ -44,6 +45,7 @@ type recoverFlags struct {
 	takeBack    bool
 	dryRun      bool
 	reason      string
+	rules       string
 }
 
 func (o *recoverFlags) options() savepoint.RecoverOptions {
@@ -55,7 +57,14 @@ func (o *recoverFlags) options() savepoint.RecoverOptions {
 }
 
 func (o *recoverFlags) one(ctx context.Context, c *call) error {
+	kind, err := nameViolations(c, o.rules)
+	if err != nil {
+		return err
+	}
 	return c.change(ctx, func(_ *database, head savepoint.Head, m machines) (string, error) {
+		if kind != "" && kind != m.named() {
+			return "", wrongf("%s has the rules of kind %q, not of %q", o.rules, kind, m.named())
+		}
 		want := o.options()
 		want.DryRun = true
 		rep, err := m.Recover(ctx, head.ID, want)
@@ -68,6 +77,9 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		what := fmt.Sprintf("%s/%s goes from record %d to its state after record %d.", head.Kind, head.ID, rep.Head, rep.Seq)
 		if rep.LostFrom > 0 {
 			what += fmt.Sprintf("\nThe records %d to %d are given up.", rep.LostFrom, rep.LostTo)
+		}
+		for _, rule := range rep.Violations {
+			what += "\nThat state breaks the rule that " + rule + "."
 		}
 		if o.dryRun {
 			fmt.Fprintf(c.out, "%s\nNothing was changed.\n", printableLines(what))
@@ -96,8 +108,8 @@ func printRecover(c *call, rep *report.Recover) error {
 
 // all rebuilds all machines. With -partial it mends those that are damaged.
 func (o *recoverFlags) all(ctx context.Context, c *call) error {
-	if o.to.text != "" || o.beforeError || o.takeBack {
-		return wrongf("recover: -to, -before-error and -take-back need a machine")
+	if o.to.text != "" || o.beforeError || o.takeBack || o.rules != "" {
+		return wrongf("recover: -rules, -to, -before-error and -take-back need a machine")
 	}
 	run := func(db *savepoint.DB) error {
 		kinds, err := db.Kinds(ctx)

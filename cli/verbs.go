@@ -4,7 +4,7 @@ package cli
 func verbs() []*verb {
 	return []*verb{
 		infoVerb(), lsVerb(), showVerb(), logVerb(), queryVerb(), tailVerb(), statsVerb(), pageVerb(),
-		checkVerb(), scrubVerb(), verifyVerb(),
+		checkVerb(), scrubVerb(), verifyVerb(), learnVerb(),
 		backupVerb(), restoreVerb(), backupsLsVerb(), backupsValidateVerb(), backupsPruneVerb(), exportVerb(), importVerb(), adoptVerb(),
 		recoverVerb(), forkVerb(), compactVerb(), migrateVerb(), redactVerb(), purgeVerb(),
 		vacuumVerb(), salvageVerb(), keysLsVerb(), keysRotateVerb(),

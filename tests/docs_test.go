@@ -43,6 +43,7 @@ var budgets = map[string]int{
 	"docs/DESIGN.md":              2450,
 	"docs/FORMAT.md":              5350,
 	"docs/GAMES.md":               1150,
+	"docs/INVARIANTS.md":          500,
 	"docs/METRICS.md":             750,
 	"docs/OPERATIONS.md":          1600,
 	"docs/PRIVACY.md":             1000,

@@ -1,0 +1,188 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/invariant"
+)
+
+func learnVerb() *verb {
+	var path string
+	var from savepoint.ListOptions
+	return &verb{name: "learn", args: "<file.db> [kind]", group: checks, about: "infer the rules that all states of a kind keep", opens: true, asks: true,
+		text: `
+Infer invariants from the histories of a kind, print them, and write them to a
+file that you can edit. "check -rules" finds the states that break them. It
+takes ten machines, better hundreds, and the program's types or its running
+server; the types of package document are known.`,
+		flags: func(f *flag.FlagSet) {
+			f.StringVar(&path, "rules", "rules.json", "the `file` to write")
+			f.StringVar(&from.Prefix, "prefix", "", "only from machines whose id begins with this `text`")
+		},
+		run: func(ctx context.Context, c *call) error {
+			if _, err := readRules(path); err == nil {
+				if err := c.confirm(ctx, path+" is replaced, with all that was edited in it."); err != nil {
+					return err
+				}
+			} else if !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("%w; it is not replaced: name another file with -rules", err)
+			}
+			return c.read(ctx, func(d *database) error {
+				kind, err := withStates(ctx, d, c.arg(1))
+				if err != nil {
+					return err
+				}
+				rules, err := invariant.Learn(ctx, d.DB, kind, from)
+				if err != nil {
+					return lackOfTypes(err, kind)
+				}
+				return writeRules(c, path, rules)
+			})
+		}}
+}
+
+// withStates registers a kind, or the only one, and returns its name. Without its types a server or the file may still have every state.
+func withStates(ctx context.Context, d *database, kind string) (string, error) {
+	if kind == "" {
+		kinds, err := d.Kinds(ctx)
+		if err != nil {
+			return "", err
+		}
+		var names []string
+		for _, k := range kinds {
+			kind, names = k.Name, append(names, k.Name)
+		}
+		if len(names) == 0 {
+			return "", fmt.Errorf("%w: the file has none", invariant.ErrTooFew)
+		} else if len(names) > 1 {
+			return "", wrongf("name one of the kinds %s", quoted(names))
+		}
+	}
+	m, err := d.program.machines(ctx, d.DB, kind)
+	if errors.Is(err, errNoTypes) {
+		return kind, nil
+	} else if err != nil {
+		return "", err
+	}
+	return m.named(), nil
+}
+
+func lackOfTypes(err error, kind string) error {
+	if errors.Is(err, savepoint.ErrUnsupported) {
+		return fmt.Errorf("%w %q", errNoTypes, kind)
+	}
+	return err
+}
+
+func writeRules(c *call, path string, rules *invariant.Rules) error {
+	if err := atomicfile.Write(path, func(w io.Writer) error {
+		enc := json.NewEncoder(w)
+		enc.SetIndent("", "\t")
+		enc.SetEscapeHTML(false)
+		return enc.Encode(rules)
+	}); err != nil {
+		return err
+	}
+	if c.json {
+		c.printJSON(rules)
+	} else {
+		fmt.Fprintf(c.out, "%s\nwritten to %s\n", printableLines(rules.String()), printable(path))
+	}
+	return nil
+}
+
+func readRules(path string) (*invariant.Rules, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, 8<<20)) // more than Parse takes
+	if err != nil {
+		return nil, err
+	}
+	rules, err := invariant.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return rules, nil
+}
+
+// nameViolations makes recoveries name what a state breaks of the rules in a file, if there is one, and returns their kind.
+func nameViolations(c *call, path string) (kind string, err error) {
+	if path == "" {
+		return "", nil
+	}
+	rules, err := readRules(path)
+	if err != nil {
+		return "", err
+	}
+	w, err := invariant.NewWatcher(rules, nil)
+	if err != nil {
+		return "", err
+	}
+	c.hooks = []savepoint.Hooks{w.Hooks()}
+	return rules.Kind, nil
+}
+
+func checkRules(ctx context.Context, c *call, path string) error {
+	rules, err := readRules(path)
+	if err != nil {
+		return err
+	}
+	return c.read(ctx, func(d *database) (err error) {
+		if rules.Kind, err = withStates(ctx, d, rules.Kind); err != nil {
+			return err
+		}
+		return printViolations(ctx, c, d, rules)
+	})
+}
+
+// printViolations prints the first machines that break each rule, and all with -json.
+func printViolations(ctx context.Context, c *call, d *database, rules *invariant.Rules) (failed error) {
+	const shown = 10
+	list, byRule := jsonList{c: c}, map[string]int{}
+	last, wrong, hidden := "", 0, 0
+	for v, err := range rules.Check(ctx, d.DB, savepoint.ListOptions{}) {
+		if err != nil {
+			if failed != nil {
+				c.warn(failed.Error())
+			}
+			failed = lackOfTypes(err, rules.Kind)
+			continue
+		}
+		if v.ID != last {
+			last, wrong = v.ID, wrong+1
+		}
+		switch byRule[v.Rule]++; {
+		case c.json:
+			text, _ := json.Marshal(v) // strings and a number
+			list.add(text)
+		case byRule[v.Rule] <= shown:
+			fmt.Fprintln(c.out, printable(fmt.Sprintf("%s/%s at %d: %s, but %s", v.Kind, v.ID, v.Seq, v.Rule, v.Found)))
+		default:
+			hidden++
+		}
+	}
+	switch {
+	case c.json:
+		list.end()
+	case hidden > 0:
+		fmt.Fprintf(c.out, "and %s more of the same rules: -json prints all\n", thousands(hidden))
+	case wrong == 0 && failed == nil:
+		fmt.Fprintf(c.out, "all states of %s keep %s\n", printable(rules.Kind), count(len(rules.Rules), "rule"))
+	}
+	if wrong > 0 {
+		return errors.Join(foundf("rules are broken in %s", count(wrong, "machine")), failed)
+	}
+	return failed
+}

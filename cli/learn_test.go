@@ -1,0 +1,62 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/invariant"
+)
+
+// TestLearn learns from a running server without the types, and then finds and mends a machine with them.
+func TestLearn(t *testing.T) {
+	path, db, s := live(t, savepoint.Options{})
+	rules := path + ".json"
+	var types []cli.Option
+	says := func(code int, want string, args ...string) {
+		t.Helper()
+		var out strings.Builder
+		assert.Equal(t, code, cli.Run(t.Context(), args, strings.NewReader(""), &out, &out, types...), out.String())
+		assert.Contains(t, out.String(), want)
+	}
+	round := func(points int) {
+		for i := range 12 {
+			_, err := s.Append(t.Context(), fmt.Sprint("p", i), won{points * (1 + i)})
+			require.NoError(t, err)
+		}
+	}
+	says(3, "too few machines: 1", "learn", path, "-rules", rules)
+	assert.NoFileExists(t, rules)
+	round(1)
+	round(2)
+	says(0, "`Points` never falls (6 machines)", "learn", path, "-rules", rules)
+	says(2, "-yes", "learn", path, "-rules", rules)
+	says(0, "from 12 machines", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
+	says(0, "keep 1 rule", "check", path, "-rules", rules)
+
+	round(-4)
+	says(1, "and 2 more", "check", path, "-rules", rules)
+	_, out, _ := run(t, "check", path, "-rules", rules, "-json")
+	var found []invariant.Violation
+	require.NoError(t, json.Unmarshal([]byte(out), &found))
+	assert.Len(t, found, 12)
+
+	require.NoError(t, db.Close())
+	says(3, "it is not replaced", "learn", path, "-rules", path, "-yes")
+	says(3, "does not have the types", "learn", path, "-rules", rules, "-yes")
+	says(3, "does not have the types", "check", path, "-rules", rules)
+	types = []cli.Option{cli.Kind(scores)}
+	says(0, "", "compact", path, "p0", "-to", "1")
+	says(1, "/p0 at 3: `Points` never falls, but 'won' takes `Points` from 3 to -1", "check", path, "-rules", rules)
+
+	require.NoError(t, os.WriteFile(rules, fmt.Appendf(nil, `{"kind": %q, "rules": [{"rule": %q}]}`, scores.Name, "`Points` is at least 0"), 0o600))
+	says(0, "That state breaks the rule that `Points` is at least 0", "recover", path, "p0", "-to", "3", "-rules", rules, "-dry-run")
+	says(0, "record 2.\nNothing", "recover", path, "p0", "-to", "2", "-rules", rules, "-dry-run")
+}

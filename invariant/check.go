@@ -1,0 +1,248 @@
+package invariant
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// Violation is a state that breaks a rule.
+type Violation struct {
+	Kind  string `json:"kind"`
+	ID    string `json:"id"`
+	Seq   uint64 `json:"seq"`   // it is the state right after this record
+	Rule  string `json:"rule"`  // the sentence, cut down to the subject that breaks it
+	Found string `json:"found"` // what the state has
+}
+
+func (v Violation) String() string {
+	return fmt.Sprintf("%s %q at %d: %s, but %s", v.Kind, v.ID, v.Seq, v.Rule, v.Found)
+}
+
+// checker is rules that were parsed. It does not change.
+type checker struct {
+	kind, version      string
+	terms              *terms
+	claims             []*claim
+	texts              []string // of the claims
+	required, optional []*term  // fields
+}
+
+func (r *Rules) compile() (*checker, error) {
+	if r == nil || r.Kind == "" {
+		return nil, errors.New(`invariant: the rules have no "kind"`)
+	}
+	c := &checker{kind: r.Kind, version: r.Version, terms: newTerms()}
+	for i, rule := range r.Rules {
+		claims, err := parseSentence(c.terms, rule.Text)
+		if err != nil {
+			return nil, fmt.Errorf("invariant: rule %d, %.80q: %w; the documentation of package invariant lists the sentences", i+1, rule.Text, err)
+		}
+		for _, one := range claims {
+			c.claims, c.texts = append(c.claims, one), append(c.texts, one.String())
+		}
+	}
+	for _, t := range c.terms.all {
+		if t.op == opField && slices.Contains(r.Optional, t.path) {
+			c.optional = append(c.optional, t)
+		} else if t.op == opField {
+			c.required = append(c.required, t)
+		}
+	}
+	return c, nil
+}
+
+// violations returns the rules that a state breaks, each with a function that says how. A missing field is named in place of all rules about it.
+func (c *checker) violations(f *frame) iter.Seq2[string, func() string] {
+	return func(yield func(string, func() string) bool) {
+		var missing []*term
+		for _, t := range c.required {
+			if object := f.column(t).lacks; object != nil {
+				if missing = append(missing, t); !yield(t.String()+" exists", func() string { return c.lacking(t, object) }) {
+					return
+				}
+			}
+		}
+		for i, claim := range c.claims {
+			if !claim.when.covers(f.cell) {
+				continue
+			}
+			r := claim.measure(f)
+			if !r.within(claim.span) && !slices.ContainsFunc(missing, claim.needs) && !yield(c.texts[i], func() string { return claim.found(f, r) }) {
+				return
+			}
+		}
+	}
+}
+
+func (p *probe) needs(field *term) bool {
+	return slices.ContainsFunc(p.terms, func(t *term) bool { return t.under(field) })
+}
+
+// lacking says what an object has in place of a field.
+func (c *checker) lacking(t *term, object map[string]any) string {
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(object)), func(name string) bool { return c.terms.byKey[termKey{t.parent, opField, name}] != nil })
+	text := "the state lacks it"
+	if len(others) > 0 {
+		text += " and has " + list(others[:min(len(others), 5)], "and", func(s string) string { return fmt.Sprintf("`%.60s`", segment(s)) }) + ", which no rule names"
+	}
+	return text + c.advice()
+}
+
+func (c *checker) advice() string {
+	text := ": after a change of the kind, edit the rules or learn them again"
+	if c.version != "" {
+		text += " (they are of version " + c.version + ")"
+	}
+	return text
+}
+
+// Check compares each state of the machines that o selects with the rules, and returns the first state of a machine that breaks each rule.
+// States that a recovery has taken back are still history, and count. The kind must be registered.
+//
+// After the error of a single machine the loop may go on. If the rules are of another version than the machines, optional fields that no
+// state has may have been renamed: the last error names them.
+func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOptions) iter.Seq2[Violation, error] {
+	return func(yield func(Violation, error) bool) {
+		c, err := r.compile()
+		var info savepoint.KindInfo
+		if err == nil {
+			info, err = kindInfo(ctx, db, c.kind)
+		}
+		if err != nil {
+			yield(Violation{}, err)
+			return
+		}
+		run := checking{checker: c, db: db, frames: framer{terms: c.terms}, unseen: slices.Clone(c.optional), yield: yield}
+		for h, err := range db.List(ctx, c.kind, o) {
+			if err != nil && !run.fail(ctx, h.ID, err) || err == nil && !run.machine(ctx, h.ID) {
+				return
+			}
+		}
+		if now := newestVersion(info); c.version != "" && c.version != now && len(run.unseen) > 0 {
+			yield(Violation{}, fmt.Errorf("invariant: no state of version %s has %s%s", now, list(run.unseen, "or", (*term).String), c.advice()))
+		}
+	}
+}
+
+// checking is one Check. Its methods report whether it goes on.
+type checking struct {
+	*checker
+	db     *savepoint.DB
+	frames framer
+	unseen []*term
+	yield  func(Violation, error) bool
+}
+
+func (c *checking) fail(ctx context.Context, id string, err error) bool {
+	return c.yield(Violation{Kind: c.kind, ID: id}, fmt.Errorf("invariant: check %s %.60q: %w", c.kind, id, err)) && !fatal(ctx, err)
+}
+
+func (c *checking) machine(ctx context.Context, id string) bool {
+	told := map[string]bool{}
+	for s, err := range history(ctx, c.db, c.kind, id, savepoint.EventRange{}) {
+		if err != nil {
+			if !errors.Is(err, savepoint.ErrNotFound) && !c.fail(ctx, id, err) { // it may have been purged meanwhile
+				return false
+			}
+			continue
+		}
+		f := c.frames.frame(s)
+		c.unseen = slices.DeleteFunc(c.unseen, func(t *term) bool { return f.column(t).has })
+		for rule, found := range c.violations(f) {
+			if !told[rule] && !c.yield(Violation{c.kind, id, s.head.Seq, rule, found()}, nil) {
+				return false
+			}
+			told[rule] = true
+		}
+	}
+	return true
+}
+
+// Validator returns a function for k.Validate. It calls the one that k has, and then refuses a state that breaks a rule. It sees one state:
+// rules that need the event or the state before it do not apply.
+//
+// Validate judges rebuilt states, too, so a stored machine that breaks a rule cannot be loaded any more: run [Rules.Check] first.
+// Rules of another kind or version, and those about fields that a new state lacks, are an error.
+func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
+	c, err := r.compile()
+	if err != nil {
+		return nil, err
+	}
+	if c.kind != k.Name {
+		return nil, fmt.Errorf("invariant: the rules are of kind %q, not of %q", c.kind, k.Name)
+	}
+	var fresh S
+	if k.New != nil {
+		fresh = k.New()
+	}
+	names := codec.TupleNames(codec.Shape(reflect.TypeFor[S]()))
+	first, err := document(&fresh, names)
+	if err != nil {
+		return nil, fmt.Errorf("invariant: %w", err)
+	}
+	if err := c.fits(first, reflect.TypeFor[S]().Kind() == reflect.Struct, k.Version); err != nil {
+		return nil, err
+	}
+	return func(s *S) error {
+		if k.Validate != nil {
+			if err := k.Validate(s); err != nil {
+				return err
+			}
+		}
+		doc, err := document(s, names)
+		if err != nil || same(doc, first) { // replays begin with it, and no record leads to it
+			return err
+		}
+		var at cell
+		if k.Phase != nil {
+			at.phase = k.Phase(s)
+		}
+		for rule, found := range c.violations(new(frame).set(c.terms, doc, at)) {
+			return fmt.Errorf("invariant: %s, but %s", rule, found())
+		}
+		return nil
+	}, nil
+}
+
+// fits returns why the rules are not those of a kind with this first state. Only that of a struct shows which fields there are.
+func (c *checker) fits(first map[string]any, isStruct bool, v savepoint.Version) error {
+	var errs []error
+	f := new(frame).set(c.terms, first, cell{})
+	for _, t := range c.required {
+		if object := f.column(t).lacks; object != nil && isStruct {
+			errs = append(errs, fmt.Errorf(`invariant: the rules name %s, not as "optional", but %s`, t, c.lacking(t, object)))
+		}
+	}
+	if v == (savepoint.Version{}) {
+		v = savepoint.V(1, 0, 0)
+	}
+	if errs == nil && c.version != "" && c.version != v.String() {
+		return fmt.Errorf("invariant: the kind has version %s%s", v, c.advice())
+	}
+	return errors.Join(errs...)
+}
+
+// document returns a state as DB.States does. names are its fields if it is stored as a list.
+func document(state any, names []string) (map[string]any, error) {
+	v, err := codec.Normalize(state)
+	if doc, ok := v.(map[string]any); ok || err != nil {
+		return doc, err
+	}
+	values, _ := v.([]any)
+	if len(names) == 0 || len(names) < len(values) {
+		return map[string]any{"": v}, nil
+	}
+	doc := map[string]any{}
+	for i, v := range values {
+		doc[names[i]] = v
+	}
+	return doc, nil
+}

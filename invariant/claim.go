@@ -1,0 +1,302 @@
+package invariant
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+// form is what a probe measures. Claims are pruned and listed in this order.
+type form uint8
+
+const (
+	formEqual    form = iota // the first term, less a multiple of the second
+	formAmong                // 1 for a value that the second term lacks
+	formSum                  // the total of all terms
+	formDistinct             // how many values of all terms repeat another
+	formCount                // how often all terms have a value
+	formSet                  // 1 for a value that is not listed
+	formRange                // the values
+	formChanged              // how many values differ from the state before; this and the later forms need one
+	formAppend               // 1 for a list that does not begin as it was, -1 for one that has grown
+	formShrink               // 1 for a list with a new element, -1 for one that has lost some
+	formDelta                // the differences to the state before
+)
+
+// span is the numbers from lo to hi.
+type span struct{ lo, hi float64 }
+
+var (
+	inf        = math.Inf(1)
+	anything   = span{-inf, inf}
+	nothing    = span{inf, -inf}
+	zero       = span{}
+	upToZero   = span{-inf, 0}
+	fromZeroOn = span{0, inf}
+)
+
+func (s span) empty() bool        { return s.lo > s.hi }
+func (s span) exact() bool        { return s.lo == s.hi }
+func (s span) within(t span) bool { return s.lo >= t.lo && s.hi <= t.hi }
+func (s span) union(t span) span  { return span{min(s.lo, t.lo), max(s.hi, t.hi)} }
+func (s span) cut(t span) span    { return span{max(s.lo, t.lo), min(s.hi, t.hi)} }
+
+// probe turns a state into numbers. Learning finds the span that they stay in, and checking compares them with it.
+type probe struct {
+	form   form
+	terms  []*term
+	factor float64 // of formEqual
+	values []any   // of formSet; one of formCount
+	ids    []uint64
+}
+
+func (p probe) with(values ...any) probe {
+	p.values, p.ids = values, nil
+	for _, v := range values {
+		p.ids = append(p.ids, identity(v))
+	}
+	return p
+}
+
+// reading is what a probe has measured, and at which values of its first term. It is empty if there was nothing to measure.
+type reading struct {
+	span
+	loAt, hiAt uint64
+}
+
+func (r *reading) see(at uint64, x float64) {
+	if math.IsNaN(x) || math.IsInf(x, 0) {
+		*r = reading{anything, at, at}
+	}
+	if x < r.lo {
+		r.lo, r.loAt = x, at
+	}
+	if x > r.hi {
+		r.hi, r.hiAt = x, at
+	}
+}
+
+func unless(good bool) float64 {
+	if good {
+		return 0
+	}
+	return 1
+}
+
+func (p *probe) measure(f *frame) reading {
+	r := reading{span: nothing}
+	switch p.form {
+	case formRange, formSet, formAmong, formEqual:
+		for i, it := range f.items(p.terms[0]) {
+			if it.v != nil {
+				p.measureItem(&r, f, i, it)
+			}
+		}
+	case formSum:
+		sum := 0.0
+		for _, t := range p.terms {
+			sum += total(f.items(t))
+		}
+		r.see(0, sum)
+	case formCount:
+		r.see(0, float64(p.count(f, p.ids[0])))
+	case formDistinct:
+		ids := make([]uint64, 0, 64)
+		for _, t := range p.terms {
+			ids = append(ids, f.ids(t)...)
+		}
+		if slices.Sort(ids); len(ids) > 1 {
+			r.see(0, float64(len(ids)-len(slices.Compact(ids))))
+		}
+	default:
+		if f.before != nil {
+			p.measureStep(&r, f)
+		}
+	}
+	return r
+}
+
+func (p *probe) measureItem(r *reading, f *frame, i int, it item) {
+	switch p.form {
+	case formRange:
+		r.see(it.at, amount(it.v))
+	case formSet:
+		r.see(it.at, unless(slices.Contains(p.ids, identity(it.v))))
+	case formAmong:
+		_, ok := slices.BinarySearch(f.ids(p.terms[1]), identity(it.v))
+		r.see(it.at, unless(ok))
+	case formEqual:
+		if other := f.beside(p.terms[1], i); other.v != nil {
+			r.see(it.at, amount(it.v)-p.factor*amount(other.v))
+		}
+	}
+}
+
+// beside returns the value of t that belongs to value i of a term in its scope, or its only one.
+func (f *frame) beside(t *term, i int) item {
+	if t.single() {
+		i = 0
+	}
+	return f.items(t)[i]
+}
+
+func (p *probe) count(f *frame, id uint64) (n int) {
+	for _, t := range p.terms {
+		ids := f.ids(t)
+		for i, _ := slices.BinarySearch(ids, id); i < len(ids) && ids[i] == id; i++ {
+			n++
+		}
+	}
+	return n
+}
+
+func (p *probe) measureStep(r *reading, f *frame) {
+	changed, where := 0, uint64(0)
+	f.pairs(p.terms[0], func(at uint64, old, now any) {
+		switch {
+		case p.form == formDelta:
+			if old != nil && now != nil {
+				r.see(at, amount(now)-amount(old))
+			}
+		case p.form == formChanged:
+			if !same(old, now) {
+				changed, where = changed+1, at
+			}
+		case same(old, now):
+			r.see(at, 0)
+		case p.form == formAppend && begins(now, old), p.form == formShrink && contains(old, now):
+			r.see(at, -1)
+		default:
+			r.see(at, 1)
+		}
+	})
+	if p.form == formChanged {
+		r.see(where, float64(changed))
+	}
+}
+
+func same(a, b any) bool {
+	switch a := a.(type) {
+	case int64:
+		if b, ok := b.(int64); ok {
+			return a == b
+		}
+	case string:
+		return a == b
+	case []any:
+		if b, ok := b.([]any); ok {
+			return slices.EqualFunc(a, b, same)
+		}
+	}
+	return identity(a) == identity(b)
+}
+
+// begins reports whether v has all elements of start in their places.
+func begins(v, start any) bool {
+	return includes(v, start, func(k key, e any) uint64 { return k.below(mix(identity(e))) })
+}
+
+// contains reports whether v has all elements of part anywhere.
+func contains(v, part any) bool {
+	return includes(v, part, func(_ key, e any) uint64 { return identity(e) })
+}
+
+func includes(v, part any, id func(key, any) uint64) bool {
+	left, all := map[uint64]int{}, true
+	each(v, func(k key, e any) { left[id(k, e)]++ })
+	each(part, func(k key, e any) {
+		i := id(k, e)
+		left[i]--
+		all = all && left[i] >= 0
+	})
+	return all
+}
+
+// axis is what a condition looks at.
+type axis uint8
+
+const (
+	always axis = iota
+	inPhase
+	withEvent
+	fromPhase
+)
+
+var axisWords = [...]string{inPhase: "in", withEvent: "with", fromPhase: "coming from"}
+
+// on returns the name that the cell has on an axis, if it has one.
+func (c cell) on(a axis) (name string, ok bool) {
+	return [...]string{"", c.phase, c.event, c.from}[a], a <= inPhase || c.event != ""
+}
+
+type condition struct {
+	axis   axis
+	names  []string
+	except bool
+}
+
+func (w *condition) covers(c cell) bool {
+	name, ok := c.on(w.axis)
+	return w.axis == always || ok && slices.Contains(w.names, name) != w.except
+}
+
+// claim says that under a condition a probe stays in a span. A rule is one claim, or several in one sentence.
+type claim struct {
+	probe
+	when condition
+	span span
+}
+
+// miss returns how far a reading is outside of the span. It is 0 at its limit, and less inside.
+func (c *claim) miss(r reading) float64 {
+	if r.span == anything {
+		return inf
+	}
+	return max(c.span.lo-r.lo, r.hi-c.span.hi)
+}
+
+// found says what a state has where it is farthest from keeping the claim.
+func (c *claim) found(f *frame, r reading) string {
+	t, at := c.terms[0], r.hiAt
+	if c.span.lo-r.lo > r.hi-c.span.hi {
+		at = r.loAt
+	}
+	is := func(t *term) string { return f.name(t, at) + " is " + brief(f.valueAt(t, at)) }
+	switch {
+	case c.form == formRange, c.form == formSet, c.form == formAmong:
+		return is(t)
+	case c.form == formEqual:
+		return is(t) + " and " + is(c.terms[1])
+	case c.form == formSum && r.span == anything:
+		return "not all of them are numbers"
+	case c.form == formSum:
+		return "the sum is " + literal(r.hi)
+	case c.form == formCount:
+		return fmt.Sprintf("the count of %s is %s", brief(c.values[0]), literal(r.hi))
+	case c.form == formDistinct:
+		return c.repeated(f)
+	case c.form == formChanged && c.span != zero:
+		return fmt.Sprintf("%s changes it in %s places", literal(f.event), literal(r.hi))
+	}
+	return fmt.Sprintf("%s takes %s from %s to %s", literal(f.event), f.name(t, at), brief(f.before.valueAt(t, at)), brief(f.valueAt(t, at)))
+}
+
+func (p *probe) repeated(f *frame) string {
+	for _, t := range p.terms {
+		for _, it := range f.items(t) {
+			if n := p.count(f, identity(it.v)); n > 1 {
+				return fmt.Sprintf("the count of %s is %d", brief(it.v), n)
+			}
+		}
+	}
+	return "all values differ"
+}
+
+func (f *frame) valueAt(t *term, at uint64) any {
+	for _, it := range f.items(t) {
+		if it.at == at || t.single() {
+			return it.v
+		}
+	}
+	return nil
+}

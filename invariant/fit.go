@@ -1,0 +1,278 @@
+package invariant
+
+import (
+	"maps"
+	"slices"
+)
+
+// A limit counts if one machine in so many reaches it. One that few reach is a record, and records are broken.
+const (
+	limitShare    = 10
+	narrowerShare = 2 // for a limit of one phase
+)
+
+// setting is all states, or those of one phase, event or phase before.
+type setting struct {
+	axis axis
+	name string
+}
+
+// extent is what a probe has measured in a setting.
+type extent struct {
+	span
+	machines, atLo, atHi int
+}
+
+// add adds what one machine has.
+func (e *extent) add(s span) {
+	if e.machines == 0 || s.lo < e.lo {
+		e.lo, e.atLo = s.lo, 0
+	}
+	if e.machines == 0 || s.hi > e.hi {
+		e.hi, e.atHi = s.hi, 0
+	}
+	if s.lo == e.lo {
+		e.atLo++
+	}
+	if s.hi == e.hi {
+		e.atHi++
+	}
+	e.machines++
+}
+
+// limits returns the span without the ends that too few machines reach.
+func (e extent) limits(share int) span {
+	s, least := anything, max(minSupport, (e.machines+share-1)/share)
+	if e.atLo >= least {
+		s.lo = e.lo
+	}
+	if e.atHi >= least {
+		s.hi = e.hi
+	}
+	return s
+}
+
+// readings are what each candidate has measured in some states.
+type readings struct {
+	states int64
+	spans  []span
+}
+
+func readingsOf[K comparable](all map[K]*readings, k K, candidates int) *readings {
+	if all[k] == nil {
+		all[k] = &readings{spans: slices.Repeat([]span{nothing}, candidates)}
+	}
+	return all[k]
+}
+
+func (r *readings) add(more *readings) {
+	r.states += more.states
+	for i, s := range more.spans {
+		r.spans[i] = r.spans[i].union(s)
+	}
+}
+
+// fitter makes claims of what candidates have measured.
+type fitter struct {
+	candidates []*candidate
+	cells      map[cell]*readings
+	extents    map[setting][]extent
+	states     map[setting]int64
+	names      [fromPhase + 1][]string
+	claims     []*learned
+}
+
+// learned is a claim on its way to a rule.
+type learned struct {
+	claim
+	cells []cell // in which it says something
+	evidence
+}
+
+// add adds one machine.
+func (f *fitter) add(machine map[cell]*readings) {
+	n, settings := len(f.candidates), map[setting]*readings{}
+	for c, r := range machine {
+		readingsOf(f.cells, c, n).add(r)
+		for a := always; a <= fromPhase; a++ {
+			if name, ok := c.on(a); ok {
+				readingsOf(settings, setting{a, name}, n).add(r)
+			}
+		}
+	}
+	for s, r := range settings {
+		if f.extents[s] == nil {
+			f.extents[s], f.names[s.axis] = make([]extent, n), append(f.names[s.axis], s.name)
+			slices.Sort(f.names[s.axis])
+		}
+		f.states[s] += r.states
+		extents := f.extents[s]
+		for i, seen := range r.spans {
+			if !seen.empty() {
+				extents[i].add(seen)
+			}
+		}
+	}
+}
+
+func (f *fitter) fit(ts *terms) []*learned {
+	for i, c := range f.candidates {
+		switch c.form {
+		case formRange, formCount:
+			f.ranges(i)
+		case formChanged:
+			f.changes(i)
+		case formAppend, formShrink:
+			f.oneWay(i, upToZero)
+		case formDelta:
+			if e := f.extents[setting{}][i]; e.exact() && e.lo != 0 {
+				f.claim(i, condition{}, e.span)
+			}
+			f.oneWay(i, fromZeroOn)
+			f.oneWay(i, upToZero)
+			f.grouped(i, withEvent, func(_ string, e extent) (span, bool) { return e.span, e.exact() && e.lo != 0 })
+		default:
+			if yes, no := f.split(i, inPhase, c.want); len(no) == 0 {
+				f.claim(i, condition{}, c.want)
+			} else if slices.ContainsFunc(c.phases, func(phase string) bool { return slices.Contains(yes, phase) }) {
+				f.claim(i, condition{axis: inPhase, names: yes}, c.want)
+			}
+		}
+	}
+	f.successors(ts.of(ts.root, opPhase, ""))
+	return f.claims
+}
+
+func (f *fitter) claim(i int, when condition, s span) {
+	l := &learned{claim: claim{f.candidates[i].probe, when, s}}
+	for c, r := range f.cells {
+		if when.covers(c) && (!r.spans[i].empty() || l.form == formDistinct) {
+			l.cells = append(l.cells, c)
+		}
+	}
+	if s != anything && f.extents[setting{}][i].machines >= minSupport {
+		f.claims = append(f.claims, l)
+	}
+}
+
+// split returns where enough machines keep a candidate in a span, and where one does not.
+func (f *fitter) split(i int, a axis, s span) (yes, no []string) {
+	for _, name := range f.names[a] {
+		if e := f.extents[setting{a, name}][i]; e.machines > 0 && !e.within(s) {
+			no = append(no, name)
+		} else if e.machines >= minSupport {
+			yes = append(yes, name)
+		}
+	}
+	return yes, no
+}
+
+// grouped makes one claim for all settings that have the same span.
+func (f *fitter) grouped(i int, a axis, spanOf func(string, extent) (span, bool)) {
+	var order []span
+	groups := map[span][]string{}
+	for _, name := range f.names[a] {
+		e := f.extents[setting{a, name}][i]
+		if s, ok := spanOf(name, e); ok && e.machines >= minSupport {
+			if groups[s] = append(groups[s], name); len(groups[s]) == 1 {
+				order = append(order, s)
+			}
+		}
+	}
+	for _, s := range order {
+		f.claim(i, condition{axis: a, names: groups[s]}, s)
+	}
+}
+
+func (f *fitter) ranges(i int) {
+	c := f.candidates[i]
+	everywhere := f.extents[setting{}][i]
+	all := everywhere.limits(limitShare)
+	if c.form == formCount && !all.exact() && all.hi >= float64(c.most) {
+		all.hi = inf
+	}
+	said := func(s span) span { // nothing is shorter than 0
+		if (c.form == formCount || c.terms[0].op == opLength) && s.lo == 0 && s.hi > 0 {
+			s.lo = -inf
+		}
+		return s
+	}
+	f.claim(i, condition{}, span{said(all).lo, inf}) // each end stands or falls alone
+	f.claim(i, condition{}, span{-inf, all.hi})
+	if c.form == formCount {
+		f.grouped(i, inPhase, func(_ string, e extent) (span, bool) { return e.span, e.exact() && e.lo > 0 && !everywhere.exact() })
+		return
+	}
+	f.grouped(i, inPhase, func(_ string, e extent) (span, bool) {
+		s := e.limits(narrowerShare).cut(all)
+		return said(s), s != all
+	})
+	f.grouped(i, withEvent, func(event string, e extent) (span, bool) { return e.span, e.exact() && f.sets(i, event) })
+}
+
+// sets reports whether an event changes the term of a range, to a value that the phase after it does not tell.
+func (f *fitter) sets(i int, event string) bool {
+	delta := slices.IndexFunc(f.candidates, func(c *candidate) bool { return c.form == formDelta && c.terms[0] == f.candidates[i].terms[0] })
+	for c, r := range f.cells {
+		if delta >= 0 && c.event == event && !r.spans[delta].within(zero) && !f.extents[setting{inPhase, c.phase}][i].exact() {
+			return true
+		}
+	}
+	return false
+}
+
+func except(a axis, names []string) condition {
+	if len(names) == 0 {
+		return condition{}
+	}
+	return condition{a, names, true}
+}
+
+func (f *fitter) changes(i int) {
+	for _, a := range []axis{withEvent, fromPhase} {
+		if yes, no := f.split(i, a, zero); len(yes) > 0 && (a == withEvent || len(no) > 0) {
+			f.claim(i, except(a, no), zero)
+		}
+	}
+	if one := (span{1, 1}); !f.candidates[i].terms[0].single() {
+		f.grouped(i, withEvent, func(_ string, e extent) (span, bool) { return one, e.span == one })
+	}
+}
+
+// oneWay claims a direction if the events that move a term that way are more frequent than those that set it back.
+func (f *fitter) oneWay(i int, way span) {
+	yes, no := f.split(i, withEvent, way)
+	var lead int64
+	for _, name := range yes {
+		if s := (setting{withEvent, name}); f.extents[s][i].span != zero {
+			lead += f.states[s]
+		}
+	}
+	for _, name := range no {
+		lead -= f.states[setting{withEvent, name}]
+	}
+	if lead > 0 {
+		f.claim(i, except(withEvent, no), way)
+	}
+}
+
+// successors claims which phases follow each phase.
+func (f *fitter) successors(t *term) {
+	if len(f.names[inPhase]) < 2 {
+		return
+	}
+	for _, from := range f.names[fromPhase] {
+		l := &learned{claim: claim{when: condition{axis: fromPhase, names: []string{from}}}}
+		next := map[string]bool{}
+		for c := range f.cells {
+			if l.when.covers(c) {
+				next[c.phase], l.cells = true, append(l.cells, c)
+			}
+		}
+		var values []any
+		for _, name := range slices.Sorted(maps.Keys(next)) {
+			values = append(values, name)
+		}
+		l.probe, f.claims = about(formSet, t).with(values...), append(f.claims, l)
+	}
+}

@@ -1,0 +1,153 @@
+package invariant
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/liap-tui/savepoint"
+)
+
+var errNoTypes = fmt.Errorf("%w: not every state is stored: register the kind, whose functions rebuild them", savepoint.ErrUnsupported)
+
+// state is a state in the history of a machine.
+type state struct {
+	cell
+	head     savepoint.Head
+	doc      map[string]any
+	restored bool // by a recovery or an undo
+}
+
+// history returns the states of a machine after the records in a range. It goes on after an error where it can.
+func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint.EventRange) iter.Seq2[*state, error] {
+	return func(yield func(*state, error) bool) {
+		states := cursor{ctx: ctx, db: db, kind: kind, id: id}
+		defer states.close()
+		var last *state
+		lost := false // no state can be rebuilt up to the next whole one
+		for rec, err := range db.Events(ctx, kind, id, r) {
+			if errors.Is(err, savepoint.ErrUnsupported) { // SnapshotOnly
+				if s, err := states.read(savepoint.Latest()); !errors.Is(err, savepoint.ErrDeleted) {
+					yield(s, err)
+				}
+				return
+			}
+			gap, _ := errors.AsType[*savepoint.GapError](err)
+			if gap != nil && gap.Why == nil || err == nil && (rec.Name == "_deleted" || lost && rec.Name != "_replaced") {
+				states.close()
+				last = nil
+				continue
+			}
+			var s *state
+			if err == nil {
+				s, err = states.after(rec.Seq)
+			}
+			if lost = err != nil; lost {
+				states.close()
+			} else if last != nil && isMove(&rec.Meta) {
+				s.from, s.event = last.phase, rec.Name
+			} else {
+				s.restored = rec.Reason == "restored"
+			}
+			if last = s; !yield(s, err) {
+				return
+			}
+		}
+	}
+}
+
+// isMove reports whether a record takes the game on from the state before it.
+func isMove(m *savepoint.Meta) bool {
+	return m.Name != "_marked" && (m.Name != "_replaced" || m.Reason == "saved")
+}
+
+// cursor reads consecutive states with one replay.
+type cursor struct {
+	ctx      context.Context
+	db       *savepoint.DB
+	kind, id string
+	next     func() (savepoint.State[savepoint.Doc], error, bool)
+	stop     func()
+}
+
+func (c *cursor) after(seq uint64) (*state, error) {
+	s, err := c.read(savepoint.AtSeq(seq))
+	if errors.Is(err, savepoint.ErrNoPoint) {
+		if k, failed := kindInfo(c.ctx, c.db, c.kind); failed == nil && !k.Registered {
+			return nil, errNoTypes
+		}
+	}
+	if err == nil && s.head.Seq != seq {
+		return nil, errNoTypes
+	}
+	return s, err
+}
+
+// read returns the state at p, which is the one after the last unless the cursor was closed.
+func (c *cursor) read(p savepoint.Point) (*state, error) {
+	for range 2 { // a replay ends with the records that there were when it began
+		if c.next == nil {
+			c.next, c.stop = iter.Pull2(c.db.States(c.ctx, c.kind, c.id, p))
+		}
+		if s, err, ok := c.next(); err != nil {
+			return nil, err
+		} else if ok {
+			return &state{cell: cell{phase: s.Phase}, head: s.Head, doc: s.Value}, nil
+		}
+		c.close()
+	}
+	return nil, fmt.Errorf("%w: %s", savepoint.ErrNoPoint, p)
+}
+
+func (c *cursor) close() {
+	if c.next != nil {
+		c.stop()
+		c.next = nil
+	}
+}
+
+// framer makes the frames of consecutive states. A frame is valid until the next but one.
+type framer struct {
+	terms *terms
+	two   [2]frame
+	n     int
+}
+
+func (m *framer) frame(s *state) *frame {
+	m.n = 1 - m.n
+	f := m.two[m.n].set(m.terms, s.doc, s.cell)
+	if s.event != "" {
+		f.before = &m.two[1-m.n]
+	}
+	return f
+}
+
+// fatal reports whether an error of one machine is one of all others, too.
+func fatal(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrUnavailable) || errors.Is(err, errNoTypes)
+}
+
+func kindInfo(ctx context.Context, db *savepoint.DB, kind string) (savepoint.KindInfo, error) {
+	kinds, err := db.Kinds(ctx)
+	if err != nil {
+		return savepoint.KindInfo{}, err
+	}
+	var names []string
+	for _, k := range kinds {
+		if names = append(names, k.Name); k.Name == kind {
+			return k, nil
+		}
+	}
+	return savepoint.KindInfo{}, fmt.Errorf("%w: there is no kind %.60q, only %q", savepoint.ErrNotFound, kind, names)
+}
+
+func newestVersion(k savepoint.KindInfo) string {
+	var newest savepoint.Version
+	for v, machines := range k.Versions {
+		if machines > 0 && v.Compare(newest) > 0 {
+			newest = v
+		}
+	}
+	return newest.String()
+}

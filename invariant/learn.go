@@ -1,0 +1,328 @@
+package invariant
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/parallel"
+)
+
+// ErrTooFew means that there are fewer than ten machines to learn from.
+var ErrTooFew = errors.New("too few machines")
+
+const (
+	minMachines = 10
+	minSupport  = 3 // machines of each half in which a rule must apply
+	maxMachines = 100_000
+	maxCells    = 1000
+
+	// The sample is drawn from at least so many machines and so many states, if there are.
+	surveyMachines = 100
+	surveyStates   = 30_000
+)
+
+var errCells = fmt.Errorf("more than %d combinations of an event with the phases before and after it: keep numbers and names out of phases", maxCells)
+
+// Learn infers the rules that all states keep in the machines of a kind that o selects. The kind must be registered. Under SnapshotOnly
+// only the newest state of each machine is read.
+//
+// One half of the machines suggests rules, and the other half decides which are kept. Those that follow directly from others are left out. The same
+// machines lead to the same rules. They are taken to be right: a rule that one of them breaks is not learned. Ten are the least; with
+// fewer than some hundreds, expect rules that hold by chance.
+//
+// Learn uses all processors, and memory that does not grow with the histories. It reads at most 100,000 machines and 400 paths into their
+// states, and passes over what cannot be read; [Rules.Notes] say so.
+func Learn(ctx context.Context, db *savepoint.DB, kind string, o savepoint.ListOptions) (*Rules, error) {
+	l := &learner{db: db, rules: &Rules{Kind: kind}, unread: map[string]bool{}, optional: map[*term]bool{}}
+	if err := l.run(ctx, o); err != nil {
+		return nil, fmt.Errorf("invariant: learn %.60q: %w", kind, err)
+	}
+	return l.rules, nil
+}
+
+// learner is one Learn.
+type learner struct {
+	db       *savepoint.DB
+	rules    *Rules
+	machines []machine // shuffled
+	half     int       // those before it suggest
+	terms    *terms
+
+	mu       sync.Mutex
+	unread   map[string]bool // ids
+	optional map[*term]bool  // fields that a state lacks
+}
+
+type machine struct {
+	id       string
+	seq, lot uint64
+}
+
+func (l *learner) run(ctx context.Context, o savepoint.ListOptions) error {
+	info, err := kindInfo(ctx, l.db, l.rules.Kind)
+	if err != nil {
+		return err
+	}
+	l.rules.Version = newestVersion(info)
+	if err := l.list(ctx, o); err != nil {
+		return err
+	}
+	candidates, err := l.survey(ctx)
+	if err != nil {
+		return err
+	}
+	claims, err := l.fit(ctx, candidates)
+	if err != nil {
+		return err
+	}
+	if err := l.confirm(ctx, claims); err != nil {
+		return err
+	}
+	if l.rules.Machines < minMachines {
+		return l.tooFew(ctx, l.rules.Machines)
+	}
+	l.rules.Dropped = len(claims)
+	claims = slices.DeleteFunc(claims, func(c *learned) bool { return c.broken || c.machines < minSupport })
+	l.rules.Dropped -= len(claims)
+	claims = prune(claims)
+	l.rules.Rules = merge(claims)
+	for _, t := range l.terms.all {
+		if l.optional[t] && slices.ContainsFunc(claims, func(c *learned) bool { return c.needs(t) }) {
+			l.rules.Optional = append(l.rules.Optional, t.path)
+		}
+	}
+	if len(l.unread) > 0 {
+		l.notef("%s", l.whyUnread(ctx))
+	}
+	return nil
+}
+
+func (l *learner) notef(format string, args ...any) {
+	l.rules.Notes = append(l.rules.Notes, fmt.Sprintf(format, args...))
+}
+
+func (l *learner) tooFew(ctx context.Context, n int) error {
+	err := fmt.Errorf("%w: %d, and it takes %d to tell rules from chance; some hundreds are better", ErrTooFew, n, minMachines)
+	if len(l.unread) > 0 {
+		return fmt.Errorf("%w; %s", err, l.whyUnread(ctx))
+	}
+	return err
+}
+
+func (l *learner) whyUnread(ctx context.Context) string {
+	id := slices.Min(slices.Collect(maps.Keys(l.unread)))
+	text := fmt.Sprintf("%d of the machines cannot be read to the end, such as %.60q", len(l.unread), id)
+	for _, err := range history(ctx, l.db, l.rules.Kind, id, savepoint.EventRange{}) {
+		if err != nil {
+			return text + ": " + err.Error()
+		}
+	}
+	return text
+}
+
+func (l *learner) list(ctx context.Context, o savepoint.ListOptions) error {
+	draw := func() {
+		slices.SortFunc(l.machines, func(a, b machine) int { return cmp.Compare(a.lot, b.lot) })
+		l.machines = l.machines[:min(len(l.machines), maxMachines)]
+	}
+	n := 0
+	for h, err := range l.db.List(ctx, l.rules.Kind, o) {
+		if err != nil && (h.ID == "" || fatal(ctx, err)) { // reading the machine finds its own error again
+			return err
+		}
+		if n, l.machines = n+1, append(l.machines, machine{h.ID, h.Seq, identity(h.ID)}); len(l.machines) == 2*maxMachines {
+			draw()
+		}
+	}
+	if draw(); n < minMachines {
+		return l.tooFew(ctx, n)
+	} else if n > maxMachines {
+		l.notef("%d of %d machines were drawn by lot", maxMachines, n)
+	}
+	l.half = (len(l.machines) + 1) / 2
+	return nil
+}
+
+// read calls fn with the states that a machine had when it was listed.
+func (l *learner) read(ctx context.Context, i int, fn func(*state) error) error {
+	m := l.machines[i]
+	for s, err := range history(ctx, l.db, l.rules.Kind, m.id, savepoint.EventRange{To: m.seq}) {
+		if err == nil {
+			err = fn(s)
+		} else if !fatal(ctx, err) {
+			l.mu.Lock()
+			l.unread[m.id], err = true, nil
+			l.mu.Unlock()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// study is read with frames. It is called once for each machine, and counts it.
+func (l *learner) study(ctx context.Context, i int, fn func(*state, *frame) error) error {
+	frames, optional, states := framer{terms: l.terms}, make([]bool, len(l.terms.all)), 0
+	err := l.read(ctx, i, func(s *state) error {
+		f := frames.frame(s)
+		for j, t := range l.terms.all {
+			optional[j] = optional[j] || t.op == opField && f.column(t).lacks != nil
+		}
+		states++
+		return fn(s, f)
+	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rules.Machines += min(states, 1)
+	l.rules.States += int64(states)
+	for j, t := range l.terms.all {
+		l.optional[t] = l.optional[t] || optional[j]
+	}
+	return err
+}
+
+// survey finds the terms and the candidates in a sample of the first half.
+func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
+	drawn := sample{cells: map[cell][]sampled{}, quota: perCell}
+	for i, n := 0, 0; i < l.half && (i < surveyMachines || n < surveyStates); i++ {
+		if err := l.read(ctx, i, func(s *state) error {
+			n++
+			if drawn.add(i, s); len(drawn.cells) > maxCells {
+				return errCells
+			}
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	states := drawn.all()
+	if len(states) == 0 {
+		return nil, l.tooFew(ctx, 0)
+	}
+	s := discover(states)
+	if l.terms = s.terms; len(s.leftOut) > 0 {
+		l.notef("the states have more than %d paths: %d are left out, such as %.80q", maxPaths, len(s.leftOut), s.leftOut[0])
+	}
+	p := propose(s, states)
+	if p.full {
+		l.notef("only the first %d candidates were tried", maxCandidates)
+	}
+	return p.found, nil
+}
+
+// fit measures the candidates in the first half.
+func (l *learner) fit(ctx context.Context, candidates []*candidate) ([]*learned, error) {
+	all := fitter{candidates: candidates, cells: map[cell]*readings{}, extents: map[setting][]extent{}, states: map[setting]int64{}}
+	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), l.half, func(i int) (map[cell]*readings, error) {
+		cells := map[cell]*readings{}
+		return cells, l.study(ctx, i, func(s *state, f *frame) error {
+			r := readingsOf(cells, s.cell, len(candidates))
+			for j, c := range candidates {
+				r.spans[j] = r.spans[j].union(c.measure(f).span)
+			}
+			if r.states++; len(cells) > maxCells {
+				return errCells
+			}
+			return nil
+		})
+	}, func(_ int, cells map[cell]*readings, err error) error {
+		if all.add(cells); len(all.cells) > maxCells {
+			return errCells
+		}
+		return err
+	})
+	if err != nil || len(all.cells) == 0 {
+		return nil, err
+	}
+	return all.fit(l.terms), nil
+}
+
+// evidence is what the second half says about a claim.
+type evidence struct {
+	broken   bool
+	machines int // in which it applies
+	states   int64
+	nearest  example
+}
+
+// example is a state that is near to breaking a claim. The zero value is none.
+type example struct {
+	miss    float64 // 0 at the limit
+	machine int
+	text    string
+}
+
+// before reports whether e is the better example: the smallest miss, and one at the limit if there is no other.
+func (e example) before(o example) bool {
+	return e.text != "" && (o.text == "" || cmp.Or(cmp.Compare(unless(e.miss > 0), unless(o.miss > 0)), cmp.Compare(e.miss, o.miss), e.machine-o.machine) < 0)
+}
+
+// trial is the evidence of one machine.
+type trial struct {
+	machine  int
+	evidence []evidence
+}
+
+// confirm collects the evidence.
+func (l *learner) confirm(ctx context.Context, claims []*learned) error {
+	return parallel.Do(ctx, runtime.GOMAXPROCS(0), len(l.machines)-l.half, func(i int) (*trial, error) {
+		t := &trial{i, make([]evidence, len(claims))}
+		l.mu.Lock()
+		for j, c := range claims {
+			t.evidence[j].nearest = c.nearest // only a better one is put into words
+		}
+		l.mu.Unlock()
+		return t, l.study(ctx, l.half+i, func(s *state, f *frame) error {
+			t.see(claims, s, f)
+			return nil
+		})
+	}, func(_ int, t *trial, err error) error {
+		if err != nil {
+			return err
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for j, e := range t.evidence {
+			claims[j].add(e)
+		}
+		return nil
+	})
+}
+
+func (e *evidence) add(one evidence) {
+	if e.broken, e.states = e.broken || one.broken, e.states+one.states; one.states > 0 {
+		e.machines++
+	}
+	if one.nearest.before(e.nearest) {
+		e.nearest = one.nearest
+	}
+}
+
+func (t *trial) see(claims []*learned, s *state, f *frame) {
+	var r reading
+	for i, c := range claims {
+		if i == 0 || !c.sameProbe(claims[i-1]) {
+			r = c.measure(f)
+		}
+		if r.empty() {
+			continue
+		}
+		e, miss, covered := &t.evidence[i], c.miss(r), c.when.covers(f.cell)
+		near := example{miss, t.machine, "outside the condition"}
+		if covered {
+			e.states, e.broken, near.text = e.states+1, e.broken || miss > 0, "at the limit"
+		}
+		if (covered && miss == 0 && (c.form == formRange || c.form == formCount) || !covered && miss > 0 && c.terms[0].op != opPhase) && near.before(e.nearest) {
+			near.text = fmt.Sprintf("%s, %s at %d: %s", near.text, brief(s.head.ID), s.head.Seq, c.found(f, r))
+			e.nearest = near
+		}
+	}
+}

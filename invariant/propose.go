@@ -1,0 +1,360 @@
+package invariant
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+)
+
+const (
+	maxCandidates = 5000
+	maxAddends    = 5
+	maxSubsets    = 200_000 // that one search for sums tries
+	maxSums       = 32      // that it returns
+)
+
+// candidate is a probe that is worth measuring in all states.
+type candidate struct {
+	probe
+	want   span     // of the forms whose span the sample decides
+	phases []string // in which the sample shows that it is no triviality; none = in all together
+	most   int      // of formCount: how many values a state has at most
+}
+
+// proposer looks for candidates in a sample.
+type proposer struct {
+	*schema
+	found  []*candidate
+	byText map[string]*candidate
+	pools  [][]*term // whose values only move between them
+	full   bool
+
+	states []*sampled // that are looked at now
+	phases []string   // their phase; none if they are all states
+}
+
+func propose(s *schema, states []sampled) *proposer {
+	p := &proposer{schema: s, byText: map[string]*candidate{}}
+	var all []*sampled
+	byPhase := map[string][]*sampled{}
+	for i := range states {
+		e := &states[i]
+		e.set(s.terms, e.doc, e.cell)
+		all, byPhase[e.phase] = append(all, e), append(byPhase[e.phase], e)
+	}
+	p.states = all
+	for _, t := range s.all {
+		if t.op == opField && t.single() && p.each(func(f *frame) bool { v := f.items(t)[0].v; return v == f.phase || v == nil && f.phase == "" }) {
+			delete(s.class, t) // it is the phase, which has rules of its own
+		}
+		p.plain(t)
+	}
+	for _, phase := range slices.Sorted(maps.Keys(byPhase)) {
+		p.states, p.phases = byPhase[phase], []string{phase}
+		p.findPools()
+	}
+	p.states, p.phases = all, nil
+	p.findPools()
+	p.counts()
+	p.relations()
+	for _, phase := range slices.Sorted(maps.Keys(byPhase)) {
+		p.states, p.phases = byPhase[phase], []string{phase}
+		p.relations()
+	}
+	return p
+}
+
+func (p *proposer) each(good func(*frame) bool) bool {
+	return !slices.ContainsFunc(p.states, func(e *sampled) bool { return !good(&e.frame) })
+}
+
+func (p *proposer) add(pr probe, want span) *candidate {
+	text := (&claim{probe: pr, span: want}).String()
+	c := p.byText[text]
+	if c == nil {
+		c = &candidate{probe: pr, want: want}
+		if p.full = len(p.found) == maxCandidates; !p.full {
+			p.found, p.byText[text] = append(p.found, c), c
+		}
+	}
+	c.phases = append(c.phases, p.phases...)
+	return c
+}
+
+// try adds a probe if it has something to measure, and all states keep it.
+func (p *proposer) try(pr probe, want span) bool {
+	seen := nothing
+	if !p.each(func(f *frame) bool { seen = seen.union(pr.measure(f).span); return seen.within(want) }) || seen.empty() {
+		return false
+	}
+	p.add(pr, want)
+	return true
+}
+
+func about(f form, terms ...*term) probe { return probe{form: f, terms: terms} }
+
+// plain adds the probes of a term that need no search.
+func (p *proposer) plain(t *term) {
+	class, ok := p.class[t]
+	if !ok || t.op > opLength {
+		return
+	}
+	if class == classWhole || class == classReal {
+		p.add(about(formRange, t), anything)
+	}
+	shifts := t.op == opEach && p.class[t.parent] == classList && p.varies(t.parent.length) // an index does not name one thing
+	if class >= classWhole && class <= classTime && !shifts {
+		p.add(about(formDelta, t), anything)
+	}
+	container := class == classList || class == classMap
+	if container && p.class[p.byKey[termKey{t, opEach, ""}]] == classObject && !p.varies(t.length) {
+		return // the fields of its elements say more
+	}
+	if container || t.op == opField && class != classObject {
+		p.add(about(formChanged, t), anything)
+	}
+	if container {
+		p.add(about(formShrink, t), upToZero)
+	}
+	if class == classList {
+		p.add(about(formAppend, t), upToZero)
+	}
+}
+
+func (p *proposer) those(good func(*term, class) bool) (out []*term) {
+	for _, t := range p.all {
+		if good(t, p.class[t]) {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// takes reports whether a term has at least n different values.
+func (p *proposer) takes(t *term, n int) bool {
+	seen := map[uint64]bool{}
+	return !p.each(func(f *frame) bool {
+		for _, id := range f.ids(t) {
+			seen[id] = true
+		}
+		return len(seen) < n
+	})
+}
+
+func (p *proposer) varies(t *term) bool { return p.takes(t, 2) }
+
+func (p *proposer) relations() {
+	numbers := p.those(func(t *term, c class) bool { return c == classWhole && p.varies(t) })
+	p.equations(p.those(func(t *term, c class) bool { return c == classWhole && p.takes(t, 3) })) // any two points are on a line
+	p.sums(numbers)
+	texts := p.those(func(t *term, c class) bool { return c == classText && p.varies(t) })
+	for _, a := range texts {
+		for _, b := range texts {
+			if a != b && (a.single() || !b.single()) && p.try(about(formAmong, a, b), zero) {
+				break
+			}
+		}
+	}
+	for _, t := range p.those(func(t *term, c class) bool {
+		return (t.op <= opEach || t.op == opKeys) && (c == classWhole || c == classText || c == classBool)
+	}) {
+		p.set(t)
+		if !t.single() && t.op != opKeys && p.class[t] != classBool {
+			p.try(about(formDistinct, t), zero)
+		}
+	}
+}
+
+// values returns the values of terms in their order. There are none if they are many, or if one is so rare that others will follow.
+func (p *proposer) values(terms ...*term) (out []any) {
+	type seen struct{ machines, last int }
+	all := map[uint64]seen{}
+	for _, e := range p.states {
+		for _, t := range terms {
+			for _, it := range e.items(t) {
+				if text, _ := it.v.(string); len(text) > maxText || len(all) > maxValues {
+					return nil
+				}
+				id := identity(it.v)
+				if s, ok := all[id]; it.v != nil && (!ok || s.last != e.machine) {
+					if all[id] = (seen{s.machines + 1, e.machine}); !ok {
+						out = append(out, it.v)
+					}
+				}
+			}
+		}
+	}
+	if slices.ContainsFunc(out, func(v any) bool { return all[identity(v)].machines < minSupport }) {
+		return nil
+	}
+	slices.SortFunc(out, func(a, b any) int {
+		return cmp.Or(cmp.Compare(amount(a), amount(b)), cmp.Compare(literal(a), literal(b)))
+	})
+	return out
+}
+
+func (p *proposer) set(t *term) {
+	values := p.values(t)
+	switch n := len(values); {
+	case n == 0, p.class[t] == classBool && n == 2:
+	case p.class[t] == classWhole && amount(values[n-1])-amount(values[0]) < float64(2*n): // a range says nearly as much
+	default:
+		p.add(about(formSet, t).with(values...), zero)
+	}
+}
+
+func (p *proposer) equations(numbers []*term) {
+	for i, a := range numbers {
+		for _, b := range numbers[:i] {
+			computed := func(t *term) bool { return t.op == opTotal || t.op == opSum }
+			if computed(a) && computed(b) || a.under(b.parent) && b.op != opField || b.under(a.parent) && a.op != opField {
+				continue // sums of equal things, or a list and its own elements
+			}
+			if p.equation(a, b) || p.equation(b, a) {
+				break // what else it equals follows
+			}
+		}
+	}
+}
+
+// equation tries the line through the first two points.
+func (p *proposer) equation(a, b *term) bool {
+	if !pairable(a, b) {
+		return false
+	}
+	x0, y0 := math.NaN(), 0.0
+	for _, e := range p.states {
+		for i, it := range e.items(a) {
+			other := e.beside(b, i).v
+			switch x, y := amount(other), amount(it.v); {
+			case other == nil || it.v == nil || x == x0:
+			case math.IsNaN(x0):
+				x0, y0 = x, y
+			default:
+				k := (y - y0) / (x - x0)
+				isSum := k == -1 && a.single()
+				return whole(k) && k != 0 && !isSum && p.try(probe{form: formEqual, terms: []*term{a, b}, factor: k}, span{y0 - k*x0, y0 - k*x0})
+			}
+		}
+	}
+	return false
+}
+
+// findPools finds lists whose elements only move between them.
+func (p *proposer) findPools() {
+	elements := p.those(func(t *term, c class) bool {
+		return t.op == opEach && (c == classWhole || c == classText || c == classObject)
+	})
+	for _, pool := range p.conserved(elements, func(f *frame, t *term) (sum uint64) {
+		for _, id := range f.ids(t) {
+			sum += id
+		}
+		return sum
+	}) {
+		if len(pool) > 1 {
+			p.pools = append(p.pools, pool)
+			p.try(about(formDistinct, pool...), zero)
+		}
+	}
+}
+
+// sums finds numbers whose total stays the same.
+func (p *proposer) sums(numbers []*term) {
+	numbers = slices.DeleteFunc(slices.Clone(numbers), func(t *term) bool { return t.op > opLength || p.pooled(t.scope) })
+	for _, terms := range p.conserved(numbers, func(f *frame, t *term) uint64 { return uint64(int64(total(f.items(t)))) }) {
+		sum := about(formSum, terms...)
+		p.try(sum, sum.measure(&p.states[0].frame).span)
+	}
+}
+
+func (p *proposer) pooled(t *term) bool {
+	return slices.ContainsFunc(p.pools, func(pool []*term) bool { return slices.Contains(pool, t) })
+}
+
+// conserved returns the smallest sets of terms whose weights have the same sum in all states. A term's fingerprint is a random linear
+// combination of how its weight differs from that in the first state, so the fingerprints of such a set add up to 0.
+func (p *proposer) conserved(terms []*term, weight func(*frame, *term) uint64) (sets [][]*term) {
+	var moving []*term
+	var prints []uint64
+	byPrint := map[uint64][]int{}
+	for _, t := range terms {
+		sum, first := uint64(0), weight(&p.states[0].frame, t)
+		for _, e := range p.states {
+			sum += mix(e.lot) * (weight(&e.frame, t) - first)
+		}
+		if sum == 0 {
+			sets = append(sets, []*term{t})
+			continue
+		}
+		byPrint[sum] = append(byPrint[sum], len(moving))
+		moving, prints = append(moving, t), append(prints, sum)
+	}
+	limit, tries := len(sets)+maxSums, 0
+	var search func(set []*term, from, more int, sum uint64)
+	search = func(set []*term, from, more int, sum uint64) {
+		for i := from; more > 1 && i < len(moving) && tries < maxSubsets; i++ {
+			tries++
+			search(append(set, moving[i]), i+1, more-1, sum+prints[i])
+		}
+		for _, i := range byPrint[-sum] {
+			if more > 1 || i < from || len(sets) == limit {
+				continue
+			}
+			all := append(slices.Clone(set), moving[i])
+			if !slices.ContainsFunc(sets, func(smaller []*term) bool { return subset(smaller, all) }) {
+				sets = append(sets, all)
+			}
+		}
+	}
+	for size := 2; size <= maxAddends; size++ {
+		search(make([]*term, 0, size), 0, size, 0)
+	}
+	return sets
+}
+
+func subset[T comparable](part, all []T) bool {
+	return !slices.ContainsFunc(part, func(v T) bool { return !slices.Contains(all, v) })
+}
+
+// counts adds how often each value is in a pool, or in a list that belongs to none.
+func (p *proposer) counts() {
+	var groups [][]*term
+	for _, pool := range p.pools {
+		if !slices.ContainsFunc(p.pools, func(other []*term) bool { return len(other) > len(pool) && subset(pool, other) }) {
+			groups = append(groups, pool)
+		}
+	}
+	for _, t := range p.those(func(t *term, _ class) bool { return t.op == opEach && !p.pooled(t) }) {
+		groups = append(groups, []*term{t})
+	}
+	for _, group := range groups {
+		p.count(group)
+		for _, field := range p.those(func(t *term, c class) bool {
+			return t.op == opField && t.parent == group[0] && (len(group) > 1 || c == classText)
+		}) {
+			var fields []*term
+			for _, t := range group {
+				fields = append(fields, p.byKey[termKey{t, opField, field.name}])
+			}
+			p.count(fields)
+		}
+	}
+}
+
+func (p *proposer) count(group []*term) {
+	if slices.ContainsFunc(group, func(t *term) bool { return p.class[t] != classWhole && p.class[t] != classText }) {
+		return
+	}
+	most := 0
+	for _, e := range p.states {
+		n := 0
+		for _, t := range group {
+			n += len(e.items(t))
+		}
+		most = max(most, n)
+	}
+	for _, v := range p.values(group...) {
+		p.add(about(formCount, group...).with(v), anything).most = most
+	}
+}

@@ -1,0 +1,241 @@
+package invariant
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+const (
+	sampleStates = 3000
+	sampleBytes  = 24 << 20
+	perCell      = 400
+	maxPaths     = 400
+	maxValues    = 64 // of a closed set
+	maxText      = 64 // bytes of a text in one
+)
+
+// sample is states in which candidates are looked for. Each cell has its share, so that rare events are in it.
+type sample struct {
+	cells  map[cell][]sampled // by ascending lot
+	quota  int                // of each cell
+	states int
+	bytes  int64
+}
+
+type sampled struct {
+	frame
+	machine int
+	lot     uint64
+	bytes   int64
+}
+
+func (s *sample) add(machine int, st *state) {
+	have := s.cells[st.cell]
+	lot := mix(mix(uint64(machine)) + st.head.Seq)
+	i, _ := slices.BinarySearchFunc(have, lot, func(e sampled, lot uint64) int { return cmp.Compare(e.lot, lot) })
+	if i >= s.quota || s.quota == 1 && s.full() {
+		return
+	}
+	e := sampled{frame{cell: st.cell, doc: st.doc}, machine, lot, codec.MemoryOf(&st.doc) + 32*elements(st.doc)}
+	s.cells[st.cell], s.states, s.bytes = slices.Insert(have, i, e), s.states+1, s.bytes+e.bytes
+	for s.trim(st.cell); s.quota > 1 && s.full(); {
+		s.quota = s.quota * 7 / 8
+		for c := range s.cells {
+			s.trim(c)
+		}
+	}
+}
+
+// elements counts the values in v: each takes memory in a column.
+func elements(v any) (n int64) {
+	each(v, func(_ key, e any) { n += 1 + elements(e) })
+	return n
+}
+
+func (s *sample) full() bool { return s.states > sampleStates || s.bytes > sampleBytes }
+
+func (s *sample) trim(c cell) {
+	if have := s.cells[c]; len(have) > s.quota {
+		for _, e := range have[s.quota:] {
+			s.states, s.bytes = s.states-1, s.bytes-e.bytes
+		}
+		s.cells[c] = slices.Delete(have, s.quota, len(have))
+	}
+}
+
+// all returns the states, machine by machine.
+func (s *sample) all() []sampled {
+	all := slices.Concat(slices.Collect(maps.Values(s.cells))...)
+	slices.SortFunc(all, func(a, b sampled) int { return cmp.Or(a.machine-b.machine, cmp.Compare(a.lot, b.lot)) })
+	return all
+}
+
+// class is what the values of a term are.
+type class uint8
+
+const (
+	classNone class = iota // always nil
+	classWhole
+	classReal
+	classTime
+	classText
+	classBool
+	classList
+	classMap
+	classObject
+	classMixed
+)
+
+func classOf(v any) class {
+	switch v.(type) {
+	case int64, uint64, float64:
+		if whole(amount(v)) {
+			return classWhole
+		}
+		return classReal
+	case time.Time:
+		return classTime
+	case string:
+		return classText
+	case bool:
+		return classBool
+	case []any, []byte:
+		return classList
+	case map[string]any:
+		return classObject
+	}
+	return classMap
+}
+
+func (c class) and(d class) class {
+	switch c, d = min(c, d), max(c, d); {
+	case c == d, c == classNone, d == classReal:
+		return d
+	case c == classMap && d == classObject:
+		return c
+	}
+	return classMixed
+}
+
+// schema is the terms that the states of a sample have.
+type schema struct {
+	*terms
+	class   map[*term]class
+	texts   map[string]bool // that are values anywhere
+	leftOut []string        // paths
+}
+
+type occurrence struct {
+	machine int
+	v       any
+}
+
+// node is a path, and its values in the sample.
+type node struct {
+	termKey
+	values []occurrence
+}
+
+// discover goes through the states level by level, so that the deepest paths are those left out.
+func discover(states []sampled) *schema {
+	s := &schema{terms: newTerms(), class: map[*term]class{}, texts: map[string]bool{}}
+	var docs []occurrence
+	for i := range states {
+		docs = append(docs, occurrence{states[i].machine, states[i].doc})
+		s.noteTexts(states[i].doc)
+	}
+	queue := s.visit(s.root, docs)
+	for n := 0; len(queue) > 0; n, queue = n+1, queue[1:] {
+		if next := queue[0]; n < maxPaths {
+			queue = append(queue, s.visit(s.of(next.parent, next.op, next.name), next.values)...)
+		} else {
+			s.leftOut = append(s.leftOut, join(next.parent.path, cmp.Or(next.name, "*")))
+		}
+	}
+	s.of(s.root, opPhase, "")
+	return s
+}
+
+func (s *schema) noteTexts(v any) {
+	if text, ok := v.(string); ok {
+		s.texts[text] = true
+	}
+	each(v, func(_ key, e any) { s.noteTexts(e) })
+}
+
+// visit classifies a path, adds what is computed from it, and returns the paths below it.
+func (s *schema) visit(t *term, values []occurrence) (below []node) {
+	class := classNone
+	for _, o := range values {
+		if o.v != nil {
+			class = class.and(classOf(o.v))
+		}
+	}
+	if class == classObject {
+		fields := map[string][]occurrence{}
+		for _, o := range values {
+			each(o.v, func(k key, v any) { fields[k.text] = append(fields[k.text], occurrence{o.machine, v}) })
+		}
+		if !s.isMap(values, fields) {
+			for _, name := range slices.Sorted(maps.Keys(fields)) {
+				below = append(below, node{termKey{t, opField, name}, fields[name]})
+			}
+		} else {
+			class, s.class[s.of(t, opKeys, "")] = classMap, classText
+		}
+	}
+	switch s.class[t] = class; {
+	case class == classList, class == classMap:
+		s.class[s.of(t, opLength, "")] = classWhole
+		n := node{termKey: termKey{t, opEach, ""}}
+		for _, o := range values {
+			each(o.v, func(_ key, v any) { n.values = append(n.values, occurrence{o.machine, v}) })
+		}
+		return []node{n}
+	case class == classWhole && t.op == opEach:
+		s.class[s.of(t.parent, opSum, "")] = classWhole
+	case class == classWhole && !t.single():
+		s.class[s.of(t, opTotal, "")] = classWhole
+	}
+	return below
+}
+
+// isMap reports whether the keys of objects are data, such as players or squares, and not the names of fields. A document does not say so.
+func (s *schema) isMap(objects []occurrence, fields map[string][]occurrence) bool {
+	objects = slices.DeleteFunc(slices.Clone(objects), func(o occurrence) bool { return amount(length(o.v)) == 0 })
+	types, all := map[reflect.Type]bool{}, machinesOf(objects)
+	var rare, passing, named int
+	for name, values := range fields {
+		for _, o := range values {
+			types[reflect.TypeOf(o.v)] = true
+		}
+		if 2*machinesOf(values) <= all {
+			rare++
+		}
+		if len(values) < len(objects) {
+			passing++
+		}
+		if s.texts[name] {
+			named++
+		}
+	}
+	most := func(n int) bool { return n > 1 && 2*n > len(fields) }
+	if delete(types, nil); len(types) > 1 {
+		return most(rare) && rare > maxValues
+	}
+	return most(rare) || most(named) || most(passing) && passing > 8
+}
+
+func machinesOf(values []occurrence) (n int) {
+	for i, o := range values {
+		if i == 0 || o.machine != values[i-1].machine {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,392 @@
+package invariant
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// predicate is the end of a sentence that has no parameters.
+type predicate struct {
+	one, many string
+	form      form
+	span      span
+}
+
+var predicates = []predicate{
+	{"holds no value twice", "hold no value twice", formDistinct, zero},
+	{"never changes", "never change", formChanged, zero},
+	{"never falls", "never fall", formDelta, fromZeroOn},
+	{"never rises", "never rise", formDelta, upToZero},
+	{"grows only at the end", "grow only at the end", formAppend, upToZero},
+	{"gains no element", "gain no element", formShrink, upToZero},
+}
+
+// joint reports whether a form is about all subjects together. Of the others each subject has its claim.
+func (f form) joint() bool { return f == formSum || f == formDistinct || f == formCount }
+
+func list[T any](all []T, last string, text func(T) string) string {
+	var b strings.Builder
+	for i, v := range all {
+		if i > 0 && i == len(all)-1 {
+			b.WriteString(" " + last + " ")
+		} else if i > 0 {
+			b.WriteString(", ")
+		}
+		b.WriteString(text(v))
+	}
+	return b.String()
+}
+
+func (s span) String() string {
+	switch {
+	case s.exact():
+		return literal(s.lo)
+	case s.hi == inf:
+		return "at least " + literal(s.lo)
+	case s.lo == -inf:
+		return "at most " + literal(s.hi)
+	}
+	return literal(s.lo) + " to " + literal(s.hi)
+}
+
+func (w *condition) String() string {
+	return axisWords[w.axis] + " " + list(w.names, "or", func(s string) string { return literal(s) })
+}
+
+func (c *claim) String() string { return sentence([]*claim{c}) }
+
+// sentence returns the text of claims that differ in their subject only, or in the value that they count.
+func sentence(claims []*claim) string {
+	c := claims[0]
+	subjects := c.terms
+	if !c.form.joint() {
+		subjects = nil
+		for _, c := range claims {
+			subjects = append(subjects, c.terms[0])
+		}
+	}
+	verb := func(one, many string) string {
+		if len(subjects) > 1 || subjects[0].op == opKeys {
+			one = many
+		}
+		return list(subjects, "and", (*term).String) + " " + one
+	}
+	switch {
+	case c.when.axis == always:
+		return statement(claims, verb)
+	case c.when.except && c.form == formChanged && c.span == zero:
+		return verb("changes", "change") + " only " + c.when.String()
+	case c.when.except:
+		return "except " + c.when.String() + ", " + statement(claims, verb)
+	}
+	return c.when.String() + ", " + statement(claims, verb)
+}
+
+func statement(claims []*claim, verb func(one, many string) string) string {
+	c := claims[0]
+	for _, p := range predicates {
+		if p.form == c.form && p.span == c.span {
+			return verb(p.one, p.many)
+		}
+	}
+	switch c.form {
+	case formEqual:
+		s := verb("equals ", "equal ")
+		if c.factor != 1 {
+			s += literal(c.factor) + " times "
+		}
+		if s += c.terms[1].String(); c.span.lo > 0 {
+			s += " plus " + literal(c.span.lo)
+		} else if c.span.lo < 0 {
+			s += " minus " + literal(-c.span.lo)
+		}
+		return s
+	case formAmong:
+		return verb("is", "are") + " among " + c.terms[1].String()
+	case formSum:
+		return verb("adds", "add") + " up to " + c.span.String()
+	case formCount:
+		return verb("holds ", "hold ") + list(claims, "and", func(c *claim) string { return c.span.String() + " of " + literal(c.values[0]) })
+	case formSet:
+		if len(c.values) == 1 {
+			return verb("is ", "are ") + literal(c.values[0])
+		}
+		return verb("is", "are") + " one of " + list(c.values, "or", literal)
+	case formChanged:
+		s := verb("changes", "change") + " in " + c.span.String() + " place"
+		if c.span.hi != 1 {
+			s += "s"
+		}
+		return s
+	case formDelta:
+		return verb("changes", "change") + " by " + c.span.String()
+	}
+	return verb("is ", "are ") + c.span.String()
+}
+
+const maxDepth = 64 // of a path, as of a stored state
+
+var token = regexp.MustCompile("`[^`]*`|'[^']*'|,|[^\\s,]+")
+
+// parser reads one sentence. After an error it has no words left.
+type parser struct {
+	terms *terms
+	words []string
+	err   error
+}
+
+func parseSentence(ts *terms, text string) ([]*claim, error) {
+	p := &parser{terms: ts, words: token.FindAllString(text, -1)}
+	var c claim
+	if c.when = p.condition(p.take("except")); c.when.axis != always && !p.take(",") {
+		p.want("a comma")
+	}
+	subjects := []*term{p.term()}
+	for p.take(",", "and") {
+		subjects = append(subjects, p.term())
+	}
+	var claims []*claim
+	switch p.predicate(&c); {
+	case c.form == formCount:
+		for more := true; more; more = p.take(",", "and") {
+			s := p.span()
+			if !p.take("of") {
+				p.want(`"of"`)
+			}
+			claims = append(claims, &claim{probe{form: formCount, terms: subjects}.with(p.value()), c.when, s})
+		}
+	case c.form.joint():
+		c.terms, claims = subjects, []*claim{&c}
+	default:
+		for _, t := range subjects {
+			one := c
+			one.terms = append([]*term{t}, c.terms...)
+			if p.err == nil && c.form == formEqual && !pairable(t, c.terms[0]) {
+				return nil, fmt.Errorf("%s must be one number, or lie below the same * as %s", c.terms[0], t)
+			}
+			claims = append(claims, &one)
+		}
+	}
+	if len(p.words) > 0 {
+		p.want("the end")
+	}
+	return claims, p.err
+}
+
+// pairable reports whether each value of a has one of b.
+func pairable(a, b *term) bool { return b.single() || a.scope == b.scope }
+
+func (p *parser) want(what string) {
+	if p.err == nil && len(p.words) == 0 {
+		p.err = fmt.Errorf("expected %s at the end", what)
+	} else if p.err == nil {
+		p.err = fmt.Errorf("expected %s at %.40q", what, strings.Join(p.words, " "))
+	}
+	p.words = nil
+}
+
+// take passes one of the phrases, if it comes next.
+func (p *parser) take(phrases ...string) bool {
+	for _, phrase := range phrases {
+		if words := strings.Fields(phrase); len(words) <= len(p.words) && slices.Equal(words, p.words[:len(words)]) {
+			p.words = p.words[len(words):]
+			return true
+		}
+	}
+	return false
+}
+
+func (p *parser) peek(i int) string {
+	if i >= len(p.words) {
+		return ""
+	}
+	return p.words[i]
+}
+
+func quotedBy(word string, quote byte) bool {
+	return len(word) > 1 && word[0] == quote && word[len(word)-1] == quote
+}
+
+func (p *parser) skip() { p.words = p.words[min(1, len(p.words)):] }
+
+func (p *parser) unescape(s string) string {
+	s, err := strconv.Unquote(`"` + s + `"`)
+	if err != nil {
+		p.want("the escapes of a string of Go")
+	}
+	return s
+}
+
+func (p *parser) condition(except bool) condition {
+	for a := inPhase; a <= fromPhase; a++ {
+		if p.take(axisWords[a]) {
+			w := condition{a, []string{p.text()}, except}
+			for quotedBy(p.peek(1), '\'') && p.take(",", "or") {
+				w.names = append(w.names, p.text())
+			}
+			return w
+		}
+	}
+	if except {
+		p.want(`"in", "with" or "coming from"`)
+	}
+	return condition{}
+}
+
+func (p *parser) text() string {
+	defer p.skip()
+	if word := p.peek(0); quotedBy(word, '\'') {
+		return p.unescape(word[1 : len(word)-1])
+	}
+	p.want("a 'name'")
+	return ""
+}
+
+func (p *parser) atNumber() bool {
+	x, err := strconv.ParseFloat(p.peek(0), 64)
+	return err == nil && !math.IsNaN(x) && !math.IsInf(x, 0)
+}
+
+func (p *parser) number() float64 {
+	defer p.skip()
+	if !p.atNumber() {
+		p.want("a number")
+	}
+	x, _ := strconv.ParseFloat(p.peek(0), 64)
+	return x
+}
+
+func (p *parser) value() any {
+	if n, err := strconv.ParseInt(p.peek(0), 10, 64); err == nil {
+		p.skip()
+		return n
+	}
+	switch {
+	case p.take("true"):
+		return true
+	case p.take("false"):
+		return false
+	case p.atNumber():
+		return p.number()
+	case !quotedBy(p.peek(0), '\''):
+		p.want("a number, a 'text', true or false")
+	}
+	return p.text()
+}
+
+func (p *parser) span() span {
+	switch {
+	case p.take("at least"):
+		return span{p.number(), inf}
+	case p.take("at most"):
+		return span{-inf, p.number()}
+	}
+	words, lo := p.words, p.number()
+	s := span{lo, lo}
+	if p.take("to") {
+		s.hi = p.number()
+	}
+	if s.empty() {
+		p.words = words
+		p.want("the smaller number first")
+	}
+	return s
+}
+
+func (p *parser) term() *term {
+	for o := opLength; o <= opPhase; o++ {
+		if !p.take(opWords[o]) {
+			continue
+		}
+		if o == opPhase {
+			return p.terms.of(p.terms.root, o, "")
+		}
+		return p.terms.of(p.path(), o, "")
+	}
+	return p.path()
+}
+
+func (p *parser) path() *term {
+	defer p.skip()
+	t, word := p.terms.root, p.peek(0)
+	switch {
+	case !quotedBy(word, '`'):
+		p.want("a `field`")
+	case strings.Count(word, ".") > maxDepth:
+		p.want(fmt.Sprintf("a path with %d dots at most", maxDepth))
+	case word != "``":
+		for name := range strings.SplitSeq(word[1:len(word)-1], ".") {
+			switch name {
+			case "":
+				p.want("a name on both sides of each dot")
+			case "*":
+				t = p.terms.of(t, opEach, "")
+			case `""`:
+				t = p.terms.of(t, opField, "")
+			default:
+				t = p.terms.of(t, opField, p.unescape(name))
+			}
+		}
+	}
+	return t
+}
+
+// predicate reads what follows the subjects. Of formCount it reads the verb only.
+func (p *parser) predicate(c *claim) {
+	for _, fixed := range predicates {
+		if p.take(fixed.one, fixed.many) {
+			c.form, c.span = fixed.form, fixed.span
+			return
+		}
+	}
+	switch {
+	case p.take("equals", "equal"):
+		p.equation(c)
+	case p.take("is among", "are among"):
+		c.form, c.terms = formAmong, []*term{p.term()}
+	case p.take("is", "are"):
+		if p.atNumber() || p.peek(0) == "at" {
+			c.form, c.span = formRange, p.span()
+			return
+		}
+		p.take("one of")
+		values := []any{p.value()}
+		for p.take(",", "or") {
+			values = append(values, p.value())
+		}
+		c.probe = probe{form: formSet}.with(values...)
+	case p.take("adds up to", "add up to"):
+		c.form, c.span = formSum, p.span()
+	case p.take("holds", "hold"):
+		c.form = formCount
+	case c.when.axis == always && p.take("changes only", "change only"):
+		c.form, c.when = formChanged, p.condition(true)
+	case p.take("changes by", "change by"):
+		c.form, c.span = formDelta, p.span()
+	case p.take("changes in", "change in"):
+		if c.form, c.span = formChanged, p.span(); !p.take("place", "places") {
+			p.want(`"places"`)
+		}
+	default:
+		p.want(`a verb such as "is", "equals", "holds" or "never changes"`)
+	}
+}
+
+func (p *parser) equation(c *claim) {
+	c.form, c.factor = formEqual, 1
+	if p.atNumber() {
+		if c.factor = p.number(); !p.take("times") {
+			p.want(`"times"`)
+		}
+	}
+	if c.terms = []*term{p.term()}; p.take("plus") {
+		c.span.lo = p.number()
+	} else if p.take("minus") {
+		c.span.lo = -p.number()
+	}
+	c.span.hi = c.span.lo
+}

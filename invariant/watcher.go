@@ -1,0 +1,265 @@
+package invariant
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/report"
+)
+
+const (
+	share      = 80 // Run works for one part in so many; the rest of a fiftieth is for collecting its garbage, and for waking up
+	slice      = 2 * time.Millisecond
+	maxWaiting = 10_000 // machines
+	maxBehind  = 1000   // states of one of them
+	maxListed  = 256
+	listedFor  = 24 * time.Hour
+)
+
+// Watcher compares the new states of one kind in one database with rules. It refuses nothing and delays no write. Its methods may be
+// called from several goroutines.
+type Watcher struct {
+	rules   *checker
+	log     *slog.Logger
+	wake    chan struct{}
+	running atomic.Bool
+
+	mu      sync.Mutex
+	queue   []string // the keys of waiting, oldest first
+	waiting map[string]savepoint.EventRange
+	found   []listed
+	stats   Stats
+}
+
+type listed struct {
+	Violation
+	at time.Time
+}
+
+// Stats are the counts of a Watcher.
+type Stats struct {
+	Checked    int64 // states
+	Skipped    int64 // states that came too fast, or could not be read; Rules.Check looks at all
+	Violations int64
+}
+
+// NewWatcher returns a watcher. It needs its Hooks in Options.Hooks, and a goroutine for Run. Each violation is a warning in log;
+// nil means [slog.Default].
+func NewWatcher(r *Rules, log *slog.Logger) (*Watcher, error) {
+	rules, err := r.compile()
+	if err != nil {
+		return nil, err
+	}
+	return &Watcher{rules: rules, log: cmp.Or(log, slog.Default()), wake: make(chan struct{}, 1), waiting: map[string]savepoint.EventRange{}}, nil
+}
+
+// Hooks returns the hooks through which the watcher sees writes, degrades DB.Health while [Watcher.List] has something, and tells
+// Store.Recover which rules about one state the recovered state breaks. The last works without Run.
+func (w *Watcher) Hooks() savepoint.Hooks {
+	return savepoint.Hooks{Committed: w.committed, Health: w.health, Violations: w.violations}
+}
+
+func (w *Watcher) committed(write report.Write) {
+	if write.Kind != w.rules.kind {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n := min(uint64(len(write.Events)), write.Seq)
+	r, waits := w.waiting[write.ID]
+	switch {
+	case write.Seq == 0: // purged
+		if w.forget(write.ID); waits {
+			w.stats.Skipped += int64(r.To - r.After)
+			w.waiting[write.ID] = savepoint.EventRange{}
+		}
+		return
+	case n == 0:
+		return
+	case !waits && len(w.queue) == maxWaiting:
+		w.stats.Skipped += int64(n)
+		return
+	case !waits:
+		w.queue, r.After = append(w.queue, write.ID), write.Seq-n
+	}
+	if r.After, r.To = min(r.After, write.Seq-n), write.Seq; r.To-r.After > maxBehind {
+		w.stats.Skipped += int64(r.To - r.After - maxBehind)
+		r.After = r.To - maxBehind
+	}
+	w.waiting[write.ID] = r
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (w *Watcher) forget(id string) {
+	w.found = slices.DeleteFunc(w.found, func(l listed) bool { return l.ID == id })
+}
+
+// Run compares states until ctx ends, and returns its cause; or until it finds db closed. Call it after the kind is registered.
+//
+// It takes at most a fiftieth of one processor. Where states come faster, the newest 1,000 of up to 10,000 machines wait, and others are skipped.
+func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
+	if w.running.Swap(true) {
+		return errors.New("invariant: the watcher runs already")
+	}
+	defer w.running.Store(false)
+	if _, err := kindInfo(ctx, db, w.rules.kind); errors.Is(err, savepoint.ErrNotFound) {
+		w.log.Error("invariants are not watched", "error", err) // few look at what a goroutine returns
+		return fmt.Errorf("invariant: watch: %w", err)
+	}
+	p := pacer{since: time.Now()}
+	for p.rest(ctx); ctx.Err() == nil; p.rest(ctx) {
+		id, r, ok := w.next()
+		if !ok {
+			select {
+			case <-w.wake:
+			case <-ctx.Done():
+			}
+			p.since = time.Now()
+		} else if err := w.compare(ctx, db, id, r, &p); errors.Is(err, savepoint.ErrClosed) {
+			return err
+		} else if err != nil && ctx.Err() == nil && !errors.Is(err, savepoint.ErrNotFound) {
+			w.log.Warn("states were not compared with their invariants", "kind", w.rules.kind, "id", id, "error", err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// pacer rests in proportion to the time that was worked.
+type pacer struct {
+	since  time.Time
+	worked time.Duration
+}
+
+func (p *pacer) rest(ctx context.Context) {
+	if p.worked += time.Since(p.since); p.worked >= slice {
+		// More than a second for one state was spent waiting for the store. The caller looks at ctx.
+		_ = pace.Rest(ctx, pace.Share(min(p.worked, time.Second), share))
+		p.worked = 0
+	}
+	p.since = time.Now()
+}
+
+func (w *Watcher) next() (id string, r savepoint.EventRange, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for r.To == 0 && len(w.queue) > 0 {
+		id, w.queue = w.queue[0], w.queue[1:]
+		r = w.waiting[id]
+		delete(w.waiting, id)
+	}
+	return id, r, r.To > 0
+}
+
+func (w *Watcher) compare(ctx context.Context, db *savepoint.DB, id string, r savepoint.EventRange, p *pacer) (failed error) {
+	left, frames := int64(r.To-r.After), framer{terms: w.rules.terms}
+	for s, err := range history(ctx, db, w.rules.kind, id, savepoint.EventRange{After: max(r.After, 1) - 1, To: r.To}) {
+		if err != nil {
+			failed = err
+		} else if f := frames.frame(s); s.head.Seq > r.After {
+			w.check(s, f)
+			left--
+		}
+		if p.rest(ctx); ctx.Err() != nil {
+			break
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stats.Skipped += left
+	return failed
+}
+
+func (w *Watcher) check(s *state, f *frame) {
+	id := s.head.ID
+	if s.restored {
+		w.mu.Lock()
+		w.forget(id)
+		w.mu.Unlock()
+	}
+	for rule, found := range w.rules.violations(f) {
+		if v := (Violation{w.rules.kind, id, s.head.Seq, rule, found()}); w.add(v) {
+			w.log.Warn("invariant violated", "kind", v.Kind, "id", id, "seq", v.Seq, "rule", rule) // logs are no place for what a state holds
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stats.Checked++
+}
+
+// add lists a violation, unless its machine is listed with that rule.
+func (w *Watcher) add(v Violation) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.expire(); slices.ContainsFunc(w.found, func(l listed) bool { return l.ID == v.ID && l.Rule == v.Rule }) {
+		return false
+	}
+	w.found = append(w.found[max(0, len(w.found)+1-maxListed):], listed{v, time.Now()})
+	w.stats.Violations++
+	return true
+}
+
+func (w *Watcher) expire() {
+	for len(w.found) > 0 && time.Since(w.found[0].at) > listedFor {
+		w.found = w.found[1:]
+	}
+}
+
+// List returns the violations of the last 24 hours, at most 256, oldest first: of a machine the first for each rule. Those of a machine
+// that was set back or purged since are left out.
+func (w *Watcher) List() []Violation {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.expire()
+	var all []Violation
+	for _, l := range w.found {
+		all = append(all, l.Violation)
+	}
+	return all
+}
+
+// Stats returns the current counts.
+func (w *Watcher) Stats() Stats {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.stats
+}
+
+func (w *Watcher) health() []report.HealthReason {
+	var last Violation
+	ids := map[string]bool{}
+	for _, v := range w.List() {
+		if !ids[v.ID] {
+			ids[v.ID], last = true, v
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("%s %q at %d breaks the rule that %s: recover it to a point before, or correct the rule", last.Kind, last.ID, last.Seq, last.Rule)
+	if len(ids) > 1 {
+		text += fmt.Sprintf("; the log has all %d machines that break rules", len(ids))
+	}
+	return []report.HealthReason{{Status: report.Degraded, What: "invariant", Text: text}}
+}
+
+// violations returns no values of the state: the report is stored, where Redact would not reach them.
+func (w *Watcher) violations(s savepoint.State[savepoint.Doc]) (rules []string) {
+	if s.Kind == w.rules.kind && s.Seq > 0 {
+		for rule := range w.rules.violations(new(frame).set(w.rules.terms, s.Value, cell{phase: s.Phase})) {
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
