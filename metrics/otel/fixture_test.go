@@ -40,6 +40,7 @@ func stillOf(t *testing.T, path string, writes int) still {
 	t.Helper()
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
+	require.NoError(t, db.SaveFeedPos(t.Context(), "scores", 0))
 	defer db.Close()
 	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
 	require.NoError(t, err)
