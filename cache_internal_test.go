@@ -115,3 +115,13 @@ func TestMachine_CommitterHasOneLine(t *testing.T) {
 	assert.LessOrEqual(t, writes.Offset, uintptr(64))
 	assert.Zero(t, codec.Allocated(int64(reflect.TypeFor[machine]().Size()))%64)
 }
+
+// TestCache_CountsLateDigests: what is kept of machines that have left takes the room of others, but never most of it.
+func TestCache_CountsLateDigests(t *testing.T) {
+	db := &DB{cache: &cache{limit: 80 * lateBytes}}
+	for n := range int64(20) {
+		db.keepSums(nil, false)
+		assert.Equal(t, max(80-n, 70)*lateBytes, db.cache.room())
+		db.late.add(string(rune('a'+n)), lateSum{})
+	}
+}

@@ -83,6 +83,7 @@ const (
 	lateBatch = 1024    // so many are stored without waiting for a sweep
 	lateStep  = 64      // in one group; each takes a place in the cache meanwhile
 	lateMost  = 1 << 16 // are kept in memory
+	lateBytes = 256     // of one, with its key and its place in the map
 )
 
 // lateSums holds the digests of machines that have left the memory since they were
@@ -125,6 +126,7 @@ func (db *DB) keepSums(left []*machine, swept bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	db.cache.late.Store(int64(len(s.all)))
 	if n := len(s.all); s.closed || s.storing || n == 0 || n < lateBatch && !swept {
 		return
 	}
@@ -137,6 +139,7 @@ func (db *DB) keepSums(left []*machine, swept bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.storing = false
+		db.cache.late.Store(int64(len(s.all)))
 	})
 }
 
