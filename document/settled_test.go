@@ -59,3 +59,21 @@ func TestKind_LiveAsStored(t *testing.T) {
 		require.Empty(t, db.Stats().Mutations)
 	}
 }
+
+// TestKind_EmptyName: a field without a name or a value is not taken for the mark of a nil state.
+func TestKind_EmptyName(t *testing.T) {
+	db, err := savepoint.Open(savepoint.Memory, nil)
+	require.NoError(t, err)
+	defer db.Close()
+	s, err := savepoint.Register(db, document.Kind("k"))
+	require.NoError(t, err)
+	want := savepoint.Doc{"": nil, "a": "b"}
+	_, err = s.Save(t.Context(), "d", want)
+	require.NoError(t, err)
+	var got savepoint.Doc
+	for state, err := range db.States(t.Context(), "k", "d", savepoint.Latest()) {
+		require.NoError(t, err)
+		got = state.Value
+	}
+	require.Equal(t, want, got)
+}
