@@ -162,14 +162,14 @@ func corrupt(k *kind, id, part string, seq uint64, why error) error {
 // source has copies of machines outside of the file. A rebuild asks it where nothing in the file leads to the state. It need
 // not be trusted: what it returns counts only if the digest in the machine's head agrees.
 type source interface {
-	// Name is what reports and the logger call it.
+	// Name is what reports and the logger call it: not "snapshot", "new" or "replaced", which are in the file.
 	Name() string
 	// Find returns the newest snapshot of a machine at or before record to, with the bytes that the file has or had, and the
-	// records that follow it, as far as the source has them. Without a snapshot the error matches fs.ErrNotExist.
+	// records that follow it, as far as the source has them; those of an erasable machine decrypted. Without a snapshot the error matches fs.ErrNotExist.
 	Find(ctx context.Context, kind, id string, to uint64) (*machinelog.Copy, error)
 }
 
-// openSources returns the sources in the order in which a rebuild asks them. A new one is added here, and nowhere else.
+// openSources returns the sources in the order in which a rebuild asks them. A new one is added here, and nowhere else. Loads ask them too: see onRequest for a slow one.
 func (db *DB) openSources() []source { return slices.Concat(db.mirrors.sources(), db.backups()) }
 
 // One load copies so many records, or fewer that have so many bytes.

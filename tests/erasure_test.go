@@ -22,6 +22,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 )
@@ -357,6 +358,7 @@ func TestRedact(t *testing.T) {
 
 				for name, fn := range map[string]func(*savepoint.Record[ledger]) error{
 					"an error":      func(*savepoint.Record[ledger]) error { return errDisk },
+					"a stop":        func(*savepoint.Record[ledger]) error { return engine.Stop },
 					"a panic":       func(*savepoint.Record[ledger]) error { panic("no") },
 					"another actor": func(r *savepoint.Record[ledger]) error { r.Actor = "somebody"; return nil },
 					"no event":      func(r *savepoint.Record[ledger]) error { r.Event = nil; return nil },
