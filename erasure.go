@@ -242,6 +242,23 @@ func (db *DB) readClaim() {
 	}
 }
 
+// claimNewFile notes that a vacuum has made another file the database's. Under another name, or on another host, it would count as a copy otherwise.
+func (db *DB) claimNewFile() {
+	c, ctx := db.claim, context.Background()
+	if c.Place.Path == "" {
+		return
+	}
+	c.Place = claim.PlaceOf(c.Place.Path)
+	old, err := db.eng.Note(ctx, noteClaim)
+	b, encoded := c.Bytes()
+	if err = errors.Join(err, encoded); err == nil {
+		_, err = db.eng.SwapNote(ctx, noteClaim, old, b)
+	}
+	if err != nil {
+		db.log.Warn("the vacuumed file counts as a copy if it is moved before its next opening", "path", db.path, "error", err)
+	}
+}
+
 func (db *DB) noteClaim(place claim.Place) error {
 	for { // another process may note it at the same time
 		old, err := db.eng.Note(db.background, noteClaim)

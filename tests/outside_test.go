@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
@@ -133,4 +135,22 @@ func TestOutside_Copy(t *testing.T) {
 			require.NoError(t, db.Close())
 		})
 	}
+}
+
+// TestOutside_VacuumedAndMoved: the file that a vacuum has made is the database itself, and no copy of it.
+func TestOutside_VacuumedAndMoved(t *testing.T) {
+	dir, ctx := t.TempDir(), t.Context()
+	path := filepath.Join(dir, "game.db")
+	db, s := reopen(t, path, erasable(), beside(dir))
+	if claim.PlaceOf(path).Born == 0 || runtime.GOOS == "windows" {
+		t.Skip("files have no time of birth here, or cannot be replaced")
+	}
+	_, err := s.Append(ctx, "a", playing(1, "ann"))
+	require.NoError(t, err)
+	_, err = db.Vacuum(ctx)
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+	require.NoError(t, os.Rename(path, path+".moved"))
+	_, s = reopen(t, path+".moved", erasable(), beside(dir))
+	require.NoError(t, s.Purge(ctx, "a"))
 }

@@ -17,7 +17,9 @@ const idleAfter = 15 * time.Second
 func (c *checkpointer) idle(j *journalWriter) {
 	switch next := j.journal.Load().Next(); {
 	case next == c.seen:
-		c.shortener.start(j.e)
+		if s := j.e.vacuums.atRest.Load(); s != nil {
+			s.start(j.e, next)
+		}
 	case rest(j):
 		c.seen = next
 	}
@@ -43,6 +45,8 @@ func rest(j *journalWriter) bool {
 // shortener vacuums a file at rest that is longer than twice its keys and values, and restSlack: a journal that has grown, and pages that deletes have
 // freed. So a vacuum never copies more than it gains. Nobody has asked for it, so it is left out wherever the old file has something that the new one would not.
 type shortener struct {
+	rate int64
+	done func()
 	busy atomic.Bool // its goroutine runs, or has failed; it guards fill
 	fill float64     // the share of keys and values in the pages in use when it was last measured; 0 = never
 }
@@ -52,13 +56,13 @@ const restSlack = 8 << 20
 // errKeptWhole ends a vacuum that nobody has asked for.
 var errKeptWhole = errors.New("the file has damaged values, and its free pages may have good copies of them")
 
-// start looks at the file in a goroutine: a vacuum needs the checkpointer. A file whose journal has a size of the program's choice keeps its space.
-func (s *shortener) start(e *Engine) {
-	if e.opt.journalMaxBytes == 0 || e.opt.acceptLostPages || !s.busy.CompareAndSwap(false, true) {
+// start looks at the file in a goroutine: a vacuum needs the checkpointer. next is the LSN of the next group.
+func (s *shortener) start(e *Engine, next uint64) {
+	if !s.busy.CompareAndSwap(false, true) {
 		return
 	}
 	go func() {
-		if err := s.shorten(e); err == nil {
+		if err := s.shorten(e, next); err == nil {
 			s.busy.Store(false)
 		} else if e.vacuums.ending.Err() == nil {
 			e.opt.logger.Info("the file keeps its free space until it is closed", "file", e.path, "reason", err)
@@ -66,20 +70,22 @@ func (s *shortener) start(e *Engine) {
 	}()
 }
 
-func (s *shortener) shorten(e *Engine) error {
+func (s *shortener) shorten(e *Engine, next uint64) error {
 	ctx, end, err := e.vacuums.begin(context.Background())
 	if err != nil {
 		return err
 	}
 	defer end()
-	if due, err := s.due(ctx, e); !due {
+	if due, err := s.due(ctx, e); !due || e.journal.journal.Load().Next() != next { // it may have waited for a long backup
 		return err
 	}
 	if hasAttributes(e.file) {
 		return errors.New("it has extended attributes or an access list, which a new file would lack")
 	}
-	v := vacuum{e: e, unasked: true}
-	_, err = v.make(ctx)
+	v := vacuum{e: e, rate: s.rate, unasked: true}
+	if _, err = v.make(ctx); err == nil && s.done != nil {
+		s.done()
+	}
 	s.fill = 0
 	return err
 }

@@ -18,13 +18,15 @@ func rested(t *testing.T, e *Engine, times int) (replaced bool) {
 	before, err := os.Stat(e.path)
 	require.NoError(t, err)
 	var c checkpointer
+	e.VacuumAtRest(0, func() { replaced = true })
 	for range times {
 		c.idle(e.journal)
-		waitFor(t, func() bool { return !c.shortener.busy.Load() })
+		waitFor(t, func() bool { return !e.vacuums.atRest.Load().busy.Load() })
 	}
 	after, err := os.Stat(e.path)
 	require.NoError(t, err)
-	return !os.SameFile(before, after)
+	require.Equal(t, replaced, !os.SameFile(before, after))
+	return replaced
 }
 
 // roomy returns an engine whose journal is most of its file, and that is idle only when the test says so.
@@ -54,7 +56,8 @@ func TestRest_Shortens(t *testing.T) {
 func TestRest_KeepsTheFile(t *testing.T) {
 	e := roomy(t)
 	require.True(t, rest(e.journal))
-	var s shortener
+	s, next := shortener{done: t.Fail}, e.journal.journal.Load().Next()
+	require.NoError(t, s.shorten(e, next-1), "a group has come meanwhile")
 
 	copier, err := os.Open(e.path)
 	require.NoError(t, err)
@@ -64,7 +67,7 @@ func TestRest_KeepsTheFile(t *testing.T) {
 	waitFor(t, func() bool { return e.copies.held.Load() == 0 })
 
 	if unix.Setxattr(e.path, "user.note", []byte("x"), 0) == nil {
-		require.ErrorContains(t, s.shorten(e), "extended attributes")
+		require.ErrorContains(t, s.shorten(e, next), "extended attributes")
 		require.NoError(t, unix.Removexattr(e.path, "user.note"))
 	}
 
@@ -77,5 +80,5 @@ func TestRest_KeepsTheFile(t *testing.T) {
 		})
 	}))
 	e.newest.meta = nil
-	require.ErrorIs(t, s.shorten(e), errKeptWhole)
+	require.ErrorIs(t, s.shorten(e, next), errKeptWhole)
 }

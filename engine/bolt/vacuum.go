@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -552,9 +553,10 @@ type vacuums struct {
 	turn    chan struct{}   // has a value while one of them runs
 	ending  context.Context // ends with Close
 	end     context.CancelFunc
-	still   sync.Mutex    // held by who has called quiesce, until resume
-	changed *changedKeys  // nil if no vacuum is under way; guarded like Engine.batch
-	written *writtenPages // nil if no backup is under way; guarded like Engine.batch
+	still   sync.Mutex                // held by who has called quiesce, until resume
+	changed *changedKeys              // nil if no vacuum is under way; guarded like Engine.batch
+	written *writtenPages             // nil if no backup is under way; guarded like Engine.batch
+	atRest  atomic.Pointer[shortener] // nil without VacuumAtRest
 
 	mu      sync.Mutex // guards the start of vacuums against stop
 	running sync.WaitGroup
