@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20261222161639-d85604df033e
+	github.com/liap-tui/savepoint v0.0.0-20261225042858-4ced2077792e
 	github.com/stretchr/testify v1.12.1
 )
 
