@@ -56,15 +56,9 @@ var budgets = map[string]int{
 	"examples/liaptui/README.md":  220,
 }
 
-// pending are pages that are being rewritten. The tests leave them out, and count their budgets.
-var pending = []string{"docs/BENCHMARKS.md", "bench/README.md"}
-
 // TestDocs_Length holds the pages to their limits.
 func TestDocs_Length(t *testing.T) {
 	total := 0
-	for _, doc := range pending {
-		total += budgets[doc]
-	}
 	for _, doc := range markdown(t) {
 		words := len(strings.Fields(read(t, doc)))
 		assert.LessOrEqual(t, words, budgets[doc], "%s: words; its limit is in budgets (docs_test.go)", doc)
@@ -479,7 +473,7 @@ func markdown(t *testing.T) []string {
 	t.Helper()
 	var docs []string
 	walk(t, func(name string) {
-		if path.Ext(name) == ".md" && !slices.Contains(pending, name) && !slices.Contains(strings.Split(name, "/"), "testdata") {
+		if path.Ext(name) == ".md" && !slices.Contains(strings.Split(name, "/"), "testdata") {
 			docs = append(docs, name)
 		}
 	})

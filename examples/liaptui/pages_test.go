@@ -24,15 +24,12 @@ var notRun = []struct{ command, why string }{
 	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
 	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
 	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long proof, which CI runs in a smaller size; that of etcd only make long runs"},
-	{`go test .*-bench|go run (-C bench )?\./cmd/compare`, "measures for minutes: the CI steps bench-short and modules run it briefly"},
+	{`go test .*-bench|go run (-C bench )?\./cmd/(compare|tables)`, "measures for minutes: the CI steps bench-short and modules run it briefly"},
 	{`liaptui -http \S+$`, "serves until it is stopped: TestRun_Page"},
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
 	{`^(docker run |go build -o cluster |\./cluster )`, "needs PostgreSQL: TestCluster_Kill of examples/cluster"},
 	{`^go tool savepoint-copy `, "needs PostgreSQL: TestCommand of engine/postgres"},
 }
-
-// pendingPages are being rewritten, and are not run.
-var pendingPages = []string{"docs/BENCHMARKS.md", "bench/README.md"}
 
 // TestPages runs the commands of all pages of the manual. Those of a page share a folder, which has a link to the examples.
 // Where the page shows the output, it is compared, except for what mask replaces; other commands have to succeed. With the
@@ -71,7 +68,7 @@ func manualPages(t *testing.T, root string) (pages []string) {
 		pages = append(pages, found...)
 	}
 	require.Contains(t, pages, "docs/cli.md")
-	return slices.DeleteFunc(pages, func(page string) bool { return strings.HasPrefix(page, "bin/") || slices.Contains(pendingPages, page) })
+	return slices.DeleteFunc(pages, func(page string) bool { return strings.HasPrefix(page, "bin/") })
 }
 
 // pageCommand is a command of a page. If shown is set, the page has its output.
