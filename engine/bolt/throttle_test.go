@@ -18,9 +18,13 @@ func TestThrottle(t *testing.T) {
 	var groups atomic.Int64
 	var slow atomic.Bool
 	var seen []int64 // groups at the end of each part
+	begun := make(chan struct{})
 	o := config{journalBytes: 1 << 20, partMachines: 8}
 	o.seams.commit = func(tx *txn) error {
 		if slow.Load() {
+			if seen == nil {
+				close(begun)
+			}
 			time.Sleep(10 * time.Millisecond)
 			seen = append(seen, groups.Load())
 		}
@@ -42,6 +46,7 @@ func TestThrottle(t *testing.T) {
 	ended := make(chan error, 1)
 	slow.Store(true)
 	go func() { ended <- e.journal.checkpointInParts() }()
+	<-begun // in memory groups could fill the journal before that goroutine runs
 	for running := true; running; next++ {
 		select {
 		case err := <-ended:
