@@ -31,6 +31,7 @@ type Look struct {
 
 // trouble is what is wrong with the timer of a machine.
 type trouble struct {
+	until int64         // when the pause ends, see Micros
 	pause time.Duration // since the event was refused last
 	hurry int           // events in a row, each of which was due as soon as the one before it was appended
 }
@@ -119,8 +120,11 @@ func (q *Queue) Refused(id string, now time.Time) {
 		return
 	}
 	t := q.troubleOf(id)
-	t.pause, t.hurry = min(max(firstRetry, 2*t.pause), lastRetry), 0
-	q.set(id, Micros(now.Add(t.pause)), 0)
+	if t.hurry = 0; t.pause == 0 || Micros(now) >= t.until { // a look before the pause has ended, as at the start, is no retry
+		t.pause = min(max(firstRetry, 2*t.pause), lastRetry)
+	}
+	t.until = Micros(now.Add(t.pause))
+	q.set(id, t.until, 0)
 }
 
 // Accepted notes that nothing was refused. hurry says that an event was appended, and that the next one is due by then already.

@@ -130,3 +130,16 @@ func TestLines(t *testing.T) {
 		assert.Equal(t, 30-linesAMinute, dropped)
 	})
 }
+
+// TestQueue_RefusedTwiceAtOnce: a machine that the start finds in the cache and in the file is tried again after the first pause.
+func TestQueue_RefusedTwiceAtOnce(t *testing.T) {
+	var q Queue
+	q.Start()
+	now := time.Unix(1000, 0)
+	for range 2 {
+		q.Set("a", time.Time{}, 0)
+		q.Next(now)
+		q.Refused("a", now)
+	}
+	assert.Equal(t, time.Minute, q.Pause(now, time.Hour))
+}
