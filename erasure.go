@@ -514,10 +514,9 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	newest := uint64(0) // of the snapshots that stay
 	stored, h, err := log.read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
 		switch {
-		case e.Err != nil:
-		case e.Seq >= first:
+		case e.Seq >= first: // a damaged one too: most of its text is there
 			r.drop = append(r.drop, e.Seq)
-		default:
+		case e.Err == nil:
 			newest = e.Seq
 		}
 		return nil

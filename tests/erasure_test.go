@@ -416,3 +416,30 @@ func TestRedact(t *testing.T) {
 		}
 	}
 }
+
+// TestRedact_DamagedSnapshots: a snapshot that cannot be read still shows most of what it said, so it goes like a sound one.
+func TestRedact_DamagedSnapshots(t *testing.T) {
+	t.Parallel()
+	const player = "Rosalinde Quittenbaum"
+	for _, damaged := range [][]uint64{{2}, {4}, {6}, {2, 4, 6}} {
+		dir, k := t.TempDir(), ledgerKind(2)
+		path, o := filepath.Join(dir, "game.db"), &savepoint.Options{NoCompression: true, VacuumAtPurge: true, NoRecoverAll: true}
+		db, s := reopen(t, path, k, o)
+		write(t, s, "a", 1, 3)
+		for i := 4; i <= 6; i++ {
+			_, err := s.Append(t.Context(), "a", booked{N: i, Text: strings.Repeat(player, 3)})
+			require.NoError(t, err)
+		}
+		require.NoError(t, db.Close())
+		spoil(t, path, "snapshots", "a", damaged...)
+
+		db, s = reopen(t, path, k, o)
+		require.NoError(t, s.Redact(t.Context(), "a", []uint64{4, 5, 6}, func(r *savepoint.Record[ledger]) error {
+			r.Event = entry(int(r.Seq))
+			return nil
+		}))
+		well(t, s, "a", 6)
+		require.NoError(t, db.Close())
+		assert.Empty(t, grep(t, dir, player), "damaged: %v", damaged)
+	}
+}
