@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 func pageVerb() *verb {
@@ -80,17 +81,29 @@ type page struct {
 	handler  http.Handler
 	requests int
 	idle     *time.Timer
+	served   bool      // the newest opening has found a server
+	turn     time.Time // when the newest turn of the streams begins
 }
 
 // The database is closed when nobody has asked for idleTime. In a file that nobody writes to nothing can be followed: a stream ends after streamTime, and the
-// page asks again a second later.
+// page asks again a second later. The streams of all tabs share turns, between which the file is free: a server waits a second for it.
 const (
 	idleTime   = 200 * time.Millisecond
 	streamTime = 500 * time.Millisecond
+	turnsApart = 900 * time.Millisecond
 )
 
 // ServeHTTP implements http.Handler.
 func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	name := path.Base(r.URL.Path)
+	stream := name == "live" || name == "follow"
+	turn := time.Now()
+	if stream {
+		turn = p.nextTurn()
+		if pace.Rest(r.Context(), time.Until(turn)) != nil {
+			return
+		}
+	}
 	db, err := p.begin()
 	if err != nil {
 		p.c.warn(err.Error())
@@ -98,12 +111,24 @@ func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer p.end()
-	if name := path.Base(r.URL.Path); db.live == nil && (name == "live" || name == "follow") {
-		ctx, cancel := context.WithTimeout(r.Context(), streamTime)
+	if stream && db.live == nil {
+		ctx, cancel := context.WithTimeout(r.Context(), max(time.Until(turn.Add(streamTime)), streamTime/2))
 		defer cancel()
 		r = r.WithContext(ctx)
 	}
 	p.handler.ServeHTTP(w, r)
+}
+
+// nextTurn returns when a stream may begin. It joins the present turn during its first half.
+func (p *page) nextTurn() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if since := time.Since(p.turn); p.served || since > turnsApart {
+		p.turn = time.Now()
+	} else if since > streamTime/2 {
+		p.turn = p.turn.Add(turnsApart)
+	}
+	return p.turn
 }
 
 // begin opens the database, unless it is open. The caller calls end.
@@ -121,7 +146,7 @@ func (p *page) begin() (*database, error) {
 		if db.live == nil { // a server rebuilds the states itself
 			p.register(db)
 		}
-		p.db, p.handler = db, inspect.Handler(db.DB, inspect.Options{})
+		p.db, p.handler, p.served = db, inspect.Handler(db.DB, inspect.Options{}), db.live != nil
 	}
 	if p.idle != nil {
 		p.idle.Stop()

@@ -8,7 +8,10 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -71,6 +74,30 @@ func TestPage(t *testing.T) {
 	assert.Contains(t, get("machine?kind=score&id=nobody"), "not found")
 	require.NoError(t, db.Close())
 	assert.Contains(t, get(at3), `"behind":3,`)
+	assert.Zero(t, end())
+}
+
+// TestPage_Tabs: however many tabs follow a file, a server that starts gets it.
+func TestPage_Tabs(t *testing.T) {
+	t.Parallel()
+	path, db, _ := live(t, savepoint.Options{})
+	require.NoError(t, db.Close())
+	get, end := served(t, path)
+	var tabs sync.WaitGroup
+	var started atomic.Bool
+	for range 3 {
+		tabs.Go(func() {
+			for !started.Load() {
+				get("live")
+			}
+		})
+		time.Sleep(150 * time.Millisecond)
+	}
+	db, err := savepoint.Open(path, &savepoint.Options{LockTimeout: 20 * time.Second})
+	if started.Store(true); assert.NoError(t, err) {
+		assert.NoError(t, db.Close())
+	}
+	tabs.Wait()
 	assert.Zero(t, end())
 }
 

@@ -84,7 +84,7 @@ var rules = []rule{
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/contract", root + "/report"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/machinelog", root + "/internal/pgn", root + "/internal/record", root + "/internal/settings", root + "/internal/textfile", root + "/internal/when",
+		root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/record", root + "/internal/settings", root + "/internal/textfile", root + "/internal/when",
 	}},
 	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/when"}},
 	{"examples/*", []string{root, root + "/cli", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
