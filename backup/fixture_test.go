@@ -104,7 +104,6 @@ func restore(t testing.TB, target backup.Target, when backup.Moment) (string, ba
 	r, err := backup.Restore(context.Background(), told, path, when)
 	require.NoError(t, err)
 	assert.Positive(t, told.expected.Load())
-	less := told.expected.Load() - told.read.Load()
-	assert.True(t, less == 0 || less == 1 && when.Pos > 0, "%d fewer: a position may be that after the last change of a generation, and of the next one's first", less)
+	assert.Equal(t, told.expected.Load(), told.read.Load(), "objects for %v", when)
 	return path, r
 }

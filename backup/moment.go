@@ -71,17 +71,6 @@ type stretch struct {
 	first, last uint64
 }
 
-// segments returns how many segments have the changes.
-func (s *stretch) segments() (n int) {
-	next := s.first
-	for i := range s.g.log { // by their first changes
-		if one := &s.g.log[i]; next <= s.last && one.first <= next && one.last >= next {
-			n, next = n+1, one.last+1
-		}
-	}
-	return n
-}
-
 // route is a way to a moment: a full copy, and the changes after it.
 type route struct {
 	g     *generation
@@ -89,6 +78,23 @@ type route struct {
 	log   []stretch
 	until uint64 // the position at which the changes end; 0 = after the last of them
 }
+
+// segments returns how many segments are read on the way. Those after its position are not, which have changes without records.
+func (r *route) segments() (n int) {
+	pos := r.copy.pos
+	for _, s := range r.log {
+		next := s.first
+		for i := range s.g.log { // by their first changes
+			if one := &s.g.log[i]; !r.reached(pos) && next <= s.last && one.first <= next && one.last >= next {
+				n, next, pos = n+1, one.last+1, one.pos
+			}
+		}
+	}
+	return n
+}
+
+// reached reports whether the way ends at a position.
+func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until }
 
 // target is the last change of a moment.
 type target struct {

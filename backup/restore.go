@@ -204,17 +204,14 @@ func (r *restorer) expect(ctx context.Context, way *route, h *copyHead, chunks [
 			n++
 		}
 	}
-	for i := range way.log {
-		n += way.log[i].segments()
-	}
-	return r.c.expect(ctx, n)
+	return r.c.expect(ctx, n+way.segments())
 }
 
 // changes returns the changes of a route. It notes the last one that was applied.
 func (r *restorer) changes(ctx context.Context, way *route) iter.Seq2[engine.Change, error] {
 	return func(yield func(engine.Change, error) bool) {
 		for i, part := range way.log {
-			for next := part.first; next <= part.last; {
+			for next := part.first; next <= part.last && !way.reached(r.last.Pos); {
 				changes, err := part.g.readFrom(ctx, r.c, next)
 				if errors.Is(err, fs.ErrNotExist) && part.g.refresh(ctx, r.c) { // segments were joined meanwhile
 					changes, err = part.g.readFrom(ctx, r.c, next)
@@ -234,7 +231,7 @@ func (r *restorer) changes(ctx context.Context, way *route) iter.Seq2[engine.Cha
 					if c.Number < next || c.Number > part.last {
 						continue
 					}
-					if way.until > 0 && r.last.Pos >= way.until {
+					if way.reached(r.last.Pos) {
 						return
 					}
 					if !yield(c, nil) {
