@@ -125,3 +125,16 @@ func TestCache_CountsLateDigests(t *testing.T) {
 		db.late.add(string(rune('a'+n)), lateSum{})
 	}
 }
+
+// TestCache_DemoteClips: a machine that is not in use keeps its records, and no memory for further ones.
+func TestCache_DemoteClips(t *testing.T) {
+	c := newCache(CacheOptions{Bytes: 1 << 20}, nil)
+	m := c.get(&kind{}, "a")
+	m.encoded.state = []byte{0}
+	m.encoded.tail.add([]byte("first"))
+	before := m.size().encoded
+	assert.True(t, c.demote(m))
+	assert.Less(t, m.size().encoded, before-1000)
+	m.encoded.tail.add([]byte("second"))
+	assert.Equal(t, "first second", string(m.encoded.tail.record(0))+" "+string(m.encoded.tail.record(1)))
+}

@@ -76,6 +76,14 @@ func Sample(t testing.TB, chosen bool) {
 	}
 }
 
+// Sweep skips the test t in the quick sizes: it goes through so many cases that it takes seconds, and other tests have the usual ones.
+func Sweep(t testing.TB) {
+	t.Helper()
+	if Quick() {
+		t.Skipf("a sweep that runs with %s set, as make check does", Variable)
+	}
+}
+
 // Seed returns the seed of the random test t, as Seeds does for a test of one round.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
