@@ -104,9 +104,10 @@ func TestWatcher_Behind(t *testing.T) {
 		slowed.Store(true)
 		go w.Run(t.Context(), db)
 		time.Sleep(10 * time.Second)
+		checked := w.Stats().Checked // while states take time: afterwards the watcher does all the others in the same instant
 		slowed.Store(false)
-		assert.Positive(t, w.Stats().Checked)
-		assert.LessOrEqual(t, w.Stats().Checked, int64(10_000/50))
+		assert.Positive(t, checked)
+		assert.LessOrEqual(t, checked, int64(10_000/50))
 		settle()
 		assert.Equal(t, invariant.Stats{Checked: 1000, Skipped: 5, Violations: 1}, w.Stats())
 	})

@@ -212,8 +212,10 @@ func TestMachine_Delete_Child(t *testing.T) {
 	}
 	s, err := savepoint.Register(open(t, path, &savepoint.Options{LockTimeout: 10 * time.Second}), tallyKind("tally", savepoint.Hybrid, noPolicy))
 	require.NoError(t, err)
-	fmt.Println("open")
 	for i := 0; ; i++ {
+		if i == 6 {
+			fmt.Println("rooms were opened and closed")
+		}
 		room := fmt.Sprint("room", i%3)
 		_, err := s.Load(t.Context(), room)
 		require.NoError(t, moveRoom(t.Context(), s, room, err != nil))
@@ -224,6 +226,7 @@ func TestMachine_Delete_Child(t *testing.T) {
 func TestMachine_Delete_Killed(t *testing.T) {
 	t.Parallel()
 	path, closed := filepath.Join(t.TempDir(), "rooms.db"), 0
+	rng := rand.New(rand.NewPCG(long.Seed(t), 0))
 	for range long.N(t, 3, 100) {
 		child := exec.Command(os.Args[0], "-test.run=^TestMachine_Delete_Child$")
 		child.Env = append(os.Environ(), roomsFile+"="+path)
@@ -232,7 +235,7 @@ func TestMachine_Delete_Killed(t *testing.T) {
 		require.NoError(t, child.Start())
 		_, err = bufio.NewReader(out).ReadString('\n')
 		require.NoError(t, err)
-		time.Sleep(10*time.Millisecond + rand.N(40*time.Millisecond))
+		time.Sleep(time.Duration(rng.IntN(40_000)) * time.Microsecond)
 		require.NoError(t, child.Process.Kill())
 		_ = child.Wait()
 

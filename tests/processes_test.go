@@ -22,6 +22,11 @@ func openOn(t *testing.T, e engine.Engine, o savepoint.Options) (*savepoint.DB, 
 	o.Engine = e
 	db, err := savepoint.Open("store", &o)
 	require.NoError(t, err)
+	t.Cleanup(func() { // the engines of these tests may fail, or never answer
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = db.Shutdown(ctx)
+	})
 	s, err := savepoint.Register(db, tallyKind("tally", savepoint.Hybrid, noPolicy))
 	require.NoError(t, err)
 	return db, s

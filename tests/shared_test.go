@@ -96,23 +96,25 @@ func TestDoubt_ConflictWithItself(t *testing.T) {
 
 // TestDoubt_SeveralOfOneMachine: each of several queued writes of a machine whose answers are lost is in doubt.
 func TestDoubt_SeveralOfOneMachine(t *testing.T) {
-	a, _, h, _ := two(t)
-	gate := make(chan struct{})
-	h.commit = func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-		<-gate
-		err := h.Engine.Commit(ctx, steps, out) // all are stored, and the answers are lost
-		for i := range out {
-			out[i] = engine.Result{Err: engine.ErrInDoubt}
+	synctest.Test(t, func(t *testing.T) {
+		a, _, h, _ := two(t)
+		gate := make(chan struct{})
+		h.commit = func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+			<-gate
+			err := h.Engine.Commit(ctx, steps, out) // all are stored, and the answers are lost
+			for i := range out {
+				out[i] = engine.Result{Err: engine.ErrInDoubt}
+			}
+			return err
 		}
-		return err
-	}
-	a.Go(t.Context(), "other", added{N: 1}) // keeps the committer busy, so that the next two are one group
-	time.Sleep(20 * time.Millisecond)
-	a.Go(t.Context(), "g", added{N: 10})
-	second := a.Go(t.Context(), "g", added{N: 100})
-	close(gate)
-	assert.ErrorIs(t, second.Err(), savepoint.ErrInDoubt)
-	assert.EqualValues(t, 110, sum(t, a, "g"), "it is stored")
+		a.Go(t.Context(), "other", added{N: 1}) // keeps the committer busy, so that the next two are one group
+		synctest.Wait()
+		a.Go(t.Context(), "g", added{N: 10})
+		second := a.Go(t.Context(), "g", added{N: 100})
+		close(gate)
+		assert.ErrorIs(t, second.Err(), savepoint.ErrInDoubt)
+		assert.EqualValues(t, 110, sum(t, a, "g"), "it is stored")
+	})
 }
 
 // TestShared_RecoverKeepsKeys: a recovery keeps the keys of what another server has written.
@@ -171,27 +173,29 @@ func TestShared_ViewDuringASnapshot(t *testing.T) {
 
 // TestEngine_LieMeansDoubt: after an answer that breaks the contract all steps of the group are in doubt.
 func TestEngine_LieMeansDoubt(t *testing.T) {
-	for name, lie := range map[string]engine.Result{
-		"a conflict that the step does not have": {Err: &engine.Conflict{Machine: "nobody", Want: 7, Have: 8}},
-		"positions of a refused step":            {Pos: []uint64{2}, Err: engine.ErrTooLarge},
-	} {
-		a, _, h, _ := two(t)
-		gate := make(chan struct{})
-		h.commit = func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-			<-gate
-			err := h.Engine.Commit(ctx, steps, out) // all are stored
-			if len(steps) == 2 {
-				out[0] = lie
+	synctest.Test(t, func(t *testing.T) {
+		for name, lie := range map[string]engine.Result{
+			"a conflict that the step does not have": {Err: &engine.Conflict{Machine: "nobody", Want: 7, Have: 8}},
+			"positions of a refused step":            {Pos: []uint64{2}, Err: engine.ErrTooLarge},
+		} {
+			a, _, h, _ := two(t)
+			gate := make(chan struct{})
+			h.commit = func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+				<-gate
+				err := h.Engine.Commit(ctx, steps, out) // all are stored
+				if len(steps) == 2 {
+					out[0] = lie
+				}
+				return err
 			}
-			return err
+			a.Go(t.Context(), "busy", added{N: 1})
+			synctest.Wait()
+			x, y := a.Go(t.Context(), "x", added{N: 1}), a.Go(t.Context(), "y", added{N: 1})
+			close(gate)
+			assert.ErrorIs(t, x.Err(), savepoint.ErrInDoubt, name)
+			assert.ErrorIs(t, y.Err(), savepoint.ErrInDoubt, "%s, the honest step", name)
 		}
-		a.Go(t.Context(), "busy", added{N: 1})
-		time.Sleep(20 * time.Millisecond)
-		x, y := a.Go(t.Context(), "x", added{N: 1}), a.Go(t.Context(), "y", added{N: 1})
-		close(gate)
-		assert.ErrorIs(t, x.Err(), savepoint.ErrInDoubt, name)
-		assert.ErrorIs(t, y.Err(), savepoint.ErrInDoubt, "%s, the honest step", name)
-	}
+	})
 }
 
 // TestShared_UnarchiveOfAnotherLife: a machine that another server has purged and begun again is not mixed with the old one.
@@ -245,14 +249,16 @@ func TestShutdown_EndsARegisterThatHangs(t *testing.T) {
 
 // TestOwned_CloseEndsWaiting: a call that waits for the lease ends with the database.
 func TestOwned_CloseEndsWaiting(t *testing.T) {
-	mine := memory.New().Own()
-	db, s := openOn(t, mine, savepoint.Options{})
-	mine.SetUnsure(true)
-	ended := make(chan error, 1)
-	go func() { _, err := s.Load(context.Background(), "g"); ended <- err }()
-	time.Sleep(20 * time.Millisecond)
-	require.NoError(t, db.Close())
-	assert.Eventually(t, func() bool { return len(ended) == 1 }, time.Minute, 10*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		mine := memory.New().Own()
+		db, s := openOn(t, mine, savepoint.Options{})
+		mine.SetUnsure(true)
+		ended := make(chan error, 1)
+		go func() { _, err := s.Load(context.Background(), "g"); ended <- err }()
+		synctest.Wait()
+		require.NoError(t, db.Close())
+		assert.Eventually(t, func() bool { return len(ended) == 1 }, time.Minute, 10*time.Millisecond)
+	})
 }
 
 // TestShared_NoWriteSkew: DB.Update decides again if another server has written to a machine that it has only read.

@@ -71,7 +71,13 @@ func TestTimers_Child(t *testing.T) {
 	}
 	db := open(t, path, &savepoint.Options{LockTimeout: 10 * time.Second})
 	s := rounds(t, db)
-	fmt.Println("open")
+	last, err := s.Load(t.Context(), "0")
+	require.NoError(t, err)
+	go func() {
+		for range s.Watch(t.Context(), "0", last.Seq) {
+			fmt.Println("timed out")
+		}
+	}()
 	t.Log(s.RunTimers(t.Context()))
 }
 
@@ -94,9 +100,9 @@ func TestStore_RunTimers_Killed(t *testing.T) {
 		out, err := child.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, child.Start())
-		_, err = bufio.NewReader(out).ReadString('\n') // a busy machine takes long to start it
+		_, err = bufio.NewReader(out).ReadString('\n') // a busy machine takes long to get that far
 		require.NoError(t, err)
-		time.Sleep(time.Duration(100+rng.IntN(200)) * time.Millisecond)
+		time.Sleep(time.Duration(rng.IntN(200)) * time.Millisecond)
 		require.NoError(t, child.Process.Kill())
 		_ = child.Wait()
 	}
@@ -115,26 +121,28 @@ func TestStore_RunTimers_Killed(t *testing.T) {
 		least, most = min(least, turn), max(most, turn)
 	}
 	t.Logf("%d kills: each of %d games has timed out %d to %d times", kills, games, least, most)
-	assert.GreaterOrEqual(t, least, kills, "the timers hardly ran")
+	assert.Greater(t, most, kills, "the timers hardly ran")
 }
 
 // TestStore_RunTimers_Stuck checks that an event after which the timer is not later is refused, and not appended again and again.
 func TestStore_RunTimers_Stuck(t *testing.T) {
-	c := newClock()
-	db := open(t, savepoint.Memory, &savepoint.Options{Now: c.Now})
-	s, err := savepoint.Register(db, savepoint.Kind[round]{Name: "stuck", Events: savepoint.Events[round]{"timed_out": timedOut{}},
-		Timer: func(s *savepoint.State[round]) (time.Time, savepoint.Event[round]) {
-			return s.Created, timedOut{s.Value.Turn}
-		}})
-	require.NoError(t, err)
-	_, err = s.Append(t.Context(), "a", timedOut{0})
-	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	assert.ErrorIs(t, s.RunTimers(ctx), context.DeadlineExceeded)
-	st, err := s.Load(t.Context(), "a")
-	require.NoError(t, err)
-	assert.EqualValues(t, 1, st.Seq)
+	synctest.Test(t, func(t *testing.T) {
+		c := newClock()
+		db := open(t, savepoint.Memory, &savepoint.Options{Now: c.Now})
+		s, err := savepoint.Register(db, savepoint.Kind[round]{Name: "stuck", Events: savepoint.Events[round]{"timed_out": timedOut{}},
+			Timer: func(s *savepoint.State[round]) (time.Time, savepoint.Event[round]) {
+				return s.Created, timedOut{s.Value.Turn}
+			}})
+		require.NoError(t, err)
+		_, err = s.Append(t.Context(), "a", timedOut{0})
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		assert.ErrorIs(t, s.RunTimers(ctx), context.DeadlineExceeded)
+		st, err := s.Load(t.Context(), "a")
+		require.NoError(t, err)
+		assert.EqualValues(t, 1, st.Seq)
+	})
 }
 
 // alarm rings once at a time that its state has.

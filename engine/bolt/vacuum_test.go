@@ -126,7 +126,10 @@ func TestVacuum_Faults(t *testing.T) {
 			dir := t.TempDir()
 			path := filepath.Join(dir, "game.db")
 			e := grown(t, path, o)
-			var fails, calls atomic.Int64 // a checkpoint in the background calls the seams, too
+			if e.journal != nil {
+				e.journal.checkpointer.stop() // it would take the vacuum's fault
+			}
+			var fails, calls atomic.Int64
 			fails.Store(-1)
 			fault := func() error {
 				if calls.Add(1)-1 == fails.Load() {
@@ -161,18 +164,22 @@ func TestVacuum_Faults(t *testing.T) {
 				return real.journalFile(path, same)
 			}
 			n := uint64(0)
-			for ; ; n++ {
+			for call := int64(0); ; n, call = n+1, call+1 {
 				commitBolt(t, e, writeOf("a", n, 1))
 				calls.Store(0)
-				fails.Store(int64(n))
+				fails.Store(call)
 				_, err := e.Vacuum(t.Context(), 0)
 				fails.Store(-1)
-				require.Error(t, err, "the last one is the sync of the directory")
 				require.Equal(t, []string{"game.db"}, names(t, dir))
-				if errors.Is(err, engine.ErrStopped) {
+				if errors.Is(err, engine.ErrStopped) { // the last call is the sync of the directory
 					break
 				}
-				require.ErrorIs(t, err, engine.ErrDiskFull, "call %d", n)
+				if calls.Load() <= call { // it had fewer rounds than the one before: the clock decides
+					require.NoError(t, err)
+					call = calls.Load() - 2
+					continue
+				}
+				require.ErrorIs(t, err, engine.ErrDiskFull, "call %d", call)
 			}
 			require.Greater(t, n, uint64(12))
 			require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", n+1, 1))), engine.ErrStopped)

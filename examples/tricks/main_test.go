@@ -106,9 +106,9 @@ func TestGame_Killed(t *testing.T) {
 	}
 	assert.Empty(t, look("eve").Hand)
 	post("/g1/play?as=ann&card=" + strconv.Itoa(hands["ann"][0]))
-	kills := 0
+	kills, rng := 0, rand.New(rand.NewPCG(long.Seed(t), 0))
 	for won := 0; won < 13; {
-		if kills == 0 || kills < 5 && rand.IntN(4) == 0 {
+		if kills == 0 || kills < 5 && rng.IntN(4) == 0 {
 			kill()
 			start("50ms")
 			kills++
