@@ -17,7 +17,7 @@ import (
 // next to none of them match.
 func BenchmarkStore_List(b *testing.B) { benchmarkLists(b, savepoint.Memory) }
 
-// BenchmarkStore_List_File is BenchmarkStore_List for a file that was opened again.
+// BenchmarkStore_List_File is BenchmarkStore_List for a file that was opened again: the first list beside the checks that follow an opening, and once they have settled.
 func BenchmarkStore_List_File(b *testing.B) { benchmarkLists(b, filepath.Join(b.TempDir(), "game.db")) }
 
 func benchmarkLists(b *testing.B, path string) {
@@ -38,12 +38,28 @@ func benchmarkLists(b *testing.B, path string) {
 		}
 	}
 	require.NoError(b, last.Err())
-	if path != savepoint.Memory { // with an empty cache
-		require.NoError(b, db.Close())
-		db, s = rooms(b, path, o, room(savepoint.EventSourced))
+	firstList := func(settled bool) time.Duration {
+		if path != savepoint.Memory { // with an empty cache
+			require.NoError(b, db.Close())
+			db, s = rooms(b, path, o, room(savepoint.EventSourced))
+		}
+		for busy := settled; busy; {
+			before := processorTime(b)
+			time.Sleep(200 * time.Millisecond)
+			busy = processorTime(b)-before > 20*time.Millisecond
+		}
+		before := processorTime(b)
+		for _, err := range s.List(b.Context(), savepoint.ListOptions{Phase: "playing", Limit: 20}) {
+			require.NoError(b, err)
+		}
+		return processorTime(b) - before
 	}
-	now, first := c.Now(), time.Duration(0)
-	for i, q := range []struct {
+	now, first := c.Now(), firstList(false)
+	settled := first
+	if path != savepoint.Memory {
+		settled = firstList(true)
+	}
+	for _, q := range []struct {
 		name string
 		o    savepoint.ListOptions
 	}{
@@ -65,17 +81,13 @@ func benchmarkLists(b *testing.B, path string) {
 				found++
 			}
 		}
-		if i == 0 {
-			before := processorTime(b)
-			list()
-			first = processorTime(b) - before
-		}
 		b.Run(q.name, func(b *testing.B) {
 			for b.Loop() {
 				list()
 			}
 			b.ReportMetric(float64(found), "machines")
 			b.ReportMetric(first.Seconds(), "first-cpu-s")
+			b.ReportMetric(settled.Seconds(), "settled-cpu-s")
 		})
 	}
 	require.NoError(b, db.Close())
