@@ -94,6 +94,7 @@ func TestLive_Tail(t *testing.T) {
 	}
 	go func() { _ = db.Close() }()
 	assert.False(t, lines.Scan(), lines.Text())
+	assert.NoError(t, lines.Err())
 	assert.Zero(t, <-ended, errs.String())
 	assert.Contains(t, errs.String(), "the server has closed")
 }

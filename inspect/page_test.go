@@ -57,6 +57,7 @@ func TestPage_Silence(t *testing.T) {
 		for len(got) < len(want) && lines.Scan() {
 			got = append(got, lines.Text())
 		}
+		assert.NoError(t, lines.Err())
 		assert.ElementsMatch(t, want, got)
 	}
 	says("hears")

@@ -212,7 +212,7 @@ func TestLive(t *testing.T) {
 		defer r.Body.Close()
 		lines, heard := bufio.NewScanner(r.Body), ""
 		for !strings.Contains(heard, "event: sample") || !strings.Contains(heard, `"id":"later"`) {
-			require.True(t, lines.Scan(), heard)
+			require.True(t, lines.Scan(), "%v after %s", lines.Err(), heard)
 			heard += lines.Text()
 		}
 	}

@@ -350,6 +350,7 @@ func (e named) Apply(s *sliceShape, _ savepoint.Meta) error {
 // TestCache_EstimatesItsMemory compares the estimated bytes of some thousand machines with the memory that the process
 // frees when they leave the cache: after they were written to, and after they were read from the file.
 func TestCache_EstimatesItsMemory(t *testing.T) {
+	long.Sweep(t)
 	text := func(n, i int) string { return strings.Repeat(string(rune('a'+i%26)), n) }
 	texts := func(n, i int) (list []string) {
 		for k := range n {
@@ -358,7 +359,6 @@ func TestCache_EstimatesItsMemory(t *testing.T) {
 		return list
 	}
 	t.Run("flat", func(t *testing.T) {
-		long.Sample(t, false)
 		estimates(t, func(i int) flatShape { return flatShape{A: int64(i)} })
 	})
 	t.Run("text", func(t *testing.T) {
@@ -374,7 +374,6 @@ func TestCache_EstimatesItsMemory(t *testing.T) {
 		})
 	})
 	t.Run("slices", func(t *testing.T) {
-		long.Sample(t, false)
 		estimates(t, func(i int) sliceShape { return sliceShape{make([]int64, i%100), texts(i%20, i), make([]byte, i%500)} })
 	})
 	t.Run("nested", func(t *testing.T) {

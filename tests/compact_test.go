@@ -153,6 +153,7 @@ func TestCompact_StaysAfterReopening(t *testing.T) {
 
 // TestCompact_ManySegments archives more bytes than one segment takes.
 func TestCompact_ManySegments(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	k := kindOf(savepoint.Hybrid)
 	k.Snapshot.Events = 3

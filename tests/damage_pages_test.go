@@ -452,6 +452,7 @@ func startPageChild(t *testing.T) *pageChildProcess {
 		for lines.Buffer(nil, 1<<20); lines.Scan(); {
 			c.answers <- lines.Text()
 		}
+		_ = lines.Err() // the child is killed, or its answer is missed
 	}()
 	t.Cleanup(c.end)
 	return c

@@ -264,6 +264,7 @@ func same(t *testing.T, want any, got savepoint.Doc, where string) {
 // TestRecorded_EveryStrategy writes the recorded games under each strategy and reopens the file: the states at many points and
 // times are those of a computation without the library.
 func TestRecorded_EveryStrategy(t *testing.T) {
+	long.Sweep(t)
 	lines := recordedLines(t)
 	want := moments(t, lines)
 	for _, st := range strategies {

@@ -17,7 +17,7 @@ trap 'chmod -R u+w "$t"; rm -rf "$t"' EXIT
 readme=$PWD/README.md
 proxies=$("$go" env GOPROXY)
 others="file://$("$go" env GOMODCACHE)/cache/download,$proxies" # those of other projects
-export GOFLAGS=-trimpath GOWORK=off GOSUMDB=off
+export GOFLAGS="${GOFLAGS:-} -trimpath '-gcflags=$root/...=-N -l -dwarf=false'" GOWORK=off GOSUMDB=off # each version is compiled anew
 
 # release COMMIT VERSION MODULE-FOLDER puts a module into the proxy, its files too if it has to be built.
 release() {

@@ -184,6 +184,7 @@ func TestKeys_Rotation(t *testing.T) {
 
 // TestKeys_Damage changes random bits of an encrypted file: all that is read is as it was written, or is reported.
 func TestKeys_Damage(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	path, want := featuresFile(t, keyed(t, 64<<10, 1))
 	raw, err := os.ReadFile(path)

@@ -7,11 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestMemo_OutOfDate: what the engine has left in a memo is not used once another write may have changed the machine without it: after
 // the cache has dropped the machine, and after a write that bypasses the journal.
 func TestMemo_OutOfDate(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	e := openAt(t, t.TempDir()+"/test.db", config{journalBytes: 32 << 20})
 	seq := uint64(0)

@@ -321,6 +321,7 @@ func (r *recordedRun) had(f facts, from, to int) bool {
 // all or some, and before the meta page: they overwrite those of the transaction before the newest. Each file opens with
 // what the newest one has stored, and nothing is reported.
 func TestMisplaced_EndedBeforeTheMetaPage(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	path, every := t.TempDir()+"/ended.db", 1
 	if long.Quick() {

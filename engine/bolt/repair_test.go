@@ -59,6 +59,7 @@ func keyBits(t testing.TB, path string) (bits []storedBit) {
 // TestKeys_EachBit changes a bit of a key in a closed file, opens the file, reads
 // everything, appends, and reads again: what is not right is reported.
 func TestKeys_EachBit(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	path, want := featuresFile(t, config{journalBytes: 64 << 10})
 	raw, err := os.ReadFile(path)

@@ -11,11 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestScan_Merges: a scan delivers each machine once, in the order of the keys
 // and with its newest head, also where rounds end within the file or the memtable.
 func TestScan_Merges(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	const machines = 3 * scanAtOnce
 	for name, only := range map[string]func(n int) (file, mem bool){

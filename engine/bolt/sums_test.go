@@ -50,6 +50,7 @@ func grownFile(t *testing.T) (before, after []byte) {
 // lost or misdirected write, or in a copy made under load. Whatever the file holds then, it is refused for writing, or
 // the report says that it differs, or it reads as it was.
 func TestContent_StalePages(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	before, after := grownFile(t)
 	whole := filepath.Join(t.TempDir(), "whole.db")

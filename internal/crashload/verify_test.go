@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // written makes a file with fn and returns its path.
@@ -159,6 +160,7 @@ func TestVerify_HasTeeth(t *testing.T) {
 
 // TestVerify_FlippedByteOfABody flips bytes of the file itself.
 func TestVerify_FlippedByteOfABody(t *testing.T) {
+	long.Sweep(t)
 	path := written(t, func(w *world) {
 		for lo := uint64(1); lo <= 30; lo++ {
 			add(t, w, "events/0", lo, lo)

@@ -237,7 +237,7 @@ func killed(ctx context.Context, dir string) error {
 	lines := bufio.NewScanner(out)
 	for range 40 {
 		if !lines.Scan() {
-			return errors.Join(errors.New("the process ended by itself"), cmd.Wait())
+			return errors.Join(errors.New("the process ended by itself"), lines.Err(), cmd.Wait())
 		}
 	}
 	err = cmd.Process.Kill()
