@@ -129,7 +129,7 @@ func TestCache_CountsLateDigests(t *testing.T) {
 // TestCache_DemoteClips: a machine that is not in use keeps its records, and no memory for further ones.
 func TestCache_DemoteClips(t *testing.T) {
 	c := newCache(CacheOptions{Bytes: 1 << 20}, nil)
-	m := c.get(&kind{}, "a")
+	m := c.get(&kind{machines: new(machineTable)}, "a")
 	m.encoded.state = []byte{0}
 	m.encoded.tail.add([]byte("first"))
 	before := m.size().encoded
