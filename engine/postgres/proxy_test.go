@@ -137,6 +137,9 @@ func (l *link) pass(to io.Writer, from io.Reader, what int32) {
 			l.abandon(b[:n])
 			return
 		}
+		if what == answer && l.orphan.Load() != nil { // it may come before abandon has closed the connection
+			return
+		}
 		odds := l.odds.Load()
 		if l.lose.CompareAndSwap(what, nothing) || what == answer && odds > 0 && rand.Int64N(odds) == 0 {
 			l.cuts.Add(1)
