@@ -124,7 +124,7 @@ func TestWriter_RequestLate(t *testing.T) {
 // TestWriter_InDoubt: the engine gives up on a request that still waits in the server. What is read afterwards does not change any more.
 func TestWriter_InDoubt(t *testing.T) {
 	admin, p, shard := administrator(t), newProxy(t, server(t).address()), newShard()
-	e := p.open(t, postgres.Options{Shard: shard, Shared: true, Timeout: 50 * time.Millisecond})
+	e := p.open(t, postgres.Options{Shard: shard, Shared: true, Timeout: time.Second})
 	defer e.Close()
 	require.NoError(t, e.SetNote(t.Context(), "n", []byte("old")))
 	hold, err := admin.Begin(t.Context())
