@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,11 +25,12 @@ func TestClient_TriesAgain(t *testing.T) {
 	}
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
-			target, tries := &Memory{Objects: map[string][]byte{"a": nil}, Puts: map[string]int{}}, 0
+			target := &Memory{Objects: map[string][]byte{"a": nil}, Puts: map[string]int{}}
+			var tries atomic.Int64 // a call that was given up may still run
 			refuse := func(times int, err error) {
-				tries = 0
+				tries.Store(0)
 				target.SetFault(func(n int, _, _ string, b []byte) ([]byte, error) {
-					if tries = n; n <= times {
+					if tries.Store(int64(n)); n <= times {
 						return nil, err
 					}
 					return b, nil
@@ -38,12 +40,12 @@ func TestClient_TriesAgain(t *testing.T) {
 			c := newClient(target).telling(func(err error) { told = err })
 			refuse(tellAfter, ErrAway)
 			require.NoError(t, call(t.Context(), c))
-			assert.Equal(t, tellAfter+1, tries)
+			assert.EqualValues(t, tellAfter+1, tries.Load())
 			assert.ErrorIs(t, told, ErrAway, "a call that fails for longer is reported meanwhile")
 
 			refuse(1, fmt.Errorf("403: %w", fs.ErrPermission))
 			assert.ErrorIs(t, call(t.Context(), c), fs.ErrPermission)
-			assert.Equal(t, 1, tries)
+			assert.EqualValues(t, 1, tries.Load())
 
 			refuse(1<<30, ErrAway)
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)

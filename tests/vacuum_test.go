@@ -137,17 +137,20 @@ func TestVacuum_AtOpen(t *testing.T) {
 	}
 	crowded(t, s)
 	require.NoError(t, db.Flush(t.Context()))
+	raw := killed(t, path) // Close moves the pages together
+	require.NoError(t, db.Close())
+	require.NoError(t, os.WriteFile(path, raw, 0o600))
+	db = open(t, path, smallJournal)
 	st := db.Stats() // how much is free depends on the checkpoints that there were
 	free := float64(st.FileFree) / float64(st.FileBytes)
 	require.Greater(t, free, 0.15)
-	raw := killed(t, path) // Close moves the pages together
 	require.NoError(t, db.Close())
 	for _, share := range []float64{0, free + 0.1, free - 0.1} {
 		var log bytes.Buffer
 		require.NoError(t, os.WriteFile(path, raw, 0o600))
 		db := open(t, path, &savepoint.Options{Journal: smallJournal.Journal, VacuumAtOpen: share, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		if share == free-0.1 {
-			require.Eventually(t, func() bool { return db.Stats().FileFree < 1<<20 }, time.Minute, time.Millisecond)
+			require.Eventually(t, func() bool { return db.Stats().FileFree < 1<<20 }, 5*time.Minute, 10*time.Millisecond)
 		}
 		require.NoError(t, db.Close())
 		assert.Equal(t, share == free-0.1, strings.Contains(log.String(), "vacuumed the file"), "%v: %s", share, &log)

@@ -13,8 +13,13 @@ import (
 // Patience is how long Read waits for the store.
 const Patience = 50 * time.Millisecond
 
+// localPatience is Patience for a store in this process. It is late because the processors are busy, not because it is away, and an old size would be wrong.
+const localPatience = 5 * time.Second
+
 // Gauge has the last known size of a store. One call at a time is on its way to the store, however many watch it.
 type Gauge struct {
+	Local bool // the store is in this process; set before the first Read
+
 	mu           sync.Mutex
 	begun, ended int           // calls of the store
 	done         chan struct{} // closed when the call that was begun last ends
@@ -46,15 +51,19 @@ func (g *Gauge) Read(size func(context.Context) (engine.Size, error), least time
 // refresh waits for the answer to a call that was begun after refresh, but no longer than Patience. It returns at once where a call has waited for
 // that time already. The caller holds mu.
 func (g *Gauge) refresh(size func(context.Context) (engine.Size, error)) {
+	patience := Patience
+	if g.Local {
+		patience = localPatience
+	}
 	var late <-chan time.Time
 	for want := g.begun + 1; g.ended < want; {
 		if g.begun == g.ended {
 			g.begin(size)
-		} else if time.Since(g.asked) >= Patience {
+		} else if time.Since(g.asked) >= patience {
 			return
 		}
 		if late == nil {
-			timer := time.NewTimer(Patience)
+			timer := time.NewTimer(patience)
 			defer timer.Stop()
 			late = timer.C
 		}

@@ -61,6 +61,24 @@ func TestGauge_Away(t *testing.T) {
 	})
 }
 
+// TestGauge_Local: a store in the process is waited for, so that a busy machine shows no old size; but not for ever.
+func TestGauge_Local(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, s := Gauge{Local: true}, &store{takes: time.Second}
+		for i := range int64(3) {
+			machines, silent, _ := s.read(&g)
+			assert.Equal(t, i+1, machines)
+			assert.Zero(t, silent)
+		}
+		s.takes = time.Minute
+		machines, silent, took := s.read(&g)
+		assert.EqualValues(t, 3, machines)
+		assert.Positive(t, silent)
+		assert.Equal(t, localPatience, took)
+		time.Sleep(time.Minute)
+	})
+}
+
 // TestGauge_Slow: a store that is always slow is not away, and its sizes are those of the call before.
 func TestGauge_Slow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
