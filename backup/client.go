@@ -80,10 +80,10 @@ func call[T any](ctx context.Context, c *client, what, name string, fn func(ctx 
 		if _, ok := c.worked.Load(what); ok {
 			most = max(most, patience)
 		}
-		if ctx.Err() != nil || final(err) || time.Since(began)+pause > most {
+		if ended := context.Cause(ctx); ended != nil && errors.Is(err, ended) || final(err) || time.Since(began)+pause > most {
 			return value, err
 		}
-		if try >= tellAfter && c.failing != nil {
+		if try >= tellAfter && c.failing != nil && ctx.Err() == nil {
 			c.failing(err)
 		}
 		select {
