@@ -2,6 +2,7 @@ package measure
 
 import (
 	"os"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -12,6 +13,8 @@ type peak struct{ before int64 }
 
 // watchPeak returns unused memory to the system and starts a new measurement.
 func watchPeak() peak {
+	runtime.GC() // what a sync.Pool lies in, such as the store before, outlasts two collections
+	runtime.GC()
 	debug.FreeOSMemory()
 	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // resets VmHWM
 	return peak{status("VmRSS:")}
