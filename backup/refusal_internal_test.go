@@ -93,6 +93,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	for _, from := range []int{20, 20, 1} {
 		refuseFrom(from)
 		require.ErrorIs(t, store(m), fs.ErrPermission)
+		require.Eventually(t, func() bool { return len(m.c.calls) == 0 }, time.Minute, time.Millisecond, "calls that were given up still store")
 	}
 	reads := 0
 	target.SetFault(func(_ int, what, _ string, b []byte) ([]byte, error) {

@@ -21,6 +21,12 @@ type store struct {
 	asked atomic.Int64
 }
 
+// set changes the store once the calls that are under way have seen it.
+func (s *store) set(takes time.Duration, err error) {
+	synctest.Wait()
+	s.takes, s.err = takes, err
+}
+
 func (s *store) size(context.Context) (engine.Size, error) {
 	n, err := s.asked.Add(1), s.err
 	time.Sleep(s.takes)
@@ -43,7 +49,7 @@ func TestGauge_Away(t *testing.T) {
 		assert.EqualValues(t, 1, machines)
 		assert.Zero(t, silent)
 
-		s.takes, s.err = 30*time.Second, engine.ErrUnavailable
+		s.set(30*time.Second, engine.ErrUnavailable)
 		for at := time.Duration(0); at < 100*time.Second; at += 10 * time.Second {
 			machines, silent, took := s.read(&g)
 			assert.EqualValues(t, 1, machines)
@@ -53,7 +59,7 @@ func TestGauge_Away(t *testing.T) {
 		}
 		assert.LessOrEqual(t, s.asked.Load(), int64(5), "one call at a time")
 
-		s.takes, s.err = time.Millisecond, nil
+		s.set(time.Millisecond, nil)
 		time.Sleep(time.Minute) // the last call without an answer ends
 		machines, silent, _ = s.read(&g)
 		assert.EqualValues(t, s.asked.Load(), machines)
@@ -70,7 +76,7 @@ func TestGauge_Local(t *testing.T) {
 			assert.Equal(t, i+1, machines)
 			assert.Zero(t, silent)
 		}
-		s.takes = time.Minute
+		s.set(time.Minute, nil)
 		machines, silent, took := s.read(&g)
 		assert.EqualValues(t, 3, machines)
 		assert.Positive(t, silent)
