@@ -165,6 +165,9 @@ func (s *Server) serve(conn *net.UnixConn) {
 		last.Err = toRemote(fmt.Errorf("%w: the server speaks version %d of the protocol, and the client %d: use the command that belongs to the server", engine.ErrUnsupported, protocol, q.Protocol))
 	} else {
 		value, err := s.call(ctx, &q, w)
+		if err != nil && s.ctx.Err() != nil { // the client finds the connection closed, and does not take the server's end for that of its own context
+			return
+		}
 		last.Value, last.Err = value, toRemote(err)
 	}
 	_ = w.send(&last, true) // the client may have gone
