@@ -44,7 +44,7 @@ func rounds(t testing.TB, db *savepoint.DB) *savepoint.Store[round] {
 		Name:   "round",
 		Events: savepoint.Events[round]{"timed_out": timedOut{}},
 		Phase: func(r *round) string {
-			if r.Turn > 1000 {
+			if r.Turn > 1e6 {
 				return "over"
 			}
 			return "turn"
