@@ -71,12 +71,18 @@ func TestTimers_Child(t *testing.T) {
 	}
 	db := open(t, path, &savepoint.Options{LockTimeout: 10 * time.Second})
 	s := rounds(t, db)
-	last, err := s.Load(t.Context(), "0")
-	require.NoError(t, err)
+	var before []savepoint.Head
+	for h, err := range s.List(t.Context(), savepoint.ListOptions{}) {
+		require.NoError(t, err)
+		before = append(before, h)
+	}
 	go func() {
-		for range s.Watch(t.Context(), "0", last.Seq) {
-			fmt.Println("timed out")
+		for _, h := range before {
+			for range s.Watch(t.Context(), h.ID, h.Seq) {
+				break
+			}
 		}
+		fmt.Println("each game has timed out")
 	}()
 	t.Log(s.RunTimers(t.Context()))
 }
@@ -121,7 +127,7 @@ func TestStore_RunTimers_Killed(t *testing.T) {
 		least, most = min(least, turn), max(most, turn)
 	}
 	t.Logf("%d kills: each of %d games has timed out %d to %d times", kills, games, least, most)
-	assert.Greater(t, most, kills, "the timers hardly ran")
+	assert.GreaterOrEqual(t, least, kills, "the timers hardly ran")
 }
 
 // TestStore_RunTimers_Stuck checks that an event after which the timer is not later is refused, and not appended again and again.
