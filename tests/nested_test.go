@@ -69,12 +69,13 @@ func nestCallbacks() []nestCallback {
 // calls under a lock, for the same machine and for another one: the call works, or returns ErrNested within a moment. New
 // methods are found by reflection.
 func TestNested_EveryVerbInEveryCallback(t *testing.T) {
-	for _, c := range nestCallbacks() {
+	for n, c := range nestCallbacks() {
 		name := c.name + " of a rebuild"
 		if c.warm {
 			name = c.name
 		}
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, n%3 == 0)
 			bubble(t, func(t *testing.T, ctx context.Context) {
 				refused := 0
 				for i, verbs := 0, 1; i < verbs; i++ {
@@ -139,19 +140,19 @@ func TestNested_LegalWaits(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		var dbs []*savepoint.DB
 		var stores []*savepoint.Store[nest]
-		for range 20 {
+		for range 40 {
 			db, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
 			require.True(t, alive(t, ctx, s, "a", "b"))
 			dbs, stores = append(dbs, db), append(stores, s)
 		}
-		// busy keeps a machine's lock for a minute.
+		// busy keeps a machine's lock for ten seconds.
 		busy := func(s *savepoint.Store[nest], id string) {
 			held := make(chan struct{})
-			go s.View(ctx, id, func(*savepoint.State[nest]) error { close(held); time.Sleep(time.Minute); return nil })
+			go s.View(ctx, id, func(*savepoint.State[nest]) error { close(held); time.Sleep(10 * time.Second); return nil })
 			<-held
 		}
-		for i, first := range stores[:10] {
-			second := stores[i+1]
+		for i, first := range stores {
+			second := stores[(i+1)%len(stores)]
 			busy(second, "a")
 			require.NoError(t, first.View(ctx, "a", func(*savepoint.State[nest]) error {
 				_, err := second.Load(ctx, "a")

@@ -27,20 +27,16 @@ var ErrNested = errors.New("savepoint: nested call")
 // patience is how long a call waits before it looks whether it is nested.
 const patience = 10 * time.Millisecond
 
-// maxNumber bounds the frames that Run adds. Databases that are opened while this
-// many others are open count as one.
-const maxNumber = 15
-
 // numbers are the numbers in use.
 var numbers struct {
 	mu   sync.Mutex
-	used [maxNumber]bool
+	used []bool
 }
 
 // Marks marks the callbacks of one database on the stacks of the goroutines that
 // run them. All methods may be called from several goroutines.
 type Marks struct {
-	number     int // of the database among those that are open, from 0 to maxNumber
+	number     int // of the database among those that are open: the least that was free
 	maxWaiting int
 	waits      waits
 	alone      atomic.Int32 // callbacks that RunAlone runs
@@ -54,12 +50,10 @@ func NewMarks(maxWaiting int) *Marks {
 	m.turns.New = newTurn
 	numbers.mu.Lock()
 	defer numbers.mu.Unlock()
-	for m.number < maxNumber && numbers.used[m.number] {
-		m.number++
+	if m.number = slices.Index(numbers.used, false); m.number < 0 {
+		m.number, numbers.used = len(numbers.used), append(numbers.used, false)
 	}
-	if m.number < maxNumber {
-		numbers.used[m.number] = true
-	}
+	numbers.used[m.number] = true
 	return m
 }
 
@@ -67,23 +61,43 @@ func NewMarks(maxWaiting int) *Marks {
 func (m *Marks) End() {
 	numbers.mu.Lock()
 	defer numbers.mu.Unlock()
-	if m.number < maxNumber {
-		numbers.used[m.number] = false
-	}
+	numbers.used[m.number] = false
 }
 
 // Run calls fn, which calls functions of the program while it holds a lock.
 func (m *Marks) Run(fn func() error) error { return marked(m.number, fn) }
 
-// marked calls fn below number+1 frames of itself. So the stack shows which database
-// has called, and a call of another database is not taken for a nested one.
+// marked calls fn below frames that spell number, one or two for each binary digit. So the stack
+// shows which database has called, and a call of another database is not taken for a nested one.
 //
 //go:noinline
 func marked(number int, fn func() error) error {
-	if number > 0 {
-		return marked(number-1, fn)
+	switch {
+	case number == 0:
+		return fn()
+	case number%2 == 1:
+		return marked(number/2, fn)
 	}
-	return fn()
+	return even(number/2-1, fn)
+}
+
+//go:noinline
+func even(number int, fn func() error) error { return marked(number, fn) }
+
+// spelled returns the number in the frames of marked with which a stack begins, and how many they are.
+func spelled(stack []string) (number, frames int) {
+	for frames = 1; frames < len(stack); frames++ {
+		switch stack[frames] {
+		case here + ".marked":
+			number = 2*number + 1
+		case here + ".even":
+			number = 2*number + 2
+			frames++
+		default:
+			return number, frames
+		}
+	}
+	return number, len(stack)
 }
 
 // RunAlone is Run for a callback that no write can end before: one that needs a write in it would wait for ever.
@@ -171,11 +185,9 @@ func findNested(stack []string, number, own int) error {
 		}
 		switch {
 		case name == here+".marked":
-			marks := 1
-			for ; i+1 < len(stack) && stack[i+1] == here+".marked"; i++ {
-				marks++
-			}
-			if function == "" || marks != number+1 {
+			of, frames := spelled(stack[i:])
+			i += frames - 1
+			if function == "" || of != number {
 				continue
 			}
 			if own--; own >= 0 {
