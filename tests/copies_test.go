@@ -269,7 +269,7 @@ func copyAtOnce(t *testing.T, d *gameLog, lasts time.Duration, each int, results
 	var mu sync.Mutex
 	var copies []copied
 	var all sync.WaitGroup
-	dir := t.TempDir()
+	dir, rng := t.TempDir(), rand.New(rand.NewPCG(long.Seed(t), 0))
 	began, before := time.Now(), d.total()
 	for name, run := range copiers {
 		if _, err := exec.LookPath(name); err != nil {
@@ -277,8 +277,9 @@ func copyAtOnce(t *testing.T, d *gameLog, lasts time.Duration, each int, results
 			continue
 		}
 		for n := range each {
+			pause := time.Duration(rng.Int64N(int64(min(lasts, time.Second))))
 			all.Go(func() {
-				time.Sleep(time.Duration(rand.Int64N(int64(min(lasts, time.Second)))))
+				time.Sleep(pause)
 				info, err := os.Stat(path)
 				if !assert.NoError(t, err) {
 					return

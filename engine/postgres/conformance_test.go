@@ -2,7 +2,6 @@ package postgres_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"os"
 	"testing"
 
@@ -71,6 +70,9 @@ func TestConformance_Shared(t *testing.T) {
 			return openCut(t, e.(*cut).shard, e.(*cut).proxy)
 		},
 		Second: func(t *testing.T, e engine.Engine) engine.Engine { return openCut(t, e.(*cut).shard, e.(*cut).proxy) },
-		Cut:    func(_ *testing.T, e engine.Engine) { e.(*cut).proxy.lose.Store(int32(question + rand.IntN(2))) },
+		Cut: func(_ *testing.T, e engine.Engine) {
+			p := e.(*cut).proxy
+			p.lose.Store(int32(question + p.draw(2)))
+		},
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/postgres"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // proxy is between an engine and its server. It loses what one of them says, delays it, and counts round trips.
@@ -27,6 +29,16 @@ type proxy struct {
 	trips  atomic.Int64           // requests that came after a response
 	orphan atomic.Pointer[orphan] // what happens to the next request
 	away   atomic.Bool            // it takes no new connection
+
+	mu  sync.Mutex
+	rng *rand.Rand // guarded by mu
+}
+
+// draw returns a number below n.
+func (p *proxy) draw(n int64) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.rng.Int64N(n)
 }
 
 // orphan is a request whose connection is lost for the engine, and not for the server.
@@ -50,7 +62,7 @@ func newProxy(t testing.TB, to string) *proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	p := &proxy{Listener: l, to: to}
+	p := &proxy{Listener: l, to: to, rng: rand.New(rand.NewPCG(long.Seed(t), 0))}
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {
@@ -141,7 +153,7 @@ func (l *link) pass(to io.Writer, from io.Reader, what int32) {
 			return
 		}
 		odds := l.odds.Load()
-		if l.lose.CompareAndSwap(what, nothing) || what == answer && odds > 0 && rand.Int64N(odds) == 0 {
+		if l.lose.CompareAndSwap(what, nothing) || what == answer && odds > 0 && l.draw(odds) == 0 {
 			l.cuts.Add(1)
 			return
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // proxy is between an engine and the cluster. It loses what the test wants to be lost.
@@ -19,6 +21,7 @@ type proxy struct {
 	conns  map[net.Conn]bool
 	closed bool // no connection is accepted
 	losing int
+	rng    *rand.Rand
 }
 
 const (
@@ -32,7 +35,7 @@ func newProxy(t *testing.T, target string) *proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	p := &proxy{Listener: l, target: target, conns: map[net.Conn]bool{}}
+	p := &proxy{Listener: l, target: target, conns: map[net.Conn]bool{}, rng: rand.New(rand.NewPCG(long.Seed(t), 0))}
 	go p.serve()
 	t.Cleanup(func() {
 		l.Close()
@@ -90,7 +93,7 @@ func (p *proxy) cut() {
 // loseNext loses the next request or the next response, and then the connection.
 func (p *proxy) loseNext() {
 	p.mu.Lock()
-	p.losing = losingRequest + rand.IntN(2)
+	p.losing = losingRequest + p.rng.IntN(2)
 	p.mu.Unlock()
 }
 

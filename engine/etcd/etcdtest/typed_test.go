@@ -121,7 +121,7 @@ func TestKill(t *testing.T) {
 		require.Eventually(t, func() bool { return acks.Load() > from+200 }, time.Minute, time.Millisecond, "the writers do not go on")
 	}
 	progress()
-	longest := time.Duration(0)
+	longest, rng := time.Duration(0), rand.New(rand.NewPCG(long.Seed(t), 0))
 	for k := range kills {
 		victims := members[k%3 : k%3+1]
 		if k%3 == 2 { // a majority: nobody can write until one is back
@@ -134,7 +134,7 @@ func TestKill(t *testing.T) {
 		if len(victims) == 1 {
 			progress()
 		}
-		time.Sleep(rand.N(100 * time.Millisecond))
+		time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond)
 		for _, m := range victims {
 			m.start(t)
 		}
