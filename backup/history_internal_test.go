@@ -105,7 +105,7 @@ func (w *world) at(state []int, t time.Time) int {
 // beginning of another one. At each time a history has the records that it had then, and none of another one.
 func TestHistories_Random(t *testing.T) {
 	several := 0
-	for seed := range long.Seeds(t, long.N(t, 100, 10000)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(30, 100), 10000)) {
 		w := newWorld(t, seed)
 		files := []*worldFile{{}}
 		for range 1 + w.rng.IntN(12) {

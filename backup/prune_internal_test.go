@@ -100,7 +100,7 @@ func reachable(t *testing.T, c *client) map[string][]string {
 // that no copy needs.
 func TestPrune_Random(t *testing.T) {
 	t.Parallel()
-	for seed := range long.Seeds(t, long.N(t, 20, 1000)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(4, 20), 1000)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		c := newClient(&Memory{})
 		madeUp(t, c, rng)

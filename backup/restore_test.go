@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestRestore_Moments restores the newest moment, and earlier ones by their position and their time, over several openings of the database.
@@ -21,6 +22,7 @@ func TestRestore_Moments(t *testing.T) {
 	t.Parallel()
 	for name, journal := range map[string]int64{"journal": 0, "without journal": -1} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "journal")
 			dir := t.TempDir()
 			target := backup.Dir(filepath.Join(dir, "backup"))
 			path := filepath.Join(dir, "games.db")
@@ -66,7 +68,7 @@ func TestRestore_Damaged(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}
 	g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: target, Every: 20 * time.Millisecond}})
-	for n := range 4 {
+	for n := range long.Pick(2, 4) {
 		g.play(t, 10)
 		require.Eventually(t, func() bool { return int(g.db.Stats().Continuous.Copies) > n }, time.Minute, time.Millisecond)
 	}

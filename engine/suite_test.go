@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/enginetest"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestExample_Conformance: the engine that the documentation shows keeps the contract.
@@ -18,6 +19,7 @@ func TestExample_Conformance(t *testing.T) {
 		return e
 	}
 	enginetest.Run(t, enginetest.Config{
+		Only: long.Pick([]string{"History", "Reopen"}, nil),
 		Open: func(t *testing.T) engine.Engine { return open(t, filepath.Join(t.TempDir(), "steps.log")) },
 		Reopen: func(t *testing.T, e engine.Engine) engine.Engine { // e ends as the process would
 			return open(t, e.(*logEngine).file.Name())

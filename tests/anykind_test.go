@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -41,7 +42,7 @@ func TestAnyKind(t *testing.T) {
 	require.NoError(t, err)
 
 	var from uint64
-	for from = range 252 {
+	for ; from < 252; from += long.Pick[uint64](7, 1) {
 		seq := from
 		for got, err := range db.States(ctx, "things", "a", savepoint.AtSeq(from)) {
 			require.NoError(t, err)

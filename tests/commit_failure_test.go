@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestCommit_OneWriterAtATime registers kinds while writes are committed: SetNote never runs beside a Commit.
@@ -98,8 +99,8 @@ func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	}
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
-			for _, strategy := range strategies {
-				for n := range 12 {
+			for first, strategy := range strategies {
+				for n := long.Pick(first, 0); n < 12; n += long.Pick(len(strategies), 1) {
 					for _, once := range []bool{true, false} {
 						closeTells := name != "another process" // which has written what Close would have added
 						failsAt(t, strategy, fault, closeTells, func(commit int) bool { return commit == n || !once && commit > n })

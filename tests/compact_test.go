@@ -462,6 +462,7 @@ func TestCompact_BesideReaders(t *testing.T) {
 	k := kindOf(savepoint.Hybrid)
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 700, Keep: -1, Every: -1}
 	onEachKind(t, savepoint.Options{Archive: newShelf(), Cache: savepoint.CacheOptions{Off: true}}, k, func(t *testing.T, s *savepoint.Store[table]) {
+		long.Sample(t, strings.HasSuffix(t.Name(), "file"))
 		ctx := t.Context()
 		const records = 3000 // more than one page
 		for range records / 500 {
@@ -517,7 +518,7 @@ func TestCompact_BesideReaders(t *testing.T) {
 			}
 			return err
 		})
-		for range 2 {
+		for range long.Pick(1, 2) {
 			for to := uint64(300); to <= 2500; to += 1100 {
 				_, err := s.Compact(ctx, "g", savepoint.AtSeq(to))
 				require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // documentedVariables are the variables at their documented values, and what they do.
@@ -45,7 +46,7 @@ func TestFromEnv_Documented(t *testing.T) {
 		o, err := savepoint.FromEnv(nil)
 		require.NoError(t, err)
 		for name, path := range engines {
-			for _, strategy := range strategies {
+			for _, strategy := range long.Pick(strategies[:1], strategies) {
 				with := *o
 				if with.Strategy == 0 {
 					with.Strategy = strategy

@@ -379,7 +379,7 @@ func TestDamage_Pages(t *testing.T) {
 		serveLines(os.Stdin, os.Stdout, tryPages)
 		return
 	}
-	files, seed := long.N(t, 120, 2400), long.Seed(t)
+	files, seed := long.N(t, long.Pick(40, 120), 2400), long.Seed(t)
 	if n, err := strconv.Atoi(os.Getenv("SAVEPOINT_PAGES")); err == nil {
 		files = n
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -28,6 +29,7 @@ func TestDamage_Recover_Partial(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
 		t.Run(st.String(), func(t *testing.T) {
+			long.Sample(t, st == savepoint.Hybrid)
 			k := ledgerKind(-1)
 			k.Strategy = st
 			path := ledgers(t, k, nil, 100, "a", "b")

@@ -248,7 +248,7 @@ func TestDamage_Salvage(t *testing.T) {
 		})
 		return
 	}
-	files, seed := long.N(t, 24, 1000), long.Seed(t)
+	files, seed := long.N(t, long.Pick(8, 24), 1000), long.Seed(t)
 	if n, err := strconv.Atoi(os.Getenv("SAVEPOINT_PAGES")); err == nil {
 		files = n
 	}

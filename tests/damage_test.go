@@ -98,9 +98,12 @@ func TestDamage_EveryByte(t *testing.T) {
 	defer f.Close()
 	flips, found := 0, 0
 	for _, p := range places {
+		if long.Quick() && p.id != "b" {
+			continue
+		}
 		stride := 17
 		if p.id == "b" {
-			stride /= min(17, long.N(t, 3, 170))
+			stride /= min(17, long.N(t, long.Pick(1, 3), 170))
 		}
 		for i := 0; i < p.n; i += stride {
 			at := p.at + i

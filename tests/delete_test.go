@@ -37,7 +37,7 @@ func TestMachine_Delete_LikeSingleWrites(t *testing.T) {
 			exists := false
 			for range 3 {
 				use(t, at, k, func(s *savepoint.Store[tally]) {
-					for range 25 {
+					for range long.Pick(8, 25) {
 						var ops []string
 						there := exists
 						for range 1 + rng.IntN(4) {

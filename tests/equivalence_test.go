@@ -117,7 +117,7 @@ func TestEquivalence_OneHistoryOneResult(t *testing.T) {
 		{"file, erasable, reopened, tiny cache", file, true, savepoint.Options{KeyStore: keystore.Dir(t.TempDir()), Cache: tiny}},
 		{"file, encrypted, reopened, tiny cache", file, true, savepoint.Options{Encryption: encryption.File(keyFile(t, 1)), Cache: tiny}},
 	}
-	seed, n := long.Seed(t), modelOps(t, 400, 12_000)
+	seed, n := long.Seed(t), modelOps(t, long.Pick(120, 400), 12_000)
 	var want []string
 	for _, way := range ways {
 		ok := t.Run(way.name, func(t *testing.T) {

@@ -39,7 +39,7 @@ var notThere = regexp.MustCompile(`savepoint: .* not in the database.*\n`)
 // go on there, with the keys of earlier writes among them. A second export has the same lines.
 func TestExport_EqualDatabase(t *testing.T) {
 	t.Parallel()
-	for seed := range long.Seeds(t, long.N(t, 2, 200)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 2), 200)) {
 		dir := t.TempDir()
 		path := filepath.Join(dir, "first.db")
 		w := newWorld(t, seed, savepoint.Options{NoVerify: true}, false, func(o *savepoint.Options) *savepoint.DB {

@@ -26,7 +26,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 	for i, function := range nestFunctions {
 		for way, end := range ways {
 			t.Run(function+" "+way, func(t *testing.T) {
-				long.Sample(t, (way == "panic") == (i%2 == 0))
+				long.Sample(t, i%3 == 1 && (way == "panic") == (i%2 == 0))
 				synctest.Test(t, func(t *testing.T) {
 					minute := func() (context.Context, func()) { return context.WithTimeout(context.Background(), time.Minute) }
 					reached := 0

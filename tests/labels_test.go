@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 type lobby struct {
@@ -109,16 +110,16 @@ func TestStore_List_Label(t *testing.T) {
 		assert.Equal(t, some, found(t, s, savepoint.ListOptions{Label: "open", Prefix: "g1"}))
 		assert.Empty(t, found(t, s, savepoint.ListOptions{Label: "player:nobody"}))
 	}
-	change(1500)
+	change(long.Pick(600, 1500))
 	require.NoError(t, db.Close())
 
-	for range 3 {
+	for range long.Pick(2, 3) {
 		db, err = savepoint.Open(path, nil)
 		require.NoError(t, err)
 		s = lobbies(t, db, labelsOf)
-		change(300)
+		change(long.Pick(60, 300))
 		compare()
-		change(300)
+		change(long.Pick(60, 300))
 		compare()
 		require.NoError(t, db.Close())
 	}

@@ -128,7 +128,7 @@ func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[
 	byID := func(a, b listed) int { return strings.Compare(a.ID, b.ID) }
 	hidden := !slices.IsSortedFunc(all, byID)
 	slices.SortFunc(all, byID)
-	for range 25 {
+	for range long.Pick(8, 25) {
 		o := randomList(r, now)
 		if hidden && o.Until.IsZero() { // without any filter they are in another order
 			o.Until = now

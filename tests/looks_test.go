@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -213,7 +214,7 @@ func TestLooks_StoreNothing(t *testing.T) {
 		}
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	for _, st := range strategies {
+	for _, st := range long.Pick(strategies[:1], strategies) {
 		for _, shared := range []bool{false, true} {
 			older, newer := cardsOf[cards](pays{}), cardsOf[silverCards](bothPays{})
 			older.Strategy, newer.Strategy, newer.Snapshot.Events = st, st, 3

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
@@ -447,9 +448,10 @@ func TestMigrate_ResumesAfterACrash(t *testing.T) {
 // the newer version are ErrNewer there, and they migrate up again.
 func TestMigrate_Back(t *testing.T) {
 	t.Parallel()
-	for _, strategy := range strategies {
+	for i, strategy := range strategies {
 		for _, restore := range []bool{false, true} {
 			t.Run(fmt.Sprint(strategy, " restore ", restore), func(t *testing.T) {
+				long.Sample(t, restore == (i%2 == 0))
 				onEachPlace(t, func(t *testing.T, place place) { migrateBack(t, place, strategy, restore) })
 			})
 		}

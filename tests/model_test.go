@@ -179,6 +179,6 @@ func TestModel_RandomOperations(t *testing.T) {
 		return db
 	})
 	w.renames = true
-	w.run(modelOps(t, 5_000, 200_000))
+	w.run(modelOps(t, long.Pick(2_000, 5_000), 200_000))
 	require.Empty(t, f.broken)
 }

@@ -201,10 +201,11 @@ func TestQuery_TenFilters(t *testing.T) {
 	t.Parallel()
 	for name, way := range feedEngines {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "memory" || name == "small journal")
 			path, o := way(t)
 			s := newSearched(t, path, o)
 			s.write(300)
-			for round := range 3 {
+			for round := range long.Pick(2, 3) {
 				for i, f := range []savepoint.Query{{}, {Kind: "doc"}, {Kind: "table", ID: "m3"}, {Since: s.all[200].Time}, {Until: s.all[50].Time},
 					{Since: s.all[200].Time.Add(time.Nanosecond)}, {Until: s.all[50].Time.Add(-time.Nanosecond)},
 					{From: "phase1"}, {To: "phase2"}, {Name: "noted"}, {Actor: "actor4"}, {Origin: savepoint.OriginTimeout}, {Limit: 2, Name: "noted"},
@@ -216,7 +217,7 @@ func TestQuery_TenFilters(t *testing.T) {
 						require.True(t, i >= 16 || len(want) > 0, "%+v finds nothing", f)
 					}
 				}
-				for range long.N(t, 20, 600) {
+				for range long.N(t, long.Pick(5, 20), 600) {
 					q := s.some()
 					require.Equal(t, s.want(q), s.find(q, func() {}), "%+v", q)
 				}

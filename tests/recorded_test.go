@@ -74,6 +74,7 @@ func recordedLines(t *testing.T) (lines []recordedLine) {
 		t.Skip("no recorded events: name a file in SAVEPOINT_RECORDED")
 	}
 	require.NoError(t, err)
+	most := long.N(t, 400, 1<<20)
 	scan := bufio.NewScanner(bytes.NewReader(b))
 	scan.Buffer(nil, 64<<20)
 	for scan.Scan() {
@@ -85,11 +86,13 @@ func recordedLines(t *testing.T) (lines []recordedLine) {
 		var l recordedLine
 		require.NoError(t, dec.Decode(&l), "line %d", len(lines)+1)
 		l.Payload, _ = numbers(l.Payload).(map[string]any)
-		lines = append(lines, l)
+		if lines = append(lines, l); len(lines) == most {
+			break
+		}
 	}
 	require.NoError(t, scan.Err())
 	require.NotEmpty(t, lines)
-	return lines[:min(len(lines), long.N(t, 1000, 1<<20))]
+	return lines
 }
 
 // numbers converts each json.Number in v, whole numbers to int64 and the others to float64.

@@ -26,7 +26,9 @@ func TestHouse_Seeds(t *testing.T) {
 		text, err := os.ReadFile(f.path)
 		require.NoError(t, err)
 		for line := range strings.Lines(string(text)) {
-			assert.NotRegexp(t, drawn, line, "%s: take long.Seed or long.Seeds", f.path)
+			if strings.Contains(line, "UnixNano") || strings.Contains(line, "rand.") { // the expression is slow
+				assert.NotRegexp(t, drawn, line, "%s: take long.Seed or long.Seeds", f.path)
+			}
 		}
 	}
 	assert.Greater(t, files, 100)

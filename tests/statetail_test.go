@@ -65,6 +65,7 @@ func TestMigrate_RestoreAfterACrash(t *testing.T) {
 		for _, way := range []string{"crash", "close"} {
 			for _, lazy := range []bool{true, false} {
 				t.Run(fmt.Sprint(st, " ", way, " lazy ", lazy), func(t *testing.T) {
+					long.Sample(t, lazy == (way == "crash"))
 					restoreAfter(t, rng, st, way == "crash", lazy)
 				})
 			}

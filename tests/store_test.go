@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestStore_AppendLoadView appends a few events and reads the state by Load and View, with its head.
@@ -474,6 +475,7 @@ func TestStore_TwoToEightSeats(t *testing.T) {
 	t.Parallel()
 	for seats := 2; seats <= 8; seats++ {
 		t.Run(fmt.Sprint(seats), func(t *testing.T) {
+			long.Sample(t, seats == 2 || seats == 8)
 			path, ctx := engines["file"](t), t.Context()
 			var db *savepoint.DB
 			var s *savepoint.Store[table]

@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestStore_Update_AllOrNothing lets a callback append several events: all are stored, or none when one fails or the callback
@@ -489,7 +490,7 @@ func TestDB_Update_BesideAHungCallback(t *testing.T) {
 func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 	t.Parallel()
 	const workers, transfers, machines = 12, 60, 5
-	for seed := range uint64(6) {
+	for seed := range uint64(long.Pick(2, 6)) {
 		ordered := seed%3 == 0
 		bubble(t, func(t *testing.T, ctx context.Context) {
 			db, s := openFaulty(t, newFaulty(), savepoint.Options{Queue: 1 + int(seed)}, tallyKind("tally", savepoint.Hybrid, noPolicy))

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // smallJournal has a journal that does not grow, so that the share of free space does not depend on the time that a test takes.
@@ -128,6 +129,7 @@ func TestVacuum_SlowReaders(t *testing.T) {
 
 // TestVacuum_AtOpen opens a file that has much free space: only with the option, and only above its share, it gets shorter.
 func TestVacuum_AtOpen(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "game.db")
 	db := open(t, path, smallJournal)

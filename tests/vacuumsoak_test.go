@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -34,7 +33,7 @@ type soak struct {
 }
 
 func newSoak(t *testing.T) *soak {
-	s := &soak{dir: os.Getenv("SAVEPOINT_SOAK_DIR"), lasts: time.Duration(long.N(t, 1, 300)) * time.Second, at: time.Now()}
+	s := &soak{dir: os.Getenv("SAVEPOINT_SOAK_DIR"), lasts: time.Duration(long.N(t, 3, 3000)) * time.Second / 10, at: time.Now()}
 	var err error
 	if text := os.Getenv("SAVEPOINT_SOAK"); text != "" {
 		s.lasts, err = time.ParseDuration(text)
@@ -137,8 +136,8 @@ func comeAndGo(t *testing.T, ctx context.Context, s *savepoint.Store[counter], p
 			games = append(games, fmt.Sprint(prefix, began.Unix(), "-", n))
 		}
 		note := noteOf(1000)
-		for range 20 {
-			s.Go(context.Background(), games[len(games)-1], counted{1, "7H", note[rand.IntN(500):]})
+		for i := range 20 {
+			s.Go(context.Background(), games[len(games)-1], counted{1, "7H", note[25*i:]})
 		}
 		assert.NoError(t, s.DB().Flush(context.Background()))
 	}

@@ -76,7 +76,7 @@ func TestBackup_UnderLoad(t *testing.T) {
 			var done sync.WaitGroup
 			done.Go(func() { w.run(ctx, t) })
 			path := filepath.Join(dir, "backup.db")
-			for n := range long.N(t, 5, 100) {
+			for n := range long.N(t, long.Pick(2, 5), 100) {
 				time.Sleep(20 * time.Millisecond)
 				var before [8]uint64
 				for pair := range before {
@@ -115,9 +115,9 @@ func requireBackup(t *testing.T, path string, rep engine.BackupReport) (seqs [8]
 		for _, side := range "ab" {
 			next := uint64(1)
 			head, err := c.Load(t.Context(), fmt.Sprint(pair, string(side)), engine.LoadRange{Events: true, To: engine.All}, func(it engine.Item) error {
-				require.NoError(t, it.Err)
-				require.Equal(t, next, it.Seq)
-				require.Equal(t, next, binary.BigEndian.Uint64(it.Bytes))
+				if it.Err != nil || it.Seq != next || binary.BigEndian.Uint64(it.Bytes) != next {
+					return fmt.Errorf("pair %d, in the place of record %d: %+v", pair, next, it)
+				}
 				next++
 				return nil
 			})

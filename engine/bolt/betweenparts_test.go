@@ -20,7 +20,7 @@ import (
 // betweenParts returns the file as a crash before the last transaction of a checkpoint leaves it. Each write is a group.
 func betweenParts(t *testing.T, keys *format.Keyring, stored, later []engine.Write) string {
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
-	o := journalConfigs["Usual"]
+	o := journalConfigs["Small"]
 	o.keys, o.partMachines, o.seams.commit = keys, 1, seen.of(t, path)
 	e := openAt(t, path, o)
 	for _, w := range stored {
@@ -120,7 +120,7 @@ func TestSalvage_BetweenParts_Encrypted(t *testing.T) {
 func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	const machines = 300
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
-	o := journalConfigs["Usual"]
+	o := journalConfigs["Small"]
 	o.partMachines, o.seams.commit = 1, seen.of(t, path)
 	o.keys = testKeys(t, 1)
 	e := openAt(t, path, o)
@@ -153,7 +153,7 @@ func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 // TestCheckpointParts_NewMachines: a file whose process ended between two parts has machines that its counters do not count yet. They are not damaged.
 func TestCheckpointParts_NewMachines(t *testing.T) {
 	path := betweenParts(t, nil, nil, []engine.Write{writeOf("a", 0, 1), writeOf("b", 0, 1)})
-	for _, o := range []config{{readOnly: true}, {adoptCopy: true, readOnly: true}, {journalBytes: 16 << 20, resumeBytes: 1}} {
+	for _, o := range []config{{readOnly: true}, {adoptCopy: true, readOnly: true}, {journalBytes: journalConfigs["Small"].journalBytes, resumeBytes: 1}} {
 		e, err := openWith(path, o)
 		if err != nil {
 			t.Error(err)

@@ -197,7 +197,7 @@ func TestPause(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var done sync.WaitGroup
 	done.Go(func() { w.run(ctx, t) })
-	for range 5 {
+	for range long.Pick(2, 5) {
 		var have [8]uint64
 		require.NoError(t, e.Pause(t.Context(), func() error {
 			before, err := os.ReadFile(path)

@@ -90,7 +90,7 @@ func TestAdoptCopy_Rebuilt(t *testing.T) {
 	results := map[string]int{}
 	path := filepath.Join(t.TempDir(), "copy.db")
 	var r *writtenFile
-	for n := range long.N(t, 40, 20_000) {
+	for n := range long.N(t, 20, 20_000) {
 		if n%500 == 0 {
 			r = recordFile(t, rng)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestFault_DiskFull fills a small disk and frees space again, 5 times.
@@ -31,7 +32,7 @@ func TestFault_DiskFull(t *testing.T) {
 	require.NoError(t, err)
 	big := make([]byte, 60_000)
 	acked := uint64(0)
-	for round := range 5 {
+	for round := range long.Pick(2, 5) {
 		ballast := filepath.Join(dir, "ballast")
 		require.NoError(t, os.WriteFile(ballast, nil, 0o600))
 		f, err := os.OpenFile(ballast, os.O_WRONLY, 0)
@@ -92,6 +93,7 @@ func TestFault_DiskFull(t *testing.T) {
 func TestReserve_FullDisk(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 2 << 20}, "growing": {journalBytes: 256 << 10, journalMaxBytes: 4 << 20}} {
 		t.Run(mode, func(t *testing.T) {
+			long.Sample(t, mode == "growing")
 			dir := t.TempDir()
 			if err := syscall.Mount("none", dir, "tmpfs", 0, "size=16m"); err != nil {
 				t.Skip("root only: mounting a small disk: ", err)
@@ -153,6 +155,7 @@ func TestReserve_FullDisk(t *testing.T) {
 func TestReserve_LargeGroup(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 512 << 10}} {
 		t.Run(mode, func(t *testing.T) {
+			long.Sample(t, mode == "journal")
 			dir := t.TempDir()
 			if err := syscall.Mount("none", dir, "tmpfs", 0, "size=6m"); err != nil {
 				t.Skip("root only: mounting a small disk: ", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestNewestPage_Overwritten: whatever another program puts into an open file, nothing is
@@ -98,7 +99,7 @@ func TestNewestPage_OverwrittenReads(t *testing.T) {
 // may be running. Close says so.
 func TestNewestPage_OverwrittenMeanwhile(t *testing.T) {
 	t.Parallel()
-	for range 50 {
+	for range long.Pick(10, 50) {
 		path := sampleFile(t)
 		older, err := os.ReadFile(path)
 		require.NoError(t, err)

@@ -131,6 +131,7 @@ func TestJournal_GrowsInPieces(t *testing.T) {
 // TestJournal_PiecesAtOpening: a large journal is made with a transaction for each piece. A process that is killed after any of them leaves a good
 // file, and if the disk is full the smaller journal stays.
 func TestJournal_PiecesAtOpening(t *testing.T) {
+	long.Sweep(t)
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
 	small, large := config{journalBytes: 64 << 10}, config{journalBytes: 2 * wholeJournal}
 	large.seams.commit = seen.of(t, path)

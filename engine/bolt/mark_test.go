@@ -23,7 +23,7 @@ import (
 // Each position stays in the era that gave it, and no number of openings without a write displaces one.
 func TestHistory_Eras(t *testing.T) {
 	seed := long.Seed(t)
-	for _, writes := range []int{0, 1, 10, 100} { // of 100 openings
+	for _, writes := range long.Pick([]int{10}, []int{0, 1, 10, 100}) { // of 100 openings
 		rng := rand.New(rand.NewPCG(seed, uint64(writes)))
 		e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
 		var gave []uint64 // the id of the era that gave each position

@@ -206,13 +206,13 @@ func TestMisplaced_Pages(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	kinds := slices.Sorted(maps.Keys(misplaced))
-	files := long.N(t, 50, 20_000)
+	files := long.N(t, 24, 20_000)
 	told, right := map[string]int{}, map[string]int{}
 	path := t.TempDir() + "/bad.db"
 	var run *recordedRun
 	for i := range files {
 		if i%1000 == 0 {
-			run = recordRun(t, seed+uint64(i), 50)
+			run = recordRun(t, seed+uint64(i), long.Pick(25, 50))
 		}
 		kind := kinds[i%len(kinds)]
 		n := 10 + rng.IntN(len(run.files)-10)

@@ -61,7 +61,7 @@ func TestMoveUp(t *testing.T) {
 	for _, name := range []string{"format-1", "format-1-killed"} {
 		for journal, o := range map[string]config{"none": {}, "fixed": {journalBytes: 1 << 20}, "growing": {journalBytes: firstJournal, journalMaxBytes: lastJournal}} {
 			t.Run(name+", journal: "+journal, func(t *testing.T) {
-				long.Sample(t, journal == "growing")
+				long.Sample(t, journal == "growing" && name == "format-1-killed")
 				moveUp(t, name, o)
 			})
 		}

@@ -175,7 +175,7 @@ func TestReserve_OnlyDeletesFree(t *testing.T) {
 		for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 512 << 10}} {
 			for machines, size := range map[int]int{100: 20_000, 1000: 3000, 2000: 100, 20_000: 60, 1_000_000: 30} {
 				t.Run(fmt.Sprint(mode, " ", machines, " machines, events of ", size, ", seed ", seed), func(t *testing.T) {
-					long.Sample(t, mode == "journal" && (machines == 100 || machines == 20_000))
+					long.Sample(t, mode == "journal" && machines == 100)
 					d := &smallDisk{size: 6 << 20, rng: rand.New(rand.NewPCG(seed, uint64(size))), seqs: map[string]uint64{}}
 					o.seams.allocate = d.allocate
 					path := filepath.Join(t.TempDir(), "test.db")

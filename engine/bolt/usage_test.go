@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // walked is what bbolt itself finds in a file: another way to the numbers of Buckets.
@@ -90,6 +91,7 @@ func TestBuckets_AsBboltFinds(t *testing.T) {
 		"a page at a time": {readBytes: 1, journalBytes: 1 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "a page at a time")
 			path := filepath.Join(t.TempDir(), "test.db")
 			e, err := openWith(path, o)
 			require.NoError(t, err)

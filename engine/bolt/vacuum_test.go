@@ -52,6 +52,7 @@ func TestVacuum_UnderLoad(t *testing.T) {
 		"without journal": {},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "journal")
 			dir := t.TempDir()
 			path := filepath.Join(dir, "game.db")
 			o.readBytes = 64 << 10

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 func TestMigrations_ThereAndBack(t *testing.T) {
@@ -23,6 +24,7 @@ func TestMigrations_ThereAndBack(t *testing.T) {
 // TestMain_TheWholeStory runs the commands of docs/CHANGING.md, and compares what they print: the quick start plays,
 // this program continues, and then the quick start again after a migration back.
 func TestMain_TheWholeStory(t *testing.T) {
+	long.Sweep(t)
 	dir := t.TempDir()
 	build := func(name, pkg string) string {
 		path := filepath.Join(dir, name)

@@ -82,14 +82,14 @@ func killed(t *testing.T, after time.Duration, args ...string) (acked map[string
 // never killed.
 func TestKill_LosesNothing(t *testing.T) {
 	t.Parallel()
-	rounds := long.N(t, 3, 8)
+	rounds := long.N(t, long.Pick(2, 3), 8)
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	path := file(t)
 	heads := map[string]uint64{}
 	var unfinished []string // lines the next run must print
 	for round := 1; round <= rounds; round++ {
-		after := time.Duration(r.IntN(300_000)) * time.Microsecond
+		after := time.Duration(r.IntN(long.Pick(50_000, 300_000))) * time.Microsecond
 		acked, said := killed(t, after, "-db", path, "-tables", "6", "-games", "0", "-seed", "9")
 		for _, line := range unfinished {
 			require.Contains(t, said, line, "round %d", round)

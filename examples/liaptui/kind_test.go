@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
@@ -39,7 +40,7 @@ func TestKind_Events(t *testing.T) {
 func TestKind_SurvivesItsEncoding(t *testing.T) {
 	s, ctx := store(t), t.Context()
 	seen := map[string]int{}
-	for number := 1; number <= 12; number++ {
+	for number := 1; number <= 12 && (!long.Quick() || len(seen) < len(game.Events)); number++ {
 		id, saved := gameID(1, number), "saved-"+gameID(1, number)
 		g := game.New()
 		var events []savepoint.Event[game.Game]

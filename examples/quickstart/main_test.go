@@ -15,6 +15,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestMain_Remembers runs the quick start as its reader would, twice.
@@ -30,6 +32,7 @@ func TestMain_Remembers(t *testing.T) {
 
 // TestReadme_Page makes of the program what the README says under it, and looks at the page.
 func TestReadme_Page(t *testing.T) {
+	long.Sweep(t)
 	readme, err := os.ReadFile("../../README.md")
 	require.NoError(t, err)
 	program, err := os.ReadFile("main.go")

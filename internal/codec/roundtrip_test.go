@@ -18,6 +18,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 type (
@@ -668,7 +669,7 @@ func TestConcurrent(t *testing.T) {
 	var wg sync.WaitGroup
 	for g := range 8 {
 		wg.Go(func() {
-			for i := range 200 {
+			for i := range long.Pick(40, 200) {
 				in := newCardGame()
 				in.Turn = g*1000 + i
 				b, err := codec.Marshal(in)

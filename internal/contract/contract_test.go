@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/enginetest"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // all is a checked engine with the abilities of the one in memory.
@@ -24,7 +25,7 @@ type all struct {
 
 // TestChecked_Honest: nothing is wrong with an engine that passes the suite.
 func TestChecked_Honest(t *testing.T) {
-	enginetest.Run(t, enginetest.Config{Open: func(*testing.T) engine.Engine {
+	enginetest.Run(t, enginetest.Config{Only: long.Pick([]string{"History", "Feed_", "Heads", "Query_"}, nil), Open: func(*testing.T) engine.Engine {
 		e := contract.New(memory.New())
 		f, ok := contract.As[engine.Feeder](e)
 		require.True(t, ok)

@@ -132,8 +132,8 @@ func TestPromises_HasTeeth(t *testing.T) {
 //
 // It does so for three seconds, for a minute in full, and CRASHLOAD_KILLS is the number of deaths instead of a time.
 func TestKill(t *testing.T) {
-	const least = 5
-	enough := time.Duration(long.N(t, 1, 150)) * time.Second
+	least := long.Pick(2, 5)
+	enough := time.Duration(long.N(t, long.Pick(0, 1), 150)) * time.Second
 	kills, _ := strconv.Atoi(os.Getenv("CRASHLOAD_KILLS"))
 	self, err := os.Executable()
 	require.NoError(t, err)

@@ -114,7 +114,8 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	accepted, refused, listed := 0, 0, 0
-	for range 3000 {
+	rounds := long.Pick(600, 3000)
+	for range rounds {
 		old := randomStruct(r, 2)
 		b, err := codec.Marshal(old.Interface())
 		require.NoError(t, err)
@@ -154,7 +155,7 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 			assert.Error(t, read(kindWithState(now, without...)), "seed %d", seed)
 		}
 	}
-	assert.Greater(t, min(accepted, refused, listed), 300, "seed %d", seed)
+	assert.Greater(t, min(accepted, refused, listed), rounds/10, "seed %d", seed)
 }
 
 // TestKindNote_Numbers gives each shape one number, which stays: also when a program goes back to it, and in another version.

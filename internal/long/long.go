@@ -68,6 +68,14 @@ func fraction(s string) (float64, error) {
 // Quick reports whether the tests have their quick sizes.
 func Quick() bool { return os.Getenv(Variable) == "" }
 
+// Pick returns quick in the quick sizes, else all: for a size that make check has in full.
+func Pick[T any](quick, all T) T {
+	if Quick() {
+		return quick
+	}
+	return all
+}
+
 // Sample skips the test t, one case of several, in the quick sizes, unless it is chosen to stand for all of them.
 func Sample(t testing.TB, chosen bool) {
 	t.Helper()
@@ -76,11 +84,11 @@ func Sample(t testing.TB, chosen bool) {
 	}
 }
 
-// Sweep skips the test t in the quick sizes: it goes through so many cases that it takes seconds, and other tests have the usual ones.
+// Sweep skips the test t in the quick sizes: it takes seconds, for its many cases or for the programs that it builds, and has no smaller size.
 func Sweep(t testing.TB) {
 	t.Helper()
 	if Quick() {
-		t.Skipf("a sweep that runs with %s set, as make check does", Variable)
+		t.Skipf("it takes seconds, and runs with %s set, as make check does", Variable)
 	}
 }
 

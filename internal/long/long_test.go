@@ -80,6 +80,17 @@ func TestSkip(t *testing.T) {
 	}
 }
 
+// TestQuick: what the quick run leaves out, every other run has.
+func TestQuick(t *testing.T) {
+	for value, quick := range map[string]bool{"": true, "0.001": false, "1": false} {
+		t.Setenv(long.Variable, value)
+		assert.Equal(t, quick, long.Pick(true, false), value)
+		assert.Equal(t, quick, run(t, long.Sweep).skipped != "", value)
+		assert.Equal(t, quick, run(t, func(t testing.TB) { long.Sample(t, false) }).skipped != "", value)
+		assert.Empty(t, run(t, func(t testing.TB) { long.Sample(t, true) }).skipped, value)
+	}
+}
+
 func TestVariable_Refused(t *testing.T) {
 	for _, value := range []string{"0", "-0", "-1", "1.0001", "10", "yes", "true", "NaN", "Inf", " 1", "1 "} {
 		t.Setenv(long.Variable, value)

@@ -17,7 +17,7 @@ import (
 
 // games is the number of seeds the property tests play.
 func games(t *testing.T) int {
-	return long.N(t, 200, allGames)
+	return long.N(t, long.Pick(40, 200), allGames)
 }
 
 // allGames is the number of games that show what is rare.
@@ -142,7 +142,7 @@ func TestEvent_RandomEvents(t *testing.T) {
 	t.Parallel()
 	r := seed(99)
 	refusals, allowed := map[string]int{}, map[string]int{}
-	for s := range games(t) / 40 {
+	for s := range max(3, games(t)/40) {
 		play(t, seed(uint64(s)), func(g *Game, next Event) {
 			before := g.Clone()
 			for range 12 {
@@ -255,7 +255,7 @@ func TestNext_SameSeedSameGame(t *testing.T) {
 // A bot decides the same with the other hands hidden: it does not use them.
 func TestBot_SeesOnlyItsHand(t *testing.T) {
 	moves := 0
-	for s := range uint64(50) {
+	for s := range uint64(long.Pick(5, 50)) {
 		play(t, seed(s), func(g *Game, _ Event) {
 			if g.ToMove == NoSeat {
 				return
@@ -276,7 +276,7 @@ func TestBot_SeesOnlyItsHand(t *testing.T) {
 // declaration in nine.
 func TestBot_IsSensible(t *testing.T) {
 	hits, rounds := 0, 0
-	for s := range uint64(100) {
+	for s := range uint64(long.Pick(20, 100)) {
 		g, _ := play(t, seed(s), nil)
 		for _, p := range g.Players {
 			for _, points := range p.Points {

@@ -70,7 +70,7 @@ func (w *world) tears(c change, fn func(img []byte)) {
 // Some pictures are recovered and written on, up to the next power cut.
 func TestCrash_Pictures(t *testing.T) {
 	pictures, whole, torn, second := 0, 0, 0, 0
-	rounds := long.N(t, 4, 600)
+	rounds := long.N(t, long.Pick(2, 4), 600)
 	for seed := range long.Seeds(t, rounds) {
 		w := newWorld(t, seed, seed%2 == 0)
 		var next []byte
@@ -128,7 +128,7 @@ func TestCrash_Pictures(t *testing.T) {
 // process wrote may be gone from the ring, and nothing acknowledged is lost.
 func TestCrash_KillThenPowerCut(t *testing.T) {
 	pictures, resumed := 0, 0
-	rounds := long.N(t, 40, 15_000)
+	rounds := long.N(t, 20, 15_000)
 	for seed := range long.Seeds(t, rounds) {
 		w := newWorld(t, seed, false)
 		for range 6 {
@@ -169,7 +169,7 @@ func TestCrash_KillThenPowerCut(t *testing.T) {
 // TestCrash_DuringRecovery: a recovery that dies before its transaction leaves
 // the ring as it was, and one that dies after it leaves nothing to replay.
 func TestCrash_DuringRecovery(t *testing.T) {
-	for seed := range long.Seeds(t, 200) {
+	for seed := range long.Seeds(t, long.Pick(40, 200)) {
 		w := newWorld(t, seed, true)
 		for range 10 {
 			require.NoError(t, w.step())

@@ -15,7 +15,7 @@ import (
 // if the next segment holds a record that is not checkpointed.
 func TestModel_Histories(t *testing.T) {
 	full, wraps := 0, 0
-	rounds := long.N(t, 100, 2000)
+	rounds := long.N(t, long.Pick(25, 100), 2000)
 	for seed := range long.Seeds(t, rounds) {
 		w := newWorld(t, seed, seed%2 == 0)
 		for range 60 {
@@ -82,7 +82,7 @@ func TestModel_Histories(t *testing.T) {
 // TestModel_AfterCheckpointOfAll: a group that fits a segment always fits the ring
 // once everything is checkpointed.
 func TestModel_AfterCheckpointOfAll(t *testing.T) {
-	for seed := range long.Seeds(t, 200) {
+	for seed := range long.Seeds(t, long.Pick(40, 200)) {
 		w := newWorld(t, seed, true)
 		for range 40 {
 			require.NoError(t, w.append(w.payload()))
