@@ -3,7 +3,6 @@ package savepoint_test
 import (
 	"log/slog"
 	"os"
-	"runtime/debug"
 	"testing"
 
 	"github.com/liap-tui/savepoint/internal/long"
@@ -15,6 +14,5 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // many tests provoke errors
-	debug.SetGCPercent(400)                        // the tests need little memory, and make much garbage
 	os.Exit(long.Run(m))
 }

@@ -2,7 +2,4 @@
 
 package long
 
-import "testing"
-
-// Run runs the tests of a package.
-func Run(m *testing.M) int { return m.Run() }
+func inMemory() string { return "" }
