@@ -148,15 +148,17 @@ func TestRun_Away(t *testing.T) {
 		score(t, s, 0, 10)
 		begin := time.Now()
 		ctx, stop := context.WithCancel(t.Context())
+		batches := map[string]bool{}
 		err := project.Run(ctx, db, "x", func(_ context.Context, records []savepoint.AnyRecord) error {
-			assert.Len(t, records, 10)
 			if time.Since(begin) < 24*time.Hour {
+				batches[fmt.Sprint(points(records))] = true
 				return fmt.Errorf("the other database: %w", savepoint.ErrUnavailable)
 			}
 			stop()
 			return nil
 		}, &project.Options{Tries: 1, Aside: func(savepoint.AnyRecord, error) error { return errors.New("not to be called") }})
 		require.ErrorIs(t, err, context.Canceled)
+		assert.Len(t, batches, 1, "the first batch comes again as it was, with what the feed had read by then")
 		assert.Less(t, time.Since(begin), 24*time.Hour+2*time.Minute)
 	})
 }
