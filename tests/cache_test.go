@@ -103,6 +103,8 @@ func TestCache_BytesIncludeGarbage(t *testing.T) {
 				s.Go(t.Context(), fmt.Sprint("g-", i), &noted{Text: strings.Repeat("x", 16<<10)})
 			}
 			require.NoError(t, db.Flush(t.Context()))
+			_, err := s.Append(t.Context(), "last", &noted{}) // machines whose writes were queued have stayed: this makes room
+			require.NoError(t, err)
 			full := heapGoal()
 			testhook.EvictAll(db)
 			if part = float64(full-heapGoal()) / limit; part > 0.8 && part < 1.15 {
