@@ -79,7 +79,7 @@ func TestVacuum_Soak(t *testing.T) {
 	for w := range 4 {
 		writers.Go(func() { comeAndGo(t, ctx, s, fmt.Sprint("game-", w, "-"), min(time.Minute, soak.lasts/2)) })
 	}
-	var seen []usage
+	seen := []usage{usageNow(t)} // on a busy machine a short run can be over before its first look
 	vacuums, worst, worstPause := 0, 0.0, time.Duration(0)
 	for soak.next(t, stopped) {
 		if st := db.Stats(); st.FileFree > st.FileBytes/2 {
