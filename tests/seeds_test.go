@@ -26,7 +26,7 @@ func TestHouse_Seeds(t *testing.T) {
 		text, err := os.ReadFile(f.path)
 		require.NoError(t, err)
 		for line := range strings.Lines(string(text)) {
-			if strings.Contains(line, "UnixNano") || strings.Contains(line, "rand.") { // the expression is slow
+			if lower := strings.ToLower(line); strings.Contains(lower, "unixnano") || strings.Contains(lower, "rand.") { // the expression is slow
 				assert.NotRegexp(t, drawn, line, "%s: take long.Seed or long.Seeds", f.path)
 			}
 		}
