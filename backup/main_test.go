@@ -13,7 +13,7 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	flag.Set("test.parallel", "8")
-	if flag.Lookup("test.bench").Value.String() == "" {
+	if !long.Benchmarks() {
 		backup.Hurry()
 	}
 	os.Exit(long.Run(m))
