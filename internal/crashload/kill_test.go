@@ -130,7 +130,7 @@ func TestPromises_HasTeeth(t *testing.T) {
 //
 // In every other life the file is vacuumed again and again.
 //
-// It does so for three seconds, for a minute in full, and CRASHLOAD_KILLS is the number of deaths instead of a time.
+// It does so twice in the quick sizes and for 150 seconds in full; CRASHLOAD_KILLS is the number of deaths instead of a time.
 func TestKill(t *testing.T) {
 	least := long.Pick(2, 5)
 	enough := time.Duration(long.N(t, long.Pick(0, 1), 150)) * time.Second
