@@ -211,17 +211,9 @@ func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *mac
 			return c, nil
 		}
 	}
-	target := b.db.opt.Backup.Target
-	generations, err := backup.List(ctx, target)
-	own := b.db.continuous.Generation() // the backup may have another history too
-	moments := []backup.Moment{{Generation: own}}
-	for _, g := range slices.Backward(generations) {
-		for _, at := range slices.Backward(g.Copies) {
-			moments = append(moments, backup.Moment{Generation: own, Time: at.Time})
-		}
-	}
-	for _, when := range moments {
-		if err = b.restore(ctx, target, when); err == nil {
+	generations, err := backup.List(ctx, b.db.opt.Backup.Target)
+	for _, at := range timesToTry(generations) {
+		if err = b.restore(ctx, at); err == nil {
 			c, err = b.load(ctx, kind, id, to)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -231,13 +223,28 @@ func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *mac
 	return c, err
 }
 
-func (b *backedUp) restore(ctx context.Context, target backup.Target, when backup.Moment) (err error) {
+// timesToTry returns the zero time, for the newest moment, and then backwards those of the full copies and of the logs that the next generation does
+// not continue: its first full copy may be missing yet, or have the damage.
+func timesToTry(generations []backup.Generation) []time.Time {
+	times := []time.Time{{}}
+	for i, g := range slices.Backward(generations) {
+		if g.Newest != nil && i+1 < len(generations) && generations[i+1].Follows != g.Name {
+			times = append(times, g.Newest.Time)
+		}
+		for _, at := range slices.Backward(g.Copies) {
+			times = append(times, at.Time)
+		}
+	}
+	return slices.CompactFunc(times, time.Time.Equal)
+}
+
+func (b *backedUp) restore(ctx context.Context, at time.Time) (err error) {
 	b.forget()
 	if b.dir, err = atomicfile.NewTempDir(b.db.dir); err != nil {
 		return err
 	}
 	b.made = time.Now()
-	_, err = backup.Restore(ctx, target, filepath.Join(b.dir.Path, "backup.db"), when, b.db.opt.Encryption)
+	_, err = b.db.continuous.Restore(ctx, filepath.Join(b.dir.Path, "backup.db"), at, b.db.opt.Encryption)
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/report"
@@ -128,6 +129,16 @@ func (k *Continuous) Generation() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.writer.g.name
+}
+
+// Restore is the function [Restore] for the history of the open database, whichever others the backup has, also before this opening has stored
+// anything. It writes the state at a time, or the newest one for the zero time.
+func (k *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
+	k.mu.Lock()
+	origin := k.origin
+	k.mu.Unlock()
+	r := restorer{c: newClient(k.opt.Target), when: Moment{Time: at}, origin: &origin}
+	return r.restore(ctx, path, keys)
 }
 
 // The times that names and heads of objects can express.

@@ -72,6 +72,31 @@ func (f *finder) named(name string) *generation {
 	return nil
 }
 
+// ofOpening returns the generation of an opening. If the target does not have it yet, the finder gets the empty one that it will be.
+func (f *finder) ofOpening(o *engine.Origin) *generation {
+	for _, g := range slices.Backward(f.all) {
+		if g.opening == o.Opening && (f.starts[g] != nil || g.last() > 0) {
+			return g
+		}
+	}
+	g, s := f.next(o)
+	f.all, f.starts[g] = append(f.all, g), s
+	return g
+}
+
+// next returns the generation that an opening begins, and its start without what it follows.
+func (f *finder) next(o *engine.Origin) (*generation, *startHead) {
+	number := uint64(1)
+	for _, g := range f.all {
+		number = max(number, g.number+1)
+	}
+	s := &startHead{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos}
+	if o.History != nil {
+		s.eras = o.History.Eras
+	}
+	return &generation{name: generationName(number, o.Opening), number: number, opening: o.Opening}, s
+}
+
 // mostEras is how many eras a database keeps.
 const mostEras = 1000
 

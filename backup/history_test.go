@@ -83,8 +83,31 @@ func TestRestore_Histories(t *testing.T) {
 			}
 			_, r := restore(t, target, backup.Moment{Pos: 9})
 			assert.EqualValues(t, 9, r.Moment.Pos, "both have it")
+
+			for path, want := range map[string]map[string]string{real: wantReal, copied: wantCopy} {
+				_, end := run(path, 0)
+				end()
+				restored, _ := restore(t, target, backup.Moment{Generation: onlyStarted(t, target)})
+				assert.Equal(t, want, contents(t, restored), "an empty generation has what it continues")
+			}
 		})
 	}
+}
+
+// onlyStarted removes all but the start of the newest generation, and returns its name.
+func onlyStarted(t *testing.T, target backup.Target) string {
+	t.Helper()
+	all, err := backup.List(t.Context(), target)
+	require.NoError(t, err)
+	newest := all[len(all)-1].Name
+	names, err := target.List(t.Context(), "generations/"+newest)
+	require.NoError(t, err)
+	for _, name := range names {
+		if !strings.HasSuffix(name, "/start") {
+			require.NoError(t, target.Delete(t.Context(), name))
+		}
+	}
+	return newest
 }
 
 // TestContinuous_Copy: a copy of the database is started with the same backup while the original is open, before one of them has a record that the other one does not

@@ -108,7 +108,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 	ends := f.histories()
 	if when.Generation != "" {
 		ends = nil
-		if g := f.named(when.Generation); g != nil && g.last() > 0 {
+		if g := f.named(when.Generation); g != nil {
 			ends = []*generation{g}
 		}
 	}
@@ -148,7 +148,9 @@ func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to t
 	case when.Pos > 0:
 		return f.findPos(end, when)
 	case !when.Time.IsZero():
-		return f.findTime(ctx, end, when)
+		return f.findTime(ctx, end, when, when.Time)
+	case end.last() == 0: // it has nothing of its own yet
+		return f.findTime(ctx, end, when, lastTime)
 	}
 	return target{g: end, change: end.last()}, nil
 }
@@ -185,14 +187,14 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 }
 
 // findTime is findIn for a time. Of the generations that had begun by then it takes the one with the most records: others are copies that were only looked at.
-func (f *finder) findTime(ctx context.Context, end *generation, when Moment) (to target, _ error) {
+func (f *finder) findTime(ctx context.Context, end *generation, when Moment, until time.Time) (to target, _ error) {
 	reached := uint64(0)
 	for _, g := range f.history(end) {
 		own := f.own(g, end)
 		if to.change > 0 && min(g.pos(), own) <= reached {
 			continue
 		}
-		change, pos, err := g.atTime(ctx, f.c, when.Time)
+		change, pos, err := g.atTime(ctx, f.c, until)
 		if err != nil {
 			return to, err
 		}

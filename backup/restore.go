@@ -42,8 +42,23 @@ type Restored struct {
 // If the database is encrypted, keys has to be what Options.Encryption was: the backup is encrypted with the same keys. Without them the
 // error matches encryption.ErrKey.
 func Restore(ctx context.Context, t Target, path string, when Moment, keys ...encryption.Keys) (Restored, error) {
+	r := restorer{c: newClient(t), when: when}
+	return r.restore(ctx, path, keys)
+}
+
+type restorer struct {
+	c      *client
+	when   Moment
+	origin *engine.Origin // of the open database whose history is wanted; nil if when says which
+	opt    bolt.Options
+	report Restored
+	last   *Moment // the last one that was reached
+	damage error   // of the log
+}
+
+func (r *restorer) restore(ctx context.Context, path string, keys []encryption.Keys) (Restored, error) {
 	began := time.Now()
-	r := restorer{c: newClient(t), when: when, report: Restored{Path: path}}
+	r.report.Path = path
 	if len(keys) > 0 {
 		r.opt.Keys = keys[0]
 	}
@@ -55,15 +70,6 @@ func Restore(ctx context.Context, t Target, path string, when Moment, keys ...en
 	return r.report, err
 }
 
-type restorer struct {
-	c      *client
-	when   Moment
-	opt    bolt.Options
-	report Restored
-	last   *Moment // the last one that was reached
-	damage error   // of the log
-}
-
 func (r *restorer) run(ctx context.Context) error {
 	path := r.report.Path
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -73,6 +79,9 @@ func (r *restorer) run(ctx context.Context) error {
 	f, err := newFinder(ctx, r.c)
 	if err != nil {
 		return err
+	}
+	if r.origin != nil {
+		r.when.Generation = f.ofOpening(r.origin).name
 	}
 	to, err := f.find(ctx, r.when)
 	if err != nil {

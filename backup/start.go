@@ -34,16 +34,12 @@ func (w *logWriter) start(ctx context.Context) error {
 	if err != nil {
 		return k.explain(err)
 	}
-	s := startHead{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos}
-	if o.History != nil {
-		s.eras = o.History.Eras
-	}
+	next, s := f.next(&o)
 	if !f.belongsTo(s.Store) {
 		return ErrOther
 	}
-	number, recent := uint64(1), time.Time{}
+	var recent time.Time
 	for _, g := range slices.Backward(f.all) {
-		number = max(number, g.number+1)
 		if o.Before == 0 || g.opening != o.Before {
 			continue
 		}
@@ -56,20 +52,19 @@ func (w *logWriter) start(ctx context.Context) error {
 	if err := endCopies(ctx, k.c, o.Before, s.eras); err != nil {
 		return err
 	}
-	g := generation{name: generationName(number, o.Opening), number: number, opening: o.Opening}
-	object, err := seal(&s, appendEras(nil, s.eras))
+	object, err := seal(s, appendEras(nil, s.eras))
 	if err == nil {
-		err = k.c.put(ctx, g.object(startName), object)
+		err = k.c.put(ctx, next.object(startName), object)
 	}
 	if err != nil {
 		return k.explain(err)
 	}
-	if other := f.besides(&g, &s); other != nil {
+	if other := f.besides(next, s); other != nil {
 		k.log.Warn("the continuous backup has newer records, which this file does not have: a restore will ask which history is wanted; if this is a copy for a test, give it a backup of its own",
 			"file", k.path, "position", o.Pos, "newest", other.String())
 	}
 	k.mu.Lock()
-	w.g = g
+	w.g = *next
 	if s.Follows != nil {
 		w.linked, w.skip = true, s.Follows.First-1
 	}

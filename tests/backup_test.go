@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +20,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestBackup_OneMoment moves points between machines while backups are made. Each backup opens, has what was acknowledged before, and no point is lost or doubled
@@ -183,4 +187,93 @@ func TestBackup_MendsMachine(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
 	assert.Len(t, entries, 1, "the restored file is gone")
+}
+
+// partTarget is a target that does not store objects whose names have a text.
+type partTarget struct {
+	backup.Target
+	text    string
+	refused atomic.Bool
+	held    sync.RWMutex // while it is locked, no Put goes on
+}
+
+func (r *partTarget) Put(ctx context.Context, name string, data []byte) error {
+	r.held.RLock()
+	defer r.held.RUnlock()
+	if strings.Contains(name, r.text) {
+		r.refused.Store(true)
+		return fs.ErrPermission
+	}
+	return r.Target.Put(ctx, name, data)
+}
+
+// playBackedUp opens the file at path with a continuous backup, and appends events to machine "a" after the first full copy: only the log has them.
+func playBackedUp(t *testing.T, path string, target backup.Target, from, to int, event func(int) booked) {
+	t.Helper()
+	db, s := reopen(t, path, ledgerKind(10), &savepoint.Options{Backup: backup.Options{Target: target}})
+	for db.Stats().Continuous.Incomplete {
+		time.Sleep(time.Millisecond)
+	}
+	for i := from; i <= to; i++ {
+		_, err := s.Append(t.Context(), "a", event(i))
+		require.NoError(t, err)
+	}
+	require.NoError(t, db.Close())
+}
+
+// TestBackup_MendsAtEachStage: a recovery finds the records of its own history, however little the present opening has stored, whether or not that
+// continues the log, and beside the history of a copy.
+func TestBackup_MendsAtEachStage(t *testing.T) {
+	t.Parallel()
+	stages := map[string]string{"nothing": "generations/", "start": "/log/", "log": "/copies/", "all": "none", "no write": "none"}
+	for stage, refused := range stages {
+		for _, before := range []string{"gap", "continued", "gap and copy", "continued and copy"} {
+			t.Run(stage+", "+before, func(t *testing.T) {
+				long.Sample(t, before == "gap and copy" || before == "continued" && stage == "start")
+				t.Parallel()
+				k := ledgerKind(10)
+				path, target := ledgers(t, k, nil, 5, "a", "b"), backup.Dir(filepath.Join(t.TempDir(), "backup"))
+				playBackedUp(t, path, target, 6, 12, entry)
+				other := backupCopy(t, path)
+				playBackedUp(t, path, target, 13, 25, entry)
+				if strings.Contains(before, "copy") {
+					playBackedUp(t, other, target, 13, 35, func(i int) booked { return entry(100 + i) })
+				}
+				spoil(t, path, "events", "a", 15) // a write of another program: the next opening does not continue the log
+				spoil(t, path, "snapshots", "a", 10, 20)
+				if strings.Contains(before, "continued") {
+					playBackedUp(t, path, target, 1, 0, nil) // its full copy has the damage
+				}
+
+				slow := &partTarget{Target: target, text: refused}
+				slow.held.Lock() // so that the write is stored with the start, and not a pause later
+				db, s := reopen(t, path, k, &savepoint.Options{Backup: backup.Options{Target: slow}})
+				defer db.Close() // it returns ErrBehind
+				if stage != "no write" {
+					_, err := s.Append(t.Context(), "b", entry(6))
+					assert.NoError(t, err)
+				}
+				slow.held.Unlock()
+				for !slow.refused.Load() && (db.Stats().Continuous.Incomplete || db.Stats().Continuous.Waiting > 0) {
+					time.Sleep(time.Millisecond)
+				}
+				rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
+				require.NoError(t, err, "%+v", rep)
+				assert.Equal(t, "backup", rep.Source)
+				st, err := s.Load(t.Context(), "a")
+				require.NoError(t, err)
+				assert.Equal(t, after(25), st.Value)
+			})
+		}
+	}
+}
+
+// backupCopy returns the path of a copy of a closed database's file.
+func backupCopy(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	require.NoError(t, err)
+	path = filepath.Join(t.TempDir(), "game.db")
+	require.NoError(t, os.WriteFile(path, b, 0o600))
+	return path
 }
