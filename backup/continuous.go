@@ -131,13 +131,15 @@ func (k *Continuous) Generation() string {
 	return k.writer.g.name
 }
 
-// Restore is the function [Restore] for the history of the open database, whichever others the backup has, also before this opening has stored
-// anything. It writes the state at a time, or the newest one for the zero time.
+// Restore is the function [Restore], with its keys and errors, for the history of the open database, whichever others the backup has, also before this
+// opening has stored anything. It writes the state at a time, or the newest one for the zero time; changes that still wait for the target are not in it.
+// Where Opened was not called, as for a file that is open for reading only, the history is not known: if there are several, the error has a
+// [*HistoriesError]. It may be called from any goroutine, also during Run.
 func (k *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
+	r := restorer{c: newClient(k.opt.Target), when: Moment{Time: at}}
 	k.mu.Lock()
-	origin := k.origin
+	r.origin = k.origin
 	k.mu.Unlock()
-	r := restorer{c: newClient(k.opt.Target), when: Moment{Time: at}, origin: &origin}
 	return r.restore(ctx, path, keys)
 }
 

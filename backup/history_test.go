@@ -94,6 +94,20 @@ func TestRestore_Histories(t *testing.T) {
 	}
 }
 
+// TestContinuous_Restore_NotOpened: a file that could be opened for reading only does not say what its history is. It gets the one that the backup has.
+func TestContinuous_Restore_NotOpened(t *testing.T) {
+	t.Parallel()
+	dir, o := t.TempDir(), backup.Options{Target: &backup.Memory{}}
+	path, restored := filepath.Join(dir, "games.db"), filepath.Join(dir, "restored.db")
+	g := openGames(t, path, savepoint.Options{Backup: o})
+	g.play(t, 3)
+	want := g.contents(t)
+	require.NoError(t, g.db.Close())
+	_, err := backup.New(path, o, nil).Restore(t.Context(), restored, time.Time{})
+	require.NoError(t, err)
+	assert.Equal(t, want, contents(t, restored))
+}
+
 // onlyStarted removes all but the start of the newest generation, and returns its name.
 func onlyStarted(t *testing.T, target backup.Target) string {
 	t.Helper()

@@ -49,7 +49,7 @@ func Restore(ctx context.Context, t Target, path string, when Moment, keys ...en
 type restorer struct {
 	c      *client
 	when   Moment
-	origin *engine.Origin // of the open database whose history is wanted; nil if when says which
+	origin engine.Origin // of the open database whose history is wanted; zero if when says which
 	opt    bolt.Options
 	report Restored
 	last   *Moment // the last one that was reached
@@ -80,8 +80,8 @@ func (r *restorer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.origin != nil {
-		r.when.Generation = f.ofOpening(r.origin).name
+	if r.origin.Opening != 0 {
+		r.when.Generation = f.ofOpening(&r.origin).name
 	}
 	to, err := f.find(ctx, r.when)
 	if err != nil {
