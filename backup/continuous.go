@@ -124,13 +124,6 @@ func (k *Continuous) opened() bool {
 	return k.origin.Opening != 0
 }
 
-// Generation returns the name of the generation that is being written, "" if there is none yet.
-func (k *Continuous) Generation() string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.writer.g.name
-}
-
 // Restore is the function [Restore], with its keys and errors, for the history of the open database, whichever others the backup has, also before this
 // opening has stored anything. It writes the state at a time, or the newest one for the zero time; changes that still wait for the target are not in it.
 // Where Opened was not called, as for a file that is open for reading only, the history is not known: if there are several, the error has a

@@ -94,7 +94,7 @@ func (k *Continuous) watchOthers(ctx context.Context) {
 		if err != nil {
 			continue // what stores the changes reports it
 		}
-		for _, other := range f.beside(k.Generation(), began) {
+		for _, other := range f.beside(k.writer.g.name, began) {
 			if !told[other.Generation] {
 				told[other.Generation] = true
 				k.log.Warn("a copy of this database stores its changes in the same continuous backup: a restore will ask which history is wanted; give one of them a backup of its own",

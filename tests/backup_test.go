@@ -160,11 +160,7 @@ func TestBackup_MendsMachine(t *testing.T) {
 	k := ledgerKind(10)
 	path := ledgers(t, k, nil, 25, "a", "b")
 	o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(filepath.Join(t.TempDir(), "backup"))}}
-	db, _ := reopen(t, path, k, o)
-	for db.Stats().Continuous.Incomplete {
-		time.Sleep(time.Millisecond)
-	}
-	require.NoError(t, db.Close())
+	playBackedUp(t, path, o.Backup.Target, 1, 0, nil)
 	spoil(t, path, "events", "a", 5)
 	spoil(t, path, "snapshots", "a", 10, 20)
 
@@ -234,7 +230,7 @@ func TestBackup_MendsAtEachStage(t *testing.T) {
 				k := ledgerKind(10)
 				path, target := ledgers(t, k, nil, 5, "a", "b"), backup.Dir(filepath.Join(t.TempDir(), "backup"))
 				playBackedUp(t, path, target, 6, 12, entry)
-				other := backupCopy(t, path)
+				other := copied(t, path)
 				playBackedUp(t, path, target, 13, 25, entry)
 				if strings.Contains(before, "copy") {
 					playBackedUp(t, other, target, 13, 35, func(i int) booked { return entry(100 + i) })
@@ -266,14 +262,4 @@ func TestBackup_MendsAtEachStage(t *testing.T) {
 			})
 		}
 	}
-}
-
-// backupCopy returns the path of a copy of a closed database's file.
-func backupCopy(t *testing.T, path string) string {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	require.NoError(t, err)
-	path = filepath.Join(t.TempDir(), "game.db")
-	require.NoError(t, os.WriteFile(path, b, 0o600))
-	return path
 }
