@@ -51,7 +51,7 @@ var rules = []rule{
 	{"internal/record", []string{root + "/engine", root + "/internal/wire"}},
 	{"internal/format", []string{root + "/engine", root + "/encryption", root + "/internal/wire", snappy}},
 	{"internal/crashload", []string{root}},
-	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keystore", root + "/mirror"}},
+	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keystore", root + "/mirror", root + "/project"}},
 	{"internal/compat/write", []string{root, root + "/internal/compat"}},
 	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},
 	{"internal/erasure", []string{root + "/engine", root + "/internal/async", root + "/internal/record", root + "/internal/safename", root + "/keystore"}},

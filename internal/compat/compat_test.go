@@ -124,6 +124,10 @@ func TestReleases_Files(t *testing.T) {
 				require.Equal(t, string(before), holds(t, g), "with what was in the archive")
 			}
 
+			if compat.HasMatches(release) {
+				require.NoError(t, g.CheckMatches(t.Context()))
+			}
+
 			require.NoError(t, g.Write(t.Context()))
 			written := holds(t, g)
 			require.NoError(t, g.DB.Close())

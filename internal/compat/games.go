@@ -1,7 +1,7 @@
 // Package compat has the databases of testdata/compat: Play writes one with all that a program can store, and Holds says what is in it. The release
 // that wrote a file has said so too, and every later one has to find the same. Command write, in the folder of that name, makes the files.
 //
-// Both are compiled with the release that writes, so they use nothing that is newer than 89d6b9f.
+// Both are compiled with the release that writes, so they use only the API of 0.2.0.
 package compat
 
 import (
@@ -206,10 +206,11 @@ var newPurse = savepoint.Kind[Purse]{
 
 // Games are the kinds of a database, registered.
 type Games struct {
-	DB     *savepoint.DB
-	tables []*savepoint.Store[Table] // one for each strategy, and with a key store one of erasable machines
-	rooms  *savepoint.Store[savepoint.Doc]
-	purses *savepoint.Store[Purse]
+	DB      *savepoint.DB
+	tables  []*savepoint.Store[Table] // one for each strategy, and with a key store one of erasable machines
+	rooms   *savepoint.Store[savepoint.Doc]
+	purses  *savepoint.Store[Purse]
+	matches *savepoint.Store[Match]
 }
 
 // Open opens the database in dir. A nil o means Options(dir).
@@ -234,10 +235,11 @@ func Register(db *savepoint.DB, erasable bool) (*Games, error) {
 	if err := g.registerTables(erasable); err != nil {
 		return nil, err
 	}
-	var err, err2 error
+	var err, err2, err3 error
 	g.rooms, err = savepoint.Register(db, document.Kind("room"))
 	g.purses, err2 = savepoint.Register(db, newPurse)
-	return g, errors.Join(err, err2)
+	g.matches, err3 = savepoint.Register(db, matchKind)
+	return g, errors.Join(err, err2, err3)
 }
 
 func (g *Games) registerTables(erasable bool) error {

@@ -20,6 +20,9 @@ func (g *Games) Holds(ctx context.Context) (string, error) {
 		kinds[s.Kind()] = holds(ctx, s)
 	}
 	kinds["room"], kinds["purse"] = holds(ctx, g.rooms), holds(ctx, g.purses)
+	if matches := holds(ctx, g.matches); len(matches) > 0 { // see HasMatches
+		kinds["match"] = matches
+	}
 	var order []any
 	page, err := g.DB.Query(ctx, savepoint.Query{Limit: 10000})
 	for _, r := range page.Records {
@@ -56,7 +59,7 @@ func mirrored[S any](ctx context.Context, s *savepoint.Store[S], states map[stri
 	}
 }
 
-func holds[S any](ctx context.Context, s *savepoint.Store[S]) any {
+func holds[S any](ctx context.Context, s *savepoint.Store[S]) map[string]any {
 	machines := map[string]any{}
 	for h, err := range s.List(ctx, savepoint.ListOptions{Deleted: true}) {
 		if err != nil {
@@ -138,7 +141,7 @@ func (g *Games) Verify(ctx context.Context) (err error) {
 	for _, s := range g.tables {
 		err = errors.Join(err, verify(ctx, s))
 	}
-	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses))
+	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches))
 }
 
 func verify[S any](ctx context.Context, s *savepoint.Store[S]) (found error) {
@@ -164,6 +167,7 @@ func (g *Games) Write(ctx context.Context) (err error) {
 		}
 		err = errors.Join(err, again, write(ctx, s, joined{"zoe"}, played{Card: "the last one"}))
 	}
+	err = errors.Join(err, write(ctx, g.matches, rolled{}))
 	return errors.Join(err, write(ctx, g.rooms, document.Update{Set: map[string]any{"seen": true}}), write(ctx, g.purses, paid{"copper", 1}))
 }
 

@@ -42,7 +42,8 @@ func (s Store) Run(t *testing.T, dir string) {
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
 	for _, path := range paths {
-		t.Run(filepath.Base(filepath.Dir(path)), func(t *testing.T) {
+		release := filepath.Base(filepath.Dir(path))
+		t.Run(release, func(t *testing.T) {
 			f, err := os.Open(path)
 			require.NoError(t, err)
 			defer f.Close()
@@ -55,6 +56,9 @@ func (s Store) Run(t *testing.T, dir string) {
 			g := s.games(t)
 			require.Equal(t, old.Holds, holds(t, g))
 			require.NoError(t, g.Verify(t.Context()))
+			if compat.HasMatches(release) {
+				require.NoError(t, g.CheckMatches(t.Context()))
+			}
 			require.NoError(t, g.Write(t.Context()))
 			written := holds(t, g)
 			require.NoError(t, g.DB.Close())
@@ -71,6 +75,7 @@ func (s Store) write(t *testing.T, path string) {
 	require.NoError(t, db.Close())
 	g := s.games(t)
 	require.NoError(t, g.GoOn(t.Context()))
+	require.NoError(t, g.PlayMatches(t.Context()))
 	written := shard{Holds: holds(t, g)}
 	require.NoError(t, g.DB.Close())
 	written.Dump = s.Dump(t)

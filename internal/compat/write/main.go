@@ -3,7 +3,8 @@
 //
 //	make compat RELEASE=v1.2.0
 //
-// runs it in a copy of that commit, and puts its files into testdata/compat/v1.2.0. A release of which there are files is never written again.
+// runs it in a copy of that commit, and puts its files into testdata/compat/v1.2.0. For a
+// release without a tag, add COMMIT=hash. A release of which there are files is never written again.
 package main
 
 import (
@@ -143,7 +144,7 @@ func play(ctx context.Context, dir string, hidden bool, beside ...string) (*comp
 	for o.Backup.Directory != "" && g.DB.Stats().Continuous.Copies == 0 {
 		time.Sleep(10 * time.Millisecond)
 	}
-	return g, errors.Join(err, g.GoOn(ctx))
+	return g, errors.Join(err, g.GoOn(ctx), g.PlayMatches(ctx))
 }
 
 func closed(ctx context.Context, dir string) error {
