@@ -81,8 +81,9 @@ func (db *DB) keys(doing string, call func(engine.Rekeyer) ([]engine.KeyUse, err
 	return use, nil
 }
 
-// libraryVersion is stored in a new file, for those who examine the file later.
-const libraryVersion = "0.1.0"
+// libraryVersion is recorded in new files, for information only. Between releases it is the next
+// version followed by "-dev".
+const libraryVersion = "0.3.0-dev"
 
 // openFile opens the engine of the file at path with those options that concern the file. s may be nil.
 func openFile(path string, o *Options, s engine.Subscriber) (engine.Engine, error) {

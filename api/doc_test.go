@@ -1,7 +1,7 @@
 // Package api_test holds the product against the lists in this folder. A program that was written for a release goes on
 // compiling and working with every later one; the lists say what it may use, a line for each thing:
 //
-//	0.1.0.txt    what that release brought; files with a version are never changed
+//	0.2.0.txt    what that release added, one file for each release; these files never change
 //	next.txt     what came since and is not released: it may still change
 //	except.txt   lines of a release that do not hold any more, each below a comment with the reason
 //
@@ -12,7 +12,8 @@
 //     exception is for a result that was wrong, or a default that keeps its effect only with another value.
 //   - If something is new, SAVEPOINT_UPDATE=1 go test ./api writes it into next.txt. Look at the lines: after a release
 //     they stay.
-//   - At a release, rename next.txt to the version.
+//   - At a release, rename next.txt to the version, start an empty one, and set libraryVersion in the
+//     root package to the version. After the release, set it to the next version followed by "-dev".
 //
 // # Promised
 //
