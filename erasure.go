@@ -1,5 +1,3 @@
-// Part: upkeep.
-
 package savepoint
 
 import (

@@ -1,5 +1,3 @@
-// Part: writing.
-
 package savepoint
 
 import (

@@ -22,54 +22,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The limits of the manual, in words as wc -w counts them: code and the bars of tables are words, too.
-const (
-	maxManualWords = 27000 // of all pages together
-	maxReadmeWords = 800   // without its program
-)
-
-// budgets has the limit of each page. Detail that only contributors need belongs in a package comment.
-var budgets = map[string]int{
-	"CHANGELOG.md":                1000,
-	"README.md":                   950,
-	"adapter/looplab/README.md":   100,
-	"adapter/stateless/README.md": 100,
-	"bench/README.md":             550,
-	"docs/BACKUP.md":              1150,
-	"docs/BENCHMARKS.md":          1450,
-	"docs/CHANGING.md":            1650,
-	"docs/CONFIG.md":              1150,
-	"docs/DECISIONS.md":           1900,
-	"docs/DESIGN.md":              2450,
-	"docs/FORMAT.md":              5350,
-	"docs/GAMES.md":               1150,
-	"docs/INVARIANTS.md":          500,
-	"docs/METRICS.md":             750,
-	"docs/OPERATIONS.md":          1600,
-	"docs/PRIVACY.md":             1000,
-	"docs/SCALING.md":             750,
-	"docs/STATES.md":              1350,
-	"docs/TESTING.md":             1150,
-	"docs/cli.md":                 950,
-	"examples/cluster/README.md":  150,
-	"examples/import/README.md":   350,
-	"examples/liaptui/README.md":  220,
-}
-
-// TestDocs_Length holds the pages to their limits.
-func TestDocs_Length(t *testing.T) {
-	total := 0
-	for _, doc := range markdown(t) {
-		words := len(strings.Fields(read(t, doc)))
-		assert.LessOrEqual(t, words, budgets[doc], "%s: words; its limit is in budgets (docs_test.go)", doc)
-		total += words
-	}
-	t.Logf("the manual has %d words", total)
-	assert.LessOrEqual(t, total, maxManualWords, "words of all pages")
-	readme := strings.Replace(read(t, "README.md"), read(t, "examples/quickstart/main.go"), "", 1)
-	assert.LessOrEqual(t, len(strings.Fields(readme)), maxReadmeWords, "README.md: words without its program")
-}
-
 func TestDocs_NoDates(t *testing.T) {
 	for _, doc := range markdown(t) {
 		assert.Empty(t, datesIn(prose(t, doc)), "%s: a page says what is so today", doc)

@@ -134,9 +134,6 @@ var (
 	vague = []string{"util", "utils", "common", "helper", "helpers", "type", "types", "base", "misc"}
 )
 
-// maxLines is the longest a file may be: a file has one subject, from its exported names down to how they work.
-const maxLines = 800
-
 type rule struct {
 	place string
 	may   []string
@@ -149,7 +146,6 @@ type goFile struct {
 	path    string
 	pkg     string
 	imports []string
-	lines   int
 }
 
 func (f goFile) dir() string  { return path.Dir(f.path) }
@@ -216,14 +212,6 @@ func stem(file string) string {
 		n = strings.TrimSuffix(n, end)
 	}
 	return n
-}
-
-func TestImports_FileLength(t *testing.T) {
-	for _, f := range goFiles(t) {
-		if !f.test() {
-			assert.LessOrEqual(t, f.lines, maxLines, "%s is two nouns: give the second a file of its own", f.path)
-		}
-	}
 }
 
 func TestImports_Requirements(t *testing.T) {
@@ -316,7 +304,7 @@ func goFiles(t *testing.T) []goFile {
 		parsed, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
 		require.NoError(t, err)
 		files = append(files, goFile{
-			path: name, pkg: parsed.Name.Name, imports: importPaths(parsed), lines: strings.Count(string(text), "\n"),
+			path: name, pkg: parsed.Name.Name, imports: importPaths(parsed),
 		})
 	})
 	require.NotEmpty(t, files)

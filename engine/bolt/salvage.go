@@ -70,8 +70,6 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.Sa
 //  4. The new file is opened once like any other, which compares all pages and sums, and stores what is missing of its index.
 //
 // The memory is that of the sorters, a window of the file, a few bits per page, and 100 bytes for each value of one machine.
-//
-// Fields: what is found, what the new file gets of it, and the tools for both.
 type salvage struct {
 	from, to string
 	opt      config

@@ -13,8 +13,6 @@ import (
 // Envelope is an event as it is stored: the library's facts about it, and the
 // event's own bytes. Its encoding is canonical: an envelope has exactly one
 // encoding, which the digest chain covers.
-//
-// Fields: one for each thing that is stored.
 type Envelope struct {
 	Time         int64  // microseconds since 1970, UTC
 	Version      uint64 // schema version
