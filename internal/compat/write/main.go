@@ -141,9 +141,6 @@ func play(ctx context.Context, dir string, hidden bool, beside ...string) (*comp
 		err = errors.Join(err, err2)
 		time.Sleep(10 * time.Millisecond)
 	}
-	for o.Backup.Directory != "" && g.DB.Stats().Continuous.Copies == 0 {
-		time.Sleep(10 * time.Millisecond)
-	}
 	return g, errors.Join(err, g.GoOn(ctx), g.PlayMatches(ctx))
 }
 
