@@ -1,0 +1,296 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/snapshots"
+)
+
+func init() {
+	carry.Put = func(ctx context.Context, db any, kind, id string, r *carry.Record) (any, error) {
+		return db.(*DB).put(ctx, kind, id, r)
+	}
+	carry.Records = func(ctx context.Context, db any, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
+		_, err := db.(*DB).logOf(db.(*DB).kinds.any(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
+			return stopUnless(e.Err != nil || fn(e.Seq, new(*e.Record)))
+		})
+		return err
+	}
+}
+
+// put adds a record that another database has. Check and Validate are asked as for an Append, but not for records of older versions.
+func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, error) {
+	kinds, err := db.kinds.named([]string{kind})
+	if err != nil {
+		return nil, err
+	}
+	k := kinds[0]
+	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return carrier{d, r}.carry() })
+	if err != nil && (r.Snapshot != nil || r.First != nil) {
+		err = errors.Join(err, db.forgetLive(ctx, k, id)) // a rollback does not bring back what the machine began with
+	}
+	return ack, err
+}
+
+// carrier fills a draft with a record of another database.
+type carrier struct {
+	*draft
+	r *carry.Record
+}
+
+func (d carrier) carry() error {
+	m, k, r := d.m, d.m.kind, d.r
+	if m.seq != r.After {
+		return &ConflictError{Kind: k.name, ID: m.id, Want: r.After, Have: m.seq}
+	}
+	d.now, d.badNow, d.key.sum = r.Time, nil, r.KeySum
+	d.opt = &writeOptions{conditions: conditions{key: r.Key}, actor: r.Actor, cause: r.Cause, correlation: r.Correlation, tags: r.Tags,
+		origin: Origin(r.Origin), because: r.Because}
+	switch {
+	case r.Snapshot != nil && r.Seq == r.After:
+		return d.carrySnapshot(r.Snapshot)
+	case r.Snapshot != nil:
+		return d.startAt(r.Seq, r.Snapshot)
+	}
+	version := r.Version
+	if version == 0 {
+		version = k.packed
+	}
+	if r.First != nil {
+		if err := d.startFrom(version); err != nil {
+			return err
+		}
+	}
+	switch {
+	case r.Seq > d.seq+1 && r.Name != replacedName:
+		return fmt.Errorf("record %d follows record %d, and has no whole state", r.Seq, d.seq)
+	case r.Seq > d.seq+1:
+		d.h.Gaps = append(d.h.Gaps, record.Gap{From: d.seq + 1, To: r.Seq - 1})
+		d.seq = r.Seq - 1
+	}
+	env := d.envelope(r.Name)
+	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
+	if r.From != "" && r.From != env.From {
+		return fmt.Errorf("record %d is from phase %q, and the machine is in %q: correct the phase, or leave it out", d.seq+1, r.From, env.From)
+	}
+	if err := d.carryRecord(&env); err != nil {
+		return err
+	}
+	if r.To != "" && r.To != d.h.Phase {
+		return fmt.Errorf("record %d is to phase %q, and leads to %q: correct the phase, or leave it out", d.seq, r.To, d.h.Phase)
+	}
+	return nil
+}
+
+func (d carrier) carryRecord(env *record.Envelope) error {
+	k, r := d.m.kind, d.r
+	older := k.upcasts(env.Version)
+	if older { // its phases may have other names
+		d.olderPhase = r.To
+	}
+	switch {
+	case r.Name == replacedName:
+		return d.carryState(env)
+	case d.h.Deleted:
+		return fmt.Errorf("%w: a record with a whole state has to come first", ErrDeleted)
+	case r.Name == deletedName:
+		d.h.Deleted = true
+		d.h.Life++
+		return d.addRecord(env, false)
+	case r.Name == markedName:
+		d.h.Mark = r.Mark
+		return d.addRecord(env, false)
+	case older:
+		return d.carryOlder(env)
+	case d.seq > 0 && d.h.Version != env.Version:
+		return fmt.Errorf("%w: the machine is of version %s: migrate it first", ErrConflict, unpackVersion(d.h.Version))
+	}
+	return d.carryEvent(env)
+}
+
+// carryEvent adds an event of this version.
+func (d carrier) carryEvent(env *record.Envelope) error {
+	k, r := d.m.kind, d.r
+	t := k.types[env.Name]
+	if t == nil {
+		return fmt.Errorf("%w: kind %q has no event %q", ErrBadEvent, k.name, env.Name)
+	}
+	ev, err := t.decode(env.Payload)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrBadEvent, err)
+	}
+	if env.Payload, err = d.encodeEvent(t, ev); err != nil {
+		return err
+	}
+	if r.Unsummed && r.Key != "" {
+		if d.key.sum, err = keySum(t.name, env.Payload); err != nil {
+			return err
+		}
+	}
+	d.meta.set(k.name, d.m.id, d.seq+1, env)
+	d.meta.Upcast, d.meta.Tags, d.meta.draws = false, slices.Clone(env.Tags), nil
+	if err := checkEvent(d.draft, t, ev); err != nil {
+		return d.refusal(t.name, err, err)
+	}
+	d.draws = &draws{seed: r.Seed}
+	d.meta.draws = d.draws
+	d.draws.state.Store(drawsOpen)
+	err = d.apply(t, ev, env.Payload)
+	d.draws.state.Store(drawsEnded)
+	if err != nil {
+		return d.refusal(t.name, err, err)
+	}
+	env.Seed = d.draws.seed
+	r.Seed = env.Seed
+	if err := d.addRecord(env, false); err != nil {
+		return err
+	}
+	return d.checkGrowth()
+}
+
+// carryOlder adds an event that an older version of the kind has stored.
+func (d carrier) carryOlder(env *record.Envelope) error {
+	env.Seed = d.r.Seed
+	again := replay{kind: d.m.kind, id: d.m.id, st: d.m.live, seq: d.seq}
+	d.state.touched, d.snaps.current = true, true // a snapshot would be of the newer version
+	if err := again.apply(d.seq+1, env); err != nil {
+		return err
+	}
+	d.m.live = again.st
+	return d.addRecord(env, false)
+}
+
+// carryState adds a record that holds the whole state.
+func (d carrier) carryState(env *record.Envelope) error {
+	k, r := d.m.kind, d.r
+	st, enc, err := d.stateOf(d.seq+1, env.Version, env.Payload)
+	if err != nil {
+		return err
+	}
+	if r.Unsummed && r.Key != "" {
+		if d.key.sum, err = keySum(replacedName, enc); err != nil {
+			return err
+		}
+	}
+	if env.Reason == "" { // no database has written it
+		return d.replace(reasonSaved, enc)
+	}
+	if !k.upcasts(env.Version) {
+		env.Payload = enc
+	} else {
+		d.snaps.current = true
+	}
+	if env.Reason == reasonRestored && d.h.Deleted && d.h.Life > 0 {
+		d.h.Life--
+	}
+	if env.Revision, env.RevisionName = r.Revision, r.RevisionName; r.Revision != 0 {
+		d.h.Revision, d.h.RevisionName = r.Revision, r.RevisionName
+		d.snaps.revised = k.strategy == Versioned
+	}
+	gap := len(d.h.Gaps) > 0 && d.h.Gaps[len(d.h.Gaps)-1].To == d.seq
+	if err := d.addState(env, st, enc, false); err != nil || !gap || k.upcasts(env.Version) {
+		return err
+	}
+	return d.snapshot(reasonRestored, nil) // no replay comes over the gap
+}
+
+// stateOf returns a stored state of a version, and its encoding by this program.
+func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
+	k := d.m.kind
+	up := upcaster{kind: k, id: d.m.id}
+	if enc, err = up.state(seq, version, stored); err == nil {
+		st, err = k.decode(enc)
+	}
+	if err == nil {
+		enc, err = k.encode(k.value(st))
+	}
+	if err == nil {
+		err = d.checkStateSize(enc)
+	}
+	return st, enc, err
+}
+
+// startFrom lets the machine begin with another state than that of New.
+func (d carrier) startFrom(version uint64) error {
+	m, k, r := d.m, d.m.kind, d.r
+	if d.seq != 0 {
+		return errors.New("only a new machine has a first state")
+	}
+	st, enc, err := d.stateOf(0, version, r.First)
+	if err != nil {
+		return err
+	}
+	if d.h.Phase, err = k.phaseOf(k.value(st)); err != nil {
+		return err
+	}
+	stored := enc
+	if k.upcasts(version) {
+		stored, d.h.Phase = r.First, r.From
+	}
+	d.state.touched, m.live, m.encoded = true, st, encodedState{state: enc}
+	if k.strategy.keepsEvents() {
+		s := newSnapshot(m, 0, version, &record.Head{Phase: d.h.Phase, Created: d.now, Updated: d.now}, stored)
+		s.Time, s.Reason, s.Pinned = d.now, "base", true
+		m.snaps, d.snaps.based = &snapshots.Index{}, true
+		d.addSnapshot(s)
+	}
+	return nil
+}
+
+// startAt lets the log of a machine begin with a state. The machine has no records, only states from before.
+func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
+	m, k := d.m, d.m.kind
+	if m.seq != d.h.Base {
+		return fmt.Errorf("%w: the machine has records already", ErrConflict)
+	}
+	if s.Version == 0 {
+		s.Version = k.packed
+	}
+	st, enc, err := d.stateOf(seq, s.Version, s.State)
+	if err != nil {
+		return err
+	}
+	if err := k.valid(k.value(st)); err != nil && !s.Deleted {
+		return fmt.Errorf("the state is not valid: %w", err)
+	}
+	if !k.upcasts(s.Version) {
+		s.State = enc
+		if s.Phase, err = k.phaseOf(k.value(st)); err != nil {
+			return err
+		}
+	}
+	if m.seq == 0 {
+		m.snaps = &snapshots.Index{}
+	}
+	d.state.touched, m.live, d.seq, m.encoded, m.keys = true, st, seq, encodedState{state: enc, seq: seq}, nil
+	for _, key := range s.Keys {
+		m.keys = appendKey(m.keys, knownKey{Key: key})
+	}
+	d.h = record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated, Base: seq, Snapshot: seq, SnapshotTime: s.Time,
+		Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life}
+	if err := sumHead(d.draft, enc); err != nil {
+		return err
+	}
+	made := newSnapshot(m, seq, s.Version, &d.h, s.State)
+	made.Time, made.Reason, made.Tags, made.Keys, made.Saved, made.Pinned = s.Time, s.Reason, s.Tags, s.Keys, s.Saved, k.strategy.keepsEvents()
+	d.now, d.snaps.based, d.snaps.current = s.Time, true, true
+	d.addSnapshot(made)
+	return nil
+}
+
+// carrySnapshot stores a snapshot of the newest record.
+func (d carrier) carrySnapshot(s *record.Snapshot) error {
+	d.now = s.Time
+	if s.State == nil {
+		return d.snapshot(s.Reason, s.Tags)
+	}
+	d.stateSnapshot(s.Version, s.State, s.Reason, s.Tags)
+	return nil
+}
