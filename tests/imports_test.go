@@ -54,6 +54,10 @@ var rules = []rule{
 	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keystore", root + "/mirror", root + "/project"}},
 	{"internal/compat/write", []string{root, root + "/internal/compat"}},
 	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},
+	{"internal/swarm", []string{
+		root, root + "/archive", root + "/backup", root + "/cli", root + "/encryption", root + "/engine", root + "/engine/memory", root + "/keystore",
+		root + "/mirror", root + "/project", root + "/report", root + "/salvage", root + "/view", root + "/internal/format", root + "/internal/long", bbolt,
+	}},
 	{"internal/erasure", []string{root + "/engine", root + "/internal/async", root + "/internal/record", root + "/internal/safename", root + "/keystore"}},
 	{"internal/diskrate", []string{bbolt}},
 	{"internal/sealing", []string{root + "/archive", root + "/encryption", root + "/internal/format", root + "/internal/record"}},

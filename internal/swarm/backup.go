@@ -1,0 +1,173 @@
+package swarm
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/salvage"
+)
+
+// A moment is a state of the database that a backup can restore.
+type moment struct {
+	model            model
+	version          int
+	naming           naming
+	purged, redacted int           // the lengths of the fields of world with these names
+	file             string        // written by BackupFile; empty for the continuous backup
+	at               backup.Moment // in the continuous backup
+}
+
+func (w *world) present() moment {
+	return moment{
+		model: maps.Clone(w.Model), version: w.Version, naming: w.Naming,
+		purged: len(w.purged), redacted: len(w.redacted),
+	}
+}
+
+func (w *world) backupPath() string { return w.file(fmt.Sprintf("copy-%d.db", w.Tick)) }
+
+func (w *world) opBackupFile(name) {
+	m := w.present()
+	m.file = w.backupPath()
+	w.log("BackupFile: moment %d", len(w.moments))
+	_, err := w.db.BackupFile(ctx, m.file)
+	w.must("BackupFile", err)
+	w.awaitAcks()
+	w.moments = append(w.moments, m)
+	w.use("backupfile")
+	if w.chance(2) {
+		w.log("check the copy")
+		w.inCopy(m.file, w.options(), w.checkStored)
+	}
+}
+
+// opMoment remembers a moment of the continuous backup: a time, or the position of a new record.
+func (w *world) opMoment(n name) {
+	w.flush()
+	w.eventually("the continuous backup has no full copy", func() error {
+		if s := w.db.Stats().Continuous; s.Incomplete {
+			return fmt.Errorf("%+v", s)
+		}
+		return nil
+	})
+	var at backup.Moment
+	if w.chance(2) {
+		at.Pos = w.write(w.newAppend(n, move{Name: "add"}, true)).Pos
+	} else {
+		at.Time = distinctTime()
+	}
+	m := w.present()
+	m.at = at
+	w.log("moment %d: %v", len(w.moments), at)
+	w.moments = append(w.moments, m)
+}
+
+// distinctTime returns a real time that is later than that of every earlier change, and earlier
+// than that of every later one. The backup stamps changes with the real clock, in microseconds.
+func distinctTime() time.Time {
+	next := func() time.Time {
+		for start := time.Now().UnixMicro(); ; {
+			if now := time.Now(); now.UnixMicro() > start {
+				return now
+			}
+		}
+	}
+	defer next()
+	return next()
+}
+
+// opRestore continues from an earlier moment, or from the end of the continuous backup.
+func (w *world) opRestore(name) {
+	i := w.rng.IntN(1000) % (len(w.moments) + 1)
+	if i == len(w.moments) && !w.on("continuous") {
+		return
+	}
+	w.close()
+	w.log("restore moment %d", i)
+	m := w.present()
+	if i < len(w.moments) {
+		m, w.moments = w.moments[i], w.moments[:i+1]
+	}
+	w.must("remove the file", os.Remove(w.path()))
+	if m.file != "" {
+		w.copyFile(m.file, w.path())
+	} else {
+		w.restoreContinuous(m.at)
+	}
+	w.use("restore")
+	w.Model, w.Version, w.Naming = maps.Clone(m.model), max(w.Version, m.version), m.naming
+	w.Restored, w.observers.projectedPos = true, 0
+
+	// What Purge and Redact have removed from the key store and the archive does not come back.
+	var erased []name
+	for _, n := range w.Model.names() {
+		purged := slices.Contains(w.purged[m.purged:], n)
+		if purged && w.on("erasable") {
+			erased = append(erased, n)
+			delete(w.Model, n)
+		} else if purged || slices.Contains(w.redacted[m.redacted:], n) {
+			w.Model[n] = w.Model[n].clone()
+			w.Model[n].FloorUnknown = true
+		}
+	}
+	w.moveClock(1)
+	if erased == nil {
+		w.open()
+	} else {
+		w.open(warnErased)
+	}
+	for _, n := range erased {
+		w.log("  %v is purged again", n)
+		w.must("Purge after a restore", w.stores[n.Kind].Purge(ctx, n.ID))
+		w.purged = append(w.purged, n)
+	}
+	w.checkAll()
+}
+
+func (w *world) copyFile(from, to string) {
+	b, err := os.ReadFile(from)
+	w.must("copy a file", err)
+	w.must("copy a file", os.WriteFile(to, b, 0o600))
+}
+
+// restoreContinuous restores a moment of the timeline that the database is on.
+func (w *world) restoreContinuous(at backup.Moment) {
+	target := backup.Dir(w.file("backup/games.db"))
+	checked, err := backup.Check(ctx, target)
+	w.must("backup.Check", err)
+	w.same("backup.Check: problems", "", []backup.Problem{}, checked.Problems)
+	generations, err := backup.List(ctx, target)
+	w.must("backup.List", err)
+	at.Generation = generations[len(generations)-1].Name
+	_, err = backup.Restore(ctx, target, w.path(), at, w.keys())
+	w.must("backup.Restore", err)
+	w.use("continuous")
+}
+
+func (w *world) opSalvage(name) {
+	w.close()
+	w.salvage()
+	w.open()
+	w.checkAll()
+}
+
+// salvage replaces the closed file by a salvaged copy, which must lack nothing.
+func (w *world) salvage() {
+	if len(w.Model) == 0 {
+		return
+	}
+	w.log("salvage")
+	to := w.file("salvaged.db")
+	o := &salvage.Options{Encryption: w.keys(), KeyStore: w.keyStore()}
+	rep, err := salvage.File(ctx, w.path(), to, o)
+	w.must("salvage", err)
+	if rep.Lost > 0 || rep.Nameless > 0 || rep.DamagedMachines > 0 {
+		w.fail("salvage loses records", "%+v", rep)
+	}
+	w.must("salvage", os.Rename(to, w.path()))
+	w.use("salvage")
+}

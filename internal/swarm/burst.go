@@ -1,0 +1,504 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A burst is a set of calls that several goroutines make at the same time on one or two games:
+// writes, reads and maintenance, while timers fire and retention may run in the background. It
+// passes if the calls are linearizable: there must be an order of them, consistent with real time,
+// in which the model predicts the result of every call and the final state of the games.
+//
+// Compaction is not part of that order, because it does not change a game's history. Instead, a
+// call may report that records are gone if a compaction in the burst could have removed them, and
+// the base of each log is checked at the end.
+type burst struct {
+	w       *world
+	games   []name
+	before  model
+	threads [][]*call
+
+	redacts  bool            // the burst contains a Redact
+	migrates bool            // the burst contains a Migrate
+	purges   map[name]bool   // the games for which it contains a Purge
+	compacts map[name]uint64 // the highest seq up to which it may compact each game
+	floor    map[name]uint64 // the lowest base that each game may have afterwards
+}
+
+// A call is one call of a burst.
+type call struct {
+	what    string
+	feature string       // is exercised if the call succeeds
+	run     func() error // runs concurrently, and stores any other result for the effects
+	finish  func() error // optional; runs after all calls have returned
+
+	// Each effect happens atomically at some point during the call. It changes w.Model and reports
+	// whether the result of the call is the one that the model predicts there.
+	effects []func() bool
+
+	start, end int64 // in logical time
+	err        error
+}
+
+func (w *world) opBurst(n name) {
+	w.flush()
+	b := &burst{
+		w: w, games: []name{n}, before: maps.Clone(w.Model),
+		purges: map[name]bool{}, compacts: map[name]uint64{}, floor: map[name]uint64{},
+	}
+	if other := w.randomGame(); w.chance(2) && other != n {
+		b.games = append(b.games, other)
+	}
+	for range 1 + w.rng.IntN(3) {
+		b.threads = append(b.threads, []*call{b.maintenance()})
+	}
+	for range 2 + w.rng.IntN(2) {
+		var thread []*call
+		for range 1 + w.rng.IntN(3) {
+			thread = append(thread, b.player())
+		}
+		b.threads = append(b.threads, thread)
+	}
+	w.rng.Shuffle(len(b.threads), func(i, j int) {
+		b.threads[i], b.threads[j] = b.threads[j], b.threads[i]
+	})
+
+	w.log("a burst on %v:", b.games)
+	w.observers.bursts.Add(1)
+	if w.sometimes("timers", 2) {
+		w.log("  the clock jumps ahead")
+		w.moveClock(timerSpan)
+	}
+	calls := b.run()
+	b.check(calls)
+	w.observers.bursts.Add(1)
+}
+
+// run makes the calls and returns them in the order in which they started.
+func (b *burst) run() []*call {
+	w := b.w
+	var clock atomic.Int64
+	var threads sync.WaitGroup
+	gate := make(chan struct{})
+	for _, thread := range b.threads {
+		threads.Go(func() {
+			<-gate
+			for _, c := range thread {
+				runtime.Gosched()
+				c.start = clock.Add(1)
+				c.err = c.run()
+				c.end = clock.Add(1)
+			}
+		})
+	}
+	close(gate)
+	threads.Wait()
+	w.must("Flush", w.db.Flush(ctx))
+
+	calls := slices.Concat(b.threads...)
+	slices.SortFunc(calls, func(a, b *call) int { return int(a.start - b.start) })
+	for i, c := range calls {
+		if c.finish != nil && c.err == nil {
+			c.err = c.finish()
+		}
+		w.log("  [%d,%d] %s: error %v", c.start, c.end, c.what, c.err)
+		if i > 0 && c.start < calls[i-1].end {
+			w.use("concurrent")
+		}
+		if c.err == nil && c.feature != "" {
+			w.use(c.feature)
+		}
+	}
+	return calls
+}
+
+// check finds the order of the calls, and brings the model to the state after them.
+func (b *burst) check(calls []*call) {
+	w := b.w
+	seen := map[name]sighting{}
+	for _, n := range b.games {
+		w.eventually("a timer does not fire", func() error {
+			if st, err := w.stores[n.Kind].load(n.ID); err == nil && st.Value.due(w.Clock) {
+				return fmt.Errorf("%v is at %d", n, st.Seq)
+			}
+			return nil
+		})
+		seen[n] = w.sight(n)
+		w.log("  %v ends with %v", n, seen[n])
+	}
+	if stuck, ok := w.linearize(calls, b.games, seen); !ok {
+		if stuck == nil {
+			w.fail("concurrent calls leave an impossible state", "%v", seen)
+		}
+		kind := fmt.Sprintf("no order explains a concurrent %s with %s", firstWord(stuck.what), class(stuck.err))
+		w.fail(kind, "%s: error %v", stuck.what, stuck.err)
+	}
+	if w.on("background") {
+		w.awaitPasses(0)
+	}
+	for _, n := range b.games {
+		if m := w.Model[n]; m != nil && !w.snapshotOnly(n) {
+			low := max(m.Base, b.floor[n])
+			if b.purges[n] {
+				low = m.Base
+			}
+			w.readBase(n, low, max(m.Base, b.mayCompact(n)))
+		}
+	}
+	w.settle()
+	for _, n := range b.games {
+		w.checkGame(n)
+	}
+}
+
+// mayCompact returns the highest seq up to which the burst may have removed records of a game.
+func (b *burst) mayCompact(n name) uint64 {
+	if b.w.on("background") {
+		return ^uint64(0)
+	}
+	return b.compacts[n]
+}
+
+// player returns a random write or read.
+func (b *burst) player() *call {
+	w := b.w
+	n, wait := pick(w.rng, b.games), !w.sometimes("go", 3)
+	switch r := w.rng.IntN(12); {
+	case r < 2:
+		return b.load(n)
+	case r < 5:
+		return b.write(w.newUpdate(n, b.steps(n), wait))
+	case r < 7 && w.on("across"):
+		games := slices.Clone(b.games)
+		if w.chance(2) {
+			slices.Reverse(games) // two transactions may then wait for each other
+		}
+		return b.transaction(w.newTransaction(games, b.steps))
+	case r == 7 && w.on("delete"):
+		return b.write(w.newDelete(n))
+	}
+	return b.write(w.newAppend(n, w.randomMove(), wait))
+}
+
+// steps returns random steps whose results the model can predict afterwards. That excludes RevertTo
+// to a seq, which depends on the snapshots of the moment. It also excludes an undo next to a
+// Redact, which would have to list the undo's record before that exists.
+func (b *burst) steps(n name) []step {
+	return slices.DeleteFunc(b.w.randomSteps(n), func(s step) bool {
+		return s.what == "revert" || b.redacts && (s.what == "undo" || s.what == "redo")
+	})
+}
+
+// lostUndo reports whether a compaction may explain the error of a callback.
+func (b *burst) lostUndo(n name, cb *callback, err error) bool {
+	undoes := cb != nil && slices.ContainsFunc(cb.steps, func(s step) bool {
+		return s.what == "undo" || s.what == "redo"
+	})
+	return undoes && b.mayCompact(n) > 0 && isAny(err, sp.ErrNoPoint, sp.ErrCompacted)
+}
+
+func (b *burst) write(wr *write) *call {
+	w, n := b.w, wr.game
+	wr.options = w.randomOptions(n)
+	c := &call{what: wr.String()}
+	var head sp.Head
+	var ack *sp.Ack
+	c.run = func() (err error) {
+		if wr.call != nil {
+			head, err = wr.call(wr.options.list()...)
+		} else {
+			ack = wr.goCall(wr.options.list()...)
+		}
+		return err
+	}
+	c.finish = func() (err error) {
+		if ack != nil {
+			head, err = ack.Wait(ctx)
+		}
+		c.what += fmt.Sprint(" = seq ", head.Seq)
+		return err
+	}
+	c.effects = append(c.effects, func() bool {
+		if b.lostUndo(n, wr.callback, c.err) {
+			return true
+		}
+		want := w.predict(wr)
+		if cb := wr.callback; cb != nil && cb.saw != nil && !cb.saw.equal(want.saw) {
+			return false
+		}
+		if want.err != nil || c.err != nil {
+			return sameError(want.err, c.err)
+		}
+		if want.draft != nil {
+			w.Model[n] = want.draft.machine
+		}
+		return head.Seq == want.seq && head.Repeated == want.repeated
+	})
+	return c
+}
+
+func (b *burst) transaction(t *transaction) *call {
+	w := b.w
+	c := &call{what: t.String(), run: func() error { return t.run(w.db, w.stores) }}
+	c.effects = append(c.effects, func() bool {
+		for i, n := range t.games {
+			if b.lostUndo(n, t.callbacks[i], c.err) {
+				return true
+			}
+		}
+		drafts, want := w.predictTransaction(t)
+		for _, d := range drafts {
+			if t.callbacks[slices.Index(t.games, d.name)].seq != d.seq() {
+				return false
+			}
+			w.Model[d.name] = d.machine
+		}
+		return sameError(want, c.err)
+	})
+	return c
+}
+
+func (b *burst) load(n name) *call {
+	w := b.w
+	c := &call{what: fmt.Sprint("Load ", n)}
+	var st sp.State[game]
+	c.run = func() (err error) {
+		st, err = w.stores[n.Kind].load(n.ID)
+		return err
+	}
+	c.finish = func() error {
+		c.what += fmt.Sprint(" = seq ", st.Seq)
+		return nil
+	}
+	c.effects = append(c.effects, func() bool {
+		m := w.Model[n]
+		return sameError(m.missing(), c.err) &&
+			(c.err != nil || st.Seq == m.seq() && st.Value.equal(m.last().State))
+	})
+	return c
+}
+
+// maintenance returns a random maintenance call among those whose feature is on.
+func (b *burst) maintenance() *call {
+	w := b.w
+	n := pick(w.rng, b.games)
+	choices := []struct {
+		feature string
+		new     func(name) *call
+	}{
+		{"compact", b.compact}, {"redact", b.redact}, {"rebuild", b.rebuild}, {"migrate", b.migrate},
+		{"purge", b.purge}, {"snapshots", b.snapshot}, {"vacuum", b.vacuum}, {"backupfile", b.backup},
+	}
+	for _, i := range w.rng.Perm(len(choices))[:4] {
+		if choice := choices[i]; w.on(choice.feature) {
+			if c := choice.new(n); c != nil {
+				return c
+			}
+		}
+	}
+	return b.verify(n)
+}
+
+// erasing reports whether err comes from reading a game whose key a concurrent Purge has deleted.
+func (b *burst) erasing(n name, err error) bool {
+	return b.purges[n] && b.w.on("erasable") && errors.Is(err, keystore.ErrNoKey)
+}
+
+func (b *burst) verify(n name) *call {
+	w := b.w
+	c := &call{what: fmt.Sprint("Verify ", n), run: func() error { return verify(w.stores[n.Kind], n.ID) }}
+	c.effects = append(c.effects, func() bool {
+		if w.Model[n] == nil {
+			return sameError(sp.ErrNotFound, c.err)
+		}
+		return c.err == nil || b.erasing(n, c.err)
+	})
+	return c
+}
+
+func (b *burst) compact(n name) *call {
+	w, old, seq := b.w, b.before[n], b.w.randomSeq(n)
+	b.compacts[n] = max(b.compacts[n], seq)
+	c := &call{what: fmt.Sprintf("Compact %v to %d", n, seq)}
+	c.run = func() error {
+		_, err := w.stores[n.Kind].Compact(ctx, n.ID, sp.AtSeq(seq))
+		return err
+	}
+	c.finish = func() error {
+		if seq <= old.seq() && old != nil {
+			b.floor[n] = max(b.floor[n], w.compactedTo(old, seq))
+		}
+		return nil
+	}
+	c.effects = append(c.effects, func() bool {
+		newer := errors.Is(c.err, sp.ErrNewer) && old != nil && old.hasNewer(w.Version, old.Base)
+		return newer || b.erasing(n, c.err) || sameError(w.compactError(n, seq), c.err)
+	})
+	return c
+}
+
+func (b *burst) redact(n name) *call {
+	w := b.w
+	red := w.planRedaction(n, pick(w.rng, players))
+	if red == nil || b.redacts { // a second one would have to be planned on the result of the first
+		return nil
+	}
+	if _, err := w.afterRedaction(n, red); err != nil {
+		return nil
+	}
+	b.redacts, w.redacted = true, append(w.redacted, n)
+	c := &call{what: fmt.Sprint(red, " ", n), feature: "redact"}
+	c.run = func() error { return red.run(w.stores[n.Kind], n.ID) }
+	c.effects = append(c.effects, func() bool {
+		if errors.Is(c.err, sp.ErrCompacted) {
+			return b.mayCompact(n) >= red.seqs[0]
+		}
+		m, want := w.afterRedaction(n, red)
+		if want == nil {
+			w.Model[n] = m
+		}
+		return sameError(want, c.err)
+	})
+	return c
+}
+
+func (b *burst) rebuild(n name) *call {
+	w := b.w
+	c := &call{what: fmt.Sprint("Rebuild ", n), feature: "rebuild"}
+	var rep *report.Rebuild
+	c.run = func() (err error) {
+		rep, err = w.stores[n.Kind].Rebuild(ctx, n.ID, sp.RebuildOptions{})
+		return err
+	}
+	c.effects = append(c.effects, func() bool {
+		return b.erasing(n, c.err) || w.rebuildResult(n, w.Model[n], rep, c.err) == nil
+	})
+	return c
+}
+
+func (b *burst) migrate(n name) *call {
+	w := b.w
+	if b.migrates {
+		return nil
+	}
+	b.migrates = true
+	upgrade := func(g name) {
+		d := w.draft(g)
+		if d.migrateUp(); d.seq() > d.stored {
+			w.Model[g] = d.finish("")
+		}
+	}
+	c := &call{what: fmt.Sprint("Migrate kind ", n.Kind)}
+	c.run = func() error { return migrateStore(w.stores[n.Kind], sp.MigrateOptions{}) }
+	c.finish = func() error {
+		for _, g := range w.Model.names() {
+			if g.Kind == n.Kind && !slices.Contains(b.games, g) {
+				upgrade(g)
+			}
+		}
+		return nil
+	}
+	for _, g := range b.games {
+		if g.Kind == n.Kind {
+			c.effects = append(c.effects, func() bool {
+				upgrade(g)
+				return c.err == nil
+			})
+		}
+	}
+	return c
+}
+
+func (b *burst) purge(n name) *call {
+	w := b.w
+	b.purges[n], w.purged = true, append(w.purged, n)
+	c := &call{what: fmt.Sprint("Purge ", n), feature: "purge"}
+	c.run = func() error { return w.stores[n.Kind].Purge(ctx, n.ID) }
+	c.effects = append(c.effects, func() bool {
+		if w.Model[n] == nil {
+			return sameError(sp.ErrNotFound, c.err)
+		}
+		delete(w.Model, n)
+		return c.err == nil
+	})
+	return c
+}
+
+func (b *burst) snapshot(n name) *call {
+	w, tag := b.w, b.w.chance(2)
+	c := &call{what: fmt.Sprintf("Snapshot %v with tag %t", n, tag), feature: "snapshots"}
+	var info sp.SnapshotInfo
+	c.run = func() (err error) {
+		info, err = w.stores[n.Kind].Snapshot(ctx, n.ID, snapshotOptions(tag)...)
+		return err
+	}
+	c.effects = append(c.effects, func() bool {
+		m, want := w.afterSnapshot(n, tag)
+		if want != nil || c.err != nil {
+			return sameError(want, c.err)
+		}
+		w.Model[n] = m
+		return info.Seq == m.seq()
+	})
+	return c
+}
+
+func (b *burst) vacuum(name) *call {
+	c := &call{what: "Vacuum", feature: "vacuum", run: func() error { return vacuum(b.w.db) }}
+	c.effects = append(c.effects, func() bool { return c.err == nil })
+	return c
+}
+
+// backup returns a BackupFile, whose copy must show the games at one moment of the burst.
+func (b *burst) backup(name) *call {
+	w := b.w
+	path := w.file(fmt.Sprintf("burst-%d-%d.db", w.Tick, len(b.threads)))
+	c := &call{what: "BackupFile", feature: "backupfile"}
+	c.run = func() error {
+		_, err := w.db.BackupFile(ctx, path)
+		return err
+	}
+	seen := map[name]sighting{}
+	c.finish = func() error {
+		w.inCopy(path, w.options(warnErased), func() {
+			for _, n := range b.games {
+				if b.purges[n] && w.on("erasable") {
+					continue // its key is gone
+				}
+				if seen[n] = w.sight(n); seen[n].seq > 0 {
+					w.must("Verify in a concurrent backup", verify(w.stores[n.Kind], n.ID))
+				}
+			}
+		})
+		c.what += fmt.Sprint(" = ", seen)
+		return os.Remove(path)
+	}
+	shows := func(games ...name) func() bool {
+		return func() bool {
+			return c.err == nil && !slices.ContainsFunc(games, func(n name) bool {
+				s, ok := seen[n]
+				return ok && !s.shows(w.Model[n])
+			})
+		}
+	}
+	if !slices.ContainsFunc(b.games, w.snapshotOnly) {
+		c.effects = append(c.effects, shows(b.games...))
+		return c
+	}
+	// Under SnapshotOnly, a write of Go may become durable after later writes to other games.
+	for _, n := range b.games {
+		c.effects = append(c.effects, shows(n))
+	}
+	return c
+}

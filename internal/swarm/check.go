@@ -1,0 +1,318 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// checkAll compares everything that can be observed with the model.
+func (w *world) checkAll() {
+	w.flush()
+	w.log("check everything")
+	w.checkStored()
+	w.checkObservers()
+}
+
+// checkStored compares everything in the database with the model.
+func (w *world) checkStored() {
+	if w.chance(2) { // the first List builds an index, which may then meet cold or cached games
+		w.checkLists()
+	}
+	for _, n := range w.Model.names() {
+		w.checkGame(n)
+	}
+	w.checkLists()
+	w.checkQueries()
+
+	rep, err := w.db.RecoverAll(ctx, sp.RecoverAllOptions{DryRun: true})
+	w.must("RecoverAll", err)
+	w.same("RecoverAll: healthy games", rep, len(w.Model), rep.Healthy)
+	kinds, err := w.db.Kinds(ctx)
+	w.must("Kinds", err)
+	games := 0
+	for _, k := range kinds {
+		games += int(k.Machines + k.Deleted)
+	}
+	w.same("Kinds: number of games", kinds, len(w.Model), games)
+	// A run makes many calls that must fail, so the rates of failures say nothing.
+	rates := []string{"failed_reads", "failed_writes", "failed_recoveries"}
+	for _, r := range w.db.Health().Reasons {
+		if !slices.Contains(rates, r.What) {
+			w.fail("Health: "+r.What, "%s", r.Text)
+		}
+	}
+}
+
+func (w *world) opLook(n name) {
+	w.log("look at %v", n)
+	w.checkGame(n)
+}
+
+// checkGame compares everything that can be read of one game.
+func (w *world) checkGame(n name) {
+	m := w.Model[n]
+	if m == nil {
+		w.checkLatest(n)
+		w.checkPoint("AtSeq", n, sp.AtSeq(0), 0)
+		w.checkEvents(n, sp.EventRange{})
+		return
+	}
+	if w.chance(2) { // the other reads may find the game in the cache or not
+		w.checkLatest(n)
+	}
+	for seq := m.First; seq <= m.seq()+1; seq++ {
+		w.checkPoint("AtSeq", n, sp.AtSeq(seq), seq)
+	}
+	rep, err := w.stores[n.Kind].Verify(ctx, n.ID)
+	w.must("Verify", err)
+	if len(rep.Divergences) > 0 {
+		w.fail("Verify finds differences", "%v: %v", n, rep.Divergences)
+	}
+	w.same("Verify: head", n, m.seq(), rep.Head)
+	w.same("Snapshots: tags", n, slices.Compact(slices.Sorted(slices.Values(m.Tagged))),
+		taggedSeqs(w.snapshots(n)))
+
+	for range 3 {
+		w.checkTime(n, pick(w.rng, m.Records).Time-w.rng.Int64N(2))
+	}
+	w.checkEvents(n, sp.EventRange{Newest: w.chance(2)})
+	w.checkEvents(n, sp.EventRange{
+		After: w.rng.Uint64N(m.seq() + 1), To: w.rng.Uint64N(m.seq() + 2),
+		Newest: w.chance(2), Limit: w.rng.IntN(4),
+	})
+	if !w.snapshotOnly(n) {
+		w.checkNamedPoints(n)
+		w.checkStates(n)
+	}
+	w.checkLatest(n)
+}
+
+// verify calls Verify and turns any differences into an error.
+func verify(s store, id string) error {
+	rep, err := s.Verify(ctx, id)
+	if err == nil && len(rep.Divergences) > 0 {
+		err = fmt.Errorf("differences in %s: %v", id, rep.Divergences)
+	}
+	return err
+}
+
+func (w *world) checkLatest(n name) {
+	m, what, read := w.Model[n], "Load", w.stores[n.Kind].load
+	if w.chance(3) {
+		what, read = "View", w.stores[n.Kind].view
+	}
+	st, err := read(n.ID)
+	if w.expect(what, m.missing(), err); err == nil {
+		w.sameState(what, n, m.seq(), st)
+	}
+}
+
+// checkPoint compares the state at a point with the state after record seq.
+func (w *world) checkPoint(what string, n name, p sp.Point, seq uint64) {
+	want := w.reach(n, seq)
+	st, err := w.stores[n.Kind].at(n.ID, p)
+	if err != nil {
+		err = fmt.Errorf("record %d: %w", seq, err)
+	}
+	if w.expect(what, want, err); err == nil {
+		w.sameState(what, n, seq, st)
+	}
+}
+
+// checkNamedPoints checks the points for undo, redo and revisions.
+func (w *world) checkNamedPoints(n name) {
+	m := w.Model[n]
+	checkStack := func(what string, p sp.Point, stack []uint64) {
+		if seq, want := m.top(stack); want == nil {
+			w.checkPoint(what, n, p, seq)
+		} else {
+			_, err := w.stores[n.Kind].at(n.ID, p)
+			w.expect(what, want, err)
+		}
+	}
+	checkStack("BeforeLast", sp.BeforeLast(), m.last().Undo)
+	checkStack("BeforeUndo", sp.BeforeUndo(), m.last().Redo)
+	for seq := m.First + 1; seq <= m.seq(); seq++ {
+		switch r := m.record(seq); {
+		case !r.Saved:
+		case seq >= m.Base:
+			w.checkPoint("AtRevision", n, sp.AtRevision(r.Revision), seq)
+		default:
+			if st, err := w.stores[n.Kind].at(n.ID, sp.AtRevision(r.Revision)); err == nil {
+				w.sameState("AtRevision", n, seq, st)
+			} else if !w.unreadable(n, seq, err) {
+				w.expect("AtRevision before the base", sp.ErrCompacted, err)
+			}
+		}
+	}
+}
+
+// unreadable reports whether err says truthfully why the state at seq cannot be returned.
+func (w *world) unreadable(n name, seq uint64, err error) bool {
+	m := w.Model[n]
+	return errors.Is(err, sp.ErrDeleted) && m.record(seq).Deleted ||
+		errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.First)
+}
+
+// checkTime checks AtTime. The times of the records need not ascend.
+func (w *world) checkTime(n name, t int64) {
+	m, p := w.Model[n], sp.AtTime(time.UnixMicro(t))
+	seq, found := m.seqAtTime(t)
+	if found && seq >= m.Base && (seq == m.seq() || !w.snapshotOnly(n)) {
+		w.checkPoint("AtTime", n, p, seq)
+		return
+	}
+	st, err := w.stores[n.Kind].at(n.ID, p)
+	switch beforeCreation := t < m.Records[0].Time; {
+	case found && err == nil:
+		w.sameState("AtTime", n, seq, st)
+	case found && w.unreadable(n, seq, err):
+	case !found || w.snapshotOnly(n) || beforeCreation && !errors.Is(err, sp.ErrCompacted):
+		w.expect("AtTime without a state", sp.ErrNoPoint, err)
+	default:
+		w.expect("AtTime before the base", sp.ErrCompacted, err)
+	}
+}
+
+func (w *world) checkEvents(n name, r sp.EventRange) {
+	m := w.Model[n]
+	if m == nil || w.snapshotOnly(n) && m.Base == m.seq() {
+		want, got := sp.ErrUnsupported, error(nil)
+		if m == nil {
+			want = sp.ErrNotFound
+		}
+		for _, got = range w.stores[n.Kind].events(n.ID, r) {
+			break
+		}
+		w.expect("Events", want, got)
+		return
+	}
+	var want, got []uint64
+	for seq := max(m.Base, r.After) + 1; seq <= m.seq() && (r.To == 0 || seq <= r.To); seq++ {
+		want = append(want, seq)
+	}
+	if r.Newest {
+		slices.Reverse(want)
+	}
+	if r.Limit > 0 {
+		want = want[:min(len(want), r.Limit)]
+	}
+	for e, err := range w.stores[n.Kind].events(n.ID, r) {
+		got = append(got, e.Seq)
+		if e.Seq <= m.Base || e.Seq > m.seq() {
+			w.must("Events", err)
+			break
+		}
+		rec, where := m.record(e.Seq), m.place(n, e.Seq)
+		if rec.Version > w.Version {
+			w.expect("Events", sp.ErrNewer, err)
+			continue
+		}
+		w.must("Events", err)
+		w.sameMeta("Events", n, &e.Meta)
+		switch {
+		case rec.Name == "_replaced" && e.state == nil:
+			w.fail("Events: a record has no state", "%v", where)
+		case rec.Name == "_replaced":
+			w.sameGame("Events: state", where, rec.State, *e.state)
+		case rec.Name == "move" && (rec.Move.Name != "idle" || w.Version == 1):
+			w.same("Events: event", where, &rec.Move, e.move)
+		}
+	}
+	w.same("Events: seqs", fmt.Sprintf("%v, %+v", n, r), want, got)
+}
+
+// checkStates checks DB.States from a random record on.
+func (w *world) checkStates(n name) {
+	m := w.Model[n]
+	seq := m.Base + w.rng.Uint64N(m.seq()-m.Base+1)
+	for st, err := range w.db.States(ctx, w.kindName(n.Kind), n.ID, sp.AtSeq(seq)) {
+		if seq <= m.seq() && m.record(seq).Version > w.Version && isAny(err, sp.ErrNewer, sp.ErrDeleted) {
+			return
+		}
+		if w.expect("States", w.reach(n, seq), err); err != nil {
+			return
+		}
+		core, _ := st.Value["Core"].(map[string]any)
+		w.same("States", n, []any{seq, m.record(seq).State.Core.Trail}, []any{st.Seq, core["Trail"]})
+		seq++
+	}
+	w.same("States: end", n, m.seq()+1, seq)
+}
+
+// sameGame compares a state with the model's, and remembers a die that it sees for the first time.
+func (w *world) sameGame(what string, where any, want, got game) {
+	if roll := got.Core.Roll; roll != "" && roll == want.Core.Roll {
+		if w.Dice[roll] == 0 {
+			w.Dice[roll] = got.Core.Die
+			w.tell(note{Roll: roll, Die: got.Core.Die})
+		}
+		want.Core.Die = w.Dice[roll]
+	}
+	if !want.equal(got) || want.Core.Die != got.Core.Die {
+		w.same(what, where, want, got)
+	}
+}
+
+// sameState compares a state and its head with record seq.
+func (w *world) sameState(what string, n name, seq uint64, st sp.State[game]) {
+	type head struct {
+		Seq, Revision uint64
+		Phase         string
+		Deleted       bool
+		Time          int64
+		Version       int
+	}
+	m := w.Model[n]
+	r := m.record(seq)
+	want := head{seq, r.Revision, w.phase(w.Version, r.State.Core.Stage), r.Deleted, r.Time, r.Version}
+	got := head{st.Seq, st.Revision, st.Phase, st.Deleted, st.Updated.UnixMicro(), int(st.Version.Major)}
+	if seq == m.First { // no record is there to have a time and a version
+		want.Time, want.Version = got.Time, got.Version
+	}
+	w.sameGame(what+": state", m.place(n, seq), r.State, st.Value)
+	if want != got {
+		w.same(what+": head", n, want, got)
+	}
+}
+
+// sameMeta compares the metadata of a record with the model's.
+func (w *world) sameMeta(what string, n name, meta *sp.Meta) {
+	type fields struct {
+		Name, Reason, Actor, Key, Phase string
+		Time                            int64
+		Version                         int
+		Revision                        uint64
+		Timer                           bool
+	}
+	m := w.Model[n]
+	r, where := m.record(meta.Seq), m.place(n, meta.Seq)
+	want := fields{
+		r.Name, r.Reason, r.Actor, r.Key, w.phase(r.Version, r.State.Core.Stage),
+		r.Time, r.Version, 0, r.Timer,
+	}
+	got := fields{
+		meta.Name, meta.Reason, meta.Actor, meta.Key, meta.To,
+		meta.Time.UnixMicro(), int(meta.Version.Major), meta.Revision, meta.Origin == sp.OriginTimeout,
+	}
+	if r.Saved {
+		want.Revision = r.Revision
+	}
+	if got.Name != "_replaced" {
+		got.Reason = ""
+	}
+	if got.Name != "" && got.Name[0] != '_' { // the callers compare the event itself
+		got.Name = "move"
+	}
+	if want != got {
+		w.same(what+": metadata", where, want, got)
+	}
+	if w.positions[where] == 0 {
+		w.positions[where] = meta.Pos
+	}
+	w.same(what+": position", where, w.positions[where], meta.Pos)
+}

@@ -1,0 +1,129 @@
+package swarm
+
+import (
+	"errors"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+func (m *machine) withBaseUnknown() *machine {
+	m = m.clone()
+	m.BaseUnknown = true
+	return m
+}
+
+// intendNewBase must be called before a call that may move the start of a game's log.
+func (w *world) intendNewBase(n name) {
+	w.tell(note{Maybe: &n, Machine: w.Model[n].withBaseUnknown()})
+}
+
+// readBase asks the database where the log of a game starts, which must be between low and high,
+// and stores that in the model. It reports whether the base has moved.
+func (w *world) readBase(n name, low, high uint64) bool {
+	all := w.snapshots(n)
+	i := slices.IndexFunc(all, func(s sp.SnapshotInfo) bool { return s.Base })
+	if i < 0 {
+		w.fail("Snapshots: there is no base", "%v: %+v", n, all)
+	}
+	base := all[i].Seq
+	if base < low || base > high {
+		w.fail("the log starts at the wrong record", "%v: want %d to %d, got %d", n, low, high, base)
+	}
+	m := w.Model[n].clone()
+	moved := m.Base != base
+	if moved {
+		w.log("  the log of %v starts after %d", n, base)
+	}
+	m.setBase(base)
+	m.BaseUnknown = false
+	if !w.on("archive") {
+		m.Floor = base
+	}
+	w.commit(n, m)
+	return moved
+}
+
+// compactError returns the error of a Compact to seq.
+func (w *world) compactError(n name, seq uint64) error {
+	switch m := w.Model[n]; {
+	case w.snapshotOnly(n):
+		return sp.ErrUnsupported
+	case m == nil:
+		return sp.ErrNotFound
+	case seq > m.seq():
+		return sp.ErrNoPoint
+	}
+	return nil
+}
+
+// compactedTo returns the lowest base that a successful Compact to seq may leave.
+func (w *world) compactedTo(m *machine, seq uint64) uint64 {
+	if seq > m.Base && m.record(seq).Version == w.Version {
+		return seq
+	}
+	return m.Base // a state of another version becomes the base only if it has a snapshot
+}
+
+func (w *world) opCompact(n name) {
+	m, seq := w.Model[n], w.randomSeq(n)
+	want := w.compactError(n, seq)
+	w.log("Compact %v to %d: error %v", n, seq, want)
+	if want == nil {
+		w.intendNewBase(n)
+	}
+	rep, err := w.stores[n.Kind].Compact(ctx, n.ID, sp.AtSeq(seq))
+	if want == nil && errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.Base) {
+		w.readBase(n, m.Base, m.Base) // the program cannot verify records of a newer version
+		return
+	}
+	if w.expect("Compact", want, err); err != nil {
+		return
+	}
+	if w.readBase(n, w.compactedTo(m, seq), max(seq, m.Base)) {
+		w.use("compact")
+	}
+	base := w.Model[n].Base
+	w.same("Compact: base in the report", n, base, rep.Base)
+	if m.Leftover == 0 {
+		w.same("Compact: records in the report", n, base-m.Base, rep.Records)
+	}
+}
+
+func (w *world) opUnarchive(n name) {
+	for _, other := range w.Model.names() {
+		if m := w.Model[other]; m.Base > m.Floor && w.chance(2) {
+			n = other
+		}
+	}
+	m := w.Model[n]
+	w.log("Unarchive %v", n)
+	if m != nil {
+		w.intendNewBase(n)
+	}
+	rep, err := w.stores[n.Kind].Unarchive(ctx, n.ID)
+	w.retention.spared[n] = true
+	switch {
+	case m == nil:
+		w.expect("Unarchive", sp.ErrNotFound, err)
+		return
+	case m.FloorUnknown:
+		if !errors.Is(err, sp.ErrNotFound) {
+			w.must("Unarchive", err)
+		}
+		w.readBase(n, m.First, m.Base)
+	case m.Base == m.Floor && m.Base > 0:
+		w.expect("Unarchive", sp.ErrNotFound, err)
+		w.readBase(n, m.Base, m.Base)
+	default:
+		w.must("Unarchive", err)
+		w.readBase(n, m.Floor, m.Floor)
+	}
+	if base := w.Model[n].Base; base < m.Base {
+		w.same("Unarchive: base in the report", n, base, rep.Base)
+		if m.Leftover == 0 {
+			w.same("Unarchive: records in the report", n, m.Base-base, rep.Records)
+		}
+		w.use("archive")
+	}
+}

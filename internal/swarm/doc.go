@@ -1,0 +1,42 @@
+// Package swarm tests that features of savepoint which work alone also work together.
+//
+// Each seed switches on a random subset of the features, runs random operations through the public
+// API, and compares everything that can be observed with a model. The model shares no code with
+// the library: it keeps every record of every game together with the state after it. Leaving most
+// features out of a run lets the remaining ones interact far more often than they would in a
+// uniform mix; the technique is known as swarm testing.
+//
+// A run that fails is shrunk to fewer features and operations, and is reported with the command
+// that repeats it. The other seeds continue, and failures of the same kind are grouped. A seed
+// determines the operations but not the scheduling of goroutines or the moment of a kill, so a
+// race may need -count to show again.
+//
+// # Running
+//
+// [Run] is the entry point. This package calls it for the file and the memory engine, and the
+// module engine/postgres calls it with an [Engine]. SAVEPOINT_LONG and SAVEPOINT_SEED choose the
+// seeds, as described in package long. Flags override them and narrow a run:
+//
+//	SAVEPOINT_SEED=new go test ./internal/swarm -v -timeout 1h -swarm.seeds 2000
+//	go test ./internal/swarm -swarm.seeds 200 -swarm.with kill,redact -swarm.without export
+//
+// With -v, the test lists how many runs exercised each feature, and the pairs that never met.
+//
+// # Adding a feature
+//
+//  1. Add it to the table in feature.go. Name the features that it needs, and where it can run.
+//  2. If it is an option, set it in setup.options or program.kind. If it is a call, write a method
+//     of world and add it to the table in operation.go. Draw every random choice from world.rng, so
+//     that a list of operations still means the same after some have been removed.
+//  3. Predict the result from the documented contract before you make the call. To change a game,
+//     build its next version with a draft and pass that to world.change or world.write, which also
+//     record the states in which a kill may leave the game.
+//  4. If the feature adds something to read, compare it in check.go. If it may run concurrently
+//     with writes, add it to burst.go as well.
+//  5. Call world.use at the point where the feature has had an effect. The test fails if the seeds
+//     of CI never get there.
+//  6. Plant a bug in the feature, and check that -swarm.with finds it.
+//
+// When the library and the model disagree, the documentation decides which one is wrong. Do not
+// make the swarm avoid a bug: fix it, and use -swarm.without until then.
+package swarm

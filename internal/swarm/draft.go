@@ -1,0 +1,243 @@
+package swarm
+
+import (
+	"fmt"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// A step is one thing that the callback of an Update does.
+type step struct {
+	what  string // move, save, delete, undo, redo, revert or refuse
+	move  move
+	state game
+	seq   uint64
+}
+
+func (s step) String() string {
+	switch s.what {
+	case "move":
+		return fmt.Sprint(s.move)
+	case "revert":
+		return fmt.Sprint("revert to ", s.seq)
+	}
+	return s.what
+}
+
+// A draft is a write to a copy of one game of the model. Its methods return the error that the
+// library must return.
+type draft struct {
+	*machine
+	w          *world
+	name       name
+	stored     uint64 // the seq before the write
+	actor, key string
+}
+
+// draft starts a write to a game.
+func (w *world) draft(n name) *draft { return w.draftOn(n, w.Model[n]) }
+
+func (w *world) draftOn(n name, m *machine) *draft {
+	d := &draft{w: w, name: n, stored: m.seq()}
+	if m != nil {
+		d.machine = m.clone()
+	} else {
+		first := record{Version: w.Version, Time: w.Clock, State: newGame()}
+		d.machine = &machine{Records: []record{first}}
+	}
+	return d
+}
+
+// added returns the records that the draft has added.
+func (d *draft) added() []record { return d.Records[max(d.stored, d.First)+1-d.First:] }
+
+// finish completes the draft and returns the game after it. content is what a retry with the same
+// key has to repeat.
+func (d *draft) finish(content string) *machine {
+	added := d.added()
+	for i := range added {
+		added[i].Content, added[i].KeyLife = content, d.last().Life
+		if content == deleteContent {
+			added[i].KeyLife--
+		}
+	}
+	if d.w.snapshotOnly(d.name) {
+		d.setBase(d.seq())
+		d.Floor = d.Base
+	}
+	return d.machine
+}
+
+// add adds a record that changes nothing, and returns it.
+func (d *draft) add(name, reason string) *record {
+	p := d.last()
+	d.Records = append(d.Records, record{
+		Name: name, Reason: reason, Actor: d.actor, Key: d.key,
+		Version: d.w.Version, Time: d.w.Clock, Tick: d.w.Tick,
+		State: p.State, Deleted: p.Deleted && name != "_replaced", Life: p.Life,
+		Revision: p.Revision, Mark: p.Mark, Undo: p.Undo, Redo: p.Redo,
+	})
+	return d.last()
+}
+
+// upgrade adds the record that precedes the first write of a newer version to a live game.
+func (d *draft) upgrade() {
+	if p := d.last(); p.Version < d.w.Version && !p.Deleted {
+		r := d.add("_replaced", "migrated")
+		r.Actor, r.Key = "", ""
+	}
+}
+
+// current returns the state that the next move starts from.
+func (d *draft) current() game {
+	if d.last().Deleted {
+		return newGame()
+	}
+	return d.last().State
+}
+
+func (d *draft) steps(steps []step) error {
+	for _, s := range steps {
+		var err error
+		switch s.what {
+		case "move":
+			err = d.move(s.move)
+		case "save":
+			err = d.save(s.state)
+		case "delete":
+			err = d.delete()
+		case "refuse":
+			err = errRule
+		default:
+			err = d.revert(s)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *draft) move(mv move) error {
+	d.upgrade()
+	before := d.current()
+	if d.last().Deleted {
+		r := d.add("_replaced", "created")
+		r.State, r.Undo, r.Redo = before, nil, nil
+	}
+	if err := mv.check(&before.Core); err != nil {
+		return err
+	}
+	after, err := before.after(mv, d.seq()+1, d.w.Clock)
+	if err != nil {
+		return err
+	}
+	if err := allowed(before, after); err != nil {
+		return err
+	}
+	r := d.add("move", "")
+	r.Move, r.State, r.Undo, r.Redo = mv, after, push(r.Undo, d.seq()-1), nil
+	return nil
+}
+
+func (d *draft) save(g game) error {
+	d.upgrade()
+	if err := allowed(d.current(), g); err != nil {
+		return err
+	}
+	r := d.add("_replaced", "saved")
+	r.State, r.Undo, r.Redo = g, push(r.Undo, d.seq()-1), nil
+	if d.w.Strategies[d.name.Kind] == sp.Versioned {
+		r.Revision, r.Saved = r.Revision+1, true
+	}
+	return nil
+}
+
+func (d *draft) delete() error {
+	if err := d.missing(); err != nil {
+		return err
+	}
+	d.upgrade()
+	r := d.add("_deleted", "")
+	r.Deleted, r.Life, r.Undo, r.Redo = true, r.Life+1, nil, nil
+	return nil
+}
+
+func (d *draft) mark(seq uint64) error {
+	if err := d.missing(); err != nil {
+		return err
+	}
+	if seq == 0 || seq > d.seq() {
+		return sp.ErrNoPoint
+	}
+	d.upgrade()
+	d.add("_marked", "").Mark = seq
+	return nil
+}
+
+// revert is an undo, a redo, or a RevertTo to a seq.
+func (d *draft) revert(s step) (err error) {
+	if d.stored == 0 {
+		return sp.ErrNotFound
+	}
+	to, redo := s.seq, d.last().Redo
+	switch s.what {
+	case "undo":
+		to, err = d.top(d.last().Undo)
+	case "redo":
+		to, err = d.top(redo)
+	}
+	if err != nil {
+		return err
+	}
+	// The records of this write belong to no point yet, so an undo or a redo can reach one of them
+	// only if a stored record has the same state.
+	source := to
+	for s.what != "revert" && source > d.stored {
+		switch r := d.record(source); {
+		case r.Reason == "restored":
+			source = r.From
+		case r.Reason == "migrated" || r.Name == "_marked":
+			source--
+		default:
+			return sp.ErrNoPoint
+		}
+	}
+	if err := d.w.reach(d.name, source); err != nil {
+		return err
+	}
+	d.upgrade()
+	switch r := d.restore(to); s.what {
+	case "undo":
+		r.Redo = push(redo, d.seq()-1)
+	case "redo":
+		r.Redo = d.record(to).Redo
+	}
+	return nil
+}
+
+// restore adds a record with the state after record seq.
+func (d *draft) restore(seq uint64) *record {
+	deleted, from := d.last().Deleted, *d.record(seq)
+	r := d.add("_replaced", "restored")
+	r.From, r.State, r.Undo, r.Redo = seq, from.State, from.Undo, nil
+	if deleted {
+		r.Life--
+	}
+	return r
+}
+
+// allowed returns the error of Kind.Legal or Kind.Validate for a change of state.
+func allowed(from, to game) error {
+	if a, b := from.Core.Stage, to.Core.Stage; a != b && b != (a+1)%3 {
+		return sp.ErrIllegal
+	}
+	if to.Gold < 0 {
+		return errRule
+	}
+	return nil
+}
+
+// push returns a stack with one more entry. It never shares new entries with the old stack.
+func push(stack []uint64, seq uint64) []uint64 { return append(slices.Clip(stack), seq) }

@@ -1,0 +1,151 @@
+package swarm
+
+import (
+	"fmt"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+func (w *world) opPurge(n name) {
+	var want error
+	if w.Model[n] == nil {
+		want = sp.ErrNotFound
+	}
+	w.purged = append(w.purged, n)
+	if w.change("Purge", n, nil, want, func() error { return w.stores[n.Kind].Purge(ctx, n.ID) }) {
+		w.use("purge", "vacuumatpurge")
+	}
+}
+
+func (w *world) opVacuum(name) {
+	w.log("Vacuum")
+	w.must("Vacuum", vacuum(w.db))
+	w.use("vacuum")
+}
+
+func vacuum(db *sp.DB) error {
+	_, err := db.Vacuum(ctx)
+	return err
+}
+
+// A redaction removes a player from the log of a game. It also shortens the timers that the player
+// has set, so that it changes more than text.
+type redaction struct {
+	who    string
+	seqs   []uint64 // the records that change
+	result *machine // the game as it was planned, after the change
+}
+
+// planRedaction returns nil if the log does not mention the player.
+func (w *world) planRedaction(n name, who string) *redaction {
+	old := w.Model[n]
+	if old == nil {
+		return nil
+	}
+	m := old.clone()
+	red := &redaction{who: who, result: m}
+	for seq := m.Base + 1; seq <= m.seq(); seq++ {
+		r, was := m.record(seq), old.record(seq)
+		if r.Move.Who == who {
+			r.Move.Who = anonymous
+		}
+		if r.Actor == who {
+			if r.Actor = ""; r.Move.Name == "arm" {
+				r.Move.N /= 100
+			}
+		}
+		switch {
+		case r.Reason == "restored" && r.From >= m.Base:
+			r.State = m.record(r.From).State
+		case r.Reason == "saved" && slices.Contains(r.State.Core.Players, who):
+			r.State.Core.Players = []string{anonymous}
+		default:
+			m.replay(seq)
+		}
+		stateChanged := r.Name == "_replaced" && !r.State.equal(was.State)
+		if r.Actor == was.Actor && r.Move == was.Move && !stateChanged {
+			continue
+		}
+		red.seqs = append(red.seqs, seq)
+		if r.Content != "" && r.Name == "move" {
+			r.Content = moveContent(r.Version, r.Move)
+		} else if r.Content != "" && r.Reason == "saved" {
+			r.Content = stateContent(r.Version, r.State)
+		}
+	}
+	if red.seqs == nil {
+		return nil
+	}
+	return red
+}
+
+// replay computes the state after record seq again, unless the record holds a state of its own.
+func (m *machine) replay(seq uint64) {
+	r, before := m.record(seq), m.record(seq-1)
+	switch {
+	case r.Name == "move":
+		r.State, _ = before.State.after(r.Move, seq, r.Time) // it succeeded the first time
+	case r.Name != "_replaced":
+		r.State = before.State
+	}
+}
+
+// afterRedaction returns the game after a redaction. The game may have grown since the redaction
+// was planned, or may have been purged and created again.
+func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
+	old := w.Model[n]
+	switch {
+	case w.snapshotOnly(n):
+		return nil, sp.ErrUnsupported
+	case old == nil:
+		return nil, sp.ErrNotFound
+	case red.seqs[len(red.seqs)-1] > old.seq():
+		return nil, sp.ErrNoPoint
+	case old.record(old.Base).Version > w.Version:
+		return nil, sp.ErrNewer
+	case old.hasOther(w.Version, old.Base+1):
+		return nil, sp.ErrUnsupported
+	}
+	m := old.clone()
+	if m.Records[0].Time == red.result.Records[0].Time {
+		copy(m.Records, red.result.Records)
+		for seq := red.result.seq() + 1; seq <= m.seq(); seq++ {
+			m.replay(seq)
+		}
+	}
+	m.untag(func(seq uint64) bool { return seq >= red.seqs[0] })
+	return m, nil
+}
+
+func (red *redaction) run(s store, id string) error {
+	return s.redact(id, red.seqs, func(e *entry) {
+		r := red.result.record(e.Seq)
+		if r.Time != e.Time.UnixMicro() {
+			return // the record belongs to a new game with the same ID
+		}
+		e.Actor = r.Actor
+		if e.move != nil {
+			*e.move = r.Move
+		} else if e.state != nil {
+			die := e.state.Core.Die
+			*e.state = r.State
+			e.state.Core.Die = die
+		}
+	})
+}
+
+func (red *redaction) String() string { return fmt.Sprintf("Redact %s in %v of", red.who, red.seqs) }
+
+func (w *world) opRedact(n name) {
+	red := w.planRedaction(n, pick(w.rng, players))
+	if red == nil {
+		return
+	}
+	m, want := w.afterRedaction(n, red)
+	w.redacted = append(w.redacted, n)
+	w.tell(note{Redacted: &n})
+	if w.change(red.String(), n, m, want, func() error { return red.run(w.stores[n.Kind], n.ID) }) {
+		w.use("redact", "vacuumatpurge")
+	}
+}

@@ -1,0 +1,91 @@
+package swarm
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli"
+)
+
+// opExport continues with a new database, into which an export of the old one is imported.
+func (w *world) opExport(name) {
+	if len(w.Model) == 0 {
+		return
+	}
+	w.close()
+	w.log("export and import")
+	exported := w.command(nil, "export")
+	w.Dir += "i"
+	w.prepareDir()
+	w.command(exported, "import")
+	if w.chance(2) {
+		w.log("import again")
+		w.command(exported, "import")
+	}
+	if w.chance(2) {
+		w.log("export again")
+		w.sameExport(exported, w.command(nil, "export"))
+	}
+	for n, m := range w.Model {
+		m = m.clone()
+		m.Floor, m.FloorUnknown = m.Base, m.BaseUnknown // the new database has an empty archive
+		w.Model[n] = m
+	}
+	if w.Naming != firstName {
+		w.Naming = importedName
+	}
+	w.moments, w.positions, w.Imported = nil, map[place]uint64{}, w.Tick
+	w.observers.projectedPos = 0
+	w.moveClock(1)
+	w.use("export")
+	w.open()
+	w.checkAll()
+}
+
+// specifics matches the parts of a message that differ from run to run.
+var specifics = regexp.MustCompile(`"[^"]*"|\S*/\S*|[\d\s]+`)
+
+// command runs a subcommand of the command-line tool on the closed file and returns its output.
+func (w *world) command(stdin []byte, subcommand string) []byte {
+	o := w.options()
+	o.Backup, o.RetainEvery = backup.Options{}, -1
+	options := []cli.Option{cli.Options(o)}
+	for k := range w.Strategies {
+		options = append(options, programs[w.Version].cliKind(w.setup, k))
+	}
+	var stdout, stderr bytes.Buffer
+	args := []string{subcommand, w.path()}
+	if code := cli.Run(ctx, args, bytes.NewReader(stdin), &stdout, &stderr, options...); code != 0 {
+		text := stderr.String()
+		last := specifics.ReplaceAllString(text[max(0, strings.LastIndex(text, "savepoint")):], " ")
+		w.fail(fmt.Sprintf("%s: exit status %d: %.70s", subcommand, code, last), "%s", text)
+	}
+	return stdout.Bytes()
+}
+
+var positionField = regexp.MustCompile(`,"pos":\d+`)
+
+// sameExport compares the lines of two exports that describe games. An import assigns new
+// positions, and hidden IDs are exported in no particular order.
+func (w *world) sameExport(first, second []byte) {
+	count := map[string]int{}
+	for i, export := range [][]byte{first, second} {
+		for line := range strings.Lines(string(export)) {
+			if strings.Contains(line, `"seq":`) {
+				count[positionField.ReplaceAllString(line, "")] += 1 - 2*i
+			}
+		}
+	}
+	var differences []string
+	for line, n := range count {
+		if n != 0 {
+			differences = append(differences, fmt.Sprintf("%+d %.600s", -n, line))
+		}
+	}
+	if differences != nil {
+		w.fail("an import exports differently", "\n%s", strings.Join(differences, ""))
+	}
+}

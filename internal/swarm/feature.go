@@ -1,0 +1,188 @@
+package swarm
+
+import (
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"math/rand/v2"
+	"slices"
+)
+
+// A feature is something that a run can switch on: an option, or a group of operations.
+type feature struct {
+	name    string
+	percent int      // how many of the seeds switch it on, provided that they have what it needs
+	needs   []string // features without which it is off; they come earlier in the table
+	scope   scope
+}
+
+// A scope says on which storage a feature can run.
+type scope int
+
+const (
+	anywhere   scope = iota
+	fileOnly         // the library supports it only for a database in a file
+	durable          // the storage must outlive the process
+	builtIn          // not with Config.Engine
+	engineOnly       // only with Config.Engine
+)
+
+var features = []feature{
+	// Storage.
+	{"memory", 8, nil, builtIn},
+	{"shared", 40, nil, engineOnly},
+	{"nojournal", 25, nil, fileOnly},
+	{"uncompressed", 20, nil, fileOnly},
+	{"smallcache", 45, nil, anywhere},
+	{"smallqueue", 15, nil, anywhere},
+	{"encryption", 35, nil, fileOnly},
+	{"hideids", 35, []string{"encryption"}, fileOnly},
+	{"erasable", 30, nil, anywhere},
+	{"mirrors", 30, nil, anywhere},
+
+	// Strategies. A run has one kind for each that is on.
+	{"hybrid", 50, nil, anywhere},
+	{"event_sourced", 35, nil, anywhere},
+	{"snapshot_only", 30, nil, anywhere},
+	{"versioned", 35, nil, anywhere},
+
+	// Writes.
+	{"go", 50, nil, anywhere},
+	{"keys", 50, nil, anywhere},
+	{"ifseq", 40, nil, anywhere},
+	{"across", 40, nil, anywhere},
+	{"rand", 50, nil, anywhere},
+	{"big", 15, nil, anywhere},
+	{"save", 50, nil, anywhere},
+	{"undo", 50, nil, anywhere},
+	{"fork", 50, nil, anywhere},
+	{"delete", 50, nil, anywhere},
+	{"timers", 35, nil, anywhere},
+	{"clockback", 30, nil, anywhere},
+	{"concurrent", 40, nil, anywhere},
+
+	// Reads.
+	{"labels", 50, nil, anywhere},
+	{"feed", 50, nil, anywhere},
+	{"watch", 25, nil, anywhere},
+	{"project", 25, nil, anywhere},
+	{"readers", 20, nil, anywhere},
+
+	// Maintenance.
+	{"snapshots", 45, nil, anywhere},
+	{"recover", 50, nil, anywhere},
+	{"rebuild", 35, nil, anywhere},
+	{"purge", 40, nil, anywhere},
+	{"redact", 45, nil, anywhere},
+	{"compact", 50, nil, anywhere},
+	{"archive", 50, nil, anywhere},
+	{"retention", 35, nil, anywhere},
+	{"background", 45, []string{"retention"}, anywhere},
+	{"vacuum", 30, nil, fileOnly},
+	{"vacuumatpurge", 20, []string{"purge"}, fileOnly},
+
+	// Restarts and deployments.
+	{"reopen", 70, nil, anywhere},
+	{"rename", 30, []string{"reopen"}, anywhere},
+	{"restrategy", 35, []string{"reopen"}, anywhere},
+	{"migrate", 50, nil, anywhere},
+	{"version3", 50, []string{"migrate"}, anywhere},
+	{"newphases", 40, []string{"migrate"}, anywhere},
+	{"rollback", 60, []string{"migrate"}, anywhere},
+	{"takeback", 50, []string{"rollback"}, anywhere},
+
+	// Failures and the ways back from them.
+	{"kill", 35, nil, durable},
+	{"corrupt", 60, []string{"mirrors"}, fileOnly},
+	{"continuous", 25, nil, fileOnly},
+	{"backupfile", 30, nil, fileOnly},
+	{"restore", 60, nil, fileOnly},
+	{"export", 35, nil, fileOnly},
+	{"salvage", 25, nil, fileOnly},
+}
+
+// findFeature returns the feature with a name.
+func findFeature(name string) (feature, error) {
+	i := slices.IndexFunc(features, func(f feature) bool { return f.name == name })
+	if i < 0 {
+		return feature{}, fmt.Errorf("unknown feature %q", name)
+	}
+	return features[i], nil
+}
+
+// mustFeature is like findFeature, for names in the code of this package.
+func mustFeature(name string) feature {
+	f, err := findFeature(name)
+	if err != nil {
+		panic(err)
+	}
+	return f
+}
+
+// runsOn reports whether the feature is available with an external engine, with the memory engine,
+// or, if both are false, with a file.
+func (f feature) runsOn(external, memory bool) bool {
+	switch f.scope {
+	case fileOnly:
+		return !external && !memory
+	case durable:
+		return !memory
+	case builtIn:
+		return !external
+	case engineOnly:
+		return external
+	}
+	return true
+}
+
+// A featureSet holds the names of features.
+type featureSet map[string]bool
+
+// drawFeatures returns the features of a seed. Each has a random source of its own, so that a new
+// entry in the table does not change which of the others a seed has.
+func drawFeatures(seed uint64, external bool, with, without []string) featureSet {
+	on := featureSet{}
+	for _, f := range features {
+		h := fnv.New64a()
+		h.Write([]byte(f.name))
+		if rand.New(rand.NewPCG(seed, h.Sum64())).IntN(100) < f.percent {
+			on[f.name] = true
+		}
+	}
+	for _, name := range with {
+		on.require(name)
+	}
+	for _, name := range without {
+		delete(on, name)
+	}
+	for _, f := range features {
+		if !f.runsOn(external, on["memory"]) {
+			delete(on, f.name)
+		}
+	}
+	on.prune()
+	return on
+}
+
+// require switches on a feature and everything that it needs.
+func (s featureSet) require(name string) {
+	f := mustFeature(name)
+	s[name] = true
+	if !f.runsOn(false, true) {
+		delete(s, "memory")
+	}
+	for _, need := range f.needs {
+		s.require(need)
+	}
+}
+
+// prune switches off the features that lack one that they need.
+func (s featureSet) prune() {
+	for _, f := range features {
+		if slices.ContainsFunc(f.needs, func(need string) bool { return !s[need] }) {
+			delete(s, f.name)
+		}
+	}
+}
+
+func (s featureSet) sorted() []string { return slices.Sorted(maps.Keys(s)) }

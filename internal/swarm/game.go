@@ -1,0 +1,116 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// game is the state of the game under test, as the model and version 1 of the program have it.
+type game struct {
+	Core core
+	Gold int64
+}
+
+// core is the part of the state that all versions of the program share.
+type core struct {
+	Stage    int64 // 0, 1 or stageOver; see setup.phase
+	Players  []string
+	Counts   map[string]int64 // moves by name; Apply changes it in place, which exposes aliasing
+	Trail    int64            // a hash of the seqs and times of all moves that led here
+	Roll     string           // identifies the latest roll
+	Die      int64            // what Meta.Rand returned for it
+	Deadline int64            // of the timer, in Unix microseconds; 0 means none
+	Padding  string
+}
+
+const stageOver = 2
+
+// newGame returns the state before the first move.
+func newGame() game { return game{Gold: 1} }
+
+// A move is an event of any version.
+type move struct {
+	Name string // join, stage, roll, arm, timeout, pad, fail, add or idle
+	N    int64
+	Who  string
+}
+
+// anonymous replaces the name of a player in a redaction.
+const anonymous = "gone"
+
+var (
+	players = []string{"ann", "bob", "cyd", "dee"}
+	errRule = errors.New("against the rules")
+)
+
+func (mv move) check(c *core) error {
+	if mv.Name == "join" && mv.Who != anonymous && slices.Contains(c.Players, mv.Who) {
+		return errRule
+	}
+	return nil
+}
+
+// play applies the move to everything but the gold and the die. A move that fails has already
+// changed the state, and the library has to undo that.
+func (mv move) play(c *core, seq uint64, at int64) error {
+	c.Trail = (c.Trail*31 + int64(seq)*7 + at) % 1_000_000_007
+	if c.Counts == nil {
+		c.Counts = map[string]int64{}
+	}
+	c.Counts[mv.Name]++
+	switch mv.Name {
+	case "join":
+		c.Players = append(slices.Clone(c.Players[max(0, len(c.Players)-2):]), mv.Who)
+	case "stage":
+		c.Stage = mv.N
+	case "roll":
+		c.Roll = fmt.Sprintf("%d/%d/%d", mv.N, seq, at)
+	case "arm":
+		c.Deadline = at + mv.N
+	case "timeout":
+		c.Deadline = 0
+	case "pad":
+		c.Padding = padding(mv.N)
+	case "fail":
+		return errRule
+	}
+	return nil
+}
+
+// after returns the state after a move, without changing g.
+func (g game) after(mv move, seq uint64, at int64) (game, error) {
+	switch mv.Name {
+	case "idle":
+		return g, nil
+	case "add":
+		g.Gold += mv.N
+	}
+	g.Core.Counts = maps.Clone(g.Core.Counts)
+	err := mv.play(&g.Core, seq, at)
+	return g, err
+}
+
+// due reports whether the timer of the state has run out.
+func (g game) due(now int64) bool {
+	return g.Core.Deadline != 0 && g.Core.Deadline <= now && g.Core.Stage != stageOver
+}
+
+// equal compares two states, except for the die, which the model cannot predict.
+func (g game) equal(other game) bool {
+	a, b := g.Core, other.Core
+	return g.Gold == other.Gold && a.Stage == b.Stage && a.Trail == b.Trail && a.Roll == b.Roll &&
+		a.Deadline == b.Deadline && a.Padding == b.Padding &&
+		slices.Equal(a.Players, b.Players) && maps.Equal(a.Counts, b.Counts)
+}
+
+// padding returns about n bytes of text that compresses poorly.
+func padding(n int64) string {
+	var b strings.Builder
+	for x := n; int64(b.Len()) < n; x = (x*1103515245 + 12345) % (1 << 31) {
+		fmt.Fprintf(&b, "%x ", x)
+	}
+	return b.String()
+}

@@ -1,0 +1,151 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// reach returns the error of reading a game at a seq.
+//
+// Before the base of the log, that depends on which untagged snapshots are still kept, which the
+// model does not track. There reach asks the database, and accepts only the errors that say that
+// the state is gone.
+func (w *world) reach(n name, seq uint64) error {
+	m := w.Model[n]
+	switch {
+	case m == nil:
+		return sp.ErrNotFound
+	case seq > m.seq():
+		return sp.ErrNoPoint
+	}
+	if seq < m.Base && !m.tagged(seq) {
+		gone := sp.ErrCompacted
+		if w.snapshotOnly(n) {
+			gone = sp.ErrNoPoint
+		}
+		_, err := w.stores[n.Kind].at(n.ID, sp.AtSeq(seq))
+		if seq < m.First || errors.Is(err, gone) {
+			return gone
+		}
+		if errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.First) {
+			return sp.ErrNewer // the nearest snapshot that is kept belongs to a newer version
+		}
+	}
+	switch r := m.record(seq); {
+	case r.Deleted && seq == m.seq():
+		return sp.ErrDeleted
+	case r.Deleted && r.Version > w.Version: // both errors are true
+		if _, err := w.stores[n.Kind].at(n.ID, sp.AtSeq(seq)); errors.Is(err, sp.ErrDeleted) {
+			return sp.ErrDeleted
+		}
+		return sp.ErrNewer
+	case r.Version > w.Version:
+		return sp.ErrNewer
+	case r.Deleted:
+		return sp.ErrDeleted
+	}
+	return nil
+}
+
+func (w *world) opFork(n name) {
+	seq, to := w.randomSeq(n), name{n.Kind, randomID(w.rng)}
+	for _, id := range ids {
+		if free := (name{n.Kind, id}); w.chance(2) && w.Model[free] == nil {
+			to = free
+		}
+	}
+	want := w.reach(n, seq)
+	if want == nil && w.Model[to] != nil {
+		want = sp.ErrConflict
+	}
+	var m *machine
+	if want == nil {
+		from, d := w.Model[n].record(seq), w.draft(to)
+		d.First, d.Floor = seq, seq
+		d.setBase(seq)
+		first := &d.Records[0]
+		first.State, first.Revision, first.Saved = from.State, from.Revision, from.Saved
+		d.add("_replaced", "forked")
+		m = d.finish("")
+	}
+	w.change(fmt.Sprintf("Fork %v at %d to", n, seq), to, m, want, func() error {
+		head, err := w.stores[n.Kind].Fork(ctx, n.ID, sp.AtSeq(seq), to.ID)
+		if err == nil && want == nil {
+			w.same("Fork: seq", to, m.seq(), head.Seq)
+			w.use("fork")
+		}
+		return err
+	})
+}
+
+func (w *world) opRecover(n name) {
+	old, seq, s := w.Model[n], w.randomSeq(n), w.stores[n.Kind]
+	// Partial must make no difference, because the game is intact.
+	o := sp.RecoverOptions{To: sp.AtSeq(seq), Partial: w.chance(2)}
+	var want error
+	switch r := w.rng.IntN(5); {
+	case r == 0 || old == nil:
+		w.log("Recover %v", n)
+		rep, err := s.Recover(ctx, n.ID, sp.RecoverOptions{})
+		if w.expect("Recover", old.missing(), err); err == nil {
+			w.same("Recover: status", n, report.Healthy, rep.Status)
+		}
+		return
+	case r == 1 && old.last().Mark == 0:
+		o, want = sp.RecoverOptions{To: sp.BeforeError()}, sp.ErrNoPoint
+	case r == 1:
+		o.To, seq = sp.BeforeError(), old.last().Mark-1
+	}
+	if want == nil {
+		want = w.reach(n, seq)
+	}
+	var m *machine
+	if want == nil {
+		d := w.draft(n)
+		d.restore(seq)
+		m = d.finish("")
+	}
+	w.change(fmt.Sprintf("Recover to %v, partial %t,", o.To, o.Partial), n, m, want, func() error {
+		rep, err := s.Recover(ctx, n.ID, o)
+		if err == nil && want == nil {
+			w.same("Recover: report", n,
+				[]any{report.Restored, seq, m.seq()}, []any{rep.Status, rep.Seq, rep.Restored})
+			w.use("recover")
+		}
+		return err
+	})
+}
+
+// rebuildResult returns an error unless a Rebuild of game m may have the given result. Apply never
+// changes, so there must be no differences.
+func (w *world) rebuildResult(n name, m *machine, rep *report.Rebuild, err error) error {
+	want := m.missing()
+	switch {
+	case w.snapshotOnly(n):
+		want = sp.ErrUnsupported
+	case m != nil && m.hasNewer(w.Version, m.Base) && errors.Is(err, sp.ErrNewer):
+		return nil // whether it can replay the log depends on what the newer version wrote
+	}
+	if !sameError(want, err) {
+		return fmt.Errorf("want %s, got %s", class(want), class(err))
+	}
+	if err == nil && (len(rep.Differences) > 0 || rep.Rebuilt != 0) {
+		return errors.New("it finds differences")
+	}
+	return nil
+}
+
+func (w *world) opRebuild(n name) {
+	w.log("Rebuild %v", n)
+	rep, err := w.stores[n.Kind].Rebuild(ctx, n.ID, sp.RebuildOptions{})
+	if wrong := w.rebuildResult(n, w.Model[n], rep, err); wrong != nil {
+		w.fail("Rebuild: "+wrong.Error(), "%+v, %v", rep, err)
+	}
+	if err == nil {
+		delete(w.retention.settled, n)
+		w.use("rebuild")
+	}
+}

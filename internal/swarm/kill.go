@@ -1,0 +1,246 @@
+package swarm
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// To test crashes, a child process takes over the database, performs some operations, and kills
+// itself in the middle of one. Before each call it notes the states in which a game may be found,
+// and after the call which one is durable. The parent then checks that:
+//
+//  1. Each game is in a state that the child announced, and has every acknowledged write.
+//  2. A DB.Update is stored for all of its games or for none.
+
+// childVariable is the environment variable that holds the path of a child's assignment.
+const childVariable = "SAVEPOINT_SWARM_CHILD"
+
+// An assignment is what a child process has to do.
+type assignment struct {
+	World    handover
+	Patience time.Duration
+	Ops      []op
+	Fatal    int           // the operation that starts the countdown; if negative, Open does
+	Delay    time.Duration // the length of the countdown
+}
+
+// A note is one line that a child process writes for its parent.
+type note struct {
+	Trace    string          `json:",omitempty"`
+	Used     string          `json:",omitempty"`
+	Clock    int64           `json:",omitempty"`
+	Keys     int             `json:",omitempty"`
+	Maybe    *name           `json:",omitempty"` // the game may be Machine from now on
+	Durable  *name           `json:",omitempty"` // the game is Machine on disk
+	Machine  *machine        `json:",omitempty"`
+	Atomic   map[name]uint64 `json:",omitempty"` // all of the games reach these seqs, or none does
+	Redacted *name           `json:",omitempty"`
+	Roll     string          `json:",omitempty"` // an entry of handover.Dice, with Die
+	Die      int64           `json:",omitempty"`
+	Failure  *failure        `json:",omitempty"`
+	Killed   bool            `json:",omitempty"`
+}
+
+// tell writes a note if this is a child process.
+func (w *world) tell(n note) {
+	if w.notes == nil {
+		return
+	}
+	if err := json.NewEncoder(w.notes).Encode(n); err != nil {
+		panic(err)
+	}
+}
+
+// runChild is the main function of a child process. It does not return.
+func runChild(path string, e *Engine) {
+	var a assignment
+	b, err := os.ReadFile(path)
+	if err = errors.Join(err, json.Unmarshal(b, &a)); err != nil {
+		panic(err)
+	}
+	w := newWorld(environment{engine: e, patience: a.Patience}, a.World)
+	w.Location.Doomed = true
+	if w.notes, err = os.Create(path + ".notes"); err != nil {
+		panic(err)
+	}
+	die := func() {
+		w.tell(note{Killed: true})
+		self, err := os.FindProcess(os.Getpid())
+		if err == nil {
+			err = self.Kill()
+		}
+		if err != nil {
+			panic(err)
+		}
+	}
+	failure := catch(func() {
+		if a.Fatal < 0 {
+			time.AfterFunc(10*a.Delay, die)
+		}
+		w.open()
+		for i, o := range a.Ops {
+			if i == a.Fatal {
+				time.AfterFunc(a.Delay, die)
+			}
+			w.do(o)
+		}
+	})
+	w.tell(note{Failure: failure})
+	die()
+	time.Sleep(time.Hour) // until the signal arrives
+}
+
+// kill hands the first few of ops to a child process, and continues with what that leaves behind.
+// It returns how many operations it has consumed.
+func (w *world) kill(seed uint64, ops []op) int {
+	if !w.on("kill") {
+		return 0
+	}
+	w.rng = rand.New(rand.NewPCG(seed, 2))
+	ops = ops[:min(len(ops), 4+w.rng.IntN(20))]
+	if i := slices.IndexFunc(ops, func(o op) bool { return !o.operation().inChild }); i >= 0 {
+		ops = ops[:i]
+	}
+	w.close()
+	possible, atomic := w.readNotes(w.spawn(assignment{
+		World: w.handover, Patience: w.env.patience, Ops: ops,
+		Fatal: len(ops) - 1 - w.rng.IntN(4), Delay: time.Duration(w.rng.IntN(1500)) * time.Microsecond,
+	}))
+	w.log("kill -9")
+	w.use("kill")
+	w.prepareDir()
+
+	games := slices.SortedFunc(maps.Keys(possible), name.compare)
+	purging := slices.DeleteFunc(slices.Clone(games), func(n name) bool {
+		states := possible[n]
+		return len(states) == 1 || states[len(states)-1] != nil
+	})
+	warnings := []string{warnUnclean}
+	if len(purging) > 0 && w.on("erasable") {
+		warnings = append(warnings, warnErased) // the key is deleted before the game is
+	} else if w.sometimes("salvage", 3) {
+		w.salvage()
+	}
+	w.moveClock(1)
+	w.connect(w.path(), w.options(warnings...))
+	for _, n := range purging { // a caller who gets no answer calls again
+		if err := w.stores[n.Kind].Purge(ctx, n.ID); !errors.Is(err, sp.ErrNotFound) {
+			w.must("Purge after a kill", err)
+		}
+	}
+	for _, n := range games {
+		w.recognize(n, possible[n])
+	}
+	reached := 0
+	for n, seq := range atomic {
+		if w.Model[n].seq() >= seq {
+			reached++
+		}
+	}
+	if reached > 0 && reached < len(atomic) {
+		w.fail("a kill tears a DB.Update", "%v", atomic)
+	}
+	w.start()
+	w.maybeCheckAll()
+	return len(ops)
+}
+
+// spawn runs a child process and returns its notes.
+func (w *world) spawn(a assignment) []byte {
+	path := w.file("assignment")
+	b, err := json.Marshal(a)
+	w.must("write the assignment", errors.Join(err, os.WriteFile(path, b, 0o600)))
+	self, err := os.Executable()
+	w.must("find the test binary", err)
+	limited, cancel := context.WithTimeout(ctx, 3*w.env.patience)
+	defer cancel()
+	cmd := exec.CommandContext(limited, self, "-test.run=^"+regexp.QuoteMeta(w.env.test)+"$")
+	cmd.Env = append(os.Environ(), childVariable+"="+path)
+	out, err := cmd.CombinedOutput()
+	notes, _ := os.ReadFile(path + ".notes") // a missing file fails the next check
+	if len(out) > 0 || !bytes.Contains(notes, []byte(`{"Killed":true}`)) {
+		w.fail("the child process hangs or crashes", "%v\n%s", err, out)
+	}
+	return notes
+}
+
+// readNotes returns the states in which each game may be, oldest first, and the seqs of a
+// DB.Update that was in progress.
+func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic map[name]uint64) {
+	possible = map[name][]*machine{}
+	for n, m := range w.Model {
+		possible[n] = []*machine{m}
+	}
+	for line := range bytes.Lines(notes) {
+		if !bytes.HasSuffix(line, []byte("\n")) {
+			break // the kill has cut it off
+		}
+		var n note
+		w.must("read the notes", json.Unmarshal(line, &n))
+		switch {
+		case n.Failure != nil:
+			panic(*n.Failure)
+		case n.Trace != "":
+			w.log("child: %s", n.Trace)
+		case n.Used != "":
+			w.use(n.Used)
+		case n.Clock != 0:
+			w.Clock, w.Times[n.Clock], atomic = n.Clock, true, nil
+			w.Tick++
+			w.ops.Add(1)
+		case n.Keys != 0:
+			w.Keys = n.Keys
+		case n.Roll != "":
+			w.Dice[n.Roll] = n.Die
+		case n.Atomic != nil:
+			atomic = n.Atomic
+		case n.Redacted != nil:
+			w.redacted = append(w.redacted, *n.Redacted)
+		case n.Durable != nil:
+			possible[*n.Durable] = []*machine{n.Machine}
+		case n.Maybe != nil:
+			if possible[*n.Maybe] == nil {
+				possible[*n.Maybe] = []*machine{nil}
+			}
+			possible[*n.Maybe] = append(possible[*n.Maybe], n.Machine)
+			if n.Machine == nil {
+				w.purged = append(w.purged, *n.Maybe)
+			}
+		}
+	}
+	return possible, atomic
+}
+
+// recognize finds out in which of the possible states a kill has left a game.
+func (w *world) recognize(n name, possible []*machine) {
+	seen := w.sight(n)
+	var seqs []uint64
+	for _, m := range possible {
+		seqs = append(seqs, m.seq())
+	}
+	if len(possible) > 1 {
+		w.log("  %v is at %d, and could be at %v", n, seen.seq, seqs)
+	}
+	for _, m := range slices.Backward(possible) {
+		if !seen.shows(m) {
+			continue
+		}
+		if m != nil && (w.on("background") || m.Leftover > 0) {
+			m = m.withBaseUnknown()
+		}
+		w.Model.set(n, m)
+		return
+	}
+	w.fail("a kill leaves a game in an impossible state", "%v has %v, and could be at %v", n, seen, seqs)
+}

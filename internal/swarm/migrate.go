@@ -1,0 +1,131 @@
+package swarm
+
+import (
+	"errors"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// convert adds the records with which Migrate brings a game to a version.
+func (d *draft) convert(version int) {
+	deleted := d.last().Deleted
+	d.add("_replaced", "migrated").Version = version
+	if deleted {
+		r := d.add("_deleted", "")
+		r.Deleted, r.Version = true, version
+	}
+}
+
+// migrateUp is Migrate to the version of the program.
+func (d *draft) migrateUp() {
+	if d.stored > 0 && d.last().Version < d.w.Version {
+		d.convert(d.w.Version)
+	}
+}
+
+// migrateDown is Migrate to an older version.
+func (d *draft) migrateDown(version int) {
+	if d.last().Version > version {
+		d.convert(version)
+	}
+}
+
+// takeBack is Migrate with Restore and TakeBack. The game returns to its last state under the
+// given version or an older one, and is deleted if it had none.
+func (d *draft) takeBack(version int) {
+	if d.last().Version <= version || d.last().Deleted {
+		return
+	}
+	for _, old := range slices.Backward(d.Records) {
+		if old.Version > version {
+			continue
+		}
+		if old.Deleted {
+			break
+		}
+		r := d.add("_replaced", "migrated")
+		r.Version, r.State, r.Undo, r.Redo = old.Version, old.State, old.Undo, old.Redo
+		return
+	}
+	d.w.must("the model", d.delete())
+}
+
+func (w *world) opMigrate(name) {
+	if w.migrate(sp.MigrateOptions{}, (*draft).migrateUp) {
+		w.use("migrate")
+	}
+}
+
+// migrate calls Migrate for every kind, after a dry run, and reports whether a game has changed.
+func (w *world) migrate(o sp.MigrateOptions, plan func(*draft)) bool {
+	w.flush()
+	w.log("Migrate to %v, restore %t", o.To, o.Restore)
+	changed := model{}
+	for _, n := range w.Model.names() {
+		d := w.draft(n)
+		if plan(d); d.seq() > d.stored {
+			changed[n] = d.finish("")
+			w.intend(n, changed[n])
+		}
+	}
+	dry := o
+	dry.DryRun = true
+	for _, s := range w.stores {
+		w.must("Migrate with DryRun", migrateStore(s, dry))
+		w.must("Migrate", migrateStore(s, o))
+	}
+	for n, m := range changed {
+		w.commit(n, m)
+	}
+	return len(changed) > 0
+}
+
+func migrateStore(s store, o sp.MigrateOptions) error {
+	rep, err := s.Migrate(ctx, o)
+	if err != nil {
+		return err
+	}
+	return errors.Join(rep.Failed...)
+}
+
+// opDeploy replaces the program by another version, which need not be the next one.
+func (w *world) opDeploy(name) {
+	newest := 2
+	if w.on("version3") {
+		newest = 3
+	}
+	to := 1 + (w.Version+w.rng.IntN(2)%(newest-1))%newest
+	if to < w.Version {
+		if !w.on("rollback") {
+			return
+		}
+		w.rollBack(to)
+	}
+	w.close()
+	from := w.Version
+	w.Version = to
+	w.moveClock(1)
+	w.log("version %d starts", to)
+	for _, m := range w.Model {
+		if stage := m.last().State.Core.Stage; w.phase(from, stage) != w.phase(to, stage) {
+			w.use("newphases")
+		}
+	}
+	w.open()
+	w.maybeCheckAll()
+}
+
+// rollBack prepares the games for an older version. Nothing may write to them afterwards.
+func (w *world) rollBack(to int) {
+	w.stopObservers()
+	o := sp.MigrateOptions{To: schemaVersion(to)}
+	if w.sometimes("takeback", 2) {
+		o.Restore, o.TakeBack = true, true
+		if w.migrate(o, func(d *draft) { d.takeBack(to) }) {
+			w.use("rollback", "takeback")
+		}
+	} else if w.migrate(o, func(d *draft) { d.migrateDown(to) }) {
+		w.use("rollback")
+	}
+}

@@ -1,0 +1,179 @@
+package swarm
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// A model holds the games that exist, including deleted ones.
+type model map[name]*machine
+
+func (m model) names() []name { return slices.SortedFunc(maps.Keys(m), name.compare) }
+
+// set stores a game, or removes it if g is nil.
+func (m model) set(n name, g *machine) {
+	if m[n] = g; g == nil {
+		delete(m, n)
+	}
+}
+
+// A name identifies a game by the number of its kind and its ID.
+type name struct {
+	Kind int
+	ID   string
+}
+
+func (n name) String() string               { return fmt.Sprintf("%d/%s", n.Kind, n.ID) }
+func (n name) MarshalText() ([]byte, error) { return []byte(n.String()), nil }
+
+func (n *name) UnmarshalText(b []byte) error {
+	_, err := fmt.Sscanf(string(b), "%d/%s", &n.Kind, &n.ID)
+	return err
+}
+
+func (n name) compare(other name) int {
+	return cmp.Or(n.Kind-other.Kind, cmp.Compare(n.ID, other.ID))
+}
+
+// A machine is the full history of one game, including the records that were compacted. It is not
+// changed once it is in a model, so a model can be copied cheaply. A nil machine does not exist.
+type machine struct {
+	First   uint64   // the seq at which the game began: 0, or the point of a fork
+	Records []record // Records[0] holds only the state at First
+	Tagged  []uint64 // the seqs of the snapshots with a tag
+
+	Base     uint64 // the log starts after this seq
+	MaxBase  uint64 // the highest Base so far
+	Floor    uint64 // the Base that Unarchive leads back to
+	Leftover uint64 // records up to here predate SnapshotOnly, and may be stored even before Base
+
+	BaseUnknown  bool // Base may have moved; it is read from the database at the next start
+	FloorUnknown bool // the archive may have lost or gained segments
+}
+
+// A record is a record of a game together with everything that holds after it.
+type record struct {
+	Name    string // "move", "_replaced", "_deleted" or "_marked"
+	Reason  string // of a "_replaced" record
+	Move    move
+	Version int
+	Time    int64 // in Unix microseconds
+	Tick    int   // see handover.Tick
+	Actor   string
+	Key     string
+	Content string // what a retry with Key has to repeat
+	KeyLife int    // the life in which Key counts
+	Timer   bool   // a timer appended it
+	From    uint64 // of a restored record: the seq whose state it has
+	Saved   bool   // it created a revision
+
+	State      game
+	Deleted    bool
+	Life       int // the number of deletions, less those that were reverted
+	Revision   uint64
+	Mark       uint64   // the seq that the latest error mark names
+	Undo, Redo []uint64 // stacks of the seqs that BeforeLast and BeforeUndo lead to
+}
+
+// seq returns the latest seq, or 0 if the game does not exist.
+func (m *machine) seq() uint64 {
+	if m == nil {
+		return 0
+	}
+	return m.First + uint64(len(m.Records)) - 1
+}
+
+func (m *machine) record(seq uint64) *record { return &m.Records[seq-m.First] }
+func (m *machine) last() *record             { return &m.Records[len(m.Records)-1] }
+func (m *machine) tagged(seq uint64) bool    { return slices.Contains(m.Tagged, seq) }
+
+func (m *machine) clone() *machine {
+	c := *m
+	c.Records, c.Tagged = slices.Clone(m.Records), slices.Clone(m.Tagged)
+	return &c
+}
+
+// missing returns the error of a call that needs a live game.
+func (m *machine) missing() error {
+	switch {
+	case m.seq() == 0:
+		return sp.ErrNotFound
+	case m.last().Deleted:
+		return sp.ErrDeleted
+	}
+	return nil
+}
+
+// setBase moves the start of the log.
+func (m *machine) setBase(seq uint64) { m.Base, m.MaxBase = seq, max(m.MaxBase, seq) }
+
+// untag forgets the tagged snapshots for which drop returns true.
+func (m *machine) untag(drop func(seq uint64) bool) { m.Tagged = slices.DeleteFunc(m.Tagged, drop) }
+
+// hasNewer reports whether a version after the given one wrote record from or a later one.
+func (m *machine) hasNewer(version int, from uint64) bool {
+	return slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool {
+		return r.Version > version
+	})
+}
+
+// hasOther reports whether a version other than the given one wrote record from or a later one.
+func (m *machine) hasOther(version int, from uint64) bool {
+	return slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool {
+		return r.Version != version
+	})
+}
+
+// deleteContent is the record.Content of Store.Delete, whose key outlasts the life that it ends.
+const deleteContent = "delete"
+
+// keyed returns the seq after an earlier write with a key, or 0 if there was none.
+func (m *machine) keyed(key, content string) (uint64, error) {
+	if m == nil || key == "" {
+		return 0, nil
+	}
+	for seq := m.seq(); seq > m.First; seq-- {
+		r := m.record(seq)
+		retriesDelete := content == deleteContent && r.Content == deleteContent
+		if r.Key != key || r.KeyLife != m.last().Life && !retriesDelete {
+			continue
+		}
+		if r.Content != content {
+			return 0, sp.ErrKeyReused
+		}
+		return seq, nil
+	}
+	return 0, nil
+}
+
+// top returns where the next undo or redo leads.
+func (m *machine) top(stack []uint64) (uint64, error) {
+	if len(stack) == 0 || stack[len(stack)-1] < m.Base {
+		return 0, sp.ErrNoPoint
+	}
+	return stack[len(stack)-1], nil
+}
+
+// seqAtTime returns the last record, in the order of seq, that is not later than t.
+func (m *machine) seqAtTime(t int64) (uint64, bool) {
+	for seq := m.seq(); seq > m.First; seq-- {
+		if m.record(seq).Time <= t {
+			return seq, true
+		}
+	}
+	return 0, false
+}
+
+// A place identifies a record for the length of a run. It includes the time because a purged game
+// starts again at the same seqs.
+type place struct {
+	name name
+	seq  uint64
+	time int64
+}
+
+func (m *machine) place(n name, seq uint64) place { return place{n, seq, m.record(seq).Time} }

@@ -1,0 +1,190 @@
+package swarm
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// These are parts of the warnings that a run provokes on purpose.
+const (
+	warnSameDisk = "stores its changes in the same" // the backup is next to the file
+	warnUnclean  = "not closed"                     // after a kill
+	warnSetBack  = "backup has newer records"       // after a restore
+)
+
+// warnErased is expected while the file still holds a game whose key a Purge has deleted.
+var warnErased = keystore.ErrNoKey.Error()
+
+// prepareDir creates the directory of the database and writes the file of encryption keys.
+func (w *world) prepareDir() {
+	var keys strings.Builder
+	for id := 1; id <= w.Keys; id++ {
+		fmt.Fprintf(&keys, "%d %064x\n", id, id*7919)
+	}
+	w.must("prepare", os.MkdirAll(w.file("backup"), 0o700))
+	w.must("prepare", os.WriteFile(w.file("keys.new"), []byte(keys.String()), 0o600))
+	w.must("prepare", os.Rename(w.file("keys.new"), w.file("keys")))
+}
+
+// options returns the options of the setup with the clock of the world, and with a logger that
+// fails the run on any warning that is not listed.
+func (w *world) options(warnings ...string) *sp.Options {
+	o := w.setup.options()
+	o.Now = func() time.Time { return time.UnixMicro(w.now.Load()) }
+	warnings = append(warnings, warnSameDisk)
+	if w.Restored {
+		warnings = append(warnings, warnSetBack)
+	}
+	o.Logger = slog.New(warningHandler{w, warnings})
+	return o
+}
+
+// keptEngine is a memory engine that keeps its data when the database is closed.
+type keptEngine struct{ *memory.Engine }
+
+func (keptEngine) Close() error { return nil }
+
+// connect opens a database and registers the kinds.
+func (w *world) connect(path string, o *sp.Options) {
+	var err error
+	switch {
+	case w.env.engine != nil:
+		o.Engine, err = w.env.engine.Open(w.Location)
+		w.must("open the engine", err)
+	case w.on("memory"):
+		if w.memory == nil {
+			w.memory = memory.New()
+		}
+		o.Engine = keptEngine{w.memory}
+	}
+	w.now.Store(w.Clock)
+	w.db, err = sp.Open(path, o)
+	w.must("Open", err)
+	w.stores = nil
+	for k := range w.Strategies {
+		s, err := programs[w.Version].register(w.db, w.setup, k)
+		w.must("Register", err)
+		w.stores = append(w.stores, s)
+	}
+}
+
+// disconnect closes what connect has opened.
+func (w *world) disconnect() {
+	db := w.db
+	w.db = nil
+	w.must("Close", db.Close())
+}
+
+// open starts the program.
+func (w *world) open(warnings ...string) {
+	w.connect(w.path(), w.options(warnings...))
+	w.start()
+}
+
+// start brings the model in line with a database that was just opened, and starts the observers.
+func (w *world) start() {
+	w.retention = retentionState{spared: map[name]bool{}, settled: map[name]*machine{}}
+	for _, n := range w.Model.names() {
+		if m := w.Model[n]; m.BaseUnknown {
+			w.readBase(n, m.First, m.seq())
+		}
+		if m := w.Model[n]; w.snapshotOnly(n) && m.Base < m.seq() {
+			m = m.clone()
+			m.Leftover, m.FloorUnknown = m.seq(), true
+			w.commit(n, m)
+		}
+	}
+	w.startObservers()
+	w.settle()
+}
+
+// close stops the program.
+func (w *world) close() {
+	w.stopObservers()
+	w.awaitRetention()
+	w.log("Close")
+	w.disconnect()
+	w.awaitAcks()
+	for n, m := range w.Model {
+		// Under SnapshotOnly, the snapshot that Close may store replaces the log of another strategy.
+		if w.snapshotOnly(n) && m.Base < m.seq() {
+			w.Model[n] = m.withBaseUnknown()
+		}
+	}
+}
+
+// inCopy calls fn while the world uses another file, which is opened read-only.
+func (w *world) inCopy(path string, o *sp.Options, fn func()) {
+	db, stores := w.db, w.stores
+	defer func() {
+		if w.db != nil {
+			_ = w.db.Close() // the run has failed already
+		}
+		w.db, w.stores = db, stores
+	}()
+	w.db, o.ReadOnly = nil, true
+	w.connect(path, o)
+	fn()
+	w.disconnect()
+}
+
+// maybeCheckAll compares everything, or leaves the cache cold for the next operations.
+func (w *world) maybeCheckAll() {
+	if w.chance(2) {
+		w.checkAll()
+	}
+}
+
+// opReopen restarts the program, possibly with a different configuration.
+func (w *world) opReopen(n name) {
+	w.close()
+	if w.sometimes("rename", 2) && w.Naming != importedName {
+		w.Naming = (w.Naming + 1) % importedName
+		current, former := w.kindNames(0)
+		w.log("kind 0 is now called %s, formerly %q", current, former)
+		w.use("rename")
+	}
+	if w.sometimes("encryption", 3) {
+		w.Keys++
+		w.log("key %d is added", w.Keys)
+		w.prepareDir()
+	}
+	if w.sometimes("erasable", 3) && !w.Erasable {
+		w.log("the kinds become erasable")
+		w.Erasable = true
+	}
+	if to := pick(w.rng, strategies[:]); w.on("restrategy") && to != w.Strategies[n.Kind] {
+		w.log("kind %d becomes %v", n.Kind, to)
+		w.Strategies = slices.Clone(w.Strategies)
+		w.Strategies[n.Kind] = to
+		if slices.ContainsFunc(w.Model.names(), func(g name) bool { return g.Kind == n.Kind }) {
+			w.use("restrategy")
+		}
+	}
+	w.open()
+	w.use("reopen")
+	w.maybeCheckAll()
+}
+
+func (w *world) opRekey(name) {
+	if w.Keys == 0 {
+		return
+	}
+	w.log("Rekey")
+	w.Keys++
+	w.tell(note{Keys: w.Keys})
+	w.prepareDir()
+	uses, err := w.db.Rekey(ctx)
+	w.must("Rekey", err)
+	for _, u := range uses {
+		w.same("Rekey: keys in use", uses, w.Keys, u.Key)
+	}
+}

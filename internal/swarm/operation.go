@@ -1,0 +1,90 @@
+package swarm
+
+import (
+	"math/rand/v2"
+	"slices"
+)
+
+// An op is one operation of a plan. All of its random choices come from Seed, so that other
+// operations can be removed without changing it.
+type op struct {
+	What string
+	Game name
+	Seed uint64
+}
+
+// An operation is a type of op.
+type operation struct {
+	name    string
+	feature string // without which it does not occur; empty if it always does
+	weight  int
+	inChild bool // it may run in a process that is killed: it announces all its changes with intend
+	run     func(*world, name)
+}
+
+var operations []operation
+
+// The table is set in init because some operations refer to it.
+func init() {
+	operations = []operation{
+		{"append", "", 30, true, (*world).opAppend},
+		{"update", "", 10, true, (*world).opUpdate},
+		{"look", "", 4, true, (*world).opLook},
+		{"check", "", 1, true, func(w *world, _ name) { w.checkAll() }},
+		{"save", "save", 5, true, (*world).opSave},
+		{"undo", "undo", 9, true, (*world).opUndo},
+		{"redo", "undo", 4, true, (*world).opRedo},
+		{"flush", "go", 2, true, func(w *world, _ name) { w.flush() }},
+		{"across", "across", 6, true, (*world).opAcross},
+		{"delete", "delete", 4, true, (*world).opDelete},
+		{"purge", "purge", 2, true, (*world).opPurge},
+		{"fork", "fork", 4, true, (*world).opFork},
+		{"recover", "recover", 4, true, (*world).opRecover},
+		{"mark", "recover", 2, true, (*world).opMark},
+		{"rebuild", "rebuild", 3, true, (*world).opRebuild},
+		{"snapshot", "snapshots", 4, true, (*world).opSnapshot},
+		{"deletesnapshot", "snapshots", 2, true, (*world).opDeleteSnapshot},
+		{"redact", "redact", 4, true, (*world).opRedact},
+		{"compact", "compact", 4, true, (*world).opCompact},
+		{"unarchive", "archive", 3, true, (*world).opUnarchive},
+		{"retain", "retention", 2, true, (*world).opRetain},
+		{"wait", "timers", 4, true, (*world).opWait},
+		{"clockback", "clockback", 3, true, (*world).opClockBack},
+		{"migrate", "migrate", 1, true, (*world).opMigrate},
+		{"vacuum", "vacuum", 1, true, (*world).opVacuum},
+		{"rekey", "encryption", 1, true, (*world).opRekey},
+		{"burst", "concurrent", 5, false, (*world).opBurst},
+		{"reopen", "reopen", 3, false, (*world).opReopen},
+		{"deploy", "migrate", 3, false, (*world).opDeploy},
+		{"backupfile", "backupfile", 2, false, (*world).opBackupFile},
+		{"moment", "continuous", 2, false, (*world).opMoment},
+		{"restore", "restore", 1, false, (*world).opRestore},
+		{"export", "export", 1, false, (*world).opExport},
+		{"salvage", "salvage", 1, false, (*world).opSalvage},
+		{"corrupt", "corrupt", 2, false, (*world).opCorrupt},
+		{"kill", "kill", 2, false, nil}, // it takes the operations after it; see world.run
+	}
+}
+
+func (o op) operation() *operation {
+	return &operations[slices.IndexFunc(operations, func(x operation) bool { return x.name == o.What })]
+}
+
+// do performs an operation, unless shrinking has switched its feature off.
+func (w *world) do(o op) {
+	operation := o.operation()
+	if operation.feature != "" && !w.on(operation.feature) {
+		return
+	}
+	w.ops.Add(1)
+	w.rng = rand.New(rand.NewPCG(o.Seed, 1))
+	o.Game.Kind %= len(w.Strategies)
+	w.moveClock(1)
+	w.settle()
+	operation.run(w, o.Game)
+	w.settle()
+	if operation.inChild && w.chance(4) {
+		w.checkLatest(o.Game)
+	}
+	w.failIfNoticed()
+}

@@ -1,0 +1,102 @@
+package swarm
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"time"
+)
+
+// A plan is everything that a seed decides.
+type plan struct {
+	seed uint64
+	on   featureSet
+	ops  []op
+}
+
+// An outcome is the result of playing a plan.
+type outcome struct {
+	plan    plan
+	failure *failure // nil if the database and the model agree
+	trace   []string // the setup, followed by one line for each step
+	used    featureSet
+	ops     int
+}
+
+func newPlan(seed uint64, on featureSet, length int) plan {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	var choices []string
+	for _, o := range operations {
+		if weight := o.weight * (1 + rng.IntN(3)); o.feature == "" || on[o.feature] {
+			choices = append(choices, slices.Repeat([]string{o.name}, weight)...)
+		}
+	}
+	p := plan{seed: seed, on: on}
+	for range length {
+		game := name{rng.IntN(maxKinds), randomID(rng)}
+		p.ops = append(p.ops, op{choices[rng.IntN(len(choices))], game, rng.Uint64()})
+	}
+	return p
+}
+
+// play runs the plan on a new database.
+func (p plan) play(env environment) outcome {
+	dir, err := scratchDir()
+	if err != nil {
+		return outcome{plan: p, failure: &failure{"no directory", err.Error()}, trace: []string{""}}
+	}
+	defer os.RemoveAll(dir)
+	s := newSetup(p.seed, p.on, filepath.Join(dir, "db"))
+	s.Location = Location{Address: env.address, Name: filepath.Base(dir), Shared: p.on["shared"]}
+	w := newWorld(env, newHandover(s))
+	w.log("%v, snapshots %+v, cache %+v, %d keys, erasable %t",
+		s.Strategies, s.Snapshots, s.Cache, s.Keys, s.Erasable)
+
+	done := make(chan *failure, 1)
+	go func() {
+		f := catch(func() { w.run(p.ops) })
+		if cleanup := catch(w.discard); f == nil {
+			f = cleanup
+		}
+		done <- f
+	}()
+	o := outcome{plan: p}
+	select {
+	case o.failure = <-done:
+	case <-time.After(4*env.patience + time.Duration(len(p.ops))*100*time.Millisecond):
+		stacks := make([]byte, 1<<20)
+		o.failure = &failure{"the run hangs", string(stacks[:runtime.Stack(stacks, true)])}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	o.trace, o.used, o.ops = slices.Clone(w.trace), maps.Clone(w.used), int(w.ops.Load())
+	return o
+}
+
+// scratchDir creates a directory, if possible on a file system where syncs cost nothing.
+func scratchDir() (string, error) {
+	if dir, err := os.MkdirTemp("/dev/shm", "savepoint-swarm-"); err == nil {
+		return dir, nil
+	}
+	return os.MkdirTemp("", "savepoint-swarm-")
+}
+
+// catch calls fn and returns the failure or the panic that ended it.
+func catch(fn func()) (f *failure) {
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case failure:
+			f = &p
+		default:
+			f = &failure{fmt.Sprint("panic: ", p), string(debug.Stack())}
+		}
+	}()
+	fn()
+	return nil
+}

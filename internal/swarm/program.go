@@ -1,0 +1,230 @@
+package swarm
+
+import (
+	"slices"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/view"
+)
+
+// The game comes in three versions of its program:
+//
+//   - Version 1 counts Gold, and has the events "move", "add" and "idle".
+//   - Version 2 counts Coins, ten for each piece of gold. It renames "add" to "earn" and drops
+//     "idle".
+//   - Version 3 moves the money into a Purse and counts it in Cents. It renames "earn" to "gain".
+//
+// Versions 2 and 3 may each rename a phase as well; see setup.phase.
+type (
+	game2 struct {
+		Core  core
+		Coins int64
+	}
+	game3 struct {
+		Core  core
+		Purse purse
+	}
+	purse struct{ Cents int64 }
+
+	move1 struct{ Move move }
+	add1  struct{ Gold int64 }
+	idle1 struct{}
+	move2 struct{ Move move }
+	earn2 struct{ Coins int64 }
+	move3 struct{ Move move }
+	gain3 struct{ Cents int64 }
+)
+
+func (e move1) Check(g *game, _ sp.Meta) error   { return e.Move.check(&g.Core) }
+func (e *move2) Check(g *game2, _ sp.Meta) error { return e.Move.check(&g.Core) }
+func (e move3) Check(g *game3, _ sp.Meta) error  { return e.Move.check(&g.Core) }
+
+func (e move1) Apply(g *game, m sp.Meta) error   { return apply(e.Move, &g.Core, m) }
+func (e *move2) Apply(g *game2, m sp.Meta) error { return apply(e.Move, &g.Core, m) }
+func (e move3) Apply(g *game3, m sp.Meta) error  { return apply(e.Move, &g.Core, m) }
+func (idle1) Apply(*game, sp.Meta) error         { return nil }
+
+func (e add1) Apply(g *game, m sp.Meta) error {
+	g.Gold += e.Gold
+	return apply(move{Name: "add"}, &g.Core, m)
+}
+
+func (e earn2) Apply(g *game2, m sp.Meta) error {
+	g.Coins += e.Coins
+	return apply(move{Name: "add"}, &g.Core, m)
+}
+
+func (e gain3) Apply(g *game3, m sp.Meta) error {
+	g.Purse.Cents += e.Cents
+	return apply(move{Name: "add"}, &g.Core, m)
+}
+
+func apply(mv move, c *core, m sp.Meta) error {
+	if mv.Name == "roll" {
+		c.Die = 1 + m.Rand().Int64N(1<<40)
+	}
+	return mv.play(c, m.Seq, m.Time.UnixMicro())
+}
+
+// moveOf returns the move that an event of any version stands for.
+func moveOf(event any) (move, bool) {
+	switch e := event.(type) {
+	case move1:
+		return e.Move, true
+	case *move2:
+		return e.Move, true
+	case move3:
+		return e.Move, true
+	case add1:
+		return move{Name: "add", N: e.Gold}, true
+	case earn2:
+		return move{Name: "add", N: e.Coins / 10}, true
+	case gain3:
+		return move{Name: "add", N: e.Cents / 1000}, true
+	case idle1:
+		return move{Name: "idle"}, true
+	}
+	return move{}, false
+}
+
+func schemaVersion(major int) sp.Version { return sp.V(uint16(major), 0, 0) }
+
+// migrations lists the changes in order. Each version of the program has those that lead to it.
+var migrations = []sp.Migration{
+	{
+		From: schemaVersion(1), To: schemaVersion(2),
+		Up:   convert(func(g game) game2 { return game2{g.Core, g.Gold * 10} }),
+		Down: convert(func(g game2) game { return game{g.Core, g.Coins / 10} }),
+	},
+	{
+		From: schemaVersion(1), To: schemaVersion(2), Event: "add", Rename: "earn",
+		Up: convert(func(e add1) earn2 { return earn2{e.Gold * 10} }),
+	},
+	{From: schemaVersion(1), To: schemaVersion(2), Event: "idle", Drop: true},
+	{
+		From: schemaVersion(2), To: schemaVersion(3),
+		Up:   convert(func(g game2) game3 { return game3{g.Core, purse{g.Coins * 100}} }),
+		Down: convert(func(g game3) game2 { return game2{g.Core, g.Purse.Cents / 100} }),
+	},
+	{
+		From: schemaVersion(2), To: schemaVersion(3), Event: "earn", Rename: "gain",
+		Up: convert(func(e earn2) gain3 { return gain3{e.Coins * 100} }),
+	},
+}
+
+func convert[Old, New any](fn func(Old) New) func(sp.Doc) (sp.Doc, error) {
+	return sp.StructMigration(func(old Old) (New, error) { return fn(old), nil })
+}
+
+// A program is one version of the game, with the functions that translate to and from the model.
+type program[S any] struct {
+	version int
+	events  sp.Events[S]
+	game    func(*S) game
+	state   func(game) S
+	event   func(move) sp.Event[S]
+}
+
+// programs holds the programs by their version.
+var programs = map[int]interface {
+	register(db *sp.DB, s setup, k int) (store, error)
+	cliKind(s setup, k int) cli.Option
+}{
+	1: program[game]{
+		version: 1,
+		events:  sp.Events[game]{"move": move1{}, "add": add1{}, "idle": idle1{}},
+		game:    func(g *game) game { return *g },
+		state:   func(g game) game { return g },
+		event: func(mv move) sp.Event[game] {
+			switch mv.Name {
+			case "add":
+				return add1{mv.N}
+			case "idle":
+				return idle1{}
+			}
+			return move1{mv}
+		},
+	},
+	2: program[game2]{
+		version: 2,
+		events:  sp.Events[game2]{"move": &move2{}, "earn": earn2{}},
+		game:    func(g *game2) game { return game{g.Core, g.Coins / 10} },
+		state:   func(g game) game2 { return game2{g.Core, g.Gold * 10} },
+		event: func(mv move) sp.Event[game2] {
+			if mv.Name == "add" {
+				return earn2{mv.N * 10}
+			}
+			return &move2{mv}
+		},
+	},
+	3: program[game3]{
+		version: 3,
+		events:  sp.Events[game3]{"move": move3{}, "gain": gain3{}},
+		game:    func(g *game3) game { return game{g.Core, g.Purse.Cents / 1000} },
+		state:   func(g game) game3 { return game3{g.Core, purse{g.Gold * 1000}} },
+		event: func(mv move) sp.Event[game3] {
+			if mv.Name == "add" {
+				return gain3{mv.N * 1000}
+			}
+			return move3{mv}
+		},
+	},
+}
+
+// kind returns kind number k of a setup.
+func (p program[S]) kind(s setup, k int) sp.Kind[S] {
+	phase := func(stage int64) string { return s.phase(p.version, stage) }
+	kind := sp.Kind[S]{
+		Version:  schemaVersion(p.version),
+		Events:   p.events,
+		Strategy: s.Strategies[k],
+		Snapshot: s.Snapshots,
+		Erasable: s.Erasable,
+		New:      func() S { return p.state(newGame()) },
+		Phase:    func(st *S) string { return phase(p.game(st).Core.Stage) },
+		Legal:    map[string][]string{phase(0): {phase(1)}, phase(1): {phase(2)}, phase(2): {phase(0)}},
+		Final:    []string{phase(stageOver)},
+		Validate: func(st *S) error {
+			if p.game(st).Gold < 0 {
+				return errRule
+			}
+			return nil
+		},
+	}
+	kind.Name, kind.FormerNames = s.kindNames(k)
+	for _, m := range migrations {
+		if m.To.Compare(kind.Version) <= 0 {
+			kind.Migrations = append(kind.Migrations, m)
+		}
+	}
+	if s.on("labels") {
+		kind.Labels = func(st *S) []string { return slices.Clone(p.game(st).Core.Players) }
+	}
+	if s.on("timers") {
+		kind.Timer = func(st *sp.State[S]) (time.Time, sp.Event[S]) {
+			if at := p.game(&st.Value).Core.Deadline; at != 0 {
+				return time.UnixMicro(at), p.event(move{Name: "timeout"})
+			}
+			return time.Time{}, nil
+		}
+	}
+	if s.on("retention") && kind.Strategy != sp.SnapshotOnly {
+		kind.Retention = sp.RetentionPolicy{MaxRecords: retainRecords, Batch: retainBatch}
+		if s.on("archive") {
+			kind.Retention.ArchiveAfter = time.Nanosecond
+		}
+	}
+	return kind
+}
+
+func (p program[S]) register(db *sp.DB, s setup, k int) (store, error) {
+	st, err := sp.Register(db, p.kind(s, k))
+	if err != nil {
+		return nil, err
+	}
+	return typedStore[S]{st, p, view.New(st, func(s *S, _ string) game { return p.game(s) })}, nil
+}
+
+func (p program[S]) cliKind(s setup, k int) cli.Option { return cli.Kind(p.kind(s, k)) }

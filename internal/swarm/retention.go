@@ -1,0 +1,99 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// The RetentionPolicy of the kinds.
+const (
+	retainRecords = 6
+	retainBatch   = 2
+)
+
+// retentionState is what the model knows about retention since the database was opened.
+type retentionState struct {
+	spared  map[name]bool     // retention skips them after Unarchive
+	settled map[name]*machine // background retention has finished with the game in this state
+}
+
+// retentionBounds returns between which seqs the log of a game may start after retention. passes
+// is the number of complete passes that have seen the game in its current state.
+func (w *world) retentionBounds(n name, passes int) (low, high uint64) {
+	m := w.Model[n]
+	low, high = m.Base, m.Base
+	if w.snapshotOnly(n) || w.retention.spared[n] {
+		return low, high
+	}
+	if m.seq()-m.Base >= retainRecords+retainBatch {
+		low, high = m.seq()-retainRecords, m.seq()-retainRecords
+		if w.on("background") {
+			low -= retainBatch - 1 // a pass may have come before the latest write
+		}
+	}
+	if r := m.last(); w.on("archive") && (r.Deleted || r.State.Core.Stage == stageOver) {
+		high = m.seq()
+		if passes > 1 { // the age of a record counts from the first pass that sees it
+			low = high
+		}
+	}
+	if m.hasOther(w.Version, m.Base) {
+		low = m.Base // see compactedTo
+	}
+	return low, high
+}
+
+func (w *world) opRetain(name) {
+	w.flush()
+	w.log("Retain")
+	names := slices.DeleteFunc(w.Model.names(), w.snapshotOnly)
+	for _, n := range names {
+		w.intendNewBase(n)
+	}
+	rep, err := w.db.Retain(ctx)
+	w.must("Retain", errors.Join(append(rep.Failed, err)...))
+	for _, n := range names {
+		if low, high := w.retentionBounds(n, 1); w.readBase(n, low, high) {
+			w.use("retention")
+		}
+	}
+}
+
+// awaitRetention waits until background retention has dealt with the games that are over a limit.
+func (w *world) awaitRetention() {
+	if !w.on("background") {
+		return
+	}
+	names := slices.DeleteFunc(w.Model.names(), func(n name) bool {
+		_, high := w.retentionBounds(n, 0)
+		return high == w.Model[n].Base || w.retention.settled[n] == w.Model[n]
+	})
+	if len(names) == 0 {
+		return
+	}
+	w.must("Flush", w.db.Flush(ctx))
+	w.awaitAcks()
+	w.awaitPasses(2)
+	for _, n := range names {
+		if low, high := w.retentionBounds(n, 2); w.readBase(n, low, high) {
+			w.use("retention", "background")
+		}
+		w.retention.settled[n] = w.Model[n]
+	}
+}
+
+// awaitPasses waits until background retention has started and finished n more passes.
+func (w *world) awaitPasses(n int64) {
+	stats := w.db.Stats().Retention
+	want := stats.Passes + n
+	if stats.Running {
+		want++
+	}
+	w.eventually("retention does not run in the background", func() error {
+		if got := w.db.Stats().Retention; got.Passes < want {
+			return fmt.Errorf("want %d passes, got %+v", want, got)
+		}
+		return nil
+	})
+}

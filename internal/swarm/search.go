@@ -1,0 +1,137 @@
+package swarm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// checkLists checks List for every kind, with each of its filters.
+func (w *world) checkLists() {
+	for k := range w.stores {
+		w.checkList("of all games", k, sp.ListOptions{Deleted: true}, func(*record) bool { return true })
+		if !w.on("labels") {
+			continue // runs without the feature never build the index
+		}
+		for _, who := range append([]string{anonymous}, players...) {
+			found := w.checkList("by label", k, sp.ListOptions{Label: who}, func(r *record) bool {
+				return slices.Contains(r.State.Core.Players, who)
+			})
+			if found {
+				w.use("labels")
+			}
+		}
+		for _, phase := range []string{"open", "lobby", "play", "match", "over"} {
+			w.checkList("by phase", k, sp.ListOptions{Phase: phase}, func(r *record) bool {
+				return w.phase(r.Version, r.State.Core.Stage) == phase
+			})
+		}
+		since := w.Clock - w.rng.Int64N(30)
+		w.checkList("by time", k, sp.ListOptions{Since: time.UnixMicro(since)}, func(r *record) bool {
+			return r.Time >= since
+		})
+	}
+}
+
+// checkList compares a list with the games whose latest record matches, and reports whether there
+// are any.
+func (w *world) checkList(what string, k int, o sp.ListOptions, match func(*record) bool) bool {
+	type item struct {
+		id      string
+		seq     uint64
+		deleted bool
+	}
+	var want, got []item
+	for _, n := range w.Model.names() {
+		if m := w.Model[n]; n.Kind == k && (o.Deleted || !m.last().Deleted) && match(m.last()) {
+			want = append(want, item{n.ID, m.seq(), m.last().Deleted})
+		}
+	}
+	for h, err := range w.stores[k].List(ctx, o) {
+		w.must("List", err)
+		got = append(got, item{h.ID, h.Seq, h.Deleted})
+	}
+	if w.on("hideids") {
+		slices.SortFunc(got, func(a, b item) int { return name{k, a.id}.compare(name{k, b.id}) })
+	}
+	if !slices.Equal(want, got) {
+		w.same("List "+what, fmt.Sprintf("kind %d, %+v", k, o), want, got)
+	}
+	return len(got) > 0
+}
+
+// checkQueries checks Query and Feed.
+func (w *world) checkQueries() {
+	everything := func(*record) bool { return true }
+	all := w.query(sp.Query{})
+	w.checkRecords("Query", all, everything)
+	who := pick(w.rng, players)
+	some := w.query(sp.Query{Actor: who, Newest: true})
+	slices.Reverse(some)
+	w.checkRecords("Query by actor", some, func(r *record) bool { return r.Actor == who })
+	if len(all) == 0 || !w.on("feed") {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, w.env.patience)
+	defer cancel()
+	var fed []sp.AnyRecord
+	for r, err := range w.db.Feed(limited, 0) {
+		if errors.Is(err, sp.ErrCompacted) {
+			continue
+		}
+		w.must("Feed", err)
+		if fed = append(fed, r); r.Pos >= all[len(all)-1].Pos {
+			break
+		}
+	}
+	w.checkRecords("Feed", fed, everything)
+	w.use("feed")
+}
+
+// query returns all pages of a query.
+func (w *world) query(q sp.Query) (all []sp.AnyRecord) {
+	for q.Limit = 40; ; {
+		page, err := w.db.Query(ctx, q)
+		w.must("Query", errors.Join(append(page.Damaged, err)...))
+		all = append(all, page.Records...)
+		if q.Cursor = page.Next; q.Cursor == "" {
+			return all
+		}
+	}
+}
+
+// checkRecords compares records of all games with the records of the model that match. They must
+// be in the order in which they were written.
+func (w *world) checkRecords(what string, records []sp.AnyRecord, match func(*record) bool) {
+	missing := map[place]bool{}
+	for n, m := range w.Model {
+		for seq := m.Base + 1; seq <= m.seq(); seq++ {
+			if match(m.record(seq)) {
+				missing[m.place(n, seq)] = true
+			}
+		}
+	}
+	pos, tick, seqs := uint64(0), 0, map[name]uint64{}
+	for _, r := range records {
+		n := w.nameOf(&r.Meta)
+		m, where := w.Model[n], place{n, r.Seq, r.Time.UnixMicro()}
+		leftover := m != nil && r.Seq > m.First && r.Seq <= m.Leftover && match(m.record(r.Seq))
+		if !missing[where] && !leftover {
+			w.fail(what+": an unexpected record", "record %d of %v", r.Seq, n)
+		}
+		delete(missing, where)
+		w.sameMeta(what, n, &r.Meta)
+		written := max(m.record(r.Seq).Tick, w.Imported)
+		if r.Pos <= pos || r.Seq <= seqs[n] || written < tick {
+			w.fail(what+": order", "record %d of %v at position %d follows position %d", r.Seq, n, r.Pos, pos)
+		}
+		pos, tick, seqs[n] = r.Pos, written, r.Seq
+	}
+	if len(missing) > 0 {
+		w.fail(what+": missing records", "%v", missing)
+	}
+}

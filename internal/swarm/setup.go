@@ -1,0 +1,176 @@
+package swarm
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/mirror"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A setup describes the program that opens the database next. Operations change it between a
+// Close and the following Open.
+type setup struct {
+	On         featureSet
+	Dir        string   // holds the file and everything that belongs to it
+	Location   Location // used with an external engine
+	Version    int
+	Strategies []sp.Strategy // one for each kind
+	Snapshots  sp.SnapshotPolicy
+	Cache      sp.CacheOptions
+	Keys       int // the number of encryption keys; 0 means no encryption
+	Erasable   bool
+	Naming     naming
+}
+
+// A naming is a stage in the renaming of the kinds.
+type naming int
+
+const (
+	firstName    naming = iota
+	bothNames           // the second name, with the first one in Kind.FormerNames
+	secondName          // the second name alone
+	importedName        // the second name, in a database that never had the first one
+)
+
+var strategies = [...]sp.Strategy{sp.Hybrid, sp.EventSourced, sp.SnapshotOnly, sp.Versioned}
+
+const maxKinds = len(strategies)
+
+var snapshotPolicies = []sp.SnapshotPolicy{
+	{},
+	{Events: 4, Keep: 2},
+	{Events: 1, Keep: 1},
+	{Events: 7, OnClose: sp.Off},
+	{OnPhase: sp.On, OnError: sp.On, OnClose: sp.Off, Keep: 3},
+	{Every: 2 * time.Millisecond, MaxAge: 4 * time.Millisecond},
+}
+
+var smallCaches = []sp.CacheOptions{
+	{Off: true}, {Machines: 1}, {Machines: 2}, {Bytes: 8 << 10}, {Bytes: 1}, {TTL: time.Millisecond},
+}
+
+func newSetup(seed uint64, on featureSet, dir string) setup {
+	rng := rand.New(rand.NewPCG(seed, 3))
+	s := setup{On: on, Dir: dir, Version: 1, Snapshots: pick(rng, snapshotPolicies)}
+	for _, strategy := range strategies {
+		if s.on(strategy.String()) {
+			s.Strategies = append(s.Strategies, strategy)
+		}
+	}
+	if s.Strategies == nil {
+		s.Strategies = []sp.Strategy{sp.Hybrid}
+	}
+	if cache := pick(rng, smallCaches); s.on("smallcache") {
+		s.Cache = cache
+	}
+	// Some runs start without encryption or erasable kinds, and switch them on later.
+	if fromStart := rng.IntN(4) > 0; s.on("encryption") && (fromStart || s.on("hideids")) {
+		s.Keys = 1
+	}
+	s.Erasable = rng.IntN(4) > 0 && s.on("erasable")
+	return s
+}
+
+// on reports whether a feature is switched on.
+func (s *setup) on(feature string) bool { return s.On[mustFeature(feature).name] }
+
+func (s *setup) file(name string) string  { return filepath.Join(s.Dir, name) }
+func (s *setup) path() string             { return s.file("games.db") }
+func (s *setup) snapshotOnly(n name) bool { return s.Strategies[n.Kind] == sp.SnapshotOnly }
+
+// phase returns what a version of the program calls a stage.
+func (s *setup) phase(version int, stage int64) string {
+	if s.On["newphases"] {
+		switch {
+		case stage == 0 && version >= 2:
+			return "lobby"
+		case stage == 1 && version >= 3:
+			return "match"
+		}
+	}
+	return [...]string{"open", "play", "over"}[stage]
+}
+
+// kindNames returns Kind.Name and Kind.FormerNames for kind number k.
+func (s *setup) kindNames(k int) (current string, former []string) {
+	first, second := fmt.Sprint("kind", k), fmt.Sprint("renamed", k)
+	switch s.Naming {
+	case firstName:
+		return first, nil
+	case bothNames:
+		return second, []string{"never used", first}
+	}
+	return second, nil
+}
+
+func (s *setup) kindName(k int) string {
+	current, _ := s.kindNames(k)
+	return current
+}
+
+// nameOf returns the name of the game that a record belongs to.
+func (s *setup) nameOf(m *sp.Meta) name {
+	for k := range s.Strategies {
+		if s.kindName(k) == m.Kind {
+			return name{k, m.ID}
+		}
+	}
+	return name{-1, m.Kind + " " + m.ID}
+}
+
+func (s *setup) keys() encryption.Keys {
+	if s.Keys == 0 {
+		return nil
+	}
+	return encryption.File(s.file("keys"))
+}
+
+func (s *setup) keyStore() keystore.Store {
+	if !s.on("erasable") {
+		return nil
+	}
+	return keystore.Dir(s.file("keystore"))
+}
+
+// options returns the options that follow from the setup.
+func (s *setup) options() *sp.Options {
+	o := &sp.Options{
+		Cache:         s.Cache,
+		Encryption:    s.keys(),
+		HideIDs:       s.on("hideids"),
+		KeyStore:      s.keyStore(),
+		NoCompression: s.on("uncompressed"),
+		VacuumAtPurge: s.on("vacuumatpurge"),
+		Shared:        s.on("shared"),
+		RetainEvery:   -1,
+		// These limits judge the host and the workload, not the database.
+		Health: report.HealthLimits{WriteLatency: -1, HitRate: -1, DiskFree: -1, Queue: -1},
+	}
+	if s.on("nojournal") {
+		o.Journal = -1
+	}
+	if s.on("smallqueue") {
+		o.Queue = 1
+	}
+	if s.on("background") {
+		o.RetainEvery = time.Millisecond
+	}
+	if s.on("archive") {
+		o.Archive = archive.Dir(s.file("archive"))
+	}
+	if s.on("mirrors") {
+		o.Mirrors = []mirror.Mirror{mirror.Dir(s.file("mirror"))}
+	}
+	if s.on("continuous") {
+		o.Backup = backup.Options{Directory: s.file("backup")}
+	}
+	return o
+}

@@ -1,0 +1,80 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// A sighting is what the database shows of a game whose exact state the model does not know,
+// because of a kill or of concurrent calls. It selects one of the states that are possible.
+type sighting struct {
+	seq     uint64 // 0 if the game does not exist
+	state   *game  // nil if it is deleted
+	entries []entry
+	tagged  []uint64
+}
+
+func (s sighting) String() string {
+	if s.state == nil {
+		return fmt.Sprintf("seq %d without a state", s.seq)
+	}
+	var log []string
+	for _, e := range s.entries[max(0, len(s.entries)-8):] {
+		log = append(log, fmt.Sprint(e.Seq, ":", e.Name, ":", e.Actor))
+	}
+	return fmt.Sprintf("seq %d, tagged %v, log %v, state %.200s", s.seq, s.tagged, log, fmt.Sprint(*s.state))
+}
+
+// sight reads a game. Nothing may write to it meanwhile, but retention may shorten its log.
+func (w *world) sight(n name) (s sighting) {
+	store := w.stores[n.Kind]
+	for head, err := range store.List(ctx, sp.ListOptions{Deleted: true}) {
+		if head.ID == n.ID || !errors.Is(err, keystore.ErrNoKey) {
+			w.must("List", err)
+		}
+		if head.ID == n.ID {
+			s.seq = head.Seq
+		}
+	}
+	if s.seq == 0 {
+		return s
+	}
+	if st, err := store.load(n.ID); !errors.Is(err, sp.ErrDeleted) {
+		w.must("Load", err)
+		s.state = &st.Value
+	}
+	for e, err := range store.events(n.ID, sp.EventRange{}) {
+		if !isAny(err, sp.ErrNewer, sp.ErrUnsupported, sp.ErrCompacted) {
+			w.must("Events", err)
+			s.entries = append(s.entries, e)
+		}
+	}
+	s.tagged = taggedSeqs(w.snapshots(n))
+	return s
+}
+
+// shows reports whether the game may be m.
+func (s sighting) shows(m *machine) bool {
+	switch {
+	case s.seq != m.seq() || (s.state == nil) != (m.missing() != nil):
+		return false
+	case m == nil:
+		return true
+	case s.state != nil && !s.state.equal(m.last().State):
+		return false
+	case slices.ContainsFunc(m.Tagged, func(seq uint64) bool { return !slices.Contains(s.tagged, seq) }):
+		return false
+	}
+	return !slices.ContainsFunc(s.entries, func(e entry) bool {
+		if e.Seq <= m.First {
+			return true
+		}
+		r := m.record(e.Seq)
+		return e.Actor != r.Actor || e.Key != r.Key || e.move != nil && *e.move != r.Move ||
+			e.state != nil && !e.state.equal(r.State)
+	})
+}

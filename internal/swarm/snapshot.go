@@ -1,0 +1,96 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+const snapshotTag = "kept"
+
+func snapshotOptions(tag bool) []sp.WriteOption {
+	if tag {
+		return []sp.WriteOption{sp.Tag(snapshotTag)}
+	}
+	return nil
+}
+
+// afterSnapshot returns a game after Store.Snapshot.
+func (w *world) afterSnapshot(n name, tag bool) (*machine, error) {
+	d := w.draft(n)
+	if err := d.missing(); err != nil {
+		return nil, err
+	}
+	d.upgrade()
+	if tag {
+		d.Tagged = append(d.Tagged, d.seq())
+	}
+	return d.finish(""), nil
+}
+
+func (w *world) opSnapshot(n name) { w.snapshot(n, w.chance(2)) }
+
+func (w *world) snapshot(n name, tag bool) {
+	m, want := w.afterSnapshot(n, tag)
+	w.change(fmt.Sprintf("Snapshot with tag %t", tag), n, m, want, func() error {
+		info, err := w.stores[n.Kind].Snapshot(ctx, n.ID, snapshotOptions(tag)...)
+		if err == nil && want == nil {
+			w.same("Snapshot: seq", n, m.seq(), info.Seq)
+			w.use("snapshots")
+		}
+		return err
+	})
+}
+
+// snapshots lists the snapshots of a game that exists.
+func (w *world) snapshots(n name) (all []sp.SnapshotInfo) {
+	for info, err := range w.stores[n.Kind].Snapshots(ctx, n.ID, sp.SnapshotRange{}) {
+		w.must("Snapshots", errors.Join(err, info.Err))
+		all = append(all, info)
+	}
+	if len(all) == 0 {
+		w.fail("Snapshots: there is no base", "%v", n)
+	}
+	return all
+}
+
+// taggedSeqs returns the seqs of the snapshots that have the tag.
+func taggedSeqs(all []sp.SnapshotInfo) (seqs []uint64) {
+	for _, info := range all {
+		if slices.Contains(info.Tags, snapshotTag) {
+			seqs = append(seqs, info.Seq)
+		}
+	}
+	return seqs
+}
+
+func (w *world) opDeleteSnapshot(n name) {
+	old, s := w.Model[n], w.stores[n.Kind]
+	if old == nil {
+		_, err := s.DeleteSnapshot(ctx, n.ID, 1)
+		w.expect("DeleteSnapshot", sp.ErrNotFound, err)
+		return
+	}
+	info := pick(w.rng, w.snapshots(n))
+	if info.Base {
+		w.log("DeleteSnapshot of the base %d of %v", info.Seq, n)
+		if _, err := s.DeleteSnapshot(ctx, n.ID, info.Seq); err == nil {
+			w.fail("DeleteSnapshot deletes the base", "%v at %d", n, info.Seq)
+		}
+		return
+	}
+	if old.hasNewer(int(info.Version.Major), info.Seq) {
+		return // a rollback with Restore needs it, and the model assumes that it is there
+	}
+	m := old.clone()
+	m.untag(func(seq uint64) bool { return seq == info.Seq })
+	w.change(fmt.Sprint("DeleteSnapshot ", info.Seq), n, m, nil, func() error {
+		found, err := s.DeleteSnapshot(ctx, n.ID, info.Seq)
+		if err == nil {
+			w.same("DeleteSnapshot: found", n, true, found)
+		}
+		return err
+	})
+}

@@ -1,0 +1,188 @@
+package swarm
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/report"
+	"github.com/liap-tui/savepoint/view"
+)
+
+// ctx is the context of every call that is not meant to be canceled.
+var ctx = context.Background()
+
+// A store is a savepoint.Store of any version of the program. The methods that depend on the state
+// type are replaced by ones that take and return the types of the model.
+type store interface {
+	Delete(context.Context, string, ...sp.WriteOption) (sp.Head, error)
+	Mark(context.Context, string, uint64, error, ...sp.WriteOption) (sp.Head, error)
+	Fork(context.Context, string, sp.Point, string, ...sp.WriteOption) (sp.Head, error)
+	Snapshot(context.Context, string, ...sp.WriteOption) (sp.SnapshotInfo, error)
+	Snapshots(context.Context, string, sp.SnapshotRange) iter.Seq2[sp.SnapshotInfo, error]
+	DeleteSnapshot(context.Context, string, uint64) (bool, error)
+	Purge(context.Context, string) error
+	Compact(context.Context, string, sp.Point) (*report.Compact, error)
+	Unarchive(context.Context, string) (*report.Compact, error)
+	Recover(context.Context, string, sp.RecoverOptions) (*report.Recover, error)
+	Rebuild(context.Context, string, sp.RebuildOptions) (*report.Rebuild, error)
+	Verify(context.Context, string) (*report.Verify, error)
+	Migrate(context.Context, sp.MigrateOptions) (*sp.MigrateReport, error)
+	List(context.Context, sp.ListOptions) iter.Seq2[sp.Head, error]
+	RunTimers(context.Context) error
+
+	append(id string, mv move, opts ...sp.WriteOption) (sp.Head, error)
+	goAppend(id string, mv move, opts ...sp.WriteOption) *sp.Ack
+	save(id string, g game, opts ...sp.WriteOption) (sp.Head, error)
+	update(id string, cb *callback, opts ...sp.WriteOption) (sp.Head, error)
+	goUpdate(id string, cb *callback, opts ...sp.WriteOption) *sp.Ack
+	in(tx *sp.Tx, id string, cb *callback) error
+	redact(id string, seqs []uint64, fn func(*entry)) error
+
+	load(id string) (sp.State[game], error)
+	view(id string) (sp.State[game], error)
+	at(id string, p sp.Point) (sp.State[game], error)
+	events(id string, r sp.EventRange) iter.Seq2[entry, error]
+	watch(ctx context.Context, id string) iter.Seq2[sp.State[game], error]
+}
+
+// An entry is a record as the program reads it.
+type entry struct {
+	sp.Meta
+	move  *move // nil unless the record has an event of the game
+	state *game // nil unless the record has a full state
+}
+
+// A callback describes the function of an Update, and receives what that function saw.
+type callback struct {
+	steps []step
+	saw   *game  // the state at the start; nil if the function did not run
+	seq   uint64 // the seq at the end
+}
+
+type typedStore[S any] struct {
+	*sp.Store[S]
+	program program[S]
+	views   *view.View[S, game]
+}
+
+func (t typedStore[S]) append(id string, mv move, opts ...sp.WriteOption) (sp.Head, error) {
+	return t.Append(ctx, id, t.program.event(mv), opts...)
+}
+
+func (t typedStore[S]) goAppend(id string, mv move, opts ...sp.WriteOption) *sp.Ack {
+	return t.Go(ctx, id, t.program.event(mv), opts...)
+}
+
+func (t typedStore[S]) save(id string, g game, opts ...sp.WriteOption) (sp.Head, error) {
+	return t.Save(ctx, id, t.program.state(g), opts...)
+}
+
+func (t typedStore[S]) update(id string, cb *callback, opts ...sp.WriteOption) (sp.Head, error) {
+	return t.Update(ctx, id, func(m *sp.Machine[S]) error { return t.run(m, cb) }, opts...)
+}
+
+func (t typedStore[S]) goUpdate(id string, cb *callback, opts ...sp.WriteOption) *sp.Ack {
+	return t.GoUpdate(ctx, id, func(m *sp.Machine[S]) error { return t.run(m, cb) }, opts...)
+}
+
+func (t typedStore[S]) in(tx *sp.Tx, id string, cb *callback) error {
+	m, err := t.In(tx, id)
+	if err != nil {
+		return err
+	}
+	return t.run(m, cb)
+}
+
+func (t typedStore[S]) run(m *sp.Machine[S], cb *callback) error {
+	cb.saw = new(t.copyOf(m.State()))
+	for _, s := range cb.steps {
+		var err error
+		switch s.what {
+		case "move":
+			err = m.Append(t.program.event(s.move))
+		case "save":
+			err = m.Save(t.program.state(s.state))
+		case "delete":
+			err = m.Delete()
+		case "undo":
+			err = m.RevertTo(sp.BeforeLast())
+		case "redo":
+			err = m.RevertTo(sp.BeforeUndo())
+		case "revert":
+			err = m.RevertTo(sp.AtSeq(s.seq))
+		case "refuse":
+			err = errRule
+		}
+		if err != nil {
+			return err
+		}
+	}
+	cb.seq = m.Head().Seq
+	return nil
+}
+
+// copyOf returns a deep copy of a state that belongs to the library.
+func (t typedStore[S]) copyOf(st *S) game {
+	g := t.program.game(st)
+	g.Core.Players, g.Core.Counts = slices.Clone(g.Core.Players), maps.Clone(g.Core.Counts)
+	return g
+}
+
+func (t typedStore[S]) redact(id string, seqs []uint64, fn func(*entry)) error {
+	return t.Redact(ctx, id, seqs, func(r *sp.Record[S]) error {
+		e := t.entry(r)
+		fn(&e)
+		r.Meta = e.Meta
+		if e.move != nil {
+			r.Event = t.program.event(*e.move)
+		} else if e.state != nil {
+			r.Event = &sp.Replaced[S]{State: t.program.state(*e.state)}
+		}
+		return nil
+	})
+}
+
+func (t typedStore[S]) load(id string) (sp.State[game], error) {
+	st, err := t.Load(ctx, id)
+	return sp.State[game]{Head: st.Head, Value: t.program.game(&st.Value)}, err
+}
+
+func (t typedStore[S]) view(id string) (seen sp.State[game], err error) {
+	err = t.View(ctx, id, func(st *sp.State[S]) error {
+		seen = sp.State[game]{Head: st.Head, Value: t.copyOf(&st.Value)}
+		return nil
+	})
+	return seen, err
+}
+
+func (t typedStore[S]) at(id string, p sp.Point) (sp.State[game], error) {
+	st, err := t.At(ctx, id, p)
+	return sp.State[game]{Head: st.Head, Value: t.program.game(&st.Value)}, err
+}
+
+func (t typedStore[S]) events(id string, r sp.EventRange) iter.Seq2[entry, error] {
+	return func(yield func(entry, error) bool) {
+		for rec, err := range t.Events(ctx, id, r) {
+			if !yield(t.entry(&rec), err) {
+				return
+			}
+		}
+	}
+}
+
+func (t typedStore[S]) entry(r *sp.Record[S]) entry {
+	e := entry{Meta: r.Meta}
+	if mv, ok := moveOf(r.Event); ok {
+		e.move = &mv
+	} else if full, ok := r.Event.(*sp.Replaced[S]); ok {
+		e.state = new(t.program.game(&full.State))
+	}
+	return e
+}
+
+func (t typedStore[S]) watch(ctx context.Context, id string) iter.Seq2[sp.State[game], error] {
+	return t.views.Watch(ctx, id, "anybody")
+}

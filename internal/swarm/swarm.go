@@ -1,0 +1,220 @@
+package swarm
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
+)
+
+var (
+	seedsFlag    = flag.Int("swarm.seeds", 0, "number of seeds, starting at SAVEPOINT_SEED")
+	opsFlag      = flag.Int("swarm.ops", 120, "number of operations for each seed")
+	withFlag     = flag.String("swarm.with", "", "comma-separated features that are always on")
+	withoutFlag  = flag.String("swarm.without", "", "comma-separated features that are never on")
+	forFlag      = flag.Duration("swarm.for", 0, "start no more seeds after this time")
+	shrinkFlag   = flag.Duration("swarm.shrink", 10*time.Second, "time to shrink each kind of failure")
+	traceFlag    = flag.Int("swarm.trace", 30, "number of steps to print for a failed run")
+	parallelFlag = flag.Int("swarm.parallel", 2*runtime.GOMAXPROCS(0), "number of seeds to run at once")
+)
+
+// Config describes a swarm test.
+type Config struct {
+	// Quick and Full are the numbers of seeds in the quick and the full runs; see long.N.
+	Quick, Full int
+	// Cover is the number of seeds that is enough to exercise every feature. A test that runs at
+	// least as many of the fixed seeds fails if a feature was never exercised.
+	Cover int
+	// Engine stores the databases. If it is nil, they are in files or in memory.
+	Engine *Engine
+}
+
+// An Engine lets the swarm run on an engine from another module.
+type Engine struct {
+	// Start starts the server, or skips the test, and returns the address for Open and Drop.
+	Start func(t *testing.T) string
+	// Open opens a database, and creates it if necessary. Child processes call it too.
+	Open func(Location) (engine.Engine, error)
+	// Drop removes a database after its run.
+	Drop func(Location) error
+}
+
+// A Location identifies a database of an [Engine] and says how to open it.
+type Location struct {
+	Address string // as returned by Engine.Start
+	Name    string // unique to the run
+	Shared  bool   // the database is opened with savepoint.Options.Shared
+	Doomed  bool   // the process is about to be killed, so any lease should be short
+}
+
+// Run runs the swarm. It must be the first thing that a top-level test does, because the test
+// binary runs that test again as the child process that is killed.
+func Run(t *testing.T, c Config) {
+	if path := os.Getenv(childVariable); path != "" {
+		runChild(path, c.Engine)
+	}
+	s := &swarm{
+		env:     environment{test: t.Name(), engine: c.Engine, patience: 30 * time.Second},
+		with:    featureList(t, *withFlag),
+		without: featureList(t, *withoutFlag),
+		groups:  map[string]*group{},
+	}
+	if c.Engine != nil {
+		s.env.address = c.Engine.Start(t)
+	}
+	first, n := slices.Collect(long.Seeds(t, 1))[0], long.N(t, c.Quick, c.Full)
+	if *seedsFlag > 0 {
+		n = *seedsFlag
+	} else if long.Repeats() {
+		n = 1
+	}
+	began := time.Now()
+	s.play(t, first, n)
+	t.Logf("%d seeds from %d, %d operations, %v", s.played, first, s.ops,
+		time.Since(began).Round(time.Millisecond))
+	s.reportFailures(t)
+
+	external := c.Engine != nil
+	t.Log(s.coverage.report(external))
+	narrowed := len(s.with)+len(s.without) > 0 || flagIsSet("swarm.ops")
+	if s.played >= c.Cover && first == 1 && !narrowed && !t.Failed() {
+		if missing := s.coverage.missingFeatures(external); len(missing) > 0 {
+			t.Errorf("%d seeds never exercised these features: %v", s.played, missing)
+		}
+	}
+}
+
+// featureList parses the value of a flag.
+func featureList(t *testing.T, list string) []string {
+	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+	for _, name := range names {
+		if _, err := findFeature(name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return names
+}
+
+func flagIsSet(name string) (set bool) {
+	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
+}
+
+// An environment is what all runs of a test have in common.
+type environment struct {
+	test     string // the name of the test, for the child process
+	engine   *Engine
+	address  string
+	patience time.Duration // how long to wait for something that happens in the background
+}
+
+// A swarm runs seeds and collects their results.
+type swarm struct {
+	env           environment
+	with, without []string
+
+	mu       sync.Mutex
+	played   int
+	ops      int
+	coverage coverage
+	groups   map[string]*group // by failure.Kind
+}
+
+// A group holds the seeds that fail in the same way.
+type group struct {
+	seeds []uint64
+	first outcome
+}
+
+// play runs n seeds in parallel.
+func (s *swarm) play(t *testing.T, first uint64, n int) {
+	seeds := make(chan uint64)
+	var workers sync.WaitGroup
+	for range max(1, *parallelFlag) {
+		workers.Go(func() {
+			for seed := range seeds {
+				on := drawFeatures(seed, s.env.engine != nil, s.with, s.without)
+				if o := newPlan(seed, on, *opsFlag).play(s.env); s.add(o) {
+					t.Logf("seed %d fails: %s", seed, o.failure.Kind)
+				}
+			}
+		})
+	}
+	began := time.Now()
+	for i := 0; i < n && (*forFlag == 0 || time.Since(began) < *forFlag); i++ {
+		seeds <- first + uint64(i)
+	}
+	close(seeds)
+	workers.Wait()
+}
+
+// add counts a run and reports whether it is the first one to fail in its way.
+func (s *swarm) add(o outcome) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.played++
+	s.ops += o.ops
+	if o.failure == nil {
+		s.coverage.add(o.used)
+		return false
+	}
+	g := s.groups[o.failure.Kind]
+	if g == nil {
+		g = &group{first: o}
+		s.groups[o.failure.Kind] = g
+	}
+	g.seeds = append(g.seeds, o.plan.seed)
+	return len(g.seeds) == 1
+}
+
+// reportFailures shrinks and prints one run of each group.
+func (s *swarm) reportFailures(t *testing.T) {
+	env := s.env
+	env.patience = 2 * time.Second
+	var shrinking sync.WaitGroup
+	slots := make(chan struct{}, max(1, *parallelFlag))
+	for _, g := range s.groups {
+		shrinking.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			g.first = shrink(g.first, *shrinkFlag, func(p plan) outcome { return p.play(env) })
+		})
+	}
+	shrinking.Wait()
+	for _, kind := range slices.Sorted(maps.Keys(s.groups)) {
+		g := s.groups[kind]
+		o := g.first
+		slices.Sort(g.seeds)
+		trace := append(o.trace[:1:1], o.trace[max(1, len(o.trace)-*traceFlag):]...)
+		t.Errorf("%s\n%d of %d seeds: %v\nseed %d: %s\nfeatures: %v\n  %s\nrepeat it with: %s",
+			kind, len(g.seeds), s.played, g.seeds[:min(len(g.seeds), 12)], o.plan.seed, o.failure.Detail,
+			o.plan.on.sorted(), strings.Join(trace, "\n  "), s.command(o.plan.seed))
+	}
+}
+
+// command returns the command that repeats a seed, in the directory of the test's module.
+func (s *swarm) command(seed uint64) string {
+	pkg := "."
+	if info, ok := debug.ReadBuildInfo(); ok && info.Path != "" {
+		pkg = strings.TrimSuffix(info.Path, ".test")
+	}
+	command := fmt.Sprintf("%s=%d go test -count=1 -run '^%s$' %s",
+		long.SeedVariable, seed, regexp.QuoteMeta(s.env.test), pkg)
+	for _, name := range []string{"swarm.ops", "swarm.with", "swarm.without"} {
+		if flagIsSet(name) {
+			command += fmt.Sprintf(" -%s=%s", name, flag.Lookup(name).Value)
+		}
+	}
+	return command
+}

@@ -1,0 +1,166 @@
+package swarm
+
+import (
+	"math/rand/v2"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine/memory"
+)
+
+// A world is a database together with its model. Only the goroutine that runs the operations uses
+// it, except where a field says otherwise.
+type world struct {
+	handover
+	env environment
+	rng *rand.Rand // of the current operation
+
+	db     *sp.DB
+	stores []store        // by the number of the kind
+	memory *memory.Engine // holds the data if the feature "memory" is on
+	now    atomic.Int64   // Clock, for the goroutines of the database
+	ops    atomic.Int64
+
+	acks      []pendingAck
+	positions map[place]uint64 // every position that was seen; they must never change
+	moments   []moment         // what can be restored
+	purged    []name           // every Purge so far
+	redacted  []name           // every Redact so far
+	retention retentionState
+	observers observers
+	notes     *os.File // where a child process reports to its parent; nil in the parent
+
+	mu      sync.Mutex // guards the fields below and the maps of observers
+	trace   []string
+	used    featureSet
+	noticed []failure // by other goroutines
+}
+
+// A handover is the part of a world that is passed to a child process.
+type handover struct {
+	setup
+	Model model
+
+	Clock    int64          // in Unix microseconds
+	Times    map[int64]bool // every value that Clock has had
+	Tick     int            // counts the changes of Clock; unlike Clock, it never goes back
+	Restored bool           // the file has been replaced by an older one
+	Imported int            // records up to this Tick are in the order of an import
+
+	// Dice holds the random numbers by core.Roll. The model cannot predict them, but they must never
+	// change once they have been seen.
+	Dice map[string]int64
+}
+
+func newHandover(s setup) handover {
+	return handover{
+		setup: s, Model: model{}, Clock: 1_800_000_000_000_000,
+		Times: map[int64]bool{}, Dice: map[string]int64{},
+	}
+}
+
+func newWorld(env environment, h handover) *world {
+	return &world{
+		handover: h, env: env, rng: rand.New(rand.NewPCG(0, 0)),
+		positions: map[place]uint64{}, used: featureSet{},
+		observers: observers{projected: map[place]bool{}, trails: map[place]int64{}},
+	}
+}
+
+// run performs the operations, and then compares everything before and after a restart.
+func (w *world) run(ops []op) {
+	w.prepareDir()
+	w.open()
+	for len(ops) > 0 {
+		o := ops[0]
+		ops = ops[1:]
+		if o.What == "kill" {
+			ops = ops[w.kill(o.Seed, ops):]
+		} else {
+			w.do(o)
+		}
+	}
+	w.checkAll()
+	w.close()
+	w.open()
+	w.checkAll()
+	w.close()
+	w.failIfNoticed()
+}
+
+// discard releases what is left of a run, whether it passed or failed.
+func (w *world) discard() {
+	w.stopObservers()
+	if w.db != nil {
+		_ = w.db.Close() // the run has failed already
+	}
+	if w.memory != nil {
+		w.must("close the memory engine", w.memory.Close())
+	}
+	if w.env.engine != nil {
+		w.must("drop the database", w.env.engine.Drop(w.Location))
+	}
+}
+
+// use records that features have had an effect. It ignores those that are switched off.
+func (w *world) use(features ...string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, f := range features {
+		if !w.used[f] && w.on(f) {
+			w.used[f] = true
+			w.tell(note{Used: f})
+		}
+	}
+}
+
+// intend must be called before the call that turns a game into m, or purges it if m is nil. It
+// announces every state in which the game may be found from then on.
+func (w *world) intend(n name, m *machine) {
+	if m == nil {
+		w.tell(note{Maybe: &n})
+	}
+	for ; m != nil; m = w.afterTimer(n, m) {
+		// The record that upgrades a game is committed before the write that causes it.
+		if old := w.Model[n].seq(); old > 0 && old+1 < m.seq() && m.record(old+1).Reason == "migrated" {
+			part := m.clone()
+			part.Records = part.Records[:old+2-m.First]
+			part.Base = min(part.Base, old+1)
+			w.tell(note{Maybe: &n, Machine: part})
+		}
+		w.tell(note{Maybe: &n, Machine: m})
+		w.publish(n, m)
+	}
+}
+
+// commit stores m in the model and announces that it is durable.
+func (w *world) commit(n name, m *machine) {
+	w.Model.set(n, m)
+	delete(w.retention.settled, n)
+	w.tell(note{Durable: &n, Machine: m})
+	if next := w.afterTimer(n, m); next != nil {
+		w.intend(n, next)
+	}
+}
+
+// change makes a call that waits for the disk. It must fail with want or, if want is nil, turn the
+// game into m.
+func (w *world) change(what string, n name, m *machine, want error, call func() error) bool {
+	w.log("%s %v: seq %d, error %v", what, n, m.seq(), want)
+	if want == nil {
+		w.intend(n, m)
+	}
+	w.expect(firstWord(what), want, call())
+	if want == nil {
+		w.commit(n, m)
+	}
+	return want == nil
+}
+
+// settle waits for what the database does by itself after an operation, and updates the model.
+func (w *world) settle() {
+	w.awaitTimers()
+	w.awaitRetention()
+}

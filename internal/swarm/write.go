@@ -1,0 +1,360 @@
+package swarm
+
+import (
+	"fmt"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// A write is a call that adds records to one game.
+type write struct {
+	what     string
+	game     name
+	options  writeOptions
+	content  string // see record.Content
+	plan     func(*draft) error
+	callback *callback // nil unless it is an Update
+
+	// Exactly one of these makes the call.
+	call   func(...sp.WriteOption) (sp.Head, error)
+	goCall func(...sp.WriteOption) *sp.Ack
+}
+
+func (wr *write) String() string { return fmt.Sprintf("%s %v%v", wr.what, wr.game, wr.options) }
+
+type writeOptions struct {
+	actor, key string
+	ifSeq      *uint64
+}
+
+func (o writeOptions) String() (s string) {
+	if o.actor != "" {
+		s += " by " + o.actor
+	}
+	if o.key != "" {
+		s += " key " + o.key
+	}
+	if o.ifSeq != nil {
+		s += fmt.Sprint(" if ", *o.ifSeq)
+	}
+	return s
+}
+
+func (o writeOptions) list() (opts []sp.WriteOption) {
+	if o.actor != "" {
+		opts = append(opts, sp.By(o.actor))
+	}
+	if o.key != "" {
+		opts = append(opts, sp.Key(o.key))
+	}
+	if o.ifSeq != nil {
+		opts = append(opts, sp.IfSeq(*o.ifSeq))
+	}
+	return opts
+}
+
+func (w *world) randomOptions(n name) (o writeOptions) {
+	if who := pick(w.rng, players); w.chance(2) {
+		o.actor = who
+	}
+	if key := fmt.Sprint("k", w.rng.IntN(8)); w.sometimes("keys", 3) {
+		o.key = key
+	}
+	top := w.Model[n].seq()
+	if seq := pick(w.rng, []uint64{top, top, top, top + 1, 0}); w.sometimes("ifseq", 4) {
+		o.ifSeq = &seq
+	}
+	return o
+}
+
+// moveContent and stateContent return what distinguishes a write from another with the same key.
+// Only the event "move" is encoded in the same way by all versions.
+func moveContent(version int, mv move) string {
+	if mv.Name == "add" {
+		return fmt.Sprint(version, mv)
+	}
+	return fmt.Sprint(mv)
+}
+
+func stateContent(version int, g game) string { return fmt.Sprint("save ", version, g) }
+
+func (w *world) newAppend(n name, mv move, wait bool) *write {
+	s := w.stores[n.Kind]
+	wr := &write{
+		game: n, content: moveContent(w.Version, mv),
+		plan: func(d *draft) error { return d.move(mv) },
+	}
+	if wait {
+		wr.what = fmt.Sprint("Append ", mv)
+		wr.call = func(o ...sp.WriteOption) (sp.Head, error) { return s.append(n.ID, mv, o...) }
+	} else {
+		wr.what = fmt.Sprint("Go ", mv)
+		wr.goCall = func(o ...sp.WriteOption) *sp.Ack { return s.goAppend(n.ID, mv, o...) }
+	}
+	return wr
+}
+
+func (w *world) newUpdate(n name, steps []step, wait bool) *write {
+	s, cb := w.stores[n.Kind], &callback{steps: steps}
+	wr := &write{game: n, callback: cb, plan: func(d *draft) error { return d.steps(steps) }}
+	if wait {
+		wr.what = fmt.Sprint("Update ", steps)
+		wr.call = func(o ...sp.WriteOption) (sp.Head, error) { return s.update(n.ID, cb, o...) }
+	} else {
+		wr.what = fmt.Sprint("GoUpdate ", steps)
+		wr.goCall = func(o ...sp.WriteOption) *sp.Ack { return s.goUpdate(n.ID, cb, o...) }
+	}
+	return wr
+}
+
+func (w *world) newSave(n name, g game) *write {
+	s := w.stores[n.Kind]
+	return &write{
+		what: fmt.Sprint("Save ", g), game: n, content: stateContent(w.Version, g),
+		plan: func(d *draft) error { return d.save(g) },
+		call: func(o ...sp.WriteOption) (sp.Head, error) { return s.save(n.ID, g, o...) },
+	}
+}
+
+func (w *world) newDelete(n name) *write {
+	s := w.stores[n.Kind]
+	return &write{
+		what: "Delete", game: n, content: deleteContent, plan: (*draft).delete,
+		call: func(o ...sp.WriteOption) (sp.Head, error) { return s.Delete(ctx, n.ID, o...) },
+	}
+}
+
+func (w *world) newMark(n name, seq uint64) *write {
+	s := w.stores[n.Kind]
+	return &write{
+		what: fmt.Sprint("Mark ", seq), game: n,
+		plan: func(d *draft) error { return d.mark(seq) },
+		call: func(o ...sp.WriteOption) (sp.Head, error) { return s.Mark(ctx, n.ID, seq, errRule, o...) },
+	}
+}
+
+func (w *world) opAppend(n name) {
+	w.writeRandomly(w.newAppend(n, w.randomMove(), !w.sometimes("go", 2)))
+}
+func (w *world) opSave(n name)   { w.writeRandomly(w.newSave(n, w.randomState())) }
+func (w *world) opDelete(n name) { w.writeRandomly(w.newDelete(n)) }
+func (w *world) opMark(n name)   { w.writeRandomly(w.newMark(n, w.randomSeq(n))) }
+func (w *world) opUpdate(n name) { w.update(n, w.randomSteps(n)...) }
+func (w *world) opUndo(n name)   { w.update(n, step{what: "undo"}) }
+func (w *world) opRedo(n name)   { w.update(n, step{what: "redo"}) }
+
+func (w *world) update(n name, steps ...step) {
+	w.writeRandomly(w.newUpdate(n, steps, !w.sometimes("go", 3)))
+}
+
+// writeRandomly makes a write with random options.
+func (w *world) writeRandomly(wr *write) {
+	wr.options = w.randomOptions(wr.game)
+	w.write(wr)
+}
+
+// A prediction is the result that a write must have.
+type prediction struct {
+	err      error
+	seq      uint64
+	repeated bool   // an earlier write had the same key
+	saw      game   // the state that a callback starts with
+	draft    *draft // nil if the game does not change
+}
+
+func (w *world) predict(wr *write) prediction {
+	old, o := w.Model[wr.game], wr.options
+	if seq, err := old.keyed(o.key, wr.content); seq > 0 || err != nil {
+		return prediction{err: err, seq: seq, repeated: seq > 0}
+	}
+	if o.ifSeq != nil && *o.ifSeq != old.seq() && (*o.ifSeq != 0 || old.missing() == nil) {
+		return prediction{err: sp.ErrConflict}
+	}
+	d := w.draft(wr.game)
+	d.actor, d.key = o.actor, o.key
+	p := prediction{saw: d.current()}
+	if p.err = wr.plan(d); p.err != nil {
+		return p
+	}
+	if p.seq = d.seq(); p.seq > d.stored {
+		d.finish(wr.content)
+		p.draft = d
+	}
+	return p
+}
+
+// write makes a write in the model and in the database, and compares the results. It returns the
+// zero Head unless the write succeeded and waited for the disk.
+func (w *world) write(wr *write) (head sp.Head) {
+	n, want := wr.game, w.predict(wr)
+	w.log("%v: seq %d, error %v", wr, want.seq, want.err)
+	if want.draft != nil {
+		w.intend(n, want.draft.machine)
+	}
+	var ack *sp.Ack
+	var err error
+	if wr.call != nil {
+		head, err = wr.call(wr.options.list()...)
+	} else if ack = wr.goCall(wr.options.list()...); want.err != nil || failed(ack) {
+		_, err = ack.Wait(ctx)
+	}
+	w.expect("write", want.err, err)
+	if cb := wr.callback; cb != nil && cb.saw != nil {
+		w.sameGame("the state in a callback", n, want.saw, *cb.saw)
+	}
+	if want.err != nil {
+		return sp.Head{}
+	}
+	if want.draft != nil {
+		w.Model[n] = want.draft.machine
+		w.useWrite(want.draft, wr.options)
+	}
+	if ack != nil {
+		w.acks = append(w.acks, pendingAck{n, ack, want.seq})
+		w.use("go")
+		return sp.Head{}
+	}
+	w.same("write: seq and Repeated", n, []any{want.seq, want.repeated}, []any{head.Seq, head.Repeated})
+	if want.repeated {
+		w.use("keys")
+	} else {
+		w.commit(n, w.Model[n])
+	}
+	return head
+}
+
+// failed reports whether an Ack has already resolved with an error.
+func failed(ack *sp.Ack) bool {
+	select {
+	case <-ack.Done():
+		return ack.Err() != nil
+	default:
+		return false
+	}
+}
+
+// useWrite records the features that a stored write has exercised.
+func (w *world) useWrite(d *draft, o writeOptions) {
+	// These options take part in every write.
+	w.use("memory", "shared", "nojournal", "uncompressed", "smallcache", "smallqueue", "hideids")
+	w.use(w.Strategies[d.name.Kind].String())
+	useIf := func(feature string, condition bool) {
+		if condition {
+			w.use(feature)
+		}
+	}
+	useIf("encryption", w.Keys > 0)
+	useIf("erasable", w.Erasable)
+	useIf("ifseq", o.ifSeq != nil)
+	useIf("clockback", d.stored > 0 && d.record(d.stored).Time > w.Clock)
+	for _, r := range d.added() {
+		useIf("rand", r.Move.Name == "roll")
+		useIf("big", r.Move.Name == "pad")
+		useIf("save", r.Reason == "saved")
+		useIf("delete", r.Name == "_deleted")
+		useIf("undo", len(r.Redo) > 0)
+		useIf("migrate", r.Reason == "migrated")
+		useIf("version3", r.Version == 3)
+	}
+}
+
+// A pendingAck belongs to a write that did not wait for the disk.
+type pendingAck struct {
+	game name
+	ack  *sp.Ack
+	seq  uint64
+}
+
+func (w *world) flush() {
+	w.log("Flush")
+	w.must("Flush", w.db.Flush(ctx))
+	w.awaitAcks()
+}
+
+// awaitAcks compares the results of the writes that did not wait for the disk.
+func (w *world) awaitAcks() {
+	for _, a := range w.acks {
+		head, err := a.ack.Wait(ctx)
+		w.must("Ack", err)
+		w.same("Ack: seq", a.game, a.seq, head.Seq)
+	}
+	for _, a := range w.acks {
+		w.commit(a.game, w.Model[a.game])
+	}
+	w.acks = nil
+}
+
+// A transaction is a DB.Update.
+type transaction struct {
+	games     []name
+	callbacks []*callback // one for each game
+	options   writeOptions
+}
+
+func (t *transaction) String() string {
+	s := "DB.Update"
+	for i, n := range t.games {
+		s += fmt.Sprintf(" %v %v", n, t.callbacks[i].steps)
+	}
+	return s + t.options.String()
+}
+
+func (w *world) newTransaction(games []name, steps func(name) []step) *transaction {
+	t := &transaction{options: w.randomOptions(games[0])}
+	t.options.ifSeq = nil // DB.Update does not support it
+	for _, n := range games {
+		if !slices.Contains(t.games, n) {
+			t.games, t.callbacks = append(t.games, n), append(t.callbacks, &callback{steps: steps(n)})
+		}
+	}
+	return t
+}
+
+func (t *transaction) run(db *sp.DB, stores []store) error {
+	return db.Update(ctx, func(tx *sp.Tx) error {
+		for i, n := range t.games {
+			if err := stores[n.Kind].in(tx, n.ID, t.callbacks[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, t.options.list()...)
+}
+
+// predictTransaction returns a draft for each game that the transaction changes.
+func (w *world) predictTransaction(t *transaction) (drafts []*draft, err error) {
+	for i, n := range t.games {
+		p := w.predict(&write{game: n, options: t.options, plan: func(d *draft) error {
+			return d.steps(t.callbacks[i].steps)
+		}})
+		if p.err != nil || p.repeated {
+			return nil, p.err
+		}
+		if p.draft != nil {
+			drafts = append(drafts, p.draft)
+		}
+	}
+	return drafts, nil
+}
+
+func (w *world) opAcross(n name) {
+	games := []name{n, w.randomGame(), w.randomGame()}
+	t := w.newTransaction(games[:2+w.rng.IntN(2)], w.randomSteps)
+	drafts, want := w.predictTransaction(t)
+	w.log("%v: error %v", t, want)
+	atomic := map[name]uint64{}
+	for _, d := range drafts {
+		atomic[d.name] = d.seq()
+		w.intend(d.name, d.machine)
+	}
+	w.tell(note{Atomic: atomic})
+	w.expect("DB.Update", want, t.run(w.db, w.stores))
+	for _, d := range drafts {
+		w.commit(d.name, d.machine)
+		w.useWrite(d, t.options)
+	}
+	if len(drafts) > 1 {
+		w.use("across")
+	}
+}
