@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/outbox"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/safename"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -191,7 +192,7 @@ func (db *DB) backups() []source {
 }
 
 // Name implements source.
-func (b *backedUp) Name() string { return "backup" }
+func (b *backedUp) Name() string { return record.SourceBackup }
 
 // Find implements source. Where the newest moment has damaged values, because the last full copy was made after the damage, it looks at
 // the full copies before.
@@ -338,7 +339,7 @@ type mirrorSource struct {
 }
 
 // Name implements source.
-func (m mirrorSource) Name() string { return "mirror" }
+func (m mirrorSource) Name() string { return record.SourceMirror }
 
 // Find implements source.
 func (m mirrorSource) Find(ctx context.Context, kind, id string, _ uint64) (*machinelog.Copy, error) {

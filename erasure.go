@@ -416,7 +416,7 @@ func (db *DB) vacuumPurged(ctx context.Context) error {
 }
 
 // reasonRedacted is the reason of an event that Redact has changed.
-const reasonRedacted = "redacted"
+const reasonRedacted = record.Redacted
 
 // redactor changes records of one machine.
 type redactor struct {

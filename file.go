@@ -122,11 +122,11 @@ func checkName(s string) error {
 // Notes are the few values that the database keeps beside its machines. These
 // are all names of notes, besides those of package kindnote.
 const (
-	noteAges    = "ages"    // how old records are, see ages
-	noteKinds   = "kinds"   // the last number that a kind got
-	noteFeed    = "feed/"   // the position of a reader of the feed, by its name
-	noteMirrors = "mirrors" // the purged machines that a mirror may still have
-	noteClaim   = "outside" // what lies outside of the file and belongs to the database, see package claim
+	noteAges    = record.NoteAges    // how old records are, see ages
+	noteKinds   = record.NoteKinds   // the last number that a kind got
+	noteFeed    = record.NoteFeed    // the position of a reader of the feed, by its name
+	noteMirrors = record.NoteMirrors // the purged machines that a mirror may still have
+	noteClaim   = record.NoteOutside // what lies outside of the file and belongs to the database, see package claim
 )
 
 // longestFeedName bounds the name of a feed's position.

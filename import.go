@@ -237,7 +237,7 @@ func (d carrier) startFrom(version uint64) error {
 	d.state.touched, m.live, m.encoded = true, st, encodedState{state: enc}
 	if k.strategy.keepsEvents() {
 		s := newSnapshot(m, 0, version, &record.Head{Phase: d.h.Phase, Created: d.now, Updated: d.now}, stored)
-		s.Time, s.Reason, s.Pinned = d.now, "base", true
+		s.Time, s.Reason, s.Pinned = d.now, record.SnapshotBase, true
 		m.snaps, d.snaps.based = &snapshots.Index{}, true
 		d.addSnapshot(s)
 	}

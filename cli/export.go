@@ -373,8 +373,8 @@ func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, err e
 
 // What import knows lines by that are no records.
 const (
-	baseReason   = "base"      // of a _replaced: the log begins with it
-	snapshotName = "_snapshot" // a snapshot with tags
+	baseReason   = record.SnapshotBase // of a _replaced: the log begins with it
+	snapshotName = "_snapshot"         // a snapshot with tags
 )
 
 func timeText(micros int64) string { return timeOf(micros).Format("2006-01-02T15:04:05.000000Z") }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 func forkVerb() *verb {
@@ -28,7 +29,7 @@ document are known.`,
 				}
 				return fmt.Sprintf("%s/%s begins with the state of %s after record %d.", head.Kind, c.args[2], head.ID, from.Seq), nil
 			}, func(head savepoint.Head, m machines) error {
-				made, err := m.Fork(ctx, head.ID, at.point(), c.args[2], savepoint.By("admin"))
+				made, err := m.Fork(ctx, head.ID, at.point(), c.args[2], savepoint.By(record.ActorAdmin))
 				if err != nil {
 					return err
 				}

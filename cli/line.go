@@ -150,7 +150,7 @@ func (l *importedLine) check() error {
 		return errors.New("it has no event")
 	case l.first != nil && l.Seq > 1:
 		return errors.New("initial belongs to record 1")
-	case l.Seq == 1 && l.Reason == "created" && l.Name != record.Replaced: // what is shown of a first record
+	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // what is shown of a first record
 		l.Reason = ""
 	case (l.Revision != 0 || l.RevisionName != "") && l.Name != record.Replaced:
 		return errors.New("revision belongs to a _replaced")

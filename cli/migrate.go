@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 func migrateVerb() *verb {
@@ -23,7 +24,7 @@ would change, before a deploy: it migrates copies and writes nothing.`,
 			f.StringVar(&o.Reason, "because", "", "the `reason`, which is stored with the records")
 		},
 		run: func(ctx context.Context, c *call) error {
-			o.Actor = "admin"
+			o.Actor = record.ActorAdmin
 			reports, without := []*savepoint.MigrateReport{}, []string{}
 			migrate := func(db *savepoint.DB) error {
 				kinds, err := db.Kinds(ctx)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -49,7 +50,7 @@ type recoverFlags struct {
 }
 
 func (o *recoverFlags) options() savepoint.RecoverOptions {
-	r := savepoint.RecoverOptions{To: o.to.point(), Partial: o.partial, TakeBack: o.takeBack, Reason: o.reason, Actor: "admin"}
+	r := savepoint.RecoverOptions{To: o.to.point(), Partial: o.partial, TakeBack: o.takeBack, Reason: o.reason, Actor: record.ActorAdmin}
 	if o.beforeError {
 		r.To = savepoint.BeforeError()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // records yields the records of a machine with their events as documents, also those that a recovery gave up.
@@ -34,7 +35,7 @@ func (d *database) records(ctx context.Context, h savepoint.Head, r savepoint.Ev
 
 // asStored returns a record without the reason that the library gives to the first event of a machine: what is printed of it is what is stored.
 func asStored(r *savepoint.AnyRecord) *savepoint.AnyRecord {
-	if r.Reason == "created" && !strings.HasPrefix(r.Name, "_") {
+	if r.Reason == record.Created && !strings.HasPrefix(r.Name, "_") {
 		r.Reason = ""
 	}
 	return r
@@ -87,7 +88,7 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *moment) 
 			s.lost = err
 			break
 		}
-		if r.Name != "_marked" {
+		if r.Name != record.Marked {
 			s.after = append(s.after, r)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 func init() {
@@ -24,7 +25,7 @@ const Phase = "phase"
 func Kind(name string) savepoint.Kind[savepoint.Doc] {
 	return savepoint.Kind[savepoint.Doc]{
 		Name:   name,
-		Events: savepoint.Events[savepoint.Doc]{"transition": Transition{}, "update": Update{}},
+		Events: savepoint.Events[savepoint.Doc]{record.DocumentTransition: Transition{}, record.DocumentUpdate: Update{}},
 		New:    func() savepoint.Doc { return savepoint.Doc{} },
 		Phase:  phase,
 	}

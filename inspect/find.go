@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // findTime is how long one request searches a game, the replay up to its first state not counted.
@@ -135,7 +136,7 @@ func (h *handler) storedAfter(ctx context.Context, head *savepoint.Head, seq uin
 		}
 	}
 	for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: seq, To: next}) {
-		if err == nil && rec.Name == "_replaced" {
+		if err == nil && rec.Name == record.Replaced {
 			return rec.Seq
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 var errNoTypes = fmt.Errorf("%w: not every state is stored: register the kind, whose functions rebuild them", savepoint.ErrUnsupported)
@@ -34,7 +35,7 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 				return
 			}
 			gap, _ := errors.AsType[*savepoint.GapError](err)
-			if gap != nil && gap.Why == nil || err == nil && (rec.Name == "_deleted" || lost && rec.Name != "_replaced") {
+			if gap != nil && gap.Why == nil || err == nil && (rec.Name == record.Deleted || lost && rec.Name != record.Replaced) {
 				states.close()
 				last = nil
 				continue
@@ -48,7 +49,7 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 			} else if last != nil && isMove(&rec.Meta) {
 				s.from, s.event = last.phase, rec.Name
 			} else {
-				s.restored = rec.Reason == "restored"
+				s.restored = rec.Reason == record.Restored
 			}
 			if last = s; !yield(s, err) {
 				return
@@ -59,7 +60,7 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 
 // isMove reports whether a record takes the game on from the state before it.
 func isMove(m *savepoint.Meta) bool {
-	return m.Name != "_marked" && (m.Name != "_replaced" || m.Reason == "saved")
+	return m.Name != record.Marked && (m.Name != record.Replaced || m.Reason == record.Saved)
 }
 
 // cursor reads consecutive states with one replay.

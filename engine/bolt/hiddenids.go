@@ -46,7 +46,7 @@ func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 }
 
 // noteIDs is the name of the note with the secret. No caller of the engine uses it.
-const noteIDs = "\x00ids"
+const noteIDs = record.NoteIDs
 
 func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 	if e.opt.keys == nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // Form says how documents are written as JSON. The zero Form is for people and other programs: bytes are base64, times are texts, and
@@ -279,7 +280,7 @@ func EventName(m *savepoint.Meta) string {
 	if !own {
 		return name
 	}
-	if m.Reason != "" && m.Reason != "created" {
+	if m.Reason != "" && m.Reason != record.Created {
 		name = m.Reason
 	}
 	return "(" + name + ")"

@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // Note is what the file knows of a kind.
@@ -61,7 +62,7 @@ func Read(ctx context.Context, eng engine.Engine, kind string) (n Note, there bo
 }
 
 // Name returns the engine's name for the note of a kind.
-func Name(kind string) string { return "kind/" + kind }
+func Name(kind string) string { return record.NoteKind + kind }
 
 // decodeNote decodes the note of a kind. A field that it does not know is from a newer library.
 func decodeNote(b []byte, n *Note) error {

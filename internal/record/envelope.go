@@ -212,7 +212,7 @@ func (e *Envelope) Renew() {
 	if e.Reason == "" || e.Error == "" { // an error mark has no Reason
 		return
 	}
-	if e.Reason == "restored" {
+	if e.Reason == Restored {
 		e.Because, e.Cause, e.Report = e.Cause, "", e.Error
 	} else {
 		e.Because = e.Error

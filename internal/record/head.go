@@ -208,13 +208,6 @@ func combine(digest Digest, edits uint64) [16]byte {
 	return digest
 }
 
-// The names of the library's own events that change a head, and the reason of a replaced one that a recovery has stored.
-const (
-	Replaced = "_replaced" // holds the whole state
-	Deleted  = "_deleted"
-	Restored = "restored"
-)
-
 // The shapes of a head. A head of shape 1, of file format 1, ends with the gaps.
 const (
 	headShapeOld = 1

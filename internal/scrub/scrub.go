@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -47,8 +48,8 @@ type progress struct {
 
 // The names of the notes.
 const (
-	noteProgress = "scrub"
-	noteDamages  = "damages"
+	noteProgress = record.NoteScrub
+	noteDamages  = record.NoteDamages
 )
 
 const (

@@ -1,0 +1,91 @@
+package record
+
+// The strings in this file are stored in databases, so they are part of the file format and must
+// never change, even where they read like prose. docs/FORMAT.md lists them, and TestStoredStrings
+// pins them. Do not use them to build messages.
+
+// Names of the library's own events.
+const (
+	Replaced = "_replaced" // holds the full state; its reason says why
+	Deleted  = "_deleted"
+	Marked   = "_marked"
+)
+
+// Reasons of a record. Restored, Rebuilt, Forked and Migrated are also reasons of snapshots.
+const (
+	Saved    = "saved"
+	Restored = "restored"
+	Rebuilt  = "rebuilt"
+	Forked   = "forked"
+	Migrated = "migrated"
+	Created  = "created"
+	Redacted = "redacted"
+)
+
+// Reasons of a snapshot, unless the caller gives one.
+const (
+	SnapshotBase            = "base"
+	SnapshotCompacted       = "compacted"
+	SnapshotRepaired        = "repaired"
+	SnapshotByHand          = "by hand"
+	SnapshotEveryWrite      = "every write"
+	SnapshotRevision        = "revision"
+	SnapshotEvents          = "events"
+	SnapshotInterval        = "interval"
+	SnapshotPhase           = "phase"
+	SnapshotError           = "error"
+	SnapshotAsked           = "asked"
+	SnapshotClose           = "close"
+	SnapshotBeforeMigration = "before a migration"
+	SnapshotBeforeRollback  = "before a rollback"
+)
+
+// Points, as the field To of a recovery report stores them. Redo recognizes undos and redos by
+// PointBeforeLast and PointBeforeUndo. Those with a verb are formats for fmt.Sprintf.
+const (
+	PointBeforeLast   = "before the last event"
+	PointBeforeUndo   = "before the last undo"
+	PointBeforeError  = "before the error"
+	PointLatest       = "latest"
+	PointSeq          = "seq %d"
+	PointTime         = "time %s"
+	PointSnapshot     = "snapshot %d"
+	PointRevision     = "revision %d"
+	PointRevisionName = "revision %q"
+)
+
+// Where a replay started, as the field Source of a recovery report stores it. SourceMirror and
+// SourceBackup are also reasons of snapshots.
+const (
+	SourceSnapshot = "snapshot"
+	SourceNew      = "new"
+	SourceReplaced = "replaced"
+	SourceMirror   = "mirror"
+	SourceBackup   = "backup"
+)
+
+// Metadata that the library and its command add to their own writes.
+const (
+	TagRollback       = "rollback" // of the snapshot before a rollback
+	BecauseRecoverAll = "recover all"
+	ActorAdmin        = "admin"
+)
+
+// Names of notes.
+const (
+	NoteKinds   = "kinds"
+	NoteKind    = "kind/" // followed by the name of the kind
+	NoteFeed    = "feed/" // followed by the name of the reader
+	NoteAges    = "ages"
+	NoteMirrors = "mirrors"
+	NoteOutside = "outside"
+	NoteScrub   = "scrub"
+	NoteDamages = "damages"
+	NoteIDs     = "\x00ids"
+)
+
+// Names of the events of package document.
+const (
+	DocumentTransition = "transition"
+	DocumentUpdate     = "update"
+)
