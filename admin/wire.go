@@ -5,10 +5,12 @@ import (
 	"encoding/gob"
 	"errors"
 	"io/fs"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/advice"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -105,8 +107,11 @@ var sentinels = []error{
 	engine.ErrStopped, engine.ErrClosed, engine.ErrUnavailable, fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, context.Canceled,
 }
 
-// known returns the sentinels, and those of the root package.
-func known() []error { return append(sentinels[:len(sentinels):len(sentinels)], carry.Errors...) }
+// known returns the sentinels, those of the root package, and those added after 0.2.0. The protocol
+// sends indexes into this list, so new errors go at its very end. Older clients ignore them.
+func known() []error {
+	return slices.Concat(sentinels, carry.Errors, []error{advice.ErrSalvage, advice.ErrKeyStore})
+}
 
 // remoteError is an error of the server.
 type remoteError struct {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/advice"
 	"github.com/liap-tui/savepoint/internal/settings"
 )
 
@@ -249,7 +250,7 @@ func (c *call) end(ctx context.Context, err error) int {
 			break
 		}
 		line = strings.ReplaceAll(line, "savepoint: ", "") // the library's errors begin with it
-		line = strings.ReplaceAll(line, "with package salvage", "with \""+c.name+" salvage\"")
+		line = strings.ReplaceAll(line, advice.ErrSalvage.Error(), advice.Salvage(`"`+c.name+` salvage"`))
 		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(printable(line)))
 	}
 	code := exitCould
@@ -280,10 +281,10 @@ func (c *call) advice(err error, code int) string {
 	if _, ok := errors.AsType[*backup.MomentError](err); ok {
 		return fmt.Sprintf("\"%s backups ls\" has the moments, and -nearest takes the last one before", c.name)
 	}
-	if strings.Contains(err.Error(), "package salvage") { // it says already what can be done with the file
+	if errors.Is(err, advice.ErrSalvage) { // it says already what can be done with the file
 		return ""
 	}
-	if strings.Contains(err.Error(), "set Options.KeyStore") {
+	if errors.Is(err, advice.ErrKeyStore) {
 		return "name the directory with the keys of the machines: -key-store"
 	}
 	if c.verb != nil && c.verb.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {

@@ -1,0 +1,17 @@
+// Package advice defines sentinel errors that tell an operator what to do. The library wraps them
+// in its own errors, and the command recognizes them in order to give advice in its own terms.
+package advice
+
+import "errors"
+
+var (
+	// ErrSalvage marks corruption that calls for a backup or for salvaging the file.
+	ErrSalvage = errors.New(Salvage("package salvage"))
+	// ErrKeyStore marks an attempt to read an erasable machine without a key store.
+	ErrKeyStore = errors.New("set Options.KeyStore")
+)
+
+// Salvage returns the text of ErrSalvage for the given salvage tool.
+func Salvage(tool string) string {
+	return "keep the file and restore a backup, or make a new file of what is whole in it with " + tool
+}
