@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/advice"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -226,4 +228,13 @@ func TestClient_Silent(t *testing.T) {
 	_, err = c.Status(t.Context())
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 	require.ErrorContains(t, err, "does not answer")
+}
+
+// TestRemoteError_Advice checks that the sentinels behind the command's advice reach the client.
+func TestRemoteError_Advice(t *testing.T) {
+	for _, sentinel := range []error{advice.ErrSalvage, advice.ErrKeyStore} {
+		require.ErrorIs(t, toRemote(fmt.Errorf("load: %w", sentinel)).local(), sentinel)
+	}
+	damage := &engine.Damage{Part: "event", Why: advice.ErrSalvage}
+	require.ErrorIs(t, toRemote(damage).local(), advice.ErrSalvage)
 }

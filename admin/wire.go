@@ -148,7 +148,11 @@ func (r *remoteError) local() error {
 		return nil
 	}
 	if r.Part != "" {
-		return &engine.Damage{Machine: r.Machine, Part: r.Part, Seq: r.Seq, Why: errors.New(r.Text)}
+		why := &remoteError{Text: r.Text}
+		if errors.Is(r, advice.ErrSalvage) { // of all sentinels, the cause keeps only this one
+			why.Is = []int{slices.Index(known(), advice.ErrSalvage)}
+		}
+		return &engine.Damage{Machine: r.Machine, Part: r.Part, Seq: r.Seq, Why: why}
 	}
 	return r
 }

@@ -7,6 +7,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 // TestWrite_NoBackup: a verb that writes does what it says, and begins no continuous backup where the settings of the server name one.
@@ -25,4 +29,22 @@ func TestWrite_NoBackup(t *testing.T) {
 		require.NoError(t, err)
 		assert.Empty(t, left, args)
 	}
+}
+
+// TestAdvice_KeyStore checks that reading an erasable machine without its key store names the flag.
+func TestAdvice_KeyStore(t *testing.T) {
+	t.Chdir(t.TempDir())
+	db, err := savepoint.Open("rooms.db", &savepoint.Options{KeyStore: keystore.Dir(t.TempDir())})
+	require.NoError(t, err)
+	kind := document.Kind("room")
+	kind.Erasable = true
+	rooms, err := savepoint.Register(db, kind)
+	require.NoError(t, err)
+	_, err = rooms.Append(t.Context(), "lobby", document.Transition{To: "open"})
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+
+	code, _, errs := run(t, "show", "rooms.db", "room/lobby")
+	assert.NotZero(t, code)
+	assert.Contains(t, errs, "-key-store")
 }
