@@ -168,3 +168,30 @@ func TestExport_GivenUp(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, rep.OK(), "%+v", rep)
 }
+
+// TestImport_KeyBeforeDelete checks that an imported deletion expires the idempotency keys before
+// it, so that they do not suppress writes to the recreated machine.
+func TestImport_KeyBeforeDelete(t *testing.T) {
+	ctx, dir := t.Context(), t.TempDir()
+	from, to := filepath.Join(dir, "from.db"), filepath.Join(dir, "to.db")
+	db := open(t, from, nil)
+	s, err := savepoint.Register(db, plainTally())
+	require.NoError(t, err)
+	_, err = s.Append(ctx, "g", added{N: 1}, savepoint.Key("k"))
+	require.NoError(t, err)
+	_, err = s.Delete(ctx, "g")
+	require.NoError(t, err)
+	add(t, s, "g", 1)
+	require.NoError(t, db.Close())
+
+	var lines, out bytes.Buffer
+	kind := cli.Kind(plainTally())
+	require.Zero(t, cli.Run(ctx, []string{"export", from}, nil, &lines, &out, kind), "%s", &out)
+	require.Zero(t, cli.Run(ctx, []string{"import", to}, &lines, &out, &out, kind), "%s", &out)
+
+	s, err = savepoint.Register(open(t, to, nil), plainTally())
+	require.NoError(t, err)
+	head, err := s.Append(ctx, "g", added{N: 1}, savepoint.Key("k"))
+	require.NoError(t, err)
+	require.False(t, head.Repeated)
+}

@@ -121,3 +121,19 @@ func recordsOf[S any](t testing.TB, s *savepoint.Store[S], id string) (n int) {
 	}
 	return n
 }
+
+// plainTally returns a kind of tally with the default policies.
+func plainTally() savepoint.Kind[tally] {
+	return tallyKind("tally", savepoint.Hybrid, savepoint.SnapshotPolicy{})
+}
+
+// tallyV2 returns version 2 of plainTally, whose migration applies change to the state.
+func tallyV2(change func(savepoint.Doc)) savepoint.Kind[tally] {
+	k := plainTally()
+	k.Version = savepoint.V(2, 0, 0)
+	k.Migrations = []savepoint.Migration{{
+		From: savepoint.V(1, 0, 0), To: k.Version,
+		Up: func(d savepoint.Doc) (savepoint.Doc, error) { change(d); return d, nil },
+	}}
+	return k
+}

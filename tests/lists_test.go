@@ -373,3 +373,25 @@ func TestStore_List_WhileWriting(t *testing.T) {
 		require.NoError(t, db.Close())
 	}
 }
+
+// TestList_AfterLostWriteInDoubt checks that a machine stays listed under its phase after an
+// in-doubt write that would have changed the phase but was not stored.
+func TestList_AfterLostWriteInDoubt(t *testing.T) {
+	f := newFaulty()
+	db, s := openFaulty(t, f, savepoint.Options{}, plainTally())
+	defer db.Close()
+	listed := func() (ids []string) {
+		for h, err := range s.List(t.Context(), savepoint.ListOptions{Phase: "any"}) {
+			require.NoError(t, err)
+			ids = append(ids, h.ID)
+		}
+		return ids
+	}
+	add(t, s, "g", 1)
+	require.Equal(t, []string{"g"}, listed()) // builds the index
+
+	f.set(func() { f.fail = func(int) (bool, error) { return false, savepoint.ErrInDoubt } })
+	_, err := s.Append(t.Context(), "g", &turned{To: "end"})
+	require.ErrorIs(t, err, savepoint.ErrInDoubt)
+	assert.Equal(t, []string{"g"}, listed())
+}

@@ -294,3 +294,28 @@ func TestStore_RunTimers_Bad(t *testing.T) {
 		_ = db.Close()
 	})
 }
+
+// TestTimers_FinalPhaseRenamed checks that a timer fires for a machine that is stored in a final
+// phase, if a migration moves it to one that is not final.
+func TestTimers_FinalPhaseRenamed(t *testing.T) {
+	bubble(t, func(t *testing.T, ctx context.Context) {
+		at := somewhere(t)
+		use(t, at, plainTally(), func(s *savepoint.Store[tally]) {
+			_, err := s.Append(ctx, "g", &turned{To: "end"})
+			require.NoError(t, err)
+		})
+		k := tallyV2(func(d savepoint.Doc) { d["Phase"] = "any" })
+		k.Final = []string{"end"}
+		k.Timer = func(s *savepoint.State[tally]) (time.Time, savepoint.Event[tally]) {
+			return s.Updated, &turned{To: "end"}
+		}
+		useWith(t, at, savepoint.Options{NoVerify: true}, k, func(s *savepoint.Store[tally]) {
+			running, stop := context.WithTimeout(ctx, time.Minute)
+			defer stop()
+			require.ErrorIs(t, s.RunTimers(running), context.DeadlineExceeded)
+			st, err := s.Load(ctx, "g")
+			require.NoError(t, err)
+			assert.Equal(t, "end", st.Value.Phase)
+		})
+	})
+}

@@ -1,10 +1,12 @@
 package savepoint_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -195,4 +197,49 @@ func TestBeforeLast_Damaged(t *testing.T) {
 		_, err := s.At(t.Context(), "a", p)
 		says(t, err, savepoint.ErrCorrupt)
 	}
+}
+
+// TestBeforeLast_AfterMigration checks that an undo skips the record that a migration appended.
+func TestBeforeLast_AfterMigration(t *testing.T) {
+	at := somewhere(t)
+	use(t, at, plainTally(), func(s *savepoint.Store[tally]) { add(t, s, "g", 2) })
+	use(t, at, tallyV2(func(savepoint.Doc) {}), func(s *savepoint.Store[tally]) {
+		_, err := s.Migrate(t.Context(), savepoint.MigrateOptions{})
+		require.NoError(t, err)
+		require.NoError(t, back(t, s, "g", undo))
+		st, err := s.Load(t.Context(), "g")
+		require.NoError(t, err)
+		assert.Equal(t, 1, st.Value.Count)
+	})
+}
+
+// TestBeforeLast_QueuedWrite checks that an event can be undone before it is durable.
+func TestBeforeLast_QueuedWrite(t *testing.T) {
+	bubble(t, func(t *testing.T, ctx context.Context) {
+		f := newFaulty()
+		db, s := openFaulty(t, f, savepoint.Options{}, plainTally())
+		defer db.Close()
+		add(t, s, "g", 1)
+		f.set(func() { f.delay = func() { time.Sleep(time.Second) } })
+		s.Go(ctx, "g", added{N: 2})
+		require.NoError(t, back(t, s, "g", undo))
+		st, err := s.Load(ctx, "g")
+		require.NoError(t, err)
+		assert.Equal(t, 1, st.Value.Count)
+	})
+}
+
+// TestBeforeUndo_StoredText pins the strings by which redo recognizes undos and redos in existing
+// files.
+func TestBeforeUndo_StoredText(t *testing.T) {
+	use(t, somewhere(t), plainTally(), func(s *savepoint.Store[tally]) {
+		add(t, s, "g", 1)
+		require.NoError(t, back(t, s, "g", undo, redo))
+		var stored []string
+		for r, err := range s.Recoveries(t.Context(), "g") {
+			require.NoError(t, err)
+			stored = append(stored, r.Report.To)
+		}
+		assert.Equal(t, []string{"before the last event", "before the last undo"}, stored)
+	})
 }

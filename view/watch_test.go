@@ -452,3 +452,30 @@ func TestWatch_NextProgram(t *testing.T) {
 		kind.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: kind.Version, Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }}}
 	}
 }
+
+// TestView_Watch_PurgedAndRecreated checks that a watcher sees a machine that was purged and
+// created again, although the new one has the same seq as the old one.
+func TestView_Watch_PurgedAndRecreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		db, err := savepoint.Open(savepoint.Memory, nil)
+		require.NoError(t, err)
+		defer db.Close()
+		games, tables := register(t, db)
+		_, err = games.Append(ctx, "g", drawn{"ann", 1})
+		require.NoError(t, err)
+
+		var hands [][]int
+		for seen, err := range tables.Watch(ctx, "g", "ann") {
+			require.NoError(t, err)
+			if hands = append(hands, seen.Value.Mine); len(hands) == 2 {
+				break
+			}
+			require.NoError(t, games.Purge(ctx, "g"))
+			_, err = games.Append(ctx, "g", drawn{"ann", 5})
+			require.NoError(t, err)
+		}
+		assert.Equal(t, [][]int{{1}, {5}}, hands)
+	})
+}
