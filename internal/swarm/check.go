@@ -208,8 +208,8 @@ func (w *world) checkEvents(n name, r sp.EventRange) {
 			break
 		}
 		rec, where := m.record(e.Seq), m.place(n, e.Seq)
-		if rec.Version > w.Version {
-			w.expect("Events", sp.ErrNewer, err)
+		if rec.Version > w.Version && (rec.Name == "move" || rec.Name == "_replaced") {
+			w.expect("Events", sp.ErrNewer, err) // deletions and marks have nothing to decode
 			continue
 		}
 		w.must("Events", err)

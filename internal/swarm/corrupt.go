@@ -49,7 +49,7 @@ func (w *world) opCorrupt(n name) {
 			}
 		}
 		if w.db.Stats().Mirrors.Rebuilt > 0 {
-			w.use("mirrors", "corrupt")
+			w.use("corrupt")
 		}
 	})
 	// A continuous backup does not expect its file to be edited between two runs of the program.

@@ -81,6 +81,9 @@ func (w *world) disconnect() {
 	db := w.db
 	w.db = nil
 	w.must("Close", db.Close())
+	if db.Stats().Mirrors.Stored > 0 {
+		w.use("mirrors")
+	}
 }
 
 // open starts the program.

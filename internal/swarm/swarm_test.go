@@ -1,8 +1,118 @@
 package swarm
 
-import "testing"
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
 
 // TestSwarm runs the swarm on files and on the memory engine.
 func TestSwarm(t *testing.T) {
-	Run(t, Config{Quick: 12, Full: 40_000, Cover: 200})
+	Run(t, Config{Quick: 16, Full: 40_000, Cover: 200})
+}
+
+// TestFeatures_Table checks what the other code assumes about the tables of features and operations.
+func TestFeatures_Table(t *testing.T) {
+	var earlier []string
+	for _, f := range features {
+		assert.NotContains(t, earlier, f.name)
+		assert.Subset(t, earlier, f.needs, "%s must come after what it needs", f.name)
+		earlier = append(earlier, f.name)
+	}
+	for _, o := range operations {
+		if o.feature != "" {
+			assert.Contains(t, earlier, o.feature, "operation %s", o.name)
+		}
+	}
+}
+
+func TestDrawFeatures_WithAndWithout(t *testing.T) {
+	for seed := range uint64(100) {
+		on := drawFeatures(seed, false, []string{"takeback", "vacuum"}, []string{"encryption"})
+		assert.Subset(t, on.sorted(), []string{"takeback", "rollback", "migrate", "vacuum"})
+		for _, name := range []string{"encryption", "hideids", "memory", "shared"} {
+			assert.False(t, on[name], "seed %d has %s", seed, name)
+		}
+	}
+}
+
+func TestCoverage_Missing(t *testing.T) {
+	var c coverage
+	c.add(featureSet{"undo": true, "fork": true})
+	c.add(featureSet{"undo": true, "kill": true})
+
+	missing := c.missingFeatures(false)
+	assert.Contains(t, missing, "redact")
+	assert.NotContains(t, missing, "fork")
+	assert.NotContains(t, missing, "shared", "it needs an external engine")
+
+	pairs, possible := c.missingPairs(false)
+	assert.Len(t, pairs, possible-2)
+	assert.Contains(t, pairs, "fork+kill")
+	assert.NotContains(t, pairs, "memory+kill", "they cannot meet")
+}
+
+// TestShrink_FindsTheCause shrinks a failure that needs one feature and two operations. Without the
+// second operation the plan fails in another way, which must not count.
+func TestShrink_FindsTheCause(t *testing.T) {
+	full := newPlan(1, drawFeatures(1, false, []string{"rollback"}, nil), 120)
+	cause := []op{full.ops[17], full.ops[90]}
+	play := func(p plan) outcome {
+		o := outcome{plan: p}
+		if p.on["rollback"] && slices.Contains(p.ops, cause[0]) {
+			o.failure = &failure{Kind: "another failure"}
+			if slices.Contains(p.ops, cause[1]) {
+				o.failure = &failure{Kind: "the failure"}
+			}
+		}
+		return o
+	}
+	got := shrink(play(full), time.Hour, play)
+	assert.Equal(t, cause, got.plan.ops)
+	assert.Equal(t, []string{"migrate", "rollback"}, got.plan.on.sorted())
+}
+
+// TestLinearize gives the search two appends with their results, and the final state.
+func TestLinearize(t *testing.T) {
+	type result struct {
+		start, end int64
+		seq        uint64
+	}
+	tests := []struct {
+		name    string
+		appends []result
+		gold    int64
+		want    bool
+	}{
+		{"one after the other", []result{{1, 2, 1}, {3, 4, 2}}, 3, true},
+		{"the later one overtakes", []result{{1, 4, 2}, {2, 3, 1}}, 3, true},
+		{"against real time", []result{{1, 2, 2}, {3, 4, 1}}, 3, false},
+		{"the same seq twice", []result{{1, 4, 1}, {2, 3, 1}}, 3, false},
+		{"a lost update", []result{{1, 4, 1}, {2, 3, 2}}, 2, false},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			w := newWorld(environment{}, newHandover(newSetup(1, featureSet{}, "")))
+			n, add := name{0, "a"}, move{Name: "add", N: 1}
+			var calls []*call
+			final := newGame()
+			for i, r := range test.appends {
+				calls = append(calls, &call{start: r.start, end: r.end, effects: []func() bool{func() bool {
+					d := w.draft(n)
+					require.NoError(t, d.move(add))
+					w.Model[n] = d.finish("")
+					return d.seq() == r.seq
+				}}})
+				var err error
+				final, err = final.after(add, uint64(i+1), w.Clock)
+				require.NoError(t, err)
+			}
+			final.Gold = test.gold
+			_, ok := w.linearize(calls, []name{n}, map[name]sighting{n: {seq: 2, state: &final}})
+			assert.Equal(t, test.want, ok)
+		})
+	}
 }
