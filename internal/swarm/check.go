@@ -275,9 +275,7 @@ func (w *world) sameState(what string, n name, seq uint64, st sp.State[game]) {
 		want.Time, want.Version = got.Time, got.Version
 	}
 	w.sameGame(what+": state", m.place(n, seq), r.State, st.Value)
-	if want != got {
-		w.same(what+": head", n, want, got)
-	}
+	w.sameFields(what, n, want, got)
 }
 
 // sameMeta compares the metadata of a record with the model's.
@@ -308,9 +306,7 @@ func (w *world) sameMeta(what string, n name, meta *sp.Meta) {
 	if got.Name != "" && got.Name[0] != '_' { // the callers compare the event itself
 		got.Name = "move"
 	}
-	if want != got {
-		w.same(what+": metadata", where, want, got)
-	}
+	w.sameFields(what, where, want, got)
 	if w.positions[where] == 0 {
 		w.positions[where] = meta.Pos
 	}

@@ -110,6 +110,17 @@ func (w *world) eventually(what string, check func() error) {
 	}
 }
 
+// sameFields is like same for two structs of one type. It groups failures by the first field that
+// differs.
+func (w *world) sameFields(what string, where, want, got any) {
+	a, b := reflect.ValueOf(want), reflect.ValueOf(got)
+	for i := range a.NumField() {
+		if !a.Field(i).Equal(b.Field(i)) {
+			w.fail(what+": "+a.Type().Field(i).Name, "%v:\n want %+v\n  got %+v", where, want, got)
+		}
+	}
+}
+
 func firstWord(s string) string {
 	word, _, _ := strings.Cut(s, " ")
 	return word

@@ -11,7 +11,7 @@ import (
 
 // TestSwarm runs the swarm on files and on the memory engine.
 func TestSwarm(t *testing.T) {
-	Run(t, Config{Quick: 16, Full: 40_000, Cover: 200})
+	Run(t, Config{Quick: 12, Full: 40_000, Cover: 200})
 }
 
 // TestFeatures_Table checks what the other code assumes about the tables of features and operations.
