@@ -3,6 +3,7 @@ package erasure
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"slices"
 	"sync"
 
@@ -62,7 +63,9 @@ func (e *Engine) MakeKey(ctx context.Context, machine string, begins bool) error
 	return e.keys.make(ctx, machine)
 }
 
-// DeleteKey deletes the key of a machine, which nobody can read afterwards. It returns an error, and deletes nothing, if another database may need it.
+// DeleteKey deletes the key of a machine from the key store. The machine cannot be written to
+// afterwards, and this Engine can read it only until the Commit that purges it has returned.
+// DeleteKey returns an error, and deletes nothing, if another database may need the key.
 func (e *Engine) DeleteKey(ctx context.Context, machine string) error {
 	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
 	id, encrypted := record.SecretOfHead(head.Bytes)
@@ -72,7 +75,30 @@ func (e *Engine) DeleteKey(ctx context.Context, machine string) error {
 	if err != nil || !encrypted {
 		return err
 	}
-	return e.keys.delete(ctx, machine, id)
+	e.keys.beginPurge(machine)
+	if err = e.keys.delete(ctx, machine, id); err != nil {
+		e.keys.endPurge(machine)
+	}
+	return err
+}
+
+// endPurges forgets the secrets of the machines that steps purge.
+func (e *Engine) endPurges(steps []engine.Step) {
+	for i := range steps {
+		for j := range steps[i].Writes {
+			if w := &steps[i].Writes[j]; w.Purge {
+				e.keys.endPurge(w.Machine)
+			}
+		}
+	}
+}
+
+// purged reports whether the machine whose values were encrypted with a secret no longer exists. A
+// reader can copy a value just before a purge, and look for its key just after.
+func (e *Engine) purged(ctx context.Context, machine string, id record.SecretID) bool {
+	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
+	now, _ := record.SecretOfHead(head.Bytes)
+	return err == nil && (head.Number == 0 || now != id)
 }
 
 // secretInLog returns which secret the records and snapshots of a machine are encrypted with, whose head is damaged.
@@ -128,6 +154,7 @@ func (e *Engine) erases(machine string) bool {
 func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	keys, cancel := context.WithTimeoutCause(ctx, storeTime, errSlow) // for all of them together
 	defer cancel()
+	defer e.endPurges(steps)
 	encrypted := steps
 	var refused map[int]error
 	for i := range steps {
@@ -262,7 +289,9 @@ func (e *Engine) open(ctx context.Context, machine string, id record.SecretID, d
 	s, _ := e.keys.known(machine)
 	if s == nil || s.ID() != id { // another process may have purged the machine and begun it again
 		if s, err = e.keys.get(ctx, machine, id); err != nil {
-			return nil, err
+			if s = e.keys.ofPurging(machine); s == nil || s.ID() != id {
+				return nil, err
+			}
 		}
 	}
 	return decrypt(s)
@@ -299,6 +328,17 @@ func (e *Engine) secret(ctx context.Context, machine string) (*record.Secret, er
 	return nil, nil
 }
 
+// secretToRead is like secret, but also finds the secret of a machine that is being purged.
+func (e *Engine) secretToRead(ctx context.Context, machine string) (*record.Secret, error) {
+	s, err := e.secret(ctx, machine)
+	if err != nil {
+		if s := e.keys.ofPurging(machine); s != nil {
+			return s, nil
+		}
+	}
+	return s, err
+}
+
 // Load implements engine.Engine. Where the key is missing, the head is returned without its bytes.
 func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	passed := false
@@ -312,11 +352,14 @@ func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange
 
 // load is Load with the key that is in memory, if there is one. After an errOtherKey it is not.
 func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	s, err := e.secret(ctx, machine)
+	s, err := e.secretToRead(ctx, machine)
+	if errors.Is(err, fs.ErrNotExist) { // The machine may have been purged and created again just now.
+		s, err = e.secretToRead(ctx, machine)
+	}
 	if err != nil {
 		head, headErr := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
 		head.Bytes = nil
-		if headErr != nil {
+		if headErr != nil || head.Number == 0 {
 			err = headErr
 		}
 		return head, err
@@ -395,15 +438,14 @@ func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn f
 		if err := e.Engine.Scan(ctx, prefix, after, most, collectHeads(&heads)); err != nil {
 			return err
 		}
-		if err := e.passHeads(ctx, heads, fn); errors.Is(err, engine.Stop) {
+		passed := 0
+		err := e.passHeads(ctx, heads, func(machine string, h engine.Head) error { passed++; return fn(machine, h) })
+		if errors.Is(err, engine.Stop) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil || len(heads) < most || limit > 0 && passed == limit {
 			return err
 		}
-		if limit -= len(heads); len(heads) < most || limit == 0 {
-			return nil
-		}
-		after = heads[len(heads)-1].machine
-		limit = max(limit, 0)
+		after, limit = heads[len(heads)-1].machine, max(limit-passed, 0)
 	}
 }

@@ -24,12 +24,16 @@ func collectHeads(to *[]heading) func(machine string, h engine.Head) error {
 	}
 }
 
-// passHeads calls fn with decrypted heads. One whose key is missing has it as its Err.
+// passHeads calls fn with decrypted heads. One whose key is missing has it as its Err, or is
+// skipped if its machine has just been purged.
 func (e *Engine) passHeads(ctx context.Context, heads []heading, fn func(machine string, h engine.Head) error) error {
 	for _, f := range heads {
 		if f.head.Err == nil && record.Encrypted(f.head.Bytes) {
 			id, _ := record.SecretOfHead(f.head.Bytes)
 			b, err := e.open(ctx, f.machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenHead(f.machine, f.head.Bytes) })
+			if err != nil && e.purged(ctx, f.machine, id) {
+				continue
+			}
 			f.head.Bytes, f.head.Err = b, err
 		}
 		if err := fn(f.machine, f.head); err != nil {

@@ -39,10 +39,14 @@ type Keyring struct {
 	mu         sync.Mutex
 	young, old map[string]*record.Secret // by the machine's key; a nil secret: the machine is not encrypted
 	changing   map[string]bool           // names for which a Put or Delete has not returned
+
+	// purging holds the secrets that were deleted from the key store while their machines are still
+	// stored. They are for reading only, so that a reader sees the machine until it is gone.
+	purging map[string]*record.Secret
 }
 
 func newKeyring(s keystore.Store) *Keyring {
-	return &Keyring{store: s, young: map[string]*record.Secret{}, changing: map[string]bool{}}
+	return &Keyring{store: s, young: map[string]*record.Secret{}, changing: map[string]bool{}, purging: map[string]*record.Secret{}}
 }
 
 // known returns a secret in memory.
@@ -77,6 +81,28 @@ func (r *Keyring) forget(machine string) {
 	delete(r.young, machine)
 	delete(r.old, machine)
 	r.mu.Unlock()
+}
+
+// beginPurge keeps the secret of a machine for readers until endPurge, whatever the key store holds.
+func (r *Keyring) beginPurge(machine string) {
+	if s, _ := r.known(machine); s != nil {
+		r.mu.Lock()
+		r.purging[machine] = s
+		r.mu.Unlock()
+	}
+}
+
+func (r *Keyring) endPurge(machine string) {
+	r.mu.Lock()
+	delete(r.purging, machine)
+	r.mu.Unlock()
+}
+
+// ofPurging returns the secret that beginPurge has kept, or nil.
+func (r *Keyring) ofPurging(machine string) *record.Secret {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.purging[machine]
 }
 
 // nameOf returns the name of a secret in the key store. It has the id of the secret, so that two databases never have the same name for theirs: no id of a machine

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // collect returns a callback that copies records.
@@ -17,12 +18,17 @@ func collect(to *[]engine.Record) func(engine.Record) error {
 	}
 }
 
-// pass decrypts a record and calls fn.
-func (e *Engine) pass(ctx context.Context, r engine.Record, fn func(engine.Record) error) error {
+// pass decrypts a record, calls fn and counts the call in passed. It skips a record whose machine
+// has just been purged.
+func (e *Engine) pass(ctx context.Context, r engine.Record, passed *int, fn func(engine.Record) error) error {
 	if r.Err == nil {
 		b, err := e.OpenEvent(ctx, r.Machine, r.Seq, r.Bytes)
+		if id, _ := record.SecretOfEvent(r.Bytes); err != nil && e.purged(ctx, r.Machine, id) {
+			return nil
+		}
 		r.Bytes, r.Err = b, err
 	}
+	*passed++
 	return fn(r)
 }
 
@@ -41,8 +47,9 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 		}
 		var records []engine.Record
 		read, err := f.Feeder.Feed(ctx, after, most, collect(&records))
+		passed := 0
 		for _, r := range records {
-			if err := f.e.pass(ctx, r, fn); errors.Is(err, engine.Stop) {
+			if err := f.e.pass(ctx, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return r.Pos, nil
 			} else if err != nil {
 				return after, err
@@ -53,10 +60,10 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 			return after, err
 		}
 		after = read
-		if limit -= len(records); len(records) < most || limit == 0 {
+		if len(records) < most || limit > 0 && passed == limit {
 			return after, nil
 		}
-		limit = max(limit, 0)
+		limit = max(limit-passed, 0)
 	}
 }
 
@@ -79,8 +86,9 @@ func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Recor
 		}
 		var records []engine.Record
 		err := f.Querier.Query(ctx, q, collect(&records))
+		passed := 0
 		for _, r := range records {
-			if err := f.e.pass(ctx, r, fn); errors.Is(err, engine.Stop) {
+			if err := f.e.pass(ctx, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return nil
 			} else if err != nil {
 				return err
@@ -91,9 +99,9 @@ func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Recor
 				q.After = r.Pos
 			}
 		}
-		if limit -= len(records); err != nil || len(records) < q.Limit || limit == 0 {
+		if err != nil || len(records) < q.Limit || limit > 0 && passed == limit {
 			return err
 		}
-		limit = max(limit, 0)
+		limit = max(limit-passed, 0)
 	}
 }
