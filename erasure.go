@@ -14,7 +14,6 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/claim"
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/erasure"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/outbox"
@@ -63,54 +62,6 @@ func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string) error {
 	}
 	if err != nil {
 		return outwardf("purge %s %.60q: %w", k.name, id, err)
-	}
-	return nil
-}
-
-// Redact changes what records of a machine say, so that a player is forgotten in a game that stays. fn gets each record whose seq is in seqs, oldest first, and
-// may change Event, Because, Cause, Correlation, Key, Tags and Error, and remove the Actor. The records keep their seq, position and time; those with an event of the kind get
-// the Reason "redacted". The states after them are those that the changed events lead to.
-//
-// All of it is one write, which also removes the snapshots from the first of these records on, those with tags too. The digest of the machine's
-// records is that of the changed ones from then on. A record with a whole state, such as a saved or restored one, holds what the records before it said: list it
-// too. What is in the base of the log or in the archive is not reached: the error is ErrCompacted.
-//
-// The old bytes stay in free space of the file as after [Store.Purge], and in backups. If fn returns an error or panics, if a changed event is refused, or would lead to another
-// phase than the record has, nothing is changed. It is ErrUnsupported under SnapshotOnly, for a machine with records of an older version of the kind, and for one with records that a recovery has given up.
-func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func(*Record[S]) error) error {
-	return s.db.redact(ctx, s.kind, id, seqs, func(rec *AnyRecord) error {
-		typed := recordOf[S](*rec)
-		err := fn(&typed)
-		*rec = AnyRecord{typed.Meta, typed.Event}
-		return err
-	})
-}
-
-func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn func(*AnyRecord) error) error {
-	r := redactor{db: db, kind: k, id: id, seqs: slices.Sorted(slices.Values(seqs))}
-	r.change = func(seq, pos uint64, env *record.Envelope) error {
-		rec, err := (&upcaster{kind: k, id: id}).record(seq, pos, env)
-		if err == nil {
-			err = redactRecord(k, &rec, env, fn)
-		}
-		return err
-	}
-	before := db.historyOf(ctx, k, id)
-	err := r.run(ctx)
-	if err == nil {
-		err = db.forgetMirroredBefore(ctx, k.keyOf(id), before)
-	}
-	if r.head != nil { // the state is another one now, and no draft has made it
-		k.timers.Set(id, time.Time{}, 0)
-	}
-	if err == nil {
-		err = db.forgetDamagesOf(ctx, k, id)
-	}
-	if err == nil && db.opt.VacuumAtPurge {
-		err = db.vacuumPurged(ctx)
-	}
-	if err != nil {
-		return outwardf("redact %s %.60q: %w", k.name, id, err)
 	}
 	return nil
 }
@@ -191,7 +142,7 @@ func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHi
 				return again(err)
 			}
 		default:
-			if s.Owner == "" && db.claim.Untagged || slices.ContainsFunc(db.claim.Older, func(tag [4]byte) bool { return s.Owner == hex.EncodeToString(tag[:]) }) {
+			if db.mayOwn(s) {
 				left++
 			}
 		}
@@ -207,12 +158,19 @@ func (db *DB) owns(s *archive.Segment, h *outsideHistory) bool {
 	return db.opt.OnlyUser || s.Owner == db.tag() || s.Owner == "" && len(db.claim.Older) == 0 && h.has(s.To, s.Digest)
 }
 
+// mayOwn reports whether a segment that the database may not delete could still hold its records,
+// because the database that it was copied from, or the first release, stored the segment.
+func (db *DB) mayOwn(s *archive.Segment) bool {
+	return s.Owner == "" && db.claim.Untagged ||
+		slices.ContainsFunc(db.claim.Older, func(tag [4]byte) bool { return s.Owner == hex.EncodeToString(tag[:]) })
+}
+
 // tag returns the tag of the database in texts.
 func (db *DB) tag() string { return hex.EncodeToString(db.claim.Tag[:]) }
 
 // mayBelongToOthers returns why the database does not delete something outside of its file, nil if it may.
 func (db *DB) mayBelongToOthers() error {
-	const only = "if no other database needs it, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and purge again"
+	const only = "if no other database needs it, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat the call"
 	switch {
 	case db.opt.OnlyUser:
 		return nil
@@ -386,7 +344,7 @@ func (db *DB) forgetMirroredBefore(ctx context.Context, key string, h *outsideHi
 		if !db.opt.OnlyUser && (len(db.claim.Older) > 0 || !h.has(s.Seq, fmt.Sprintf("%x", s.Digest))) {
 			left++
 		} else if err := v.in.Remove(v.name); err != nil || !v.in.Await(waiting, v.name) {
-			return errors.Join(errors.New("a mirror still has a snapshot of it: mend it and purge again"), err)
+			return errors.Join(errors.New("a mirror still has a snapshot of it: repair the mirror and repeat the call"), err)
 		}
 	}
 	if left > 0 {
@@ -413,206 +371,6 @@ func (db *DB) vacuumPurged(ctx context.Context) error {
 		return fmt.Errorf("free space of the file may still have the old bytes: call DB.Vacuum: %w", err)
 	}
 	return nil
-}
-
-// reasonRedacted is the reason of an event that Redact has changed.
-const reasonRedacted = record.Redacted
-
-// redactor changes records of one machine.
-type redactor struct {
-	db     *DB
-	kind   *kind
-	id     string
-	seqs   []uint64
-	change func(seq, pos uint64, env *record.Envelope) error
-
-	head    *record.Head
-	base    *record.Snapshot
-	drop    []uint64         // the snapshots that show what the records said
-	copied  *machinelog.Copy // all records of the log
-	changed int              // so many of them, from the first on, are stored again
-	replay  replay
-}
-
-// run makes the change. It holds the machine's lock until the write is durable.
-func (r *redactor) run(ctx context.Context) error {
-	db, k := r.db, r.kind
-	if !k.strategy.keepsEvents() {
-		return fmt.Errorf("%w: snapshot-only keeps no records: save a state, and delete the snapshots before it", ErrUnsupported)
-	}
-	if len(r.seqs) == 0 {
-		return nil
-	}
-	ack := newAck(opCompact, time.Now())
-	err := db.rewrite(ctx, k.at(r.id), rewriting{queue: func(ctx context.Context, m *machine) (*Ack, error) {
-		w, err := r.write(ctx, db.logOf(k, r.id))
-		if err == nil {
-			err = db.fits(&w, bytesOf(&w))
-		}
-		if err == nil { // only the engine can refuse the write now
-			err = db.forgetInMirrors(ctx, m.key)
-		}
-		if err != nil {
-			return nil, err
-		}
-		m.forget()
-		return db.pushHead(m, r.head, w, ack), nil
-	}})
-	if err == nil {
-		db.log.Info("records were redacted", "kind", k.name, "id", r.id, "records", r.seqs)
-	}
-	return err
-}
-
-// write returns the write with the changed records, and sets the head after it.
-func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, err error) {
-	stored, err := r.read(ctx, log)
-	if err != nil {
-		return w, err
-	}
-	r.replay = replay{kind: r.kind, id: r.id}
-	if err := r.replay.start(r.base); err != nil {
-		return w, err
-	}
-	h := r.head
-	h.Labels = nil // they may name what is redacted: if it has no others, List asks for them
-	h.Bytes = 0
-	r.replay.chainFrom(r.base.Seq, r.base.Digest)
-	err = r.replay.run(ctx, log.in(r.copied), r.replay.upTo(stored.Seq), func(e *machinelog.Entry) error {
-		if err := r.next(e); err != nil {
-			return fmt.Errorf("record %d: %w", e.Seq, err)
-		}
-		h.Bytes += uint64(len(e.Bytes))
-		return r.replay.pass(e)
-	})
-	if err != nil {
-		return w, r.db.unlessRaced(ctx, log, logStart{stored.Number, h.Base}, err)
-	}
-	h.Digest = r.replay.chain.At()
-	if h.State, h.StateSeq = (record.StateSum{}), 0; !h.Deleted {
-		var enc []byte
-		if enc, err = r.kind.encode(r.kind.value(r.replay.st)); err == nil {
-			h.State, err = sumState(r.kind, enc)
-			h.StateSeq = stored.Seq
-		}
-		if r.kind.labels != nil && err == nil {
-			h.Labels, _ = r.kind.labels(r.replay.st)
-		}
-	}
-	w = writeInPlace(&stored, h)
-	if w.Drop = r.drop; err == nil {
-		w.Restore, _, err = log.restorable(ctx, r.copied.Records[:r.changed])
-	}
-	return w, err
-}
-
-// read reads the machine, and refuses what cannot be redacted.
-func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head, err error) {
-	k, first, last := r.kind, r.seqs[0], r.seqs[len(r.seqs)-1]
-	newest := uint64(0) // of the snapshots that stay
-	stored, h, err := log.read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		switch {
-		case e.Seq >= first: // a damaged one too: most of its text is there
-			r.drop = append(r.drop, e.Seq)
-		case e.Err == nil:
-			newest = e.Seq
-		}
-		return nil
-	})
-	if err != nil {
-		return stored, err
-	}
-	r.head = &h
-	switch {
-	case first <= h.Base:
-		return stored, fmt.Errorf("%w: record %d: the log starts after record %d", ErrCompacted, first, h.Base)
-	case last > stored.Seq:
-		return stored, fmt.Errorf("%w: record %d: the machine is at %d", ErrNoPoint, last, stored.Seq)
-	case len(h.Gaps) > 0:
-		return stored, fmt.Errorf("%w: a recovery has given up records of it", ErrUnsupported)
-	}
-	if r.base, err = log.base(ctx, h.Base); err != nil {
-		return stored, err
-	}
-	h.Snapshot = newest
-	r.copied, err = log.Copy(ctx, machinelog.Records(0, engine.All))
-	return stored, wrapEngineError(k, r.id, err)
-}
-
-// next changes a record if it is asked for, in the entry and in the copy, and applies it.
-func (r *redactor) next(ev *machinelog.Entry) error {
-	k, env := r.kind, *ev.Record
-	if env.Version != k.packed {
-		return fmt.Errorf("%w: version %s has written it, and only records of version %s can be changed", ErrUnsupported, unpackVersion(env.Version), k.version)
-	}
-	_, asked := slices.BinarySearch(r.seqs, ev.Seq)
-	if asked {
-		if err := r.change(ev.Seq, ev.Pos, &env); err != nil {
-			return err
-		}
-	}
-	if err := r.replay.apply(ev.Seq, &env); err != nil {
-		return err
-	}
-	if ev.Seq < r.seqs[0] {
-		return nil
-	}
-	value := k.value(r.replay.st)
-	if phase, err := k.phaseOf(value); err != nil || phase != env.To {
-		return errors.Join(err, fmt.Errorf("the machine would be in phase %q after it, and was in %q", phase, env.To))
-	}
-	if err := k.valid(value); err != nil && env.Name != deletedName && env.Name != markedName {
-		return fmt.Errorf("the state after it would not be valid: %w", err)
-	}
-	if env.State != (record.StateSum{}) {
-		enc, err := k.encode(value)
-		if err == nil {
-			env.State, err = sumState(k, enc)
-		}
-		if err != nil {
-			return err
-		}
-	} else if !asked {
-		return nil
-	}
-	if k.erasable {
-		env.Salt = newSalt()
-	}
-	ev.Bytes = env.Append(nil)
-	r.changed += 1 + slices.IndexFunc(r.copied.Records[r.changed:], func(a archive.Record) bool { return a.Seq == ev.Seq })
-	r.copied.Records[r.changed-1].Bytes = ev.Bytes
-	return nil
-}
-
-// redactRecord lets fn change a record, and puts the result into its envelope.
-func redactRecord(k *kind, rec *AnyRecord, env *record.Envelope, fn func(*AnyRecord) error) (err error) {
-	defer guard("the function of Redact", &err)
-	if err := fn(rec); err != nil {
-		return err
-	}
-	if rec.Actor != env.Actor && rec.Actor != "" {
-		return errors.New("its actor can be removed, and not replaced: the index of queries would not find the new one")
-	}
-	env.Actor, env.Because, env.Cause, env.Correlation, env.Tags, env.Error = rec.Actor, rec.Because, rec.Cause, rec.Correlation, rec.Tags, rec.Error
-	switch ev := rec.Event.(type) {
-	case interface{ whole() any }: // Replaced
-		env.Payload, err = k.encode(ev.whole())
-	case interface{ unchanged() }:
-	default:
-		t, typeErr := k.typeOf(rec.Event)
-		if typeErr != nil || t.name != env.Name {
-			return errors.Join(typeErr, fmt.Errorf("its event has to stay %q", env.Name))
-		}
-		env.Reason = reasonRedacted
-		env.Payload, err = codec.Append(nil, rec.Event)
-	}
-	if err == nil && env.KeySum > deletionSum {
-		env.KeySum, err = keySum(env.Name, env.Payload)
-	}
-	if env.Key = rec.Key; env.Key == "" {
-		env.KeySum = 0
-	}
-	return err
 }
 
 // encryptMachines puts the layer around the engine that encrypts the machines of erasable kinds. Without a key store there is none.

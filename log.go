@@ -102,31 +102,6 @@ func (l storedLog) restorable(ctx context.Context, records []archive.Record) (ev
 	return events, size, err
 }
 
-// logStart identifies the log of a machine as it was when it was read.
-type logStart struct{ number, base uint64 }
-
-// logChanged reports whether err may come from a compaction, or from records that
-// were put back, while the log was read in several loads. seen is the log's start
-// at the first of them.
-func (db *DB) logChanged(ctx context.Context, k *kind, id string, seen logStart, err error) bool {
-	if errors.Is(err, engine.ErrChanged) {
-		return true
-	}
-	if !rebuildable(err) || seen.number == 0 {
-		return false
-	}
-	head, h, err := db.logOf(k, id).readHead(ctx)
-	return errors.Is(err, ErrNotFound) || err == nil && seen != logStart{head.Number, h.Base}
-}
-
-// unlessRaced returns the error of a replay of a held machine. Records are not damaged where another process has removed them since the log's start was seen.
-func (db *DB) unlessRaced(ctx context.Context, log storedLog, seen logStart, err error) error {
-	if damaged(err) && db.logChanged(ctx, log.kind, log.id, seen, err) {
-		return racedError{fmt.Errorf("%w: it was purged or compacted meanwhile", ErrConflict)}
-	}
-	return err
-}
-
 // rebuildable reports whether another attempt may succeed where one failed with
 // err: stored bytes were damaged or missing, or the program cannot use them.
 func rebuildable(err error) bool {
@@ -188,7 +163,7 @@ type logPages struct {
 	check func(error) error
 
 	begun    bool        // the fields below are set
-	number   uint64      // of the machine
+	version  logVersion  // of the log when the latest page was read
 	head     record.Head // its base is raised when a compaction is seen
 	damage   error       // of the head; the newest record is unknown then
 	low, top uint64      // every seq in (low, top] must be there
@@ -212,7 +187,12 @@ func (db *DB) pagesOf(k *kind, id string, want EventRange) *logPages {
 // each calls fn with all entries, and returns its first error. fn may call the database.
 func (r *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
 	for {
-		page, more, err := r.page(ctx)
+		var page []logEntry
+		var more bool
+		err := retryRewritten(ctx, func() (err error) {
+			page, more, err = r.page(ctx)
+			return err
+		})
 		if r.check != nil {
 			if err := r.check(err); err != nil {
 				return err
@@ -258,6 +238,7 @@ func (r *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 		want = want.Gaps(r.head.Gaps)
 	}
 	n, size, first := 0, 0, r.previous == nil
+	next, previous, returned := r.next, r.previous, r.returned
 	head, err := r.Walk(ctx, want.Limit(eventsPage+1).Complete().DespiteHead(), func(e *machinelog.Entry) error {
 		if n >= eventsPage || size >= eventsBytes || r.full() {
 			more = !r.full()
@@ -269,14 +250,20 @@ func (r *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 		out = r.add(out, e)
 		return nil
 	})
-	if errors.Is(err, engine.ErrChanged) { // the records added are right; the next page reads the rest
-		err, more = nil, true
+	var h record.Head
+	switch {
+	case errors.Is(err, engine.ErrChanged): // Without a head, nothing tells which log the entries are from.
+		r.next, r.previous, r.returned = next, previous, returned
+		return nil, false, errRewritten
+	case err != nil || head.Err != nil || r.damage != nil:
+	case head.Number != r.version.number:
+		return nil, false, errPurged
+	case h.Parse(head.Bytes, r.Key) == nil:
+		r.version = versionOf(&head, &h)
+		out = r.dropCompacted(h.Base, out)
 	}
 	if err == nil && !more && !r.full() {
 		err = r.damage
-	}
-	if slices.ContainsFunc(out, isMissing) {
-		out = r.dropCompacted(head, out)
 	}
 	if err == nil && len(out) > 0 && (first || r.want.Newest) {
 		r.timeFirst(ctx, out)
@@ -299,7 +286,7 @@ func (r *logPages) begin(ctx context.Context) error {
 	if err == nil && !r.kind.strategy.keepsEvents() && r.head.Base == head.Seq { // otherwise they are of another strategy
 		return fmt.Errorf("%w: a kind under %s keeps no records", ErrUnsupported, r.kind.strategy)
 	}
-	r.begun, r.number = true, head.Number
+	r.begun, r.version = true, versionOf(&head, &r.head)
 	r.top = r.want.To
 	if r.top == 0 {
 		r.top = engine.All
@@ -374,21 +361,19 @@ func (r *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry
 // not.
 func isMissing(e logEntry) bool { return e.gap != nil && e.gap.Why == machinelog.ErrMissing }
 
-// dropCompacted removes from the gaps of a page what a compaction has removed. at is
-// the head that the page's load returned: the records of a later moment may be
-// others, since an archive may put them back.
-func (r *logPages) dropCompacted(at engine.Head, out []logEntry) []logEntry {
-	var h record.Head
-	if h.Parse(at.Bytes, r.Key) != nil || h.Base <= r.head.Base {
+// dropCompacted removes from the gaps of a page the records that a compaction has removed since the
+// reading began. base is the base of the log at the time the page was read.
+func (r *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
+	if base <= r.head.Base {
 		return out
 	}
-	r.head.Base = h.Base
-	r.low = max(r.low, h.Base)
+	r.head.Base = base
+	r.low = max(r.low, base)
 	return slices.DeleteFunc(out, func(e logEntry) bool {
-		if !isMissing(e) || e.gap.From > h.Base {
+		if !isMissing(e) || e.gap.From > base {
 			return false
 		}
-		e.gap.From = h.Base + 1 // the entry shares it
+		e.gap.From = base + 1 // the entry shares it
 		return e.gap.From > e.gap.To
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/changes"
 )
 
-// Watch returns what a viewer may see of a machine now, and again after it has changed, until the loop ends. A slow loop misses states in between, and never the newest.
+// Watch returns what a viewer may see of a machine now, and again after it has changed, also by a redaction, until the loop ends. A slow loop misses states in between, and never the newest.
 // It works under every strategy, and costs little for each who watches the same machine: its state is read once for all of them.
 //
 // The last value is an error: those of [savepoint.Store.Load], as for a machine that does not exist yet or was deleted or purged; the cause of ctx; ErrClosed; ErrStopped when nothing
@@ -26,7 +26,7 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 		}
 		t := v.enter(id)
 		defer v.leave(id, t)
-		shown, last := false, savepoint.Head{}
+		var last *revision
 		for seen := t.reads(); ; {
 			r, err := t.after(ctx, seen)
 			if err == nil {
@@ -37,11 +37,11 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 				return
 			}
 			seen = r.number
-			if head := r.state.Head; !shown || head.Seq != last.Seq || head.Pos != last.Pos {
-				if !yield(savepoint.State[V]{Head: head, Value: r.show(v.see, viewer)}, nil) {
+			if now := (revision{r.state.Pos, r.digest}); last == nil || now != *last {
+				if !yield(savepoint.State[V]{Head: r.state.Head, Value: r.show(v.see, viewer)}, nil) {
 					return
 				}
-				shown, last = true, head
+				last = &now
 			}
 			if err := t.await(ctx, r); err != nil {
 				yield(savepoint.State[V]{}, err)
@@ -49,6 +49,13 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 			}
 		}
 	}
+}
+
+// A revision identifies a state that was shown. Each new record and each redaction changes the
+// digest. The position tells a purged machine from a new one with the same records.
+type revision struct {
+	pos    uint64
+	digest [16]byte
 }
 
 // table is a machine that somebody watches. Whoever needs a newer state than the newest one reads it, for all who wait then: there is no goroutine besides those of the watchers.
@@ -68,6 +75,7 @@ type read[S, V any] struct {
 	done   chan struct{} // closed at the end of the read, which sets the fields below
 	void   bool          // whoever has read did not wait for the end
 	state  savepoint.State[S]
+	digest [16]byte // of the records that lead to state
 	err    error
 	sub    changes.Subscription // from before the read
 
@@ -163,7 +171,10 @@ func closed(c <-chan struct{}) bool {
 // read does a read. It is void, and another watcher does it again, if ctx has ended it.
 func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	defer close(r.done)
-	r.state, r.err = t.games.Load(ctx, t.id)
+	var state any
+	if state, r.digest, r.err = changes.Read(ctx, t.games.DB(), t.games.Kind(), t.id); r.err == nil {
+		r.state = *state.(*savepoint.State[S])
+	}
 	r.void = r.err != nil && ctx.Err() != nil
 }
 

@@ -479,3 +479,30 @@ func TestView_Watch_PurgedAndRecreated(t *testing.T) {
 		assert.Equal(t, [][]int{{1}, {5}}, hands)
 	})
 }
+
+// A redaction changes the state without adding a record. Maintenance that leaves the state alone
+// sends nothing.
+func TestWatch_Redact(t *testing.T) {
+	inMemory(t, savepoint.Kind[game]{}, func(t *testing.T, games *savepoint.Store[game], tables *view.View[game, table]) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var hands [][]int
+		go func() {
+			for seen, err := range tables.Watch(ctx, "g", "ann") {
+				if err == nil {
+					hands = append(hands, seen.Value.Mine)
+				}
+			}
+		}()
+		synctest.Wait()
+		require.NoError(t, games.Redact(ctx, "g", []uint64{1}, func(r *savepoint.Record[game]) error {
+			r.Event = drawn{"ann", 9}
+			return nil
+		}))
+		synctest.Wait()
+		_, err := games.Compact(ctx, "g", savepoint.Latest())
+		require.NoError(t, err)
+		synctest.Wait()
+		assert.Equal(t, [][]int{{1}, {9}}, hands)
+	})
+}

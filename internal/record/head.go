@@ -176,14 +176,17 @@ func (g Gaps) Has(seq uint64) bool {
 // HeadToken identifies the past of a machine for the engine, which refuses a write that
 // builds on another past.
 //
-// A token is the digest of the machine's records, and its first 8 bytes are combined with the
-// number edits. A write that adds no record, such as a compaction, changes edits to a random
-// number, which stays in all later tokens. So a writer that has not seen the compaction never
-// has the right token by chance, not even if it adds the same record.
+// A token is the digest of the machine's records with its first 8 bytes combined with the number
+// edits, which only writes that add no record change. Each such write sets the low 40 bits to a
+// random number, so a writer that has not seen it never has the right token by chance, even if it
+// adds the same record. The high 24 bits count the writes that removed or replaced records.
 type HeadToken struct {
 	Token [16]byte // of the engine's head
 	edits uint64   // 0 until a write in place
 }
+
+// randomBits is the number of random bits in HeadToken.edits.
+const randomBits = 40
 
 // Set notes the token of the engine's head, and the digest that this head contains.
 func (t *HeadToken) Set(token [16]byte, digest Digest) {
@@ -194,9 +197,20 @@ func (t *HeadToken) Set(token [16]byte, digest Digest) {
 // After returns the token after a write that adds records, with the digest after them.
 func (t *HeadToken) After(digest Digest) [16]byte { return combine(digest, t.edits) }
 
-// TokenInPlace returns the token after a write that adds no record, with the digest of the
-// machine's records.
-func TokenInPlace(digest Digest) [16]byte { return combine(digest, rand.Uint64()) }
+// InPlace returns the token after a write that leaves the records as they are.
+func (t *HeadToken) InPlace(digest Digest) [16]byte { return inPlace(digest, t.Rewrites()) }
+
+// Rewritten returns the token after a write that removes or replaces records, given the digest
+// after that write.
+func (t *HeadToken) Rewritten(digest Digest) [16]byte { return inPlace(digest, t.Rewrites()+1) }
+
+// Rewrites returns a number that changes whenever records are removed or replaced. Releases up to
+// 0.2.0 set it to a random number in every write that adds no record.
+func (t *HeadToken) Rewrites() uint32 { return uint32(t.edits >> randomBits) }
+
+func inPlace(digest Digest, rewrites uint32) [16]byte {
+	return combine(digest, uint64(rewrites)<<randomBits|rand.Uint64N(1<<randomBits))
+}
 
 // IsHeadToken reports whether a head with the digest can have the token.
 func IsHeadToken(token [16]byte, digest Digest) bool {

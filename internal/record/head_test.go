@@ -13,7 +13,7 @@ func TestHeadToken(t *testing.T) {
 	theirs.Set(a, a)
 	assert.Equal(t, [16]byte(b), mine.After(b), "before the first write in place the digest is the token")
 
-	mine.Set(TokenInPlace(a), a)
+	mine.Set(mine.InPlace(a), a)
 	assert.NotEqual(t, theirs.Token, mine.Token)
 	assert.NotEqual(t, theirs.After(b), mine.After(b), "the same record after another past")
 
@@ -22,4 +22,18 @@ func TestHeadToken(t *testing.T) {
 	var loaded HeadToken
 	loaded.Set(next, b)
 	assert.Equal(t, mine.After(c), loaded.After(c), "a process that loads the machine continues its tokens")
+}
+
+func TestHeadToken_Rewrites(t *testing.T) {
+	a, b := Digest{1, 15: 9}, Digest{2, 15: 8}
+	var token HeadToken
+	token.Set(a, a)
+	token.Set(token.InPlace(a), a)
+	token.Set(token.After(b), b)
+	assert.Zero(t, token.Rewrites(), "snapshots and appends rewrite nothing")
+
+	token.Set(token.Rewritten(a), a)
+	token.Set(token.InPlace(a), a)
+	token.Set(token.After(b), b)
+	assert.EqualValues(t, 1, token.Rewrites(), "later writes preserve the count")
 }

@@ -1,0 +1,168 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// An archived segment is stale if its records have been redacted or purged since it was stored. It
+// holds text that was meant to be forgotten, and the machine can never use it again.
+//
+// Segments are judged by their digest, not by their position relative to the base of the log: a
+// segment after the base may belong to a compaction that is about to commit.
+
+// checkRedactable returns an error if the archive cannot delete single segments and holds one with
+// record first or a later one. Such an archive cannot be listed either, so it is asked for the
+// segments that end at a snapshot. Unarchive leaves a snapshot at the end of each segment.
+func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uint64) error {
+	if _, lists := db.opt.Archive.(archive.Lister); lists || db.opt.Archive == nil {
+		return nil
+	}
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		return err
+	}
+	var ends []record.Snapshot
+	_, h, err := db.logOf(k, id).read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Err == nil && e.Seq >= first {
+			ends = append(ends, record.Snapshot{Seq: e.Seq, Digest: e.Snapshot.Digest})
+		}
+		return nil
+	})
+	if err != nil || first <= h.Base { // The redaction itself reports a compacted record.
+		return err
+	}
+	u := unarchiver{db: db, kind: k, id: id}
+	for i := range ends {
+		switch s, err := u.get(ctx, &ends[i]); {
+		case err == nil:
+			return fmt.Errorf("%w: Options.Archive holds records %d to %d, and Redact cannot delete them from it: implement archive.Lister, or delete that segment and redact again",
+				ErrUnsupported, s.After+1, s.To)
+		case !errors.Is(err, ErrNotFound):
+			return fmt.Errorf("look for the records in Options.Archive: %w", err)
+		}
+	}
+	return nil
+}
+
+// redactArchive deletes the segments that a redaction from record first on has made stale. before
+// is the machine's history from before the redaction.
+func (db *DB) redactArchive(ctx context.Context, k *kind, id string, first uint64, before *outsideHistory) (err error) {
+	l, ok := db.opt.Archive.(archive.Lister)
+	if !ok {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("the records are redacted, but the archive still has the old ones; call Redact again: %w", err)
+		}
+	}()
+	all, err := listSegments(ctx, l, k.stored, id)
+	if err != nil {
+		return err
+	}
+	var foreign error
+	for i := range all {
+		s := &all[i]
+		own := db.owns(s, before)
+		if s.To < first || !own && !db.mayOwn(s) {
+			continue
+		}
+		stale, err := db.isStale(ctx, k, s)
+		if stale && own {
+			err = deleteSegment(ctx, l, s)
+		} else if stale {
+			foreign = db.mayBelongToOthers()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return foreign
+}
+
+// deleteIfStale deletes a segment that this process has stored, if it is stale.
+func (db *DB) deleteIfStale(ctx context.Context, k *kind, s *archive.Segment) error {
+	if stale, err := db.isStale(ctx, k, s); !stale {
+		return err
+	}
+	if l, ok := db.opt.Archive.(archive.Lister); ok {
+		return deleteSegment(ctx, l, s)
+	}
+	if d, ok := db.opt.Archive.(archive.Deleter); ok {
+		if _, _, err := db.logOf(k, s.ID).readHead(ctx); errors.Is(err, ErrNotFound) {
+			return deleteSegments(ctx, d, s.Kind, s.ID)
+		}
+	}
+	db.log.Warn("the archive holds a segment with records that were redacted or purged, and is not an archive.Lister: delete the segment yourself",
+		"kind", k.name, "id", s.ID, "to", s.To, "digest", s.Digest)
+	return nil
+}
+
+// isStale reports whether the machine's history does not contain a segment.
+func (db *DB) isStale(ctx context.Context, k *kind, s *archive.Segment) (stale bool, err error) {
+	u := unarchiver{db: db, kind: k, id: s.ID, rep: &report.Compact{}}
+	log := db.logOf(k, s.ID)
+	err = retryRewritten(ctx, func() error {
+		seen, base, err := u.base(ctx)
+		if stale = errors.Is(err, ErrNotFound); stale {
+			return nil
+		}
+		if err == nil {
+			var digest string
+			digest, err = u.digestAt(ctx, base, s.To)
+			stale = err == nil && !strings.HasPrefix(digest, s.Digest)
+			if errors.Is(err, archive.ErrNotFound) { // Later records were dropped unarchived, so nothing is known.
+				return nil
+			}
+		}
+		if stale { // A redaction while the digest was computed would have falsified it.
+			err = log.unchanged(ctx, seen)
+			stale = err == nil
+		}
+		return log.explain(ctx, seen, err)
+	})
+	return stale, err
+}
+
+// digestAt returns the digest of the machine's records up to seq in hex, or "" if the machine has
+// fewer records. base is the base of the log, or nil if the log is complete. Earlier records are
+// read from the archive.
+func (u *unarchiver) digestAt(ctx context.Context, base *record.Snapshot, seq uint64) (string, error) {
+	log := u.db.logOf(u.kind, u.id)
+	if base == nil {
+		base = new(record.Snapshot)
+	}
+	for base.Seq > seq {
+		s, err := u.get(ctx, base)
+		if err != nil {
+			return "", err
+		}
+		if err := base.Parse(s.Base, log.Key); err != nil {
+			return "", err
+		}
+		if base.Seq >= s.To {
+			return "", fmt.Errorf("%w: the segment that ends at record %d starts at %d", ErrCorrupt, s.To, base.Seq)
+		}
+		log = log.in(&machinelog.Copy{Records: s.Records})
+	}
+	var r replay
+	r.chainFrom(base.Seq, base.Digest)
+	_, err := log.Walk(ctx, r.upTo(seq).Consecutive().Raw(), func(e *machinelog.Entry) error {
+		if e.Err != nil {
+			return log.lost(e)
+		}
+		return r.pass(e)
+	})
+	if err != nil || r.seq < seq {
+		return "", err
+	}
+	return fmt.Sprintf("%x", r.chain.At()), nil
+}
