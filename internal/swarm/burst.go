@@ -1,18 +1,15 @@
 package swarm
 
 import (
-	"errors"
 	"fmt"
 	"maps"
-	"os"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	sp "github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/keystore"
-	"github.com/liap-tui/savepoint/report"
 )
 
 // A burst is a set of calls that several goroutines make at the same time on one or two games:
@@ -141,19 +138,24 @@ func (b *burst) check(calls []*call) {
 		if stuck == nil {
 			w.fail("concurrent calls leave an impossible state", "%v", seen)
 		}
-		kind := fmt.Sprintf("no order explains a concurrent %s with %s", firstWord(stuck.what), class(stuck.err))
-		w.fail(kind, "%s: error %v", stuck.what, stuck.err)
+		kind := fmt.Sprintf("a concurrent %s with %s", firstWord(stuck.what), class(stuck.err))
+		w.fail("no order explains "+kind, "%s: error %v", stuck.what, stuck.err)
 	}
 	if w.on("background") {
 		w.awaitPasses(0)
 	}
 	for _, n := range b.games {
-		if m := w.Model[n]; m != nil && !w.snapshotOnly(n) {
-			low := max(m.Base, b.floor[n])
-			if b.purges[n] {
-				low = m.Base
-			}
-			w.readBase(n, low, max(m.Base, b.mayCompact(n)))
+		m := w.Model[n]
+		if m == nil {
+			continue
+		}
+		w.publish(n, m)
+		low, high := max(m.Base, b.floor[n]), max(m.Base, b.mayCompact(n))
+		if b.purges[n] {
+			low = m.Base
+		}
+		if !w.snapshotOnly(n) {
+			w.readBase(n, low, high)
 		}
 	}
 	w.settle()
@@ -165,7 +167,7 @@ func (b *burst) check(calls []*call) {
 // mayCompact returns the highest seq up to which the burst may have removed records of a game.
 func (b *burst) mayCompact(n name) uint64 {
 	if b.w.on("background") {
-		return ^uint64(0)
+		return math.MaxUint64
 	}
 	return b.compacts[n]
 }
@@ -286,219 +288,5 @@ func (b *burst) load(n name) *call {
 		return sameError(m.missing(), c.err) &&
 			(c.err != nil || st.Seq == m.seq() && st.Value.equal(m.last().State))
 	})
-	return c
-}
-
-// maintenance returns a random maintenance call among those whose feature is on.
-func (b *burst) maintenance() *call {
-	w := b.w
-	n := pick(w.rng, b.games)
-	choices := []struct {
-		feature string
-		new     func(name) *call
-	}{
-		{"compact", b.compact}, {"redact", b.redact}, {"rebuild", b.rebuild}, {"migrate", b.migrate},
-		{"purge", b.purge}, {"snapshots", b.snapshot}, {"vacuum", b.vacuum}, {"backupfile", b.backup},
-	}
-	for _, i := range w.rng.Perm(len(choices))[:4] {
-		if choice := choices[i]; w.on(choice.feature) {
-			if c := choice.new(n); c != nil {
-				return c
-			}
-		}
-	}
-	return b.verify(n)
-}
-
-// erasing reports whether err comes from reading a game whose key a concurrent Purge has deleted.
-func (b *burst) erasing(n name, err error) bool {
-	return b.purges[n] && b.w.on("erasable") && errors.Is(err, keystore.ErrNoKey)
-}
-
-func (b *burst) verify(n name) *call {
-	w := b.w
-	c := &call{what: fmt.Sprint("Verify ", n), run: func() error { return verify(w.stores[n.Kind], n.ID) }}
-	c.effects = append(c.effects, func() bool {
-		if w.Model[n] == nil {
-			return sameError(sp.ErrNotFound, c.err)
-		}
-		return c.err == nil || b.erasing(n, c.err)
-	})
-	return c
-}
-
-func (b *burst) compact(n name) *call {
-	w, old, seq := b.w, b.before[n], b.w.randomSeq(n)
-	b.compacts[n] = max(b.compacts[n], seq)
-	c := &call{what: fmt.Sprintf("Compact %v to %d", n, seq)}
-	c.run = func() error {
-		_, err := w.stores[n.Kind].Compact(ctx, n.ID, sp.AtSeq(seq))
-		return err
-	}
-	c.finish = func() error {
-		if seq <= old.seq() && old != nil {
-			b.floor[n] = max(b.floor[n], w.compactedTo(old, seq))
-		}
-		return nil
-	}
-	c.effects = append(c.effects, func() bool {
-		newer := errors.Is(c.err, sp.ErrNewer) && old != nil && old.hasNewer(w.Version, old.Base)
-		return newer || b.erasing(n, c.err) || sameError(w.compactError(n, seq), c.err)
-	})
-	return c
-}
-
-func (b *burst) redact(n name) *call {
-	w := b.w
-	red := w.planRedaction(n, pick(w.rng, players))
-	if red == nil || b.redacts { // a second one would have to be planned on the result of the first
-		return nil
-	}
-	if _, err := w.afterRedaction(n, red); err != nil {
-		return nil
-	}
-	b.redacts, w.redacted = true, append(w.redacted, n)
-	c := &call{what: fmt.Sprint(red, " ", n), feature: "redact"}
-	c.run = func() error { return red.run(w.stores[n.Kind], n.ID) }
-	c.effects = append(c.effects, func() bool {
-		if errors.Is(c.err, sp.ErrCompacted) {
-			return b.mayCompact(n) >= red.seqs[0]
-		}
-		m, want := w.afterRedaction(n, red)
-		if want == nil {
-			w.Model[n] = m
-		}
-		return sameError(want, c.err)
-	})
-	return c
-}
-
-func (b *burst) rebuild(n name) *call {
-	w := b.w
-	c := &call{what: fmt.Sprint("Rebuild ", n), feature: "rebuild"}
-	var rep *report.Rebuild
-	c.run = func() (err error) {
-		rep, err = w.stores[n.Kind].Rebuild(ctx, n.ID, sp.RebuildOptions{})
-		return err
-	}
-	c.effects = append(c.effects, func() bool {
-		return b.erasing(n, c.err) || w.rebuildResult(n, w.Model[n], rep, c.err) == nil
-	})
-	return c
-}
-
-func (b *burst) migrate(n name) *call {
-	w := b.w
-	if b.migrates {
-		return nil
-	}
-	b.migrates = true
-	upgrade := func(g name) {
-		d := w.draft(g)
-		if d.migrateUp(); d.seq() > d.stored {
-			w.Model[g] = d.finish("")
-		}
-	}
-	c := &call{what: fmt.Sprint("Migrate kind ", n.Kind)}
-	c.run = func() error { return migrateStore(w.stores[n.Kind], sp.MigrateOptions{}) }
-	c.finish = func() error {
-		for _, g := range w.Model.names() {
-			if g.Kind == n.Kind && !slices.Contains(b.games, g) {
-				upgrade(g)
-			}
-		}
-		return nil
-	}
-	for _, g := range b.games {
-		if g.Kind == n.Kind {
-			c.effects = append(c.effects, func() bool {
-				upgrade(g)
-				return c.err == nil
-			})
-		}
-	}
-	return c
-}
-
-func (b *burst) purge(n name) *call {
-	w := b.w
-	b.purges[n], w.purged = true, append(w.purged, n)
-	c := &call{what: fmt.Sprint("Purge ", n), feature: "purge"}
-	c.run = func() error { return w.stores[n.Kind].Purge(ctx, n.ID) }
-	c.effects = append(c.effects, func() bool {
-		if w.Model[n] == nil {
-			return sameError(sp.ErrNotFound, c.err)
-		}
-		delete(w.Model, n)
-		return c.err == nil
-	})
-	return c
-}
-
-func (b *burst) snapshot(n name) *call {
-	w, tag := b.w, b.w.chance(2)
-	c := &call{what: fmt.Sprintf("Snapshot %v with tag %t", n, tag), feature: "snapshots"}
-	var info sp.SnapshotInfo
-	c.run = func() (err error) {
-		info, err = w.stores[n.Kind].Snapshot(ctx, n.ID, snapshotOptions(tag)...)
-		return err
-	}
-	c.effects = append(c.effects, func() bool {
-		m, want := w.afterSnapshot(n, tag)
-		if want != nil || c.err != nil {
-			return sameError(want, c.err)
-		}
-		w.Model[n] = m
-		return info.Seq == m.seq()
-	})
-	return c
-}
-
-func (b *burst) vacuum(name) *call {
-	c := &call{what: "Vacuum", feature: "vacuum", run: func() error { return vacuum(b.w.db) }}
-	c.effects = append(c.effects, func() bool { return c.err == nil })
-	return c
-}
-
-// backup returns a BackupFile, whose copy must show the games at one moment of the burst.
-func (b *burst) backup(name) *call {
-	w := b.w
-	path := w.file(fmt.Sprintf("burst-%d-%d.db", w.Tick, len(b.threads)))
-	c := &call{what: "BackupFile", feature: "backupfile"}
-	c.run = func() error {
-		_, err := w.db.BackupFile(ctx, path)
-		return err
-	}
-	seen := map[name]sighting{}
-	c.finish = func() error {
-		w.inCopy(path, w.options(warnErased), func() {
-			for _, n := range b.games {
-				if b.purges[n] && w.on("erasable") {
-					continue // its key is gone
-				}
-				if seen[n] = w.sight(n); seen[n].seq > 0 {
-					w.must("Verify in a concurrent backup", verify(w.stores[n.Kind], n.ID))
-				}
-			}
-		})
-		c.what += fmt.Sprint(" = ", seen)
-		return os.Remove(path)
-	}
-	shows := func(games ...name) func() bool {
-		return func() bool {
-			return c.err == nil && !slices.ContainsFunc(games, func(n name) bool {
-				s, ok := seen[n]
-				return ok && !s.shows(w.Model[n])
-			})
-		}
-	}
-	if !slices.ContainsFunc(b.games, w.snapshotOnly) {
-		c.effects = append(c.effects, shows(b.games...))
-		return c
-	}
-	// Under SnapshotOnly, a write of Go may become durable after later writes to other games.
-	for _, n := range b.games {
-		c.effects = append(c.effects, shows(n))
-	}
 	return c
 }

@@ -73,8 +73,7 @@ func (w *world) checkGame(n name) {
 		w.fail("Verify finds differences", "%v: %v", n, rep.Divergences)
 	}
 	w.same("Verify: head", n, m.seq(), rep.Head)
-	w.same("Snapshots: tags", n, slices.Compact(slices.Sorted(slices.Values(m.Tagged))),
-		taggedSeqs(w.snapshots(n)))
+	w.same("Snapshots: tags", n, m.sortedTags(), taggedSeqs(w.snapshots(n)))
 
 	for range 3 {
 		w.checkTime(n, pick(w.rng, m.Records).Time-w.rng.Int64N(2))
@@ -231,7 +230,8 @@ func (w *world) checkStates(n name) {
 	m := w.Model[n]
 	seq := m.Base + w.rng.Uint64N(m.seq()-m.Base+1)
 	for st, err := range w.db.States(ctx, w.kindName(n.Kind), n.ID, sp.AtSeq(seq)) {
-		if seq <= m.seq() && m.record(seq).Version > w.Version && isAny(err, sp.ErrNewer, sp.ErrDeleted) {
+		newer := seq <= m.seq() && m.record(seq).Version > w.Version
+		if newer && isAny(err, sp.ErrNewer, sp.ErrDeleted) {
 			return
 		}
 		if w.expect("States", w.reach(n, seq), err); err != nil {
@@ -269,8 +269,9 @@ func (w *world) sameState(what string, n name, seq uint64, st sp.State[game]) {
 	}
 	m := w.Model[n]
 	r := m.record(seq)
-	want := head{seq, r.Revision, w.phase(w.Version, r.State.Core.Stage), r.Deleted, r.Time, r.Version}
-	got := head{st.Seq, st.Revision, st.Phase, st.Deleted, st.Updated.UnixMicro(), int(st.Version.Major)}
+	phase, version := w.phase(w.Version, r.State.Core.Stage), int(st.Version.Major)
+	want := head{seq, r.Revision, phase, r.Deleted, r.Time, r.Version}
+	got := head{st.Seq, st.Revision, st.Phase, st.Deleted, st.Updated.UnixMicro(), version}
 	if seq == m.First { // no record is there to have a time and a version
 		want.Time, want.Version = got.Time, got.Version
 	}

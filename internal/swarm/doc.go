@@ -32,7 +32,7 @@
 //     build its next version with a draft and pass that to world.change or world.write, which also
 //     record the states in which a kill may leave the game.
 //  4. If the feature adds something to read, compare it in check.go. If it may run concurrently
-//     with writes, add it to burst.go as well.
+//     with writes, add it to burst.player or burst.maintenance as well.
 //  5. Call world.use at the point where the feature has had an effect. The test fails if the seeds
 //     of CI never get there.
 //  6. Plant a bug in the feature, and check that -swarm.with finds it.

@@ -242,5 +242,5 @@ func (w *world) recognize(n name, possible []*machine) {
 		w.Model.set(n, m)
 		return
 	}
-	w.fail("a kill leaves a game in an impossible state", "%v has %v, and could be at %v", n, seen, seqs)
+	w.fail("a kill leaves a game in an impossible state", "%v has %v, want %v", n, seen, seqs)
 }

@@ -14,7 +14,7 @@ import (
 //
 // Otherwise linearize returns a call that could not be added to the longest order that it found, or
 // nil if the calls can be ordered and only the final state is wrong.
-func (w *world) linearize(calls []*call, games []name, seen map[name]sighting) (stuck *call, ok bool) {
+func (w *world) linearize(calls []*call, games []name, seen map[name]sighting) (*call, bool) {
 	s := &orderSearch{w: w, games: games, seen: seen, visited: map[searchState]bool{}, deepest: -1}
 	for _, c := range calls {
 		for _, apply := range c.effects {
@@ -24,7 +24,7 @@ func (w *world) linearize(calls []*call, games []name, seen map[name]sighting) (
 	if len(s.effects) >= 64 {
 		panic(fmt.Sprintf("%d effects do not fit into the bit set", len(s.effects)))
 	}
-	ok = s.extend(0)
+	ok := s.extend(0)
 	return s.stuck, ok
 }
 
@@ -69,7 +69,8 @@ func (s *orderSearch) extend(done uint64) bool {
 	if depth := bits.OnesCount64(done); depth > s.deepest {
 		s.deepest, s.stuck = depth, first
 	}
-	if first == nil && !slices.ContainsFunc(s.games, func(n name) bool { return !s.seen[n].shows(w.Model[n]) }) {
+	differs := func(n name) bool { return !s.seen[n].shows(w.Model[n]) }
+	if first == nil && !slices.ContainsFunc(s.games, differs) {
 		return true
 	}
 	before := w.Model

@@ -91,6 +91,11 @@ func (m *machine) record(seq uint64) *record { return &m.Records[seq-m.First] }
 func (m *machine) last() *record             { return &m.Records[len(m.Records)-1] }
 func (m *machine) tagged(seq uint64) bool    { return slices.Contains(m.Tagged, seq) }
 
+// sortedTags returns the seqs of the tagged snapshots, each of them once.
+func (m *machine) sortedTags() []uint64 {
+	return slices.Compact(slices.Sorted(slices.Values(m.Tagged)))
+}
+
 func (m *machine) clone() *machine {
 	c := *m
 	c.Records, c.Tagged = slices.Clone(m.Records), slices.Clone(m.Tagged)

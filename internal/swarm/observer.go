@@ -204,7 +204,7 @@ func (w *world) checkObservers() {
 	for k := range w.stores {
 		for _, id := range watchedIDs {
 			if n := (name{k, id}); w.on("watch") && w.Model[n].missing() == nil {
-				w.eventually("view.Watch misses the latest state", func() error { return w.watchLags(n) })
+				w.eventually("view.Watch falls behind", func() error { return w.watchLags(n) })
 				w.use("watch")
 			}
 		}

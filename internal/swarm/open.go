@@ -117,7 +117,7 @@ func (w *world) close() {
 	w.disconnect()
 	w.awaitAcks()
 	for n, m := range w.Model {
-		// Under SnapshotOnly, the snapshot that Close may store replaces the log of another strategy.
+		// Under SnapshotOnly, a snapshot stored by Close replaces the log of another strategy.
 		if w.snapshotOnly(n) && m.Base < m.seq() {
 			w.Model[n] = m.withBaseUnknown()
 		}

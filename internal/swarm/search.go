@@ -10,10 +10,12 @@ import (
 	sp "github.com/liap-tui/savepoint"
 )
 
+func everything(*record) bool { return true }
+
 // checkLists checks List for every kind, with each of its filters.
 func (w *world) checkLists() {
 	for k := range w.stores {
-		w.checkList("of all games", k, sp.ListOptions{Deleted: true}, func(*record) bool { return true })
+		w.checkList("of all games", k, sp.ListOptions{Deleted: true}, everything)
 		if !w.on("labels") {
 			continue // runs without the feature never build the index
 		}
@@ -66,7 +68,6 @@ func (w *world) checkList(what string, k int, o sp.ListOptions, match func(*reco
 
 // checkQueries checks Query and Feed.
 func (w *world) checkQueries() {
-	everything := func(*record) bool { return true }
 	all := w.query(sp.Query{})
 	w.checkRecords("Query", all, everything)
 	who := pick(w.rng, players)
@@ -127,7 +128,7 @@ func (w *world) checkRecords(what string, records []sp.AnyRecord, match func(*re
 		w.sameMeta(what, n, &r.Meta)
 		written := max(m.record(r.Seq).Tick, w.Imported)
 		if r.Pos <= pos || r.Seq <= seqs[n] || written < tick {
-			w.fail(what+": order", "record %d of %v at position %d follows position %d", r.Seq, n, r.Pos, pos)
+			w.fail(what+": order", "record %d of %v: position %d after %d", r.Seq, n, r.Pos, pos)
 		}
 		pos, tick, seqs[n] = r.Pos, written, r.Seq
 	}

@@ -26,7 +26,8 @@ func (s sighting) String() string {
 	for _, e := range s.entries[max(0, len(s.entries)-8):] {
 		log = append(log, fmt.Sprint(e.Seq, ":", e.Name, ":", e.Actor))
 	}
-	return fmt.Sprintf("seq %d, tagged %v, log %v, state %.200s", s.seq, s.tagged, log, fmt.Sprint(*s.state))
+	state := fmt.Sprint(*s.state)
+	return fmt.Sprintf("seq %d, tagged %v, log %v, state %.200s", s.seq, s.tagged, log, state)
 }
 
 // sight reads a game. Nothing may write to it meanwhile, but retention may shorten its log.
@@ -66,7 +67,7 @@ func (s sighting) shows(m *machine) bool {
 		return true
 	case s.state != nil && !s.state.equal(m.last().State):
 		return false
-	case slices.ContainsFunc(m.Tagged, func(seq uint64) bool { return !slices.Contains(s.tagged, seq) }):
+	case !slices.Equal(s.tagged, m.sortedTags()):
 		return false
 	}
 	return !slices.ContainsFunc(s.entries, func(e entry) bool {

@@ -206,8 +206,9 @@ func (s *swarm) reportFailures(t *testing.T) {
 		slices.Sort(g.seeds)
 		trace := append(o.trace[:1:1], o.trace[max(1, len(o.trace)-*traceFlag):]...)
 		t.Errorf("%s\n%d of %d seeds: %v\nseed %d: %s\nfeatures: %v\n  %s\nrepeat it with: %s",
-			kind, len(g.seeds), s.played, g.seeds[:min(len(g.seeds), 12)], o.plan.seed, o.failure.Detail,
-			o.plan.on.sorted(), strings.Join(trace, "\n  "), s.command(o.plan.seed))
+			kind, len(g.seeds), s.played, g.seeds[:min(len(g.seeds), 12)],
+			o.plan.seed, o.failure.Detail, o.plan.on.sorted(),
+			strings.Join(trace, "\n  "), s.command(o.plan.seed))
 	}
 }
 

@@ -14,7 +14,7 @@ func TestSwarm(t *testing.T) {
 	Run(t, Config{Quick: 12, Full: 40_000, Cover: 200})
 }
 
-// TestFeatures_Table checks what the other code assumes about the tables of features and operations.
+// TestFeatures_Table checks the assumptions about the tables of features and operations.
 func TestFeatures_Table(t *testing.T) {
 	var earlier []string
 	for _, f := range features {
@@ -100,12 +100,13 @@ func TestLinearize(t *testing.T) {
 			var calls []*call
 			final := newGame()
 			for i, r := range test.appends {
-				calls = append(calls, &call{start: r.start, end: r.end, effects: []func() bool{func() bool {
+				effect := func() bool {
 					d := w.draft(n)
 					require.NoError(t, d.move(add))
 					w.Model[n] = d.finish("")
 					return d.seq() == r.seq
-				}}})
+				}
+				calls = append(calls, &call{start: r.start, end: r.end, effects: []func() bool{effect}})
 				var err error
 				final, err = final.after(add, uint64(i+1), w.Clock)
 				require.NoError(t, err)

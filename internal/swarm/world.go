@@ -49,8 +49,8 @@ type handover struct {
 	Restored bool           // the file has been replaced by an older one
 	Imported int            // records up to this Tick are in the order of an import
 
-	// Dice holds the random numbers by core.Roll. The model cannot predict them, but they must never
-	// change once they have been seen.
+	// Dice holds the random numbers by core.Roll. The model cannot predict them, but they must
+	// never change once they have been seen.
 	Dice map[string]int64
 }
 
