@@ -9,9 +9,13 @@ import (
 
 // convert adds the records with which Migrate brings a game to a version.
 func (d *draft) convert(version int) {
-	deleted := d.last().Deleted
-	d.add("_replaced", "migrated").Version = version
-	if deleted {
+	old := *d.last()
+	r := d.add("_replaced", "migrated")
+	r.Version = version
+	if old.Version > d.w.Version {
+		r.State = newGame() // a newer program has deleted the game, and this one cannot read its state
+	}
+	if old.Deleted {
 		r := d.add("_deleted", "")
 		r.Deleted, r.Version = true, version
 	}
