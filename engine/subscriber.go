@@ -24,6 +24,8 @@ type Origin struct {
 	Pos                   uint64 // the last position given
 	// History reports the openings that this one follows from those of other copies of the store; nil if the engine has none.
 	History *History
+	// Made is when the store was created. Copies keep it; a salvage changes it and keeps Store.
+	Made time.Time
 }
 
 // Change is one commit. Only the engine that has made it can read its Bytes.
@@ -35,4 +37,7 @@ type Change struct {
 	// Bytes are valid until Committed returns. Nil means that the change cannot be expressed: a copy
 	// can follow only if it is made after this change.
 	Bytes []byte
+	// Edit reports that the last step of the change modified a machine without taking a position,
+	// as a purge, a trim or a snapshot does. It is not set in repeated changes (Origin.Repeated).
+	Edit bool
 }

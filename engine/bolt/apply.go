@@ -14,8 +14,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// Apply applies changes, which an engine.Subscriber got, to a copy of the file that [Engine.Backup] has made: the first change is the one
-// after BackupReport.Change. It ends after the last change or, if until is above 0, before the first step that has a position above until.
+// Apply applies changes, which an engine.Subscriber received, to a copy of the file made by
+// [Engine.Backup]. The first change must be the one after BackupReport.Change.
+//
+// If until is above 0, Apply stops right after the step that took that position, so later steps
+// that took none, such as a purge, are not applied. If until is in the middle of a step, Apply
+// stops before that step, and the report's Pos is less than until.
 //
 // Each step gets the numbers and positions that it had. At the end all values of the copy are checked. It is a backup then, with a
 // new era: what is written to it later is not in the original. After an error the copy is not to be used. Only Keys, Version, Logger and

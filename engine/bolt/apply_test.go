@@ -229,6 +229,28 @@ func TestApply_Until(t *testing.T) {
 	require.NoError(t, e.Close())
 }
 
+// TestApply_UntilPurge checks that a purge in the same group as the wanted position is not applied,
+// and that a change reports whether it ends with such a step.
+func TestApply_UntilPurge(t *testing.T) {
+	for _, journal := range []int64{0, 1 << 20} {
+		f := &follower{t: t}
+		e, err := openWith(filepath.Join(t.TempDir(), "game.db"), config{journalBytes: journal, subscriber: f})
+		require.NoError(t, err)
+		copied := filepath.Join(t.TempDir(), "copy.db")
+		_, err = e.Backup(t.Context(), copied, engine.BackupOptions{})
+		require.NoError(t, err)
+		f.changes = nil
+		commitBolt(t, e, writeOf("a", 0, 1), engine.Write{Machine: "a", Expect: 1, Purge: true})
+		commitBolt(t, e, writeOf("b", 0, 1))
+		require.Len(t, f.changes, 2)
+		assert.True(t, f.changes[0].Edit)
+		assert.False(t, f.changes[1].Edit)
+		_, rep := applied(t, copied, f.all(), 1)
+		assert.EqualValues(t, 1, rep.Machines)
+		require.NoError(t, e.Close())
+	}
+}
+
 // TestApply_Refused: changes that do not follow the copy, damaged ones and those of a newer program are errors.
 func TestApply_Refused(t *testing.T) {
 	t.Parallel()

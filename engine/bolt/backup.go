@@ -278,11 +278,11 @@ func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
 	if err := lockWithin(ctx, &j.checkpointing); err != nil {
 		return nil, err
 	}
-	b.report.Time = time.Now()
 	if err := j.checkpointNow(nil, false); err != nil {
 		j.checkpointing.Unlock()
 		return nil, err
 	}
+	b.report.Time = time.Now() // Taken last, so that the copy contains nothing committed after it.
 	b.report.Change = e.changes.upTo(j.journal.Load().State().Checkpointed)
 	return j.checkpointing.Unlock, nil
 }

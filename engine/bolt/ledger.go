@@ -24,6 +24,7 @@ type ledger struct {
 	counters fileCounters // after the step accepted last
 	from     uint64       // the last position before the group
 	dirty    bool         // at least one step was accepted
+	edit     bool         // the step accepted last took no position
 	damaged  bool         // the head of a machine that the group uses is damaged
 	full     error        // why only steps that free space are accepted; nil if all are
 
@@ -101,6 +102,7 @@ func (l *ledger) take(s *engine.Step) error {
 	if len(s.Writes) > cap(l.pos)-len(l.pos) {
 		l.pos = make([]uint64, 0, max(512, len(s.Writes)))
 	}
+	before := l.counters.pos
 	for i := range s.Writes {
 		w := &s.Writes[i]
 		m := l.owners[i]
@@ -112,6 +114,7 @@ func (l *ledger) take(s *engine.Step) error {
 		l.pos = append(l.pos, m.head.pos)
 		l.dirty = true
 	}
+	l.edit = l.counters.pos == before
 	return nil
 }
 

@@ -69,7 +69,7 @@ func subscribe(o *opening) error {
 		return err
 	}
 	origin := engine.Origin{Store: o.found.identity.id, Before: o.last.id, LSN: o.last.checkpointed, Repeated: uint64(len(o.entries)), Pos: o.found.counters.pos,
-		History: &engine.History{Eras: slices.Clone(e.counts.eras), Last: e.counters.pos}}
+		History: &engine.History{Eras: slices.Clone(e.counts.eras), Last: e.counters.pos}, Made: o.found.identity.public(nil).Made}
 	if n := len(e.counts.eras); n > 0 {
 		origin.Opening = e.counts.eras[n-1].ID
 	}
@@ -89,7 +89,7 @@ func subscribe(o *opening) error {
 		}
 		r.payload = entry.payload
 		r.pack(&e.opt, math.MaxInt64)
-		e.changes.group(&r, entry.lsn, pos)
+		e.changes.group(&r, entry.lsn, pos, false)
 	}
 	if len(state) > maxChange {
 		state = nil
@@ -99,12 +99,12 @@ func subscribe(o *opening) error {
 }
 
 // group passes on a group that the journal has.
-func (s *changeStream) group(r *journalRecord, lsn, pos uint64) {
+func (s *changeStream) group(r *journalRecord, lsn, pos uint64, edit bool) {
 	if s.to == nil {
 		return
 	}
 	s.bytes = r.group.AppendTo(append(s.bytes[:0], changeGroup))
-	s.pass(lsn, engine.Change{Pos: pos, Bytes: s.bytes})
+	s.pass(lsn, engine.Change{Pos: pos, Bytes: s.bytes, Edit: edit})
 	if cap(s.bytes) > mostScratch {
 		s.bytes = nil
 	}
@@ -118,11 +118,11 @@ func (s *changeStream) direct(b *batch, lsn uint64) {
 	}
 	pos := b.ledger.counters.pos
 	if b.ledger.damaged || len(b.record.payload) > maxChange {
-		s.pass(lsn, engine.Change{Pos: pos})
+		s.pass(lsn, engine.Change{Pos: pos, Edit: b.ledger.edit})
 		return
 	}
 	b.record.pack(b.opt, math.MaxInt64)
-	s.group(b.record, lsn, pos)
+	s.group(b.record, lsn, pos, b.ledger.edit)
 }
 
 // note passes on the stored value of a note, nil if it was removed.
