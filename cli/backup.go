@@ -15,9 +15,9 @@ func backupVerb() *verb {
 		text: `
 Copy a database to a new file. The copy shows one moment, and gets its name when
 it is complete, checked and on the disk. A file that is there already is
-replaced only if it is an older backup of the same database. One that has
-records which the database does not have is kept as <copy.db>.kept. If values of
-the database are damaged, the older backup is kept under another name, too.`,
+replaced only if it is an older backup of the same database. One that contains
+records the database lacks, or predates a salvage, is kept as <copy.db>.kept. If
+the database has corrupt values, the older backup is also kept.`,
 		run: func(ctx context.Context, c *call) error {
 			var rep engine.BackupReport
 			before := keepBefore(c.args[1])
@@ -44,7 +44,7 @@ the database are damaged, the older backup is kept under another name, too.`,
 				return err
 			}
 			if rep.Kept != "" {
-				c.note("%s had records that %s does not have: it is kept as %s", c.args[1], c.args[0], rep.Kept)
+				c.note("%s may contain records that %s lacks; it is kept as %s", c.args[1], c.args[0], rep.Kept)
 			}
 			return printBackup(c, &rep)
 		}}

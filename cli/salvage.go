@@ -15,7 +15,10 @@ func salvageVerb() *verb {
 Make a new database from one that cannot be opened any more, with everything
 that is whole in it. It is the last resort, without a backup that is new enough.
 The damaged file is not changed. The directory of the new one needs space for
-three times its size. Each machine of which something is lost is printed.`,
+three times its size. Each machine of which something is lost is printed.
+
+Move the new file to the path of the damaged one before you open it. Its backups
+then continue, and the earlier ones stay restorable.`,
 		run: func(ctx context.Context, c *call) error {
 			o, err := c.settings()
 			if err != nil {

@@ -12,9 +12,9 @@ type Backuper interface {
 	// meanwhile.
 	//
 	// The copy gets its name when it is complete, checked and durable. A file at path is replaced
-	// only if it is a backup of the same store that nobody has written to since. One that has records
-	// which the store does not have is kept under another name. After an error,
-	// and when ctx ends, there is no copy, and what was at path is there as before.
+	// only if it is a backup of the same store that nobody has written to since. One that contains
+	// records that the store lacks, or that predates a salvage, is kept under another name. After
+	// an error, or if ctx is canceled, there is no copy and the file at path is unchanged.
 	Backup(ctx context.Context, path string, o BackupOptions) (BackupReport, error)
 }
 
@@ -28,7 +28,7 @@ type BackupOptions struct {
 // BackupReport describes a backup.
 type BackupReport struct {
 	Path     string
-	Kept     string    // the new name of the backup that was at Path, if it has records that the store does not have; else ""
+	Kept     string    // the new name of the backup that was at Path, if it was kept; otherwise ""
 	Bytes    int64     // length of the file
 	Pos      uint64    // the position of the newest record in it
 	Change   uint64    // the Number of the last Change in it; 0 if the engine has no Subscriber

@@ -7,6 +7,11 @@
 //
 // The new file has the same machines, records, positions and snapshots, and the program opens it like any other. The report names each
 // machine of which something is lost.
+//
+// The new file is the same database. Move it to the path of the damaged file before you open it:
+// at any other path it counts as a copy, which does not own the archive, mirrors and key store.
+// Backups then continue. The continuous backup keeps its last state from before the salvage for 30
+// days, and DB.BackupFile keeps the previous backup under another name.
 package salvage
 
 import (

@@ -17,6 +17,7 @@ import (
 // madeBackup is what a backup says of itself.
 type madeBackup struct {
 	id      journal.ID
+	made    uint64 // differs across a salvage
 	history engine.History
 }
 
@@ -42,7 +43,7 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 	if err != nil || parseMark(top.mark) != markBackup {
 		return old, errNoBackup
 	}
-	old.id = id.id
+	old.id, old.made = id.id, id.made
 	old.history.Last = engine.MaxSeq // if it cannot be read
 	pages, err := pagecheck.New(f, info.Size(), &metas)
 	if err == nil {
@@ -119,7 +120,10 @@ func (b *backup) mayReplace() error {
 	if old.id != mine.id {
 		return errNoBackup
 	}
-	if hasAll(&engine.History{Eras: b.e.counts.eras, Last: b.e.counts.last.Load()}, &old.history) {
+	if old.made < mine.made {
+		return b.keepUnsalvaged()
+	}
+	if old.made == mine.made && hasAll(&engine.History{Eras: b.e.counts.eras, Last: b.e.counts.last.Load()}, &old.history) {
 		return nil
 	}
 	b.kept = b.path + keptSuffix
@@ -128,6 +132,20 @@ func (b *backup) mayReplace() error {
 
 // keptSuffix ends the name under which a backup is kept that has records of its own.
 const keptSuffix = ".kept"
+
+// keepUnsalvaged chooses an unused name for a backup from before a salvage. Such a backup is always
+// kept, because positions do not show which records the salvage lost.
+func (b *backup) keepUnsalvaged() error {
+	b.kept = b.path + keptSuffix
+	for n := 2; ; n++ {
+		if _, err := os.Lstat(b.kept); errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		b.kept = fmt.Sprintf("%s%s.%d", b.path, keptSuffix, n)
+	}
+}
 
 // mayKeep returns an error if a backup cannot be kept, because one that has records of its own was kept before.
 func (b *backup) mayKeep(old *madeBackup) error {
@@ -140,7 +158,7 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	}
 	defer f.Close()
 	before, err := readBackup(f)
-	if err == nil && before.id == old.id && hasAll(&old.history, &before.history) {
+	if err == nil && before.id == old.id && before.made == old.made && hasAll(&old.history, &before.history) {
 		return nil
 	}
 	return fmt.Errorf("the backup there has records that this file does not have, and %s is kept from before: move one of them, or name another path", b.kept)
@@ -165,7 +183,7 @@ func (b *backup) rename(temp string) error {
 		return err
 	}
 	b.report.Kept = b.kept
-	b.e.opt.logger.Warn("the backup that was there has records that this file does not have: it is kept", "file", b.e.path, "backup", b.path, "kept", b.kept)
+	b.e.opt.logger.Warn("kept the previous backup, which may contain records that the database lacks", "file", b.e.path, "backup", b.path, "kept", b.kept)
 	return nil
 }
 

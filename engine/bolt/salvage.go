@@ -104,9 +104,10 @@ type salvage struct {
 	checkpointed uint64 // lsn up to which the buckets have the records of the journal
 	counters     fileCounters
 	dictionaries dictionaries
-	learnt       bool       // dictionaries has all that were found
-	encrypted    []keyCheck // the keys of the damaged file
-	ids          *HiddenIDs // only to hide and show ids; nil if they are not hidden
+	learnt       bool          // dictionaries has all that were found
+	identity     *fileIdentity // of the damaged file; nil if it is lost
+	encrypted    bool          // the damaged file lists encryption keys
+	ids          *HiddenIDs    // only to hide and show ids; nil if they are not hidden
 	secret       func(machine string, id record.SecretID) (*record.Secret, error)
 	out          bulkWriter
 }
@@ -253,7 +254,7 @@ func (s *salvage) eachMachine(ctx context.Context) error {
 // finish opens the new file as a program does, and closes it.
 func (s *salvage) finish(temp string) error {
 	c := config{mustExist: true, wholeCheck: math.MaxInt64, keys: s.opt.keys}
-	if c.keys == nil && len(s.encrypted) > 0 { // it can be checked, and not written
+	if c.keys == nil && s.encrypted { // it can be checked, and not written
 		c.readOnly, c.withoutKeys = true, true
 	}
 	e, err := openWith(temp, c)
@@ -306,7 +307,11 @@ type foundRoot struct {
 	counters    fileCounters
 	lsn         uint64 // up to which the buckets have the journal
 	ahead       ahead  // what else they have of it
+	intact      bool   // no page of the list of buckets is lost
 }
+
+// lost reports whether nothing is known of the buckets. In a small file, none has pages of its own.
+func (r *foundRoot) lost() bool { return len(r.buckets) == 0 && !r.intact }
 
 // maxRoots bounds the roots that are kept; the one that a transaction replaces stays until its page is used again.
 const maxRoots = 4096
@@ -351,7 +356,7 @@ func (s *salvage) findRoot() error {
 	if s.behind = behind; page != 0 {
 		s.reach(page)
 	}
-	if len(s.root.buckets) == 0 { // its page is damaged: an older one leads to most of the pages
+	if s.root.lost() { // its page is damaged: an older one leads to most of the pages
 		s.behind = true
 		best := uint64(0)
 		for at, r := range s.roots {
@@ -370,7 +375,7 @@ func (s *salvage) findRoot() error {
 		s.lostNumbers = append(s.lostNumbers, numberRange{s.root.counters.number + 1, math.MaxUint64})
 		s.lostHeads = append(s.lostHeads, [2][]byte{})
 	}
-	if len(s.root.buckets) == 0 {
+	if s.root.lost() {
 		s.lostEvents = append(s.lostEvents, eventsOf(nil, nil))
 	}
 	s.counters.machines = 0
@@ -417,6 +422,7 @@ func (s *salvage) reach(page uint64) {
 		s.lostHeads = append(s.lostHeads, [2][]byte{})
 		s.lostEvents = append(s.lostEvents, eventsOf(nil, nil))
 	}
+	found.intact = !missing && found.transaction > 0
 	s.root = found
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
@@ -159,7 +160,7 @@ func (s *salvage) putNamed() error {
 		}
 		if bytes.Equal(name, metaFile) {
 			if id, err := parseFile(b, func() bool { return true }); err == nil {
-				s.encrypted = id.keys
+				s.identity = &id
 			}
 			return nil
 		}
@@ -205,10 +206,29 @@ func (s *salvage) putCounters() error {
 		return err
 	}
 	tx := s.out.tx
-	id := newIdentity(s.opt.version)
-	id.keys = s.encrypted
+	id := s.nextIdentity()
+	s.encrypted = len(id.keys) > 0
 	_, err := id.nameKey(s.opt.keys)
 	return errors.Join(err, id.put(tx), markEmpty(tx, &s.opt), tx.counters.put(countersLast, s.counters.append(nil)), putCounts(tx, recountHeads(tx)))
+}
+
+// nextIdentity returns the identity of the new file. It keeps the ID, so that the database's
+// backups accept it, and has a later creation time, so that they can tell that it was salvaged.
+func (s *salvage) nextIdentity() fileIdentity {
+	id := newIdentity(s.opt.version)
+	if old := s.identity; old != nil {
+		id.id, id.keys, id.made = old.id, old.keys, max(id.made, old.made+1)
+		return id
+	}
+	const window = 256 << 10
+	for at := int64(0); at < s.report.Bytes; at += window {
+		if found, ok := journal.FindID(s.survey.Bytes(at, min(window+journal.HeadSize, s.report.Bytes-at))); ok {
+			id.id = found
+			return id
+		}
+	}
+	s.opt.logger.Warn("the database's ID is lost, so its backups will not accept the salvaged file; use a new backup directory and path", "file", s.from)
+	return id
 }
 
 // putPayload encodes a payload and puts it.

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -164,6 +165,20 @@ func ReadHead(f io.ReaderAt, r Range) (Head, error) {
 		return Head{}, corruptf("%v", err)
 	}
 	return h, nil
+}
+
+// FindID returns the ID in the first intact head that starts anywhere in b.
+func FindID(b []byte) (ID, bool) {
+	for {
+		i := bytes.Index(b, []byte(headMagic))
+		if i < 0 || len(b)-i < HeadSize {
+			return ID{}, false
+		}
+		if b = b[i:]; crc32.Checksum(b[:60], castagnoli) == binary.BigEndian.Uint32(b[60:]) {
+			return ID(b[40:56]), true
+		}
+		b = b[1:]
+	}
 }
 
 // ring holds what is needed to recognize a record: the head, the offset of the
