@@ -2,9 +2,12 @@ package backup_test
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,4 +95,29 @@ func TestContinuous_NoDirectory(t *testing.T) {
 	require.NoError(t, g.db.Close(), "it was mounted meanwhile")
 	restored, _ := restore(t, backup.Dir(filepath.Join(mnt, "games.db")), backup.Moment{})
 	assert.Len(t, contents(t, restored), 3)
+}
+
+// TestClose_InterruptsCleanup closes the database while it tidies up after a full copy, which is no
+// reason for a warning.
+func TestClose_InterruptsCleanup(t *testing.T) {
+	t.Parallel()
+	for _, call := range []string{"delete", "list"} {
+		target, log := &backup.Memory{}, &said{}
+		reached, closed := make(chan struct{}), make(chan struct{})
+		var once atomic.Bool
+		target.SetFault(func(_ int, what, name string, b []byte) ([]byte, error) {
+			if what == call && strings.HasPrefix(name, "busy/") && target.Count("chunks/") > 0 && once.CompareAndSwap(false, true) {
+				close(reached)
+				<-closed
+			}
+			return b, nil
+		})
+		logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: target}, Logger: logger})
+		<-reached
+		require.NoError(t, g.db.Close())
+		close(closed)
+		assert.Empty(t, log.String())
+		assert.Zero(t, target.Count("busy/"))
+	}
 }

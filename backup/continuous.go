@@ -84,6 +84,7 @@ type Continuous struct {
 
 	mu      sync.Mutex
 	origin  engine.Origin
+	since   time.Time // when the store was opened
 	queue   []*packed // the last one takes further changes
 	spare   [][]byte  // memory of segments that are stored, for the next ones
 	needed  time.Time // when a segment last took a quarter of such memory
@@ -92,6 +93,7 @@ type Continuous struct {
 	oldest  time.Time // when the first of them was committed; zero if there is none
 	broken  uint64    // a copy has to have this change: the log has none before it that leads there
 	copied  uint64    // the last change in the newest full copy
+	tails   tails
 	stats   report.ContinuousStats
 
 	copies  *copier       // set by Run
@@ -114,7 +116,7 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 func (k *Continuous) Opened(o engine.Origin) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.origin = o
+	k.origin, k.since = o, time.Now()
 }
 
 // opened reports whether the store passes its changes on. It does not if its file could be opened for reading only.
@@ -154,6 +156,7 @@ func (k *Continuous) Committed(c engine.Change) {
 	size := int64(len(c.Bytes)) + perChange
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.tails.add(&c, k.origin.Repeated)
 	if k.waiting+size > k.opt.Memory {
 		for _, p := range k.queue {
 			k.waiting -= p.size

@@ -16,12 +16,13 @@
 //
 // The notation is that of docs/FORMAT.md. A generation is named after its number and the id of the era.
 //
-//   - generations/000012-9f3c5a1200b7d4e8/start: id of the file, position, and which change of which generation it
-//     continues; then a line for each era: id and the last position before.
+//   - generations/000012-9f3c5a1200b7d4e8/start: id of the file, position, which change of which generation it
+//     continues, and "made", the file's creation time, which a salvage changes; then a line for each era: id and the last position before.
 //   - generations/.../log/FIRST-LAST-pPOSITION-TIME-TIME: a segment: the changes FIRST to LAST, the position after
 //     them, the earliest and latest time.
 //   - generations/.../copies/CHANGE-pPOSITION-TIME: a full copy: its last change, position and time; then a line for
-//     each chunk with its SHA-256.
+//     each chunk with its SHA-256. "tail" is "record" if the last write to a machine took the copy's
+//     position, "edit" if it took none, and absent if that is not known.
 //   - chunks/9f/9f86...: a chunk of 131,072 bytes or less, under its SHA-256. The chunks of a copy, in order, are the
 //     file.
 //   - busy/9f3c5a1200b7d4e8: a full copy is being made: all chunks stay.

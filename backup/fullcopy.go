@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -129,7 +130,7 @@ func (m *copier) make(ctx context.Context) error {
 	k.log.Info("stored a full copy for the continuous backup", "bytes", report.Bytes, "new", stored, "took", time.Since(began))
 	m.end(ctx)
 	pruned, err := prune(ctx, m.c.telling(nil), k.opt.Keep, k.opt.KeepFor, 2)
-	if err != nil {
+	if err != nil && ctx.Err() == nil { // If Close interrupted it, the next prune finishes the work.
 		k.log.Warn("old parts of the continuous backup were not removed", "error", err)
 	} else if pruned.Copies > 0 {
 		k.log.Info("removed old parts of the continuous backup", "report", pruned)
@@ -143,7 +144,9 @@ func (m *copier) end(ctx context.Context) {
 		return
 	}
 	if err := m.c.telling(nil).delete(ctx, m.busy); err != nil {
-		m.k.log.Warn("no chunks are removed from the continuous backup until the next start, or for a day", "error", err)
+		if !errors.Is(ctx.Err(), context.Canceled) { // Otherwise Close tries again.
+			m.k.log.Warn("no chunks are removed from the continuous backup until the next start, or for a day", "error", err)
+		}
 		return
 	}
 	m.busy = ""
@@ -156,6 +159,7 @@ func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 		return report, 0, err
 	}
 	defer hidden.Remove()
+	defer m.k.trackTails()()
 	path := filepath.Join(hidden.Path, "copy.db")
 	if report, err = m.store.Backup(ctx, path, engine.BackupOptions{Rate: m.rate, Temporary: true}); err != nil {
 		return report, 0, err
@@ -191,6 +195,7 @@ func (m *copier) storeCopy(ctx context.Context, f io.ReaderAt, report *engine.Ba
 			return 0, fmt.Errorf("%w: the target does not have %s, which was stored", engine.ErrCorrupt, name)
 		}
 	}
+	h.Tail = m.k.tailAfter(h.Change)
 	manifest, err := seal(&h, appendHashes(nil, chunks))
 	if err != nil {
 		return 0, err

@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// History is what the database in a backup has come to. A backup has several if a copy of the database, or a restored one, was written
-// to while the backup had newer records: then each has records that the others do not have.
+// History is a timeline of the database. A backup contains several if a copy of the database, or a
+// restored one, was written to while the backup held later records.
 type History struct {
 	Newest  Moment // its generation is what to name in the call
 	Common  Moment // the last one that it has in common with another history; the time is that of the last segment before, zero if there is none
@@ -40,6 +40,7 @@ type finder struct {
 	all    []*generation
 	starts map[*generation]*startHead // nil if one cannot be read
 	eras   map[*generation][]engine.Era
+	edited map[*generation]bool // see findEdits
 }
 
 func newFinder(ctx context.Context, c *client) (*finder, error) {
@@ -47,7 +48,7 @@ func newFinder(ctx context.Context, c *client) (*finder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &finder{c: c, all: all, starts: map[*generation]*startHead{}, eras: map[*generation][]engine.Era{}}
+	f := &finder{c: c, all: all, starts: map[*generation]*startHead{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
 	starts := make([]*startHead, len(all))
 	err = inParallel(ctx, len(all), func(ctx context.Context, i int) error {
 		s, err := all[i].readStart(ctx, c)
@@ -62,7 +63,10 @@ func newFinder(ctx context.Context, c *client) (*finder, error) {
 	for i, g := range all {
 		f.starts[g] = starts[i]
 	}
-	return f, err
+	if err != nil {
+		return f, err
+	}
+	return f, f.findEdits(ctx)
 }
 
 func (f *finder) named(name string) *generation {
@@ -90,7 +94,7 @@ func (f *finder) next(o *engine.Origin) (*generation, *startHead) {
 	for _, g := range f.all {
 		number = max(number, g.number+1)
 	}
-	s := &startHead{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos}
+	s := &startHead{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos, Made: o.Made}
 	if o.History != nil {
 		s.eras = o.History.Eras
 	}
@@ -110,6 +114,8 @@ func (f *finder) erasOf(g *generation) []engine.Era {
 		eras = []engine.Era{{ID: g.opening}}
 	} else if eras = s.eras; len(eras) == 0 {
 		eras = f.linkedEras(g, s)
+	} else {
+		eras = append(f.lostEras(g, eras), eras...)
 	}
 	f.eras[g] = eras
 	return eras
@@ -148,7 +154,7 @@ func (g *generation) pos() uint64 {
 
 // common returns the last position up to which two generations have the same records.
 func (f *finder) common(a, b *generation) uint64 {
-	if s, t := f.starts[a], f.starts[b]; s != nil && t != nil && s.Store != t.Store {
+	if !f.sameStore(a, b) {
 		return 0
 	}
 	x, y := f.erasOf(a), f.erasOf(b)
@@ -186,9 +192,15 @@ func (f *finder) unrelated(a, b *generation, x, y []engine.Era) uint64 {
 	return min(a.pos(), y[0].After) // above 0 only if there were more than mostEras in between
 }
 
-// histories returns the last generation of each history. A generation without records that others lack is part of theirs.
-func (f *finder) histories() (ends []*generation) {
-	for _, g := range slices.Backward(f.all) {
+// histories returns the last generation of each history, the latest first.
+func (f *finder) histories() []*generation { return f.endsOf(f.all) }
+
+// endsOf returns the last generation of each history among some generations. A generation is part
+// of another one's history if the other contains all its records, unless it is an older file that
+// was edited later.
+func (f *finder) endsOf(all []*generation) (ends []*generation) {
+	edited := map[*generation]bool{}
+	for _, g := range slices.Backward(all) {
 		if g.last() == 0 {
 			continue
 		}
@@ -198,28 +210,57 @@ func (f *finder) histories() (ends []*generation) {
 				return false
 			}
 			common := f.common(g, end)
-			part = g.pos() <= common
-			return !part && end.pos() <= common
+			if part = g.pos() <= common; part && g.pos() == end.pos() && f.edited[g] {
+				edited[end] = true
+			}
+			return !part && end.pos() <= common && !edited[end]
 		})
 		if !part {
-			ends = append(ends, g)
+			ends, edited[g] = append(ends, g), f.edited[g]
 		}
 	}
 	return ends
 }
 
-// history returns the generations that lead to the end of one, the newest first.
+// history returns the generations that hold states on the way to the end of one, the latest first.
+// That includes a generation that the history left before its first record: it may be the only one
+// that holds the state in which it began.
 func (f *finder) history(end *generation) (all []*generation) {
 	for _, g := range slices.Backward(f.all) {
 		if g.number > end.number || g.last() == 0 {
 			continue
 		}
-		common, eras := f.common(g, end), f.erasOf(g)
-		if g == end || g.pos() <= common || eras[len(eras)-1].After < common {
+		eras := f.erasOf(g)
+		began := min(g.pos(), eras[len(eras)-1].After)
+		if s := f.starts[g]; s != nil {
+			began = min(began, s.Pos) // It is lower if the opening repeated changes.
+		}
+		if g == end || began <= f.common(g, end) && f.sameStore(g, end) {
 			all = append(all, g)
 		}
 	}
 	return all
+}
+
+// ancestors is like history, but omits the copies of the database that were opened between two
+// generations of which one is known to continue the other.
+func (f *finder) ancestors(end *generation) []*generation {
+	all := f.history(end)
+	for g := end; f.starts[g] != nil && f.starts[g].Follows != nil; {
+		before := f.named(f.starts[g].Follows.Generation)
+		if before == nil || before.number >= g.number {
+			break
+		}
+		all = slices.DeleteFunc(all, func(h *generation) bool { return h.number > before.number && h.number < g.number })
+		g = before
+	}
+	return all
+}
+
+// sameStore reports whether two generations may have been written by the same database.
+func (f *finder) sameStore(a, b *generation) bool {
+	s, t := f.starts[a], f.starts[b]
+	return s == nil || t == nil || s.Store == t.Store
 }
 
 // describe returns the error for a moment that several histories have.
@@ -244,10 +285,14 @@ func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 	return &MomentError{Wanted: when, Why: why}
 }
 
-// newestOf returns the newest moment of the history that a generation is in.
-func (f *finder) newestOf(g *generation) Moment {
-	for _, end := range f.histories() {
-		if slices.Contains(f.history(end), g) {
+// newestOf returns the latest moment of the history that contains a target.
+func (f *finder) newestOf(to target) Moment {
+	g, ends := to.g, f.histories()
+	if slices.Contains(ends, g) {
+		ends = nil
+	}
+	for _, end := range ends {
+		if slices.Contains(f.history(end), g) && to.pos <= f.own(g, end) {
 			return *end.newest(math.MaxUint64)
 		}
 	}
@@ -306,28 +351,4 @@ func (f *finder) beside(name string, since time.Time) (all []Moment) {
 		}
 	}
 	return all
-}
-
-// ofHistories returns the names of the newest keep full copies of each history, if there are several, without those whose end is older than age.
-func (f *finder) ofHistories(copies []placed, keep int, age time.Duration) map[string]bool {
-	stays := map[string]bool{}
-	ends := f.histories()
-	if len(ends) < 2 || len(copies) == 0 {
-		return stays
-	}
-	for _, end := range ends {
-		if copies[len(copies)-1].time.Sub(end.newest(math.MaxUint64).Time).Abs() > age {
-			continue
-		}
-		left := keep
-		for _, g := range f.history(end) {
-			for _, at := range slices.Backward(g.copies) {
-				if left > 0 && (g == end || at.pos <= f.common(g, end)) {
-					stays[g.object(at.name())] = true
-					left--
-				}
-			}
-		}
-	}
-	return stays
 }

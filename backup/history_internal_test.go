@@ -24,16 +24,17 @@ type worldFile struct {
 
 // world writes the generations that openings of several files leave in one target.
 type world struct {
-	t    *testing.T
-	c    *client
-	rng  *rand.Rand
-	now  time.Time
-	last uint64           // generation
-	old  bool             // as release 0.1 has written them
-	has  map[string][]int // records, by the name of the generation that ends with them
-	from map[string]int   // how many of them were there when it began
-	when map[string]time.Time
-	made int // records
+	t     *testing.T
+	c     *client
+	rng   *rand.Rand
+	now   time.Time
+	last  uint64           // generation
+	old   bool             // as release 0.1 has written them
+	has   map[string][]int // records, by the name of the generation that ends with them
+	from  map[string]int   // how many of them were there when it began
+	when  map[string]time.Time
+	made  int          // records
+	saved map[int]bool // records that an opening with a backup wrote
 }
 
 // open is an opening of a file that adds records. The backup has it if stored is true.
@@ -47,6 +48,7 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 	f.eras = append(slices.Clone(f.eras), engine.Era{ID: opening, After: pos})
 	for range records {
 		w.made++
+		w.saved[w.made] = stored
 		f.records = append(slices.Clip(f.records), w.made)
 	}
 	if !stored {
@@ -77,7 +79,7 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	return &world{t: t, c: newClient(&Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: firstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}}
+	return &world{t: t, c: newClient(&Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: firstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}, saved: map[int]bool{}}
 }
 
 // restored returns a file as it was after a number of records.
@@ -93,7 +95,7 @@ func (w *world) at(state []int, t time.Time) int {
 		if n := 0; !w.when[name].After(t) {
 			for ; n < min(len(state), len(other)) && state[n] == other[n]; n++ {
 			}
-			if n == len(other) || n > w.from[name] { // otherwise another file has written it
+			if n == len(other) || n >= w.from[name] { // otherwise another file has written it
 				most = max(most, n)
 			}
 		}
@@ -142,6 +144,10 @@ func TestHistories_Random(t *testing.T) {
 				to, err := f.find(t.Context(), Moment{Generation: end.name, Time: at})
 				n := w.at(w.has[end.name], at)
 				if n <= 0 {
+					continue
+				}
+				if state := w.has[end.name]; err != nil && n < len(state) && !w.saved[state[n]] {
+					require.ErrorIs(t, err, errGap, "seed %d: the time of the next record is not known", seed)
 					continue
 				}
 				require.NoError(t, err, "seed %d", seed)
@@ -230,14 +236,7 @@ func TestPrune_Histories(t *testing.T) {
 	f := &worldFile{}
 	copyOf := func(f *worldFile) {
 		w.open(f, 2, true)
-		g := generationName(w.last, f.eras[len(f.eras)-1].ID)
-		pos := uint64(len(f.records))
-		h := copyHead{Object: objectFor + "copy" + format, Change: pos + 1, Pos: pos, Time: w.now, Bytes: minChunk, Chunk: minChunk}
-		zeros := h.zeros()
-		object, err := seal(&h, appendHashes(nil, [][32]byte{zeros}))
-		require.NoError(t, err)
-		at := full{h.Change, h.Pos, h.Time}
-		require.NoError(t, w.c.put(t.Context(), (&generation{name: g}).object(at.name()), object))
+		w.putCopy(f, w.last)
 	}
 	copyOf(f)
 	other := &worldFile{f.records, slices.Clone(f.eras)}
@@ -257,4 +256,52 @@ func TestPrune_Histories(t *testing.T) {
 		}
 	}
 	assert.Equal(t, [][]int{f.records, other.records[:len(other.records)-2], other.records}, left, "the moments after the last copy but one can be restored too")
+}
+
+// putCopy adds an empty full copy to the end of the latest generation of a file.
+func (w *world) putCopy(f *worldFile, number uint64) string {
+	g := generation{name: generationName(number, f.eras[len(f.eras)-1].ID)}
+	pos := uint64(len(f.records))
+	h := copyHead{Object: objectFor + "copy" + format, Change: pos + 1, Pos: pos, Time: w.now, Bytes: minChunk, Chunk: minChunk}
+	object, err := seal(&h, appendHashes(nil, [][32]byte{h.zeros()}))
+	require.NoError(w.t, err)
+	name := g.object((&full{h.Change, h.Pos, h.Time}).name())
+	require.NoError(w.t, w.c.put(w.t.Context(), name, object))
+	return name
+}
+
+// TestPrune_Abandoned checks that the records an idle older file lacks stay for 30 days, no longer.
+func TestPrune_Abandoned(t *testing.T) {
+	for days, want := range map[time.Duration]int{29: 0, 31: 1} {
+		w, f := newWorld(t, 1), &worldFile{}
+		w.open(f, 5, true)
+		name := w.putCopy(f, 1)
+		older := f.restored(2)
+		w.open(older, 0, true)
+		w.now = w.now.Add(days * 24 * time.Hour)
+		w.putCopy(older, 2)
+		w.now = w.now.Add(time.Hour)
+		w.putCopy(older, 2)
+		_, err := Prune(t.Context(), w.c.to, 1, 0)
+		require.NoError(t, err)
+		assert.Equal(t, 1-want, w.c.to.(*Memory).Count(name), "after %d days", days)
+	}
+}
+
+// TestPrune_OutlivesCopy checks that a database keeps its recent full copies long after a copy of it
+// briefly used the same backup, although that copy's generation is the last one.
+func TestPrune_OutlivesCopy(t *testing.T) {
+	w, f := newWorld(t, 1), &worldFile{}
+	w.open(f, 5, true)
+	other := f.restored(2)
+	w.open(other, 1, true)
+	w.putCopy(other, 2)
+	w.now = w.now.Add(40 * 24 * time.Hour)
+	for range 4 {
+		w.now = w.now.Add(time.Hour)
+		w.putCopy(f, 1)
+	}
+	p, err := Prune(t.Context(), w.c.to, 1, 12*time.Hour)
+	require.NoError(t, err)
+	assert.Zero(t, p.Copies)
 }

@@ -95,7 +95,7 @@ func (w *logWriter) join(ctx context.Context, p *packed) {
 		for i := 0; err == nil && i < len(w.short); i++ {
 			err = w.k.c.delete(ctx, w.g.object(w.short[i].name()))
 		}
-		if err != nil { // everything is stored, in more objects
+		if err != nil && !errors.Is(ctx.Err(), context.Canceled) { // Everything is stored, in more objects.
 			w.k.log.Warn("segments of the continuous backup were not joined", "error", err)
 		}
 	}

@@ -13,8 +13,15 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Moment is a state of the database in a backup. In a call, zero fields are not compared: the zero Moment is the newest
-// state, Moment{Time: t} the one after the last change that was stored not later than t, by the clock of its server, whatever time its records have, and Moment{Pos: p} the one after the record at position p.
+// Moment is a state of the database in a backup. In a call, it selects a state as follows:
+//
+//   - The zero Moment is the latest state.
+//   - Moment{Time: t} is the state after the last change stored no later than t, by the server's
+//     clock and regardless of the times in the records.
+//   - Moment{Pos: p} is the state right after the write that took position p. It excludes later
+//     changes that took no position, such as a Purge, Redact, Compact or Snapshot.
+//   - With both, it is the state at p including such changes up to t. A Moment returned by this
+//     package therefore selects the state that it describes.
 type Moment struct {
 	// Generation has it. In a call the moment is looked for in it, and in those that it continues; "" means the newest one that has
 	// the moment, and a [HistoriesError] if there are several histories that do.
@@ -62,8 +69,13 @@ func (e *MomentError) Error() string {
 // Unwrap returns Why.
 func (e *MomentError) Unwrap() error { return e.Why }
 
-// errNoMoment is why a moment is not in a backup.
-var errNoMoment = errors.New("the backup does not have it")
+// The reasons why a moment is not in a backup.
+var (
+	errNoMoment = errors.New("the backup does not have it")
+	errGap      = fmt.Errorf("%w: changes made around that time are missing", errNoMoment)
+	errInside   = errors.New("the position is inside a transaction, which is restored completely or not at all")
+	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction, compaction or snapshot; restore it by its time")
+)
 
 // stretch is a part of a log: the changes from first to last of a generation.
 type stretch struct {
@@ -96,14 +108,21 @@ func (r *route) segments() (n int) {
 // reached reports whether the way ends at a position.
 func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until }
 
+// direct reports whether the route is a full copy at the requested position. Such a copy is the
+// requested moment only if its tail is tailRecord.
+func (r *route) direct() bool { return r.until > 0 && r.copy.pos == r.until }
+
 // target is the last change of a moment.
 type target struct {
 	g      *generation
 	change uint64
-	until  uint64
+	pos    uint64 // of the moment
+	until  uint64 // if not 0, the moment ends with the write that took this position
+	parted bool   // g had records of another history by the requested time; this is the state before them
 }
 
-// find returns the last change of a moment. If several histories have the moment, and differ there, which of them is wanted is not known.
+// find returns the last change of a moment. It fails if the moment differs between histories, even
+// if only one of them can restore it.
 func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 	ends := f.histories()
 	if when.Generation != "" {
@@ -113,38 +132,51 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		}
 	}
 	var found []target
-	var having []*generation
+	var having, lacking []*generation
 	var refused error
 	for _, end := range ends {
 		one, err := f.findIn(ctx, end, when)
-		if _, ok := errors.AsType[*MomentError](err); ok {
+		if e, ok := errors.AsType[*MomentError](err); ok {
 			refused = cmp.Or(refused, err)
+			if e.Why != errNoMoment || when.Pos > 0 && when.Pos <= end.pos() {
+				lacking = append(lacking, end)
+			}
 			continue
 		}
 		if err != nil {
 			return to, err
 		}
-		if when.Generation == "" && when.Pos == 0 && one.until > 0 { // this history began later: another one has the records of that time
+		if when.Generation == "" && one.parted { // This history began later.
 			continue
 		}
-		if !slices.Contains(found, one) {
+		if !slices.ContainsFunc(found, func(other target) bool { return f.same(one, other) }) {
 			found, having = append(found, one), append(having, end)
 		}
 	}
-	switch {
-	case len(found) == 1:
-		return found[0], nil
-	case len(found) > 1:
-		return to, f.describe(when, having)
-	case refused != nil:
-		return to, refused
+	if len(found) == 0 {
+		return to, cmp.Or[error](refused, &MomentError{Wanted: when, Why: errNoMoment})
 	}
-	return to, &MomentError{Wanted: when, Why: errNoMoment}
+	for _, end := range lacking {
+		if when.Pos == 0 || f.common(found[0].g, end) < when.Pos {
+			having = append(having, end)
+		}
+	}
+	if len(having) > 1 {
+		return to, f.describe(when, slices.DeleteFunc(ends, func(end *generation) bool { return !slices.Contains(having, end) }))
+	}
+	return found[0], nil
+}
+
+// same reports whether two targets are the same state.
+func (f *finder) same(a, b target) bool {
+	return a == b || a.until > 0 && a.until == b.until && f.common(a.g, b.g) >= a.until
 }
 
 // findIn returns the last change of a moment in the history that leads to the end of a generation.
 func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to target, err error) {
 	switch {
+	case when.Pos > 0 && !when.Time.IsZero():
+		return f.findBoth(ctx, end, when)
 	case when.Pos > 0:
 		return f.findPos(end, when)
 	case !when.Time.IsZero():
@@ -152,7 +184,7 @@ func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to t
 	case end.last() == 0: // it has nothing of its own yet
 		return f.findTime(ctx, end, when, lastTime)
 	}
-	return target{g: end, change: end.last()}, nil
+	return target{g: end, change: end.last(), pos: end.pos()}, nil
 }
 
 // own returns the last position that a generation has of the history that leads to the end of another one.
@@ -163,18 +195,30 @@ func (f *finder) own(g, end *generation) uint64 {
 	return f.common(g, end)
 }
 
+// findPos is findIn for a position. Several generations contain the position at which the database
+// was reopened, and it takes the one with the best route.
 func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
-	refused := &MomentError{Wanted: when, Why: errNoMoment}
+	refused, best := &MomentError{Wanted: when, Why: errNoMoment}, -1
 	for _, g := range f.history(end) {
-		if s := f.starts[g]; s != nil && s.Pos > when.Pos {
+		s := f.starts[g]
+		if s != nil && s.Pos > when.Pos {
 			continue
 		}
 		if change := g.atPos(when.Pos); change > 0 && f.own(g, end) >= when.Pos {
-			one := target{g: g, change: change, until: when.Pos}
-			if len(f.routes(one)) > 0 {
+			one := target{g: g, change: change, pos: when.Pos, until: when.Pos}
+			rank := 0
+			switch routes := f.routes(one); {
+			case len(routes) == 0:
+			case !routes[0].direct():
 				return one, nil
+			case s == nil || s.Pos < when.Pos: // It wrote the record, so its copies know their tail.
+				rank = 2
+			default:
+				rank = 1
 			}
-			to = cmp.Or(to, one) // its first full copy is later: the generation before may end at this position
+			if rank > best {
+				to, best = one, rank
+			}
 		}
 		if near := g.newest(min(when.Pos, f.own(g, end))); near != nil && (refused.Nearest == nil || near.Pos > refused.Nearest.Pos) {
 			refused.Nearest = near
@@ -186,52 +230,130 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 	return to, refused
 }
 
-// findTime is findIn for a time. Of the generations that had begun by then it takes the one with the most records: others are copies that were only looked at.
-func (f *finder) findTime(ctx context.Context, end *generation, when Moment, until time.Time) (to target, _ error) {
-	reached := uint64(0)
-	for _, g := range f.history(end) {
-		own := f.own(g, end)
-		if to.change > 0 && min(g.pos(), own) <= reached {
+// findBoth is findIn for a position and a time: the last state at the position that is not later
+// than the time, or else the first state at the position.
+func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (target, error) {
+	for _, g := range f.ancestors(end) {
+		if s := f.starts[g]; s != nil && s.Pos > when.Pos || min(g.pos(), f.own(g, end)) < when.Pos {
 			continue
 		}
-		change, pos, err := g.atTime(ctx, f.c, until)
-		if err != nil {
-			return to, err
+		if change := g.named(when); change > 0 {
+			return target{g: g, change: change, pos: when.Pos}, nil
 		}
-		one := target{g: g, change: change}
-		if pos > own {
-			one.change, one.until, pos = g.atPos(own), own, own
-		} else {
-			err = f.unsure(g, change, when)
-		}
-		if to.change > 0 && pos <= reached {
-			continue
-		}
-		if err != nil {
-			return to, err
-		}
-		if one.change > 0 {
-			to, reached = one, pos
+		one, err := g.atTime(ctx, f.c, when, when.Time, when.Pos)
+		if err != nil || one.change > 0 && one.pos == when.Pos {
+			return one, err
 		}
 	}
-	if to.change == 0 {
+	return f.findPos(end, when)
+}
+
+// named returns the last change of the full copy or segment whose name has exactly the position and
+// time of a moment, or 0 if there is none.
+func (g *generation) named(when Moment) (change uint64) {
+	for _, c := range g.copies {
+		if c.pos == when.Pos && c.time.Equal(when.Time) {
+			change = max(change, c.change)
+		}
+	}
+	for _, s := range g.log {
+		if s.pos == when.Pos && s.to.Equal(when.Time) {
+			change = max(change, s.last)
+		}
+	}
+	return change
+}
+
+// findTime is findIn for a time. Of the generations that had begun by then, it takes the latest one
+// with the most records; the others are copies that were only read.
+func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t time.Time) (to target, _ error) {
+	better := func(pos uint64) bool {
+		return to.g == nil || pos > to.pos || pos == to.pos && to.parted && len(f.routes(to)) == 0
+	}
+	parted := false
+	for _, g := range f.ancestors(end) {
+		own := f.own(g, end)
+		if !better(min(g.pos(), own)) {
+			continue
+		}
+		one, err := g.atTime(ctx, f.c, when, t, math.MaxUint64)
+		if err == nil && one.pos > own {
+			one, err = g.lastShared(ctx, f.c, when, t, own)
+		} else if err == nil && better(one.pos) {
+			err = f.unsure(g, one.change, when)
+		}
+		if err != nil {
+			return to, err
+		}
+		if one.change > 0 && better(one.pos) {
+			parted = one.parted || parted && one.pos == to.pos
+			to = one
+		}
+	}
+	if to.g == nil {
 		return to, &MomentError{Wanted: when, Why: errNoMoment}
+	}
+	to.parted = parted
+	if last := to.g.newest(math.MaxUint64); when.Time.After(last.Time) && (f.unsaved(to, end) || f.pruned(to.g, end, t)) {
+		return to, &MomentError{Wanted: when, Why: errGap, Nearest: to.g.newest(to.pos)}
 	}
 	return to, nil
 }
 
-// unsure returns an error if changes between the last one that was not later than a time, 0 if there is none, and that time may be missing.
+// lastShared returns the last state of a generation before it went beyond position own, which it
+// did no later than t.
+func (g *generation) lastShared(ctx context.Context, c *client, when Moment, t time.Time, own uint64) (target, error) {
+	to, err := g.atTime(ctx, c, when, t, own)
+	if err == nil && to.pos != own { // The histories part in the middle of a change.
+		to = target{g: g, change: cmp.Or(g.atPos(own), g.last()), pos: own, until: own}
+	}
+	to.parted = true
+	return to, err
+}
+
+// unsure returns an error if changes may be missing between the requested time and the last change
+// before it, which is 0 if there is none.
 func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 	if change > 0 {
 		if change < g.last() && g.reach(change) == change {
-			return &MomentError{Wanted: when, Why: errNoMoment, Nearest: g.until(change)}
+			return &MomentError{Wanted: when, Why: errGap, Nearest: g.until(change)}
 		}
 		return nil
 	}
-	if s := f.starts[g]; s != nil && s.Follows == nil && !s.Time.After(when.Time) {
-		return &MomentError{Wanted: when, Why: errNoMoment}
+	if s := f.starts[g]; s != nil && !s.Time.After(when.Time) && (s.Follows == nil || g.reach(s.Follows.First-1) < s.Follows.First) {
+		return &MomentError{Wanted: when, Why: errGap}
 	}
 	return nil
+}
+
+// unsaved reports whether the next opening that wrote records after a target is missing from the
+// backup, so that it is not known when they were written.
+func (f *finder) unsaved(to target, end *generation) bool {
+	eras := f.erasOf(end)
+	for i, e := range eras[:len(eras)-1] {
+		if e.After >= to.pos && eras[i+1].After > e.After {
+			return !slices.ContainsFunc(f.all, func(g *generation) bool { return g.opening == e.ID && g.last() > 0 })
+		}
+	}
+	return false
+}
+
+// pruned reports whether a generation between g and end is gone that may have begun by time t.
+func (f *finder) pruned(g, end *generation, t time.Time) bool {
+	number := g.number
+	for _, next := range f.all {
+		if next.number <= g.number || next.number > end.number {
+			continue
+		}
+		if next.number > number+1 {
+			return true
+		}
+		if s := f.starts[next]; s != nil && s.Time.After(t) {
+			break
+		}
+		number = next.number
+	}
+	return false
 }
 
 // until returns the state after a change, or after the last one before it that a name has.
@@ -293,45 +415,59 @@ func (g *generation) atPos(pos uint64) (change uint64) {
 	return change
 }
 
-// atTime returns the last change that was not later than t, 0 if there is none, and the position after it.
-func (g *generation) atTime(ctx context.Context, c *client, t time.Time) (change, pos uint64, err error) {
+// atTime returns the last change that is not later than t and does not go beyond position upTo. The
+// target's change is 0 if there is none.
+func (g *generation) atTime(ctx context.Context, c *client, when Moment, t time.Time, upTo uint64) (target, error) {
+	to := target{g: g}
 	for _, f := range g.copies {
-		if !f.time.After(t) {
-			change, pos = f.change, f.pos
+		if !f.time.After(t) && f.pos <= upTo {
+			to.change, to.pos = f.change, f.pos
+		}
+	}
+	beyond := uint64(math.MaxUint64) // a change that is known to go beyond upTo
+	for _, s := range g.log {
+		if s.pos > upTo {
+			beyond = min(beyond, s.last)
 		}
 	}
 	for _, s := range slices.Backward(g.log) {
-		if s.from.After(t) || s.last <= change {
+		if s.from.After(t) || s.last <= to.change || s.first >= beyond {
 			continue
 		}
-		_, changes, err := g.readSegment(ctx, c, &s)
+		if !s.to.After(t) && s.pos <= upTo {
+			to.change, to.pos = s.last, s.pos
+			continue
+		}
+		changes, err := g.readFrom(ctx, c, s.first)
 		if errors.Is(err, engine.ErrCorrupt) {
-			return s.first, s.pos, nil // the restore reports it
+			return to, &MomentError{Wanted: when, Why: err, Nearest: g.until(max(to.change, s.first-1))}
 		}
 		if err != nil {
-			return 0, 0, err
+			return to, err
 		}
-		for _, one := range slices.Backward(changes) {
-			if !one.Time.After(t) {
-				if one.Number > change {
-					change, pos = one.Number, one.Pos
-				}
-				return change, pos, nil
+		for _, one := range changes {
+			if !one.Time.After(t) && one.Pos <= upTo && one.Number > to.change {
+				to.change, to.pos = one.Number, one.Pos
 			}
 		}
 	}
-	return change, pos, nil
+	return to, nil
 }
 
-// routes returns the ways to a moment, that from the newest full copy first.
+// routes returns the ways to a moment, starting with the one from the latest full copy. Direct
+// routes come last, because their copies may have been made after the moment.
 func (f *finder) routes(to target) (routes []route) {
 	var after []stretch
+	var direct []route
 	for g, last := to.g, to.change; g != nil; {
 		for _, c := range slices.Backward(g.copies) {
-			if c.change > last || to.until > 0 && c.pos > to.until {
+			r := route{g: g, copy: c, until: to.until}
+			if r.direct() && (g == to.g || c.change <= last) {
+				direct = append(direct, r)
+			}
+			if c.change > last || r.reached(c.pos) {
 				continue
 			}
-			r := route{g: g, copy: c, until: to.until}
 			if c.change < last {
 				r.log = append(r.log, stretch{g, c.change + 1, last})
 			}
@@ -351,5 +487,6 @@ func (f *finder) routes(to target) (routes []route) {
 		}
 		g, last = before, s.Follows.Change
 	}
-	return routes
+	slices.Reverse(direct)
+	return append(routes, direct...)
 }

@@ -36,6 +36,7 @@ type startHead struct {
 	Time    time.Time `json:"time"`
 	Pos     uint64    `json:"pos"`
 	Follows *link     `json:"follows,omitempty"`
+	Made    time.Time `json:"made,omitzero"` // engine.Origin.Made; zero if release 0.2 or earlier wrote it
 
 	eras []engine.Era // of the file; a line for each follows the head. Generations of release 0.1 have none
 }
@@ -68,6 +69,7 @@ type copyHead struct {
 	Bytes    int64     `json:"bytes"`
 	Chunk    int64     `json:"chunk"` // bytes of each chunk but the last
 	Turn     uint64    `json:"turn"`  // which of the chunks that the target had were read
+	Tail     tail      `json:"tail,omitempty"`
 }
 
 // seal returns an object. head is one of the structs above.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"time"
 )
@@ -18,9 +20,13 @@ type Pruned struct {
 	Busy bool
 }
 
-// Prune removes the full copies that are not among the newest keep ones and are older than keepFor, measured from the newest one, and what no other
-// copy needs. Of those that are older than a day one for each day stays, if the log leads to the moments of the others. If the backup has several
-// histories, see [HistoriesError], the newest keep ones of each stay, unless nothing was added to it for 30 days. A continuous backup prunes after each full copy.
+// Prune removes the full copies that are not among the latest keep and are older than keepFor,
+// measured from the latest one, together with everything that only they need. Copies older than a
+// day are thinned to one a day if the log can reconstruct the others.
+//
+// The latest keep copies of every history (see [HistoriesError]) stay until it has not been
+// continued for 30 days, and so do the last ones before a salvage. A continuous backup prunes after
+// each full copy.
 func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy has to stay", keep)
@@ -61,11 +67,22 @@ func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most
 			copies = append(copies, placed{g, at})
 		}
 	}
-	stays := f.ofHistories(copies, keep, max(keepFor, forgetAfter))
+	var stays map[string]bool
+	var nows []time.Time
+	if len(copies) > 0 {
+		nows = f.nows(copies[len(copies)-1].time)
+		stays = f.protected(nows[0], keep, max(keepFor, forgetAfter))
+	}
 	var before *placed // the last one that stays
 	for i := 0; i < len(copies)-keep && (most == 0 || p.Copies < most); i++ {
 		old := copies[i]
-		age := func(i int) time.Duration { return copies[len(copies)-1].time.Sub(copies[i].time).Abs() }
+		age := func(i int) time.Duration {
+			least := time.Duration(math.MaxInt64)
+			for _, now := range nows {
+				least = min(least, now.Sub(copies[i].time).Abs())
+			}
+			return least
+		}
 		needed := min(age(i), age(i+1)) <= keepFor // also for the moments before the next one
 		if stays[old.g.object(old.name())] || needed && !(age(i) > thinAfter && old.follows(before)) {
 			before = &copies[i]
@@ -89,6 +106,44 @@ func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most
 
 // forgetAfter is how long the end of a history stays that nobody continues.
 const forgetAfter = 30 * 24 * time.Hour
+
+// nows returns the times from which the age of a full copy is measured. The first is last, the time
+// of the last generation's latest copy. The others are later copies of histories that began before
+// that generation and kept running.
+func (f *finder) nows(last time.Time) []time.Time {
+	nows := []time.Time{last}
+	for _, end := range f.histories() {
+		if n := len(end.copies); n > 0 && end.copies[n-1].time.After(last) {
+			nows = append(nows, end.copies[n-1].time)
+		}
+	}
+	return nows
+}
+
+// protected returns the names of the latest keep full copies that lead to the end of each history,
+// unless it ended more than age before now. Even a single history needs this: an older file that is
+// open but receives no records is part of it, and makes copies that lack the later records.
+func (f *finder) protected(now time.Time, keep int, age time.Duration) map[string]bool {
+	stays := map[string]bool{}
+	for _, end := range append(f.histories(), f.salvagedEnds()...) {
+		if now.Sub(end.newest(math.MaxUint64).Time) > age {
+			continue
+		}
+		own := map[string]bool{}
+		for _, g := range f.ancestors(end) {
+			if len(own) == keep {
+				break
+			}
+			for _, way := range f.routes(target{g: g, change: g.last()}) {
+				if len(own) < keep && way.copy.pos <= f.own(way.g, end) {
+					own[way.g.object(way.copy.name())] = true
+				}
+			}
+		}
+		maps.Copy(stays, own)
+	}
+	return stays
+}
 
 // pruneLogs removes the segments that no full copy leads to. busy are the objects of full copies that are being made: one of them may be the first of its
 // generation.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -36,8 +37,9 @@ type Restored struct {
 // Restore writes the state of a moment to a new file at path. The file gets its name when it is complete, checked and durable. It is a
 // database of its own: opened for writing it begins a new generation of a backup.
 //
-// If the moment is not in the backup, or a part on the way to it is missing or damaged, the error is a [*MomentError], which
-// names the nearest moment before, and nothing is at path.
+// Restore returns exactly the requested moment or an error. If the moment is not in the backup, is
+// inside a transaction, or depends on a part that is missing or corrupt, the error is a
+// [*MomentError] that names the nearest earlier moment, and no file is created.
 //
 // If the database is encrypted, keys has to be what Options.Encryption was: the backup is encrypted with the same keys. Without them the
 // error matches encryption.ErrKey.
@@ -53,6 +55,7 @@ type restorer struct {
 	opt    bolt.Options
 	report Restored
 	last   *Moment // the last one that was reached
+	before *Moment // the one before last
 	damage error   // of the log
 }
 
@@ -87,7 +90,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if err != nil {
 		return r.withFirst(ctx, f, err)
 	}
-	r.report.Newest = f.newestOf(to.g)
+	r.report.Newest = f.newestOf(to)
 	routes := f.routes(to)
 	if len(routes) == 0 {
 		return r.refuse(ctx, f, to, errors.New("no full copy before it is complete"))
@@ -102,17 +105,11 @@ func (r *restorer) run(ctx context.Context) error {
 		return err
 	}
 	defer temp.Close()
-	for i := range routes {
-		if err = r.follow(ctx, &routes[i], temp); err == nil {
-			break
+	if err := r.tryRoutes(ctx, routes, temp); err != nil {
+		if errors.As(err, new(*copyError)) {
+			return r.refuse(ctx, f, to, err)
 		}
-		if damaged := (*copyError)(nil); !errors.As(err, &damaged) {
-			return err
-		}
-		r.report.Skipped = append(r.report.Skipped, err.Error())
-	}
-	if err != nil {
-		return r.refuse(ctx, f, to, err)
+		return err
 	}
 	if err := atomicfile.Rename(temp.Name(), path); err != nil {
 		return err
@@ -120,12 +117,32 @@ func (r *restorer) run(ctx context.Context) error {
 	return atomicfile.SyncDir(dir)
 }
 
+// tryRoutes writes the state at the end of the first route that works to a file.
+func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) error {
+	var inLog, inCopy error
+	for i := range routes {
+		if inLog != nil && !routes[i].direct() { // It needs the same part of the log.
+			continue
+		}
+		switch err := r.follow(ctx, &routes[i], to); {
+		case errors.Is(err, errEdited):
+			inCopy = cmp.Or(inCopy, err)
+		case errors.As(err, new(*copyError)):
+			inCopy, r.report.Skipped = err, append(r.report.Skipped, err.Error())
+		case errors.As(err, new(*MomentError)):
+			inLog = err
+		default:
+			return err
+		}
+	}
+	return cmp.Or(inLog, inCopy)
+}
+
 // refuse returns the error of a moment that no route leads to, with the newest moment before it that has one.
 func (r *restorer) refuse(ctx context.Context, f *finder, to target, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
-	for i := len(f.all) - 1; i >= 0; i-- {
-		g := f.all[i]
-		if g.number >= to.g.number || g.last() == 0 || !r.hasCopy(ctx, f.routes(target{g: g, change: g.last()})) {
+	for _, g := range f.ancestors(to.g) {
+		if g == to.g || g.pos() > min(to.pos, f.own(g, to.g)) || !r.hasCopy(ctx, f.routes(target{g: g, change: g.last()})) {
 			continue
 		}
 		if e.Nearest = g.newestWhole(ctx, r.c); e.Nearest != nil {
@@ -144,7 +161,7 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 	end := f.named(r.when.Generation)
 	for _, g := range f.all {
 		for _, at := range g.copies {
-			later := at.pos > r.when.Pos
+			later := at.pos >= r.when.Pos
 			if r.when.Pos == 0 {
 				later = !r.when.Time.IsZero() && at.time.After(r.when.Time)
 			}
@@ -165,7 +182,7 @@ func (r *restorer) hasCopy(ctx context.Context, routes []route) bool {
 	})
 }
 
-// copyError is a full copy that cannot be read.
+// copyError means that a full copy cannot be read, or is not the requested moment.
 type copyError struct{ err error }
 
 func (e *copyError) Error() string { return e.err.Error() }
@@ -174,6 +191,9 @@ func (e *copyError) Unwrap() error { return e.err }
 // follow writes the state at the end of a route to a file.
 func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	h, chunks, err := way.g.readCopy(ctx, r.c, &way.copy)
+	if err == nil && way.direct() && h.Tail != tailRecord {
+		return &copyError{fmt.Errorf("%w (%s)", errEdited, h.Time.Format(time.RFC3339Nano))}
+	}
 	if err == nil {
 		err = r.expect(ctx, way, &h, chunks)
 	}
@@ -190,6 +210,7 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 		return err
 	}
 	r.last = &Moment{Generation: way.g.name, Pos: h.Pos, Time: h.Time}
+	r.before = r.last
 	r.report.Copy, r.report.Machines, r.report.Bytes, r.report.Changes = h.Time, h.Machines, h.Bytes, 0
 	if len(way.log) > 0 {
 		applied, err := bolt.Apply(ctx, to.Name(), &r.opt, r.changes(ctx, way), way.until)
@@ -198,6 +219,13 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 		}
 		if err != nil {
 			return err
+		}
+		if way.until > 0 && applied.Pos != way.until {
+			if applied.Pos == r.before.Pos {
+				r.last = r.before
+			}
+			r.last.Pos = applied.Pos
+			return &MomentError{Wanted: r.when, Why: errInside, Nearest: r.last}
 		}
 		r.report.Machines, r.report.Bytes, r.last.Pos = applied.Machines, applied.Bytes, applied.Pos
 	}
@@ -247,7 +275,7 @@ func (r *restorer) changes(ctx context.Context, way *route) iter.Seq2[engine.Cha
 						return
 					}
 					next = c.Number + 1
-					r.last = &Moment{Generation: part.g.name, Pos: c.Pos, Time: c.Time}
+					r.before, r.last = r.last, &Moment{Generation: part.g.name, Pos: c.Pos, Time: c.Time}
 					r.report.Changes++
 				}
 			}

@@ -25,7 +25,7 @@ func (w *logWriter) start(ctx context.Context) error {
 	}
 	k := w.k
 	k.mu.Lock()
-	o := k.origin
+	o, since := k.origin, k.since
 	k.mu.Unlock()
 	if o.Opening == 0 {
 		return errors.New("the file is open for reading only")
@@ -35,6 +35,7 @@ func (w *logWriter) start(ctx context.Context) error {
 		return k.explain(err)
 	}
 	next, s := f.next(&o)
+	s.Time = storedTime(since) // The target may have been unreachable since then.
 	if !f.belongsTo(s.Store) {
 		return ErrOther
 	}

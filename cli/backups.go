@@ -241,7 +241,10 @@ one. There must be no file of that name; move a damaged one aside first. To
 restore a copy that "backup" has made, copy it to the path of the database.
 
 A time means what the server had stored by then. "query", "log" and "show" go by
-the time that a record has: it is a moment earlier, and any for imported ones.`,
+the time that a record has: it is a moment earlier, and any for imported ones.
+
+A position means the state right after that record, without a later purge,
+redaction or compaction. A position inside a transaction is an error.`,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
 			f.Var(&to, "to", "the `moment`, where a number is a position: "+momentHelp)

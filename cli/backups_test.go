@@ -1,10 +1,12 @@
 package cli_test
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -86,7 +88,7 @@ func TestBackup_Kept(t *testing.T) {
 	newer, err := os.ReadFile("copy.db")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile("rooms.db", monday, 0o600))
-	backup("copy.db had records that rooms.db does not have: it is kept as copy.db.kept")
+	backup("copy.db may contain records that rooms.db lacks; it is kept as copy.db.kept")
 	kept, err := os.ReadFile("copy.db.kept")
 	require.NoError(t, err)
 	assert.Equal(t, newer, kept)
@@ -125,4 +127,37 @@ func TestBackups_NotThatOfTheFile(t *testing.T) {
 	require.NoError(t, serve("a/rooms.db"))
 	says(0, "^$", "backups", "validate", "a/rooms.db")
 	says(0, `the reader "scores" begins again`, "export", "a/rooms.db")
+}
+
+// TestRestore_Position restores the position before a purge, and one inside a transaction.
+func TestRestore_Position(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("backups", 0o700))
+	o := savepoint.Options{}
+	o.Backup.Directory = "backups"
+	db, err := savepoint.Open("rooms.db", &o)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return !db.Stats().Continuous.Incomplete }, time.Minute, time.Millisecond)
+	rooms, err := savepoint.Register(db, document.Kind("room"))
+	require.NoError(t, err)
+	deal := document.Transition{Action: "deal"}
+	_, err = rooms.Append(t.Context(), "a", deal)
+	require.NoError(t, err)
+	require.NoError(t, rooms.Purge(t.Context(), "a"))
+	_, err = rooms.Update(t.Context(), "b", func(m *savepoint.Machine[savepoint.Doc]) error {
+		return errors.Join(m.Append(deal), m.Append(deal))
+	})
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+
+	code, out, errs := run(t, "restore", "before.db", "-from", "backups", "-to", "1")
+	require.Zero(t, code, errs)
+	assert.Contains(t, out, "has 1 machine, as of position 1")
+	code, _, errs = run(t, "restore", "new.db", "-from", "backups", "-to", "2")
+	require.Equal(t, 3, code)
+	assert.Contains(t, errs, "inside a transaction")
+	assert.NoFileExists(t, "new.db")
+	code, out, errs = run(t, "restore", "new.db", "-from", "backups", "-to", "2", "-nearest")
+	require.Zero(t, code, errs)
+	assert.Contains(t, out, "has 0 machines, as of position 1", "the nearest moment includes the purge")
 }

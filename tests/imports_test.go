@@ -111,7 +111,7 @@ var testRules = []rule{
 	{"archive", []string{root, root + "/document"}},
 	{"keystore", []string{root, root + "/document"}},
 	{"mirror", []string{root, root + "/document"}},
-	{"backup", []string{root, root + "/document"}},
+	{"backup", []string{root, root + "/archive", root + "/document", root + "/salvage"}},
 	{"engine", []string{root, root + "/engine/*"}},
 	{"engine/*", []string{root + "/engine/*", bbolt}},
 	{"engine/bolt/internal/*", []string{bbolt}},

@@ -1,0 +1,132 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// An edit is a write that takes no position: a purge, a redaction, a compaction or a snapshot, for
+// example. Because of edits, a position does not identify a state of the database.
+
+// tail describes the last write to a machine before a full copy. The values are stored.
+type tail string
+
+const (
+	tailUnknown tail = ""       // It preceded the opening, or an earlier release made the copy.
+	tailRecord  tail = "record" // It took the copy's position.
+	tailEdit    tail = "edit"   // It was an edit.
+)
+
+// tails tracks the tail of the stream of changes. A full copy learns which change it ends with only
+// after later ones have been committed, so every switch is remembered while a copy is being made.
+type tails struct {
+	last, pos uint64 // the number and position of the latest change
+	switches  []tailSwitch
+	copying   bool
+}
+
+// tailSwitch is a change after which the tail is different.
+type tailSwitch struct {
+	change uint64
+	tail   tail
+}
+
+// add records the next change. The changes that an opening repeats, and the notes that follow
+// them, do not reveal the tail.
+func (t *tails) add(c *engine.Change, repeated uint64) {
+	advanced := c.Pos > t.pos
+	t.last, t.pos = c.Number, c.Pos
+	if c.Number <= repeated+1 || !advanced && !c.Edit {
+		return
+	}
+	now := tailRecord
+	if c.Edit {
+		now = tailEdit
+	}
+	if !t.copying {
+		t.switches = t.switches[:0]
+	}
+	if n := len(t.switches); n == 0 || t.switches[n-1].tail != now {
+		t.switches = append(t.switches, tailSwitch{c.Number, now})
+	}
+}
+
+// after returns the tail after a change that was the latest one at some time during the copy.
+func (t *tails) after(change uint64) tail {
+	for _, s := range slices.Backward(t.switches) {
+		if s.change <= change && change <= t.last {
+			return s.tail
+		}
+	}
+	return tailUnknown
+}
+
+// trackTails starts remembering tails for a full copy. The caller calls stop when it is stored.
+func (k *Continuous) trackTails() (stop func()) {
+	set := func(copying bool) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.tails.copying = copying
+	}
+	set(true)
+	return func() { set(false) }
+}
+
+func (k *Continuous) tailAfter(change uint64) tail {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.tails.after(change)
+}
+
+// groupChange is the first byte of a change that writes to machines rather than to notes.
+const groupChange = 'g'
+
+// findEdits marks the generations of a rolled-back file that was edited but received no records.
+// By positions alone, they cannot be told from a copy that was only read.
+func (f *finder) findEdits(ctx context.Context) error {
+	var furthest uint64
+	for i, g := range f.all {
+		pos := g.pos()
+		overtaken := func(older *generation) bool { return older.pos() > pos && f.common(older, g) >= pos }
+		if pos < furthest && f.starts[g] != nil && slices.ContainsFunc(f.all[:i], overtaken) {
+			edited, err := g.hasEdits(ctx, f.c, f.starts[g].Pos)
+			if err != nil && !isMissing(err) && !errors.Is(err, engine.ErrNewer) {
+				return err
+			}
+			f.edited[g] = edited
+		}
+		furthest = max(furthest, pos)
+	}
+	return nil
+}
+
+// hasEdits reports whether a generation that began at pos and wrote no records contains an edit.
+func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64) (bool, error) {
+	var copied uint64
+	if n := len(g.copies); n > 0 {
+		h, _, err := g.readCopy(ctx, c, &g.copies[n-1])
+		if err != nil || h.Tail == tailEdit {
+			return err == nil, err
+		}
+		copied, pos = h.Change, h.Pos
+	}
+	for i := range g.log {
+		if g.log[i].last <= copied {
+			continue
+		}
+		_, changes, err := g.readSegment(ctx, c, &g.log[i])
+		if err != nil {
+			return false, err
+		}
+		for _, one := range changes {
+			if one.Number > copied && one.Pos == pos && len(one.Bytes) > 0 && one.Bytes[0] == groupChange {
+				return true, nil
+			}
+			pos = one.Pos
+		}
+	}
+	return false, nil
+}
