@@ -31,10 +31,11 @@ import (
 // that was acknowledged before the call, and each later write whole or not at all. Writes go on meanwhile; once they
 // wait until what the journal holds is stored. Options.BackupRate limits how fast it copies.
 //
-// The copy is a database like this one: [Open] opens it, and with Options.ReadOnly it stays a backup. It gets its
-// name when it is complete, checked and durable. A file at path is replaced only if it is a backup of this
-// database that nobody has written to since. One with records that this database does not have, because it was set back, is kept beside it:
-// BackupReport.Kept has its new name. After an error there is no copy, and what was at path is there as before.
+// The copy is a database like this one: [Open] opens it, and with Options.ReadOnly it remains a
+// backup. It gets its name once it is complete, checked and durable. A file at path is replaced
+// only if it is a backup of this database that has not been written to. If it contains records that
+// the database lacks after a rollback, or predates a salvage, it is kept under the name in
+// BackupReport.Kept. After an error there is no copy, and the file at path is unchanged.
 //
 // Error ErrUnsupported means that the database is not in a file.
 func (db *DB) BackupFile(ctx context.Context, path string) (engine.BackupReport, error) {
@@ -194,8 +195,8 @@ func (db *DB) backups() []source {
 // Name implements source.
 func (b *backedUp) Name() string { return record.SourceBackup }
 
-// Find implements source. Where the newest moment has damaged values, because the last full copy was made after the damage, it looks at
-// the full copies before.
+// Find implements source. If the latest moment has corrupt or missing values, because the last full
+// copy was made after the corruption or after a salvage, it looks at earlier moments.
 func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *machinelog.Copy, err error) {
 	if ctx.Value(onRequest{}) == nil {
 		return nil, errors.New("only Store.Recover asks the continuous backup")
@@ -211,16 +212,26 @@ func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *mac
 		}
 	}
 	generations, err := backup.List(ctx, b.db.opt.Backup.Target)
+	var partial *machinelog.Copy
 	for _, at := range timesToTry(generations) {
 		if err = b.restore(ctx, at); err == nil {
 			c, err = b.load(ctx, kind, id, to)
 		}
 		if err == nil || ctx.Err() != nil {
-			break
+			return c, err
 		}
+		if partial == nil && errors.Is(err, errPartialCopy) {
+			partial = c
+		}
+	}
+	if partial != nil { // The rebuild may not need the missing records.
+		return partial, nil
 	}
 	return c, err
 }
+
+// errPartialCopy accompanies a machine from a restored file that lacks some of its records.
+var errPartialCopy = errors.New("records are missing from the backup")
 
 // timesToTry returns the zero time, for the newest moment, and then backwards those of the full copies and of the logs that the next generation does
 // not continue: its first full copy may be missing yet, or have the damage.
@@ -254,7 +265,8 @@ func (b *backedUp) load(ctx context.Context, kind, id string, to uint64) (c *mac
 		return nil, err
 	}
 	defer e.Close()
-	c, err = machinelog.Log{Source: e, Key: keyOf(kind, id)}.Copy(ctx, machinelog.NewestSnapshot(to).AndRecords(to))
+	log := machinelog.Log{Source: e, Key: keyOf(kind, id)}
+	c, err = log.Copy(ctx, machinelog.NewestSnapshot(to).AndRecords(to))
 	if err == nil && c.Snapshot == nil {
 		err = fs.ErrNotExist
 	}
@@ -262,6 +274,18 @@ func (b *backedUp) load(ctx context.Context, kind, id string, to uint64) (c *mac
 		if r := &c.Records[i]; err == nil && b.db.erasure != nil {
 			r.Bytes, err = b.db.erasure.OpenEvent(ctx, keyOf(kind, id), r.Seq, r.Bytes)
 		}
+	}
+	if err != nil {
+		return c, err
+	}
+	head, err := log.Head(ctx)
+	if err == nil {
+		_, err = log.Walk(ctx, machinelog.NewestSnapshot(to).AndRecords(min(to, head.Seq)).Complete().Raw(), func(e *machinelog.Entry) error {
+			if e.Missing() {
+				return errPartialCopy
+			}
+			return nil
+		})
 	}
 	return c, err
 }
