@@ -42,7 +42,9 @@ server; the types of package document are known.`,
 					return err
 				}
 				rules, err := invariant.Learn(ctx, d.DB, kind, from)
-				if err != nil {
+				if err != nil && from.Prefix != "" && d.store.Limits().Unordered {
+					return err // the prefix is what is unsupported
+				} else if err != nil {
 					return lackOfTypes(err, kind)
 				}
 				return writeRules(c, path, rules)

@@ -17,7 +17,8 @@ func lsVerb() *verb {
 	return &verb{name: "ls", args: "<file.db> [kind]", group: looks, about: "list machines", opens: true,
 		text: `
 List the machines of a file, or of one kind, by name: the phase that each is in,
-the number of its newest record, and when that was written.`,
+the number of its newest record, and when that was written. If the file hides
+its ids (HideIDs), they come in no particular order and -prefix does not work.`,
 		flags: func(f *flag.FlagSet) {
 			f.IntVar(&o.recent, "recent", 0, "list the `n` machines with the newest records, the newest first")
 			f.StringVar(&o.Prefix, "prefix", "", "only machines whose id begins with this `text`; name the kind too")

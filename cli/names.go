@@ -16,7 +16,8 @@ func headOf(ctx context.Context, db *savepoint.DB, kind, id string) (savepoint.H
 	return head.(savepoint.Head), base, err
 }
 
-// heads calls fn for those machines of a kind, or of all kinds, that o selects, in the order of kinds and ids. An error of fn ends it.
+// heads calls fn for those machines of a kind, or of all kinds, that o selects, in the order of kinds and ids.
+// Hidden ids come in no particular order. An error of fn ends it.
 func (d *database) heads(ctx context.Context, kind string, o savepoint.ListOptions, fn func(savepoint.Head, error) error) error {
 	kinds := []savepoint.KindInfo{{Name: kind}}
 	if kind == "" {

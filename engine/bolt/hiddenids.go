@@ -42,6 +42,7 @@ func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: the secret for the ids in %s: %w", engine.ErrCorrupt, e.path, err)
 	}
+	e.hidden.Store(true)
 	return &HiddenIDs{Engine: e, cipher: c, stored: map[string]string{}}, nil
 }
 
@@ -102,7 +103,7 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 // Scan implements engine.Engine, for a prefix that is empty or a kind, in the order of the stored keys.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	if kind, id := split(prefix); prefix != "" && (kind != prefix || id != "") {
-		return fmt.Errorf("%w: the ids are hidden, and are not found by their beginning", engine.ErrUnsupported)
+		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the ids: list without a prefix", engine.ErrUnsupported)
 	}
 	switch kind, id := split(after); {
 	case after == "" || id == "":

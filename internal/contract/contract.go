@@ -198,11 +198,11 @@ func (o *items) end(h *engine.Head) error {
 
 // Scan implements engine.Engine.
 func (c *Checked) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
-	last, n := after, 0
+	last, n, ordered := after, 0, !c.Limits().Unordered
 	var wrong error
 	err := c.Engine.Scan(ctx, prefix, after, limit, func(machine string, h engine.Head) error {
 		switch n++; {
-		case machine <= last:
+		case machine == last || ordered && machine < last:
 			wrong = broken("machine %q comes after %q", machine, last)
 		case !strings.HasPrefix(machine, prefix):
 			wrong = broken("machine %q does not start with %q", machine, prefix)
