@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"strings"
 	"time"
@@ -82,6 +83,12 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *moment) 
 	}
 	if s.Seq == 0 { // it began as this
 		s.Created, s.Updated = head.Created, head.Created
+	}
+	if _, base, err := headOf(ctx, d.DB, head.Kind, head.ID); err != nil {
+		return s, err
+	} else if base > s.Seq { // the base is stored as this state and the events after it
+		s.lost = fmt.Errorf("%w %q, which records %d to %d need", errNoTypes, head.Kind, s.Seq+1, min(base, s.Seq+s.Behind))
+		return s, nil
 	}
 	for r, err := range d.records(ctx, s.Head, savepoint.EventRange{After: s.Seq, To: s.Seq + s.Behind}) {
 		if err != nil {

@@ -67,6 +67,7 @@ var rules = []rule{
 	{"internal/carry", []string{root + "/engine", root + "/internal/record"}},
 	{"internal/kindnote", []string{root + "/engine", root + "/internal/codec", root + "/internal/record"}},
 	{"internal/machinelog", []string{root + "/archive", root + "/engine", root + "/internal/record"}},
+	{"internal/statedoc", []string{root + "/internal/codec", root + "/internal/record"}},
 	{"internal/snapshots", []string{root + "/internal/record"}},
 	{"internal/settings", []string{root + "/internal/textfile"}},
 	{"internal/*", nil},
@@ -75,7 +76,7 @@ var rules = []rule{
 	{"metrics", []string{root + "/report", root + "/internal/histogram"}},
 	{"monitor", []string{root + "/metrics", root + "/report"}},
 	{"report", nil},
-	{"archive", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/codec", root + "/internal/record", root + "/internal/safename"}},
+	{"archive", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/codec", root + "/internal/record", root + "/internal/safename", root + "/internal/statedoc"}},
 	{"keystore", []string{root + "/internal/atomicfile"}},
 	{"mirror", []string{root + "/internal/atomicfile"}},
 	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/report"}},
@@ -88,7 +89,7 @@ var rules = []rule{
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/record", root + "/internal/settings", root + "/internal/textfile", root + "/internal/when",
+		root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/record", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
 	}},
 	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/when", root + "/internal/record"}},
 	{"examples/*", []string{root, root + "/cli", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
@@ -127,7 +128,7 @@ var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
 		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
-		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/testhook", root + "/internal/timers",
+		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/testhook", root + "/internal/timers",
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/internal/crashload", root+"/internal/format", root+"/salvage")
 
