@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,14 +26,14 @@ func init() {
 	}
 }
 
-// put adds a record that another database has. Check and Validate are asked as for an Append, but not for records of older versions.
+// put adds a record that another database or another program has written. See [carry.Record].
 func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, error) {
 	kinds, err := db.kinds.named([]string{kind})
 	if err != nil {
 		return nil, err
 	}
 	k := kinds[0]
-	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return carrier{d, r}.carry() })
+	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return carrier{d, r}.carry(ctx) })
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // a rollback does not bring back what the machine began with
 	}
@@ -45,7 +46,7 @@ type carrier struct {
 	r *carry.Record
 }
 
-func (d carrier) carry() error {
+func (d carrier) carry(ctx context.Context) error {
 	m, k, r := d.m, d.m.kind, d.r
 	if m.seq != r.After {
 		return &ConflictError{Kind: k.name, ID: m.id, Want: r.After, Have: m.seq}
@@ -55,15 +56,12 @@ func (d carrier) carry() error {
 		origin: Origin(r.Origin), because: r.Because}
 	switch {
 	case r.Snapshot != nil && r.Seq == r.After:
-		return d.carrySnapshot(r.Snapshot)
+		return d.carrySnapshot(ctx, r.Snapshot)
 	case r.Snapshot != nil:
 		return d.startAt(r.Seq, r.Snapshot)
 	}
-	version := r.Version
-	if version == 0 {
-		version = k.packed
-	}
-	if r.First != nil {
+	version := cmp.Or(r.Version, k.packed)
+	if r.First != nil || d.seq == 0 && k.upcasts(version) {
 		if err := d.startFrom(version); err != nil {
 			return err
 		}
@@ -77,42 +75,95 @@ func (d carrier) carry() error {
 	}
 	env := d.envelope(r.Name)
 	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
+	if r.History { // versions may call the same phase by different names
+		env.From = cmp.Or(r.From, env.From)
+	}
 	if r.From != "" && r.From != env.From {
 		return fmt.Errorf("record %d is from phase %q, and the machine is in %q: correct the phase, or leave it out", d.seq+1, r.From, env.From)
 	}
 	if err := d.carryRecord(&env); err != nil {
 		return err
 	}
-	if r.To != "" && r.To != d.h.Phase {
+	if r.To != "" && r.To != d.h.Phase && r.To != env.To {
 		return fmt.Errorf("record %d is to phase %q, and leads to %q: correct the phase, or leave it out", d.seq, r.To, d.h.Phase)
 	}
 	return nil
 }
 
+// verbatim reports whether what a version of the kind has written is stored as it is. The program
+// must not store anything of its own version in its place, or a rollback could not read it.
+func (d carrier) verbatim(version uint64) bool {
+	k := d.m.kind
+	return k.upcasts(version) || d.r.History && version != k.packed
+}
+
 func (d carrier) carryRecord(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
-	older := k.upcasts(env.Version)
-	if older { // its phases may have other names
-		d.olderPhase = r.To
+	if d.verbatim(env.Version) && k.strategy.keepsEvents() {
+		d.snaps.current = true // suppresses the policy's snapshot, which would be of this version
 	}
 	switch {
 	case r.Name == replacedName:
 		return d.carryState(env)
-	case d.h.Deleted:
+	case d.h.Deleted && !(r.History && r.Name == deletedName):
 		return fmt.Errorf("%w: a record with a whole state has to come first", ErrDeleted)
-	case r.Name == deletedName:
-		d.h.Deleted = true
-		d.h.Life++
-		return d.addRecord(env, false)
-	case r.Name == markedName:
-		d.h.Mark = r.Mark
-		return d.addRecord(env, false)
-	case older:
-		return d.carryOlder(env)
-	case d.seq > 0 && d.h.Version != env.Version:
+	case r.Unknown != nil && !d.verbatim(env.Version):
+		return r.Unknown
+	case r.Name == deletedName, r.Name == markedName:
+		return d.add(env)
+	case d.verbatim(env.Version):
+		return d.carryOther(env)
+	case d.seq > 0 && (k.upcasts(d.h.Version) || env.Version != k.packed && env.Version != d.h.Version):
 		return fmt.Errorf("%w: the machine is of version %s: migrate it first", ErrConflict, unpackVersion(d.h.Version))
 	}
 	return d.carryEvent(env)
+}
+
+// add adds a record other than an event of this version. It keeps the record's phase where this
+// program may have another name for it.
+func (d carrier) add(env *record.Envelope) error {
+	r := d.r
+	d.h.Follow(env, 0)
+	asWritten := d.verbatim(env.Version) && (r.History || r.To != "") ||
+		r.History && (env.Reason == reasonMigrated || env.Name != replacedName)
+	tail := record.IsStateTail(env.Payload)
+	if !asWritten && !tail {
+		return d.addRecord(env, false)
+	}
+	if !tail {
+		if err := sumRecord(d.draft, env); err != nil {
+			return err
+		}
+	}
+	env.To = r.To
+	if err := d.encodeRecord(env); err != nil {
+		return err
+	}
+	if r.Unknown != nil { // the record must never be replayed onto the state in memory
+		d.state.setEncoded(len(d.made.records), d.m.encoded.state)
+	}
+	return d.ownPhase()
+}
+
+// ownPhase puts this program's name for the phase into a head of its version. A rollback may have
+// stored the newer version's name, which Register would not accept in a new file.
+func (d carrier) ownPhase() (err error) {
+	if !d.verbatim(d.h.Version) && !d.h.Deleted {
+		d.h.Phase, err = d.m.kind.phaseOf(d.value())
+	}
+	return err
+}
+
+// tolerate returns err, the failure to compute a state of a version, unless the import can do
+// without that state. It can in a history, as the original database does, provided that a whole
+// state follows which the program can read.
+func (d carrier) tolerate(version uint64, err error) error {
+	if d.r.History && d.verbatim(version) {
+		d.r.Unknown = err
+		return nil
+	}
+	d.r.Unknown = nil
+	return err
 }
 
 // carryEvent adds an event of this version.
@@ -136,8 +187,10 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 	}
 	d.meta.set(k.name, d.m.id, d.seq+1, env)
 	d.meta.Upcast, d.meta.Tags, d.meta.draws = false, slices.Clone(env.Tags), nil
-	if err := checkEvent(d.draft, t, ev); err != nil {
-		return d.refusal(t.name, err, err)
+	if !r.History { // Check applies to new events only
+		if err := checkEvent(d.draft, t, ev); err != nil {
+			return d.refusal(t.name, err, err)
+		}
 	}
 	d.draws = &draws{seed: r.Seed}
 	d.meta.draws = d.draws
@@ -155,16 +208,18 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 	return d.checkGrowth()
 }
 
-// carryOlder adds an event that an older version of the kind has stored.
-func (d carrier) carryOlder(env *record.Envelope) error {
+// carryOther adds an event that another version of the kind has stored.
+func (d carrier) carryOther(env *record.Envelope) error {
 	env.Seed = d.r.Seed
-	again := replay{kind: d.m.kind, id: d.m.id, st: d.m.live, seq: d.seq}
-	d.state.touched, d.snaps.current = true, true // a snapshot would be of the newer version
-	if err := again.apply(d.seq+1, env); err != nil {
-		return err
+	if d.r.Unknown == nil {
+		again := replay{kind: d.m.kind, id: d.m.id, st: d.m.live, seq: d.seq}
+		d.state.touched = true
+		if err := d.tolerate(env.Version, again.apply(d.seq+1, env)); err != nil {
+			return err
+		}
+		d.m.live = again.st
 	}
-	d.m.live = again.st
-	return d.addRecord(env, false)
+	return d.add(env)
 }
 
 // carryState adds a record that holds the whole state.
@@ -180,28 +235,43 @@ func (d carrier) carryState(env *record.Envelope) error {
 		}
 	}
 	if env.Reason == "" { // no database has written it
+		if r.Unknown != nil {
+			return r.Unknown
+		}
 		return d.replace(reasonSaved, enc)
 	}
-	if !k.upcasts(env.Version) {
+	migrated := env.Reason == reasonMigrated
+	if migrated && env.Version > d.h.Version {
+		keepOlder(d.draft) // does nothing if the export had that snapshot
+	}
+	stored := env.Payload
+	if !d.verbatim(env.Version) && !record.IsStateTail(stored) {
 		env.Payload = enc
-	} else {
-		d.snaps.current = true
 	}
-	if env.Reason == reasonRestored && d.h.Deleted && d.h.Life > 0 {
-		d.h.Life--
-	}
-	if env.Revision, env.RevisionName = r.Revision, r.RevisionName; r.Revision != 0 {
-		d.h.Revision, d.h.RevisionName = r.Revision, r.RevisionName
-		d.snaps.revised = k.strategy == Versioned
-	}
+	env.Revision, env.RevisionName = r.Revision, r.RevisionName
+	d.snaps.revised = r.Revision != 0 && k.strategy == Versioned
 	gap := len(d.h.Gaps) > 0 && d.h.Gaps[len(d.h.Gaps)-1].To == d.seq
-	if err := d.addState(env, st, enc, false); err != nil || !gap || k.upcasts(env.Version) {
+	d.state.touched, d.m.live = true, st
+	if err := d.add(env); err != nil {
 		return err
 	}
-	return d.snapshot(reasonRestored, nil) // no replay comes over the gap
+	d.state.setEncoded(len(d.made.records), enc)
+	reason := reasonMigrated
+	switch {
+	case gap: // no replay gets across it
+		reason = reasonRestored
+	case !migrated || k.strategy == EventSourced:
+		return nil
+	}
+	if !d.verbatim(env.Version) {
+		return d.snapshot(reason, nil)
+	}
+	d.stateSnapshot(env.Version, stored, reason, nil)
+	return nil
 }
 
-// stateOf returns a stored state of a version, and its encoding by this program.
+// stateOf returns a stored state of a version, and its encoding by this program. If it sets Unknown,
+// it returns the state of a new machine as a placeholder.
 func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
 	k := d.m.kind
 	up := upcaster{kind: k, id: d.m.id}
@@ -214,6 +284,11 @@ func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte
 	if err == nil {
 		err = d.checkStateSize(enc)
 	}
+	if err = d.tolerate(version, err); err == nil && d.r.Unknown != nil {
+		if enc, err = k.first(); err == nil {
+			st, err = k.decode(enc)
+		}
+	}
 	return st, enc, err
 }
 
@@ -223,7 +298,18 @@ func (d carrier) startFrom(version uint64) error {
 	if d.seq != 0 {
 		return errors.New("only a new machine has a first state")
 	}
-	st, enc, err := d.stateOf(0, version, r.First)
+	first := r.First
+	if first == nil { // the record is of an older version, and its base should be too
+		enc, err := k.first()
+		if err != nil {
+			return err
+		}
+		up := upcaster{kind: k, id: m.id}
+		if first, err = up.downcast(0, unpackVersion(version), enc); err != nil {
+			return nil // without a Down the machine starts from New
+		}
+	}
+	st, enc, err := d.stateOf(0, version, first)
 	if err != nil {
 		return err
 	}
@@ -231,8 +317,8 @@ func (d carrier) startFrom(version uint64) error {
 		return err
 	}
 	stored := enc
-	if k.upcasts(version) {
-		stored, d.h.Phase = r.First, r.From
+	if d.verbatim(version) {
+		stored, d.h.Phase = first, r.From
 	}
 	d.state.touched, m.live, m.encoded = true, st, encodedState{state: enc}
 	if k.strategy.keepsEvents() {
@@ -257,13 +343,12 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	if err := k.valid(k.value(st)); err != nil && !s.Deleted {
-		return fmt.Errorf("the state is not valid: %w", err)
-	}
-	if !k.upcasts(s.Version) {
-		s.State = enc
-		if s.Phase, err = k.phaseOf(k.value(st)); err != nil {
-			return err
+	if !d.verbatim(s.Version) {
+		if err := k.valid(k.value(st)); err != nil && !s.Deleted {
+			return fmt.Errorf("the state is not valid: %w", err)
+		}
+		if !record.IsStateTail(s.State) {
+			s.State = enc
 		}
 	}
 	if m.seq == 0 {
@@ -278,7 +363,13 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	if err := sumHead(d.draft, enc); err != nil {
 		return err
 	}
+	if err := d.ownPhase(); err != nil {
+		return err
+	}
 	made := newSnapshot(m, seq, s.Version, &d.h, s.State)
+	if d.r.History {
+		made.Phase = s.Phase
+	}
 	made.Time, made.Reason, made.Tags, made.Keys, made.Saved, made.Pinned = s.Time, s.Reason, s.Tags, s.Keys, s.Saved, k.strategy.keepsEvents()
 	d.now, d.snaps.based, d.snaps.current = s.Time, true, true
 	d.addSnapshot(made)
@@ -286,10 +377,29 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 }
 
 // carrySnapshot stores a snapshot of the newest record.
-func (d carrier) carrySnapshot(s *record.Snapshot) error {
+func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
+	m, k := d.m, d.m.kind
 	d.now = s.Time
-	if s.State == nil {
+	if s.State == nil && !d.verbatim(d.h.Version) {
 		return d.snapshot(s.Reason, s.Tags)
+	}
+	if s.State == nil { // only the record's own version can compute it
+		if err := m.awaitQueued(ctx); err != nil {
+			return err
+		}
+		t, err := d.db.storedState(ctx, k, m.id, m.seq)
+		if err != nil {
+			return err
+		}
+		s.Version, s.State = d.h.Version, encodedStateTail(t)
+	}
+	s.Version = cmp.Or(s.Version, k.packed)
+	if d.verbatim(s.Version) && s.Version == d.h.Version { // a load would start from it
+		st, enc, err := d.stateOf(d.seq, s.Version, s.State)
+		if err != nil {
+			return err
+		}
+		d.state.touched, m.live, d.snaps.encoded = true, st, enc
 	}
 	d.stateSnapshot(s.Version, s.State, s.Reason, s.Tags)
 	return nil

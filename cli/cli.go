@@ -16,6 +16,7 @@
 //	typed.go stored.go       machines with the program's types, and without them
 //	document.go record.go columns.go moment.go colour.go progress.go   what is printed, and what moments are called
 //	line.go parse.go mapping.go pgn.go   what import reads
+//	exportmarks.go           how import knows that an export is complete
 //	copy.go                  the command that copies to a database server
 package cli
 

@@ -9,7 +9,9 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/statedoc"
 )
 
 // compare returns an error if the database has another record than the line says.
@@ -85,13 +87,19 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 				return fmt.Sprintf("has a state with the %s %s, and not %s", f.name, f.have, f.want), true, nil
 			}
 		}
-		return "", !tagged || l.event == nil, nil // the state of an older version
+		return "", true, nil
 	}
 	return "", false, nil
 }
 
 // stateDiffers says where the state after a record differs from another one, or "". It is "" too if the state is not kept any more.
 func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uint64, other any) string {
+	log := machinelog.Log{Source: carry.Engine(i.db), Key: record.MachineKey(m.named(), m.id)}
+	if s, _ := log.Snapshot(ctx, seq); s != nil { // as it is stored, whatever its version and form
+		if stored, err := statedoc.Document(s.State); err == nil && codec.Equal(stored, other) {
+			return ""
+		}
+	}
 	_, enc, err := encodedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
 	if err != nil {
 		return ""
@@ -140,7 +148,7 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 		r := thereRecord{seq: seq, Envelope: *e}
 		r.Seed = slices.Clone(e.Seed)
 		if len(e.Payload) > 0 {
-			r.event, _ = codec.Document(e.Payload) // nil, if it is damaged
+			r.event, _ = statedoc.Document(e.Payload) // nil, if it is damaged
 		}
 		r.Payload = nil
 		m.page = append(m.page, r)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -40,15 +41,20 @@ func (c *call) settings() (*savepoint.Options, error) {
 	if c.keyStore != "" {
 		o.KeyStore = keystore.Dir(c.keyStore)
 	}
-	o.Logger = slog.New(&warnings{c})
+	o.Logger = slog.New(&warnings{c: c})
 	return o, nil
 }
 
 // warnings is a slog.Handler that prints what the library warns of like other messages of the command.
-type warnings struct{ c *call }
+type warnings struct {
+	c     *call
+	muted atomic.Bool
+}
 
 // Enabled implements slog.Handler.
-func (w *warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+func (w *warnings) Enabled(_ context.Context, l slog.Level) bool {
+	return l >= slog.LevelWarn && !w.muted.Load()
+}
 
 // Handle implements slog.Handler.
 func (w *warnings) Handle(_ context.Context, r slog.Record) error {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -17,30 +18,34 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/statedoc"
 )
 
 func exportVerb() *verb {
 	e := exporter{records: progress{noun: "record"}}
 	return &verb{name: "export", args: "<file.db> [machine...]", group: copies, about: "print all records as JSON lines", opens: true, plain: true,
 		text: `
-Print the records of all machines, or of some, as JSON: each is a line, those of
-a machine follow each other. "import" reads them again, into another file too,
-where the machines are the same. Only their positions in the whole database are
-others, and what is in an archive is not printed. Values that JSON has no form
-for are marked, such as {"$time": "..."}.
+Print the records of all machines, or of some, as JSON lines, one machine after
+the other. "import" reads them into another file, where the machines are the
+same except for their positions. Archived records are not printed. Values that
+JSON has no form for are marked, such as {"$time": "..."}.
 
-Where a log does not begin with the first record, there are lines with the
-states that are kept from before, as events _replaced with the reason base. A
-snapshot with tags is an event _snapshot. Damaged records are left out and
-reported: import ends where they are missing.`,
+If a log does not begin with record 1, the states that are kept from before are
+printed as events _replaced with the reason base. Snapshots with tags, and those
+of other versions of the kind, are events _snapshot. Corrupt records are omitted
+and reported.
+
+The first line also has the field export_first and the last one export_lines,
+so that import detects a truncated export.`,
 		flags: func(f *flag.FlagSet) { f.StringVar(&e.kind, "kind", "", "only machines of this `kind`") },
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				e.c, e.d = c, d
-				if last, err := lastPosition(ctx, d); err == nil && len(c.args) == 1 && e.kind == "" {
-					e.records.total.Store(int64(last))
+				if err := e.begin(ctx); err != nil {
+					return err
 				}
 				stop := func() {}
 				if !c.terminal { // where the records go
@@ -70,6 +75,45 @@ type exporter struct {
 	records progress
 	lost    atomic.Int64
 	begun   atomic.Int64 // machines whose log does not begin with the first record
+
+	last     uint64            // the last position to print
+	versions map[string]uint64 // by kind: the version that is likely to import its machines
+	renamed  map[string]string // the program's names of kinds whose stored names it no longer lists
+}
+
+// begin fixes the position at which the export ends, so that it contains all or nothing of a write
+// that a running server makes to several machines, and finds the versions of the kinds.
+func (e *exporter) begin(ctx context.Context) (err error) {
+	e.last, err = lastPosition(ctx, e.d)
+	if err == nil && len(e.c.args) == 1 && e.kind == "" {
+		e.records.total.Store(int64(e.last))
+	}
+	if e.d.live == nil {
+		e.last = engine.All
+	} else if err != nil {
+		return err
+	}
+	kinds, err := e.d.Kinds(ctx)
+	if err != nil {
+		return err
+	}
+	e.versions, e.renamed = map[string]uint64{}, map[string]string{}
+	for _, k := range kinds {
+		for v := range k.Versions {
+			e.versions[k.Name] = max(e.versions[k.Name], packVersion(v))
+		}
+	}
+	for _, k := range e.c.kinds {
+		names := k.names()
+		note, _, _ := kindnote.Read(ctx, e.d.store, names[0]) // without it the stored name is printed
+		if note.StoredAs != "" && !slices.Contains(names, note.StoredAs) {
+			e.renamed[note.StoredAs], names = names[0], append(names, note.StoredAs)
+		}
+		for _, name := range names {
+			e.versions[name] = packVersion(k.version())
+		}
+	}
+	return nil
 }
 
 // archivedHelp says what to do about records from before the beginning of a log.
@@ -114,10 +158,11 @@ func (e *exporter) run(ctx context.Context) error {
 		close(queue)
 	}()
 	var failed error
+	out := markingWriter{out: e.c.out}
 	for batch := range queue {
 		for piece := range batch.pieces {
 			if failed == nil {
-				_, failed = e.c.out.Write(piece)
+				failed = out.write(piece)
 			}
 			if failed != nil {
 				cancel(failed)
@@ -131,7 +176,7 @@ func (e *exporter) run(ctx context.Context) error {
 	if err := <-listed; failed == nil {
 		failed = err
 	}
-	return failed
+	return cmp.Or(failed, out.end(failed == nil, e.lost.Load()))
 }
 
 // list reads machines in batches, each in a goroutine of its own, and queues what they will be printed as.
@@ -210,6 +255,7 @@ var exact = jsonform.Form{Exact: true}
 
 // line adds a record as a line, with what only the file has of it.
 func (p *printer) line(r *savepoint.AnyRecord, more ...lineField) error {
+	r.Kind = cmp.Or(p.renamed[r.Kind], r.Kind)
 	p.lines = exact.Record(p.lines, r)
 	p.lines = p.lines[:len(p.lines)-1]
 	for _, f := range more {
@@ -227,7 +273,8 @@ type lineField struct {
 	value any
 }
 
-// machine prints the states from before its log, the state that the log begins with, the records, and after each its snapshot if that has tags.
+// machine prints the states from before a machine's log, the state that the log begins with, and the
+// records, each followed by its snapshot if an import needs that.
 func (p *printer) machine(h *savepoint.Head) error {
 	head, snaps, err := p.snapshots(h)
 	if err != nil {
@@ -237,18 +284,42 @@ func (p *printer) machine(h *savepoint.Head) error {
 		p.begun.Add(1)
 	}
 	var first []lineField
-	for len(snaps) > 0 && snaps[0].Seq <= head.Base {
+	for ; len(snaps) > 0 && snaps[0].Seq <= head.Base; snaps = snaps[1:] {
 		if s := snaps[0]; s.Seq > 0 {
 			err = p.state(h, s)
 		} else if doc, unread := codec.Document(s.State); unread != nil {
 			p.lost.Add(1)
-		} else if !codec.Equal(doc, map[string]any{}) {
+		} else if !codec.Equal(doc, map[string]any{}) || s.Version != p.versions[h.Kind] {
 			first = []lineField{{"initial", doc}}
 		}
 		if err != nil {
 			return err
 		}
-		snaps = snaps[1:]
+	}
+
+	// A record is printed when the next one is known, which is nil after the last.
+	var held savepoint.AnyRecord
+	var fields []lineField
+	flush := func(next *savepoint.AnyRecord) error {
+		if held.Seq == 0 {
+			return nil
+		}
+		if next != nil && next.Time.Equal(held.Time) { // the records of one write share their time
+			fields = append(fields, lineField{continuesField, true})
+		}
+		if err := p.line(asStored(&held), fields...); err != nil {
+			return err
+		}
+		for len(snaps) > 0 && snaps[0].Seq < held.Seq {
+			snaps = snaps[1:]
+		}
+		if len(snaps) == 0 || snaps[0].Seq != held.Seq {
+			return nil
+		}
+		s := snaps[0]
+		other := s.Version != head.Version || s.Version != p.versions[h.Kind] ||
+			next != nil && s.Version != packVersion(next.Version)
+		return p.snapshot(h, s, other)
 	}
 	next := head.Base + 1
 	var stored carry.Stored
@@ -262,38 +333,40 @@ func (p *printer) machine(h *savepoint.Head) error {
 		if err != nil {
 			return err
 		}
+		if r.Pos > p.last {
+			break
+		}
 		if r.Seq > next { // a live server has removed them
 			p.lost.Add(int64(r.Seq - next))
 		}
 		next = r.Seq + 1
 		p.records.done.Add(1)
-		var more []lineField
-		if r.Seq == 1 {
-			more = first
-		}
-		if r.Key != "" {
-			more = append(more, lineField{"key_sum", strconv.FormatUint(stored.Record.KeySum, 10)})
-		}
-		if seed := stored.Record.Seed; len(seed) > 0 {
-			more = append(more, lineField{"seed", base64.StdEncoding.EncodeToString(seed)})
-		}
-		if err := p.line(asStored(&r), more...); err != nil {
+		if err := flush(&r); err != nil {
 			return err
 		}
-		for ; len(snaps) > 0 && snaps[0].Seq <= r.Seq; snaps = snaps[1:] {
-			if err := p.tagged(h, head, snaps[0]); err != nil {
-				return err
-			}
+		held, fields = r, fields[:0]
+		if r.Seq == 1 {
+			fields = append(fields, first...)
+		}
+		if r.Key != "" {
+			fields = append(fields, lineField{"key_sum", strconv.FormatUint(stored.Record.KeySum, 10)})
+		}
+		if seed := stored.Record.Seed; len(seed) > 0 {
+			fields = append(fields, lineField{"seed", base64.StdEncoding.EncodeToString(seed)})
+		}
+		if record.IsStateTail(stored.Record.Payload) {
+			fields = append(fields, lineField{tailField, true})
 		}
 	}
-	return nil
+	return flush(nil)
 }
 
 func (p *printer) logOf(h *savepoint.Head) machinelog.Log {
 	return machinelog.Log{Source: carry.Engine(p.d.DB), Key: record.MachineKey(h.Kind, h.ID)}
 }
 
-// snapshots returns the head of a machine, and its snapshots that are up to the base of its log or have tags. Only the first state of the machine has its State.
+// snapshots returns the head of a machine, and its snapshots except for corrupt ones after the base.
+// Only the first state of the machine has its State.
 func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot, error) {
 	log := p.logOf(h)
 	var all []*record.Snapshot
@@ -312,14 +385,17 @@ func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot
 	if err == nil {
 		err = head.Parse(stored.Bytes, log.Key)
 	}
-	return head, slices.DeleteFunc(all, func(s *record.Snapshot) bool { return s.Seq > head.Base && len(s.Tags) == 0 }), err
+	return head, slices.DeleteFunc(all, func(s *record.Snapshot) bool { return s.Seq > head.Base && s.Version == 0 }), err
 }
 
 // state prints a state that no record leads to.
 func (p *printer) state(h *savepoint.Head, s *record.Snapshot) error {
-	doc, err := p.stateOf(h, s)
-	if err != nil || doc == nil {
+	doc, fields, err := p.stateOf(h, s)
+	if err != nil {
 		return err
+	} else if doc == nil {
+		p.lost.Add(1)
+		return nil
 	}
 	more := map[string]any{"taken": timeText(s.Time), "created": timeText(s.Created), "reason": s.Reason}
 	for name, n := range map[string]uint64{"revision": s.Revision, "marked": s.Mark, "life": s.Life} {
@@ -343,40 +419,53 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot) error {
 		more["keys"] = keys
 	}
 	return p.line(&savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Updated), Name: record.Replaced, To: s.Phase,
-		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: baseReason, Tags: s.Tags}, Event: doc}, lineField{"snapshot", more})
+		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: baseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
 }
 
-// tagged prints a snapshot of a record. Its state follows from the records, if the machine has not been migrated since.
-func (p *printer) tagged(h *savepoint.Head, head *record.Head, s *record.Snapshot) error {
+// snapshot prints the snapshot of a record if it has tags, or is of another version than the one that
+// imports it. Only then does the line contain the state: otherwise import computes it.
+func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) error {
+	if !other && len(s.Tags) == 0 {
+		return nil
+	}
 	r := &savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: snapshotName, Reason: s.Reason, Tags: s.Tags}}
-	if s.Version != head.Version {
-		doc, err := p.stateOf(h, s)
-		if err != nil || doc == nil {
-			return err
-		}
-		r.Version, r.Event = savepoint.V(record.SplitVersion(s.Version)), doc
+	if !other {
+		return p.line(r)
 	}
-	return p.line(r)
+	doc, fields, err := p.stateOf(h, s)
+	if err != nil || doc == nil { // a running server has pruned it
+		return err
+	}
+	r.Version, r.Event = savepoint.V(record.SplitVersion(s.Version)), doc
+	return p.line(r, fields...)
 }
 
-// stateOf returns the state of a snapshot; nil if it is lost.
-func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, err error) {
+// stateOf returns the state of a snapshot, or nil if it is lost, and the fields that its line needs.
+func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, fields []lineField, err error) {
 	one, err := p.logOf(h).Snapshot(p.ctx, s.Seq)
-	if one != nil && !record.IsStateTail(one.State) {
-		doc, _ = codec.Document(one.State) // nil, if it is damaged
+	if one == nil {
+		return nil, nil, err
 	}
-	if err == nil && doc == nil {
-		p.lost.Add(1)
+	if record.IsStateTail(one.State) {
+		fields = []lineField{{tailField, true}}
 	}
-	return doc, err
+	doc, _ = statedoc.Document(one.State) // nil if it is corrupt
+	return doc, fields, err
 }
+
+// tailField is true on a line whose data is the document of a record.StateTail.
+const tailField = "tail"
 
 // What import knows lines by that are no records.
 const (
 	baseReason   = record.SnapshotBase // of a _replaced: the log begins with it
-	snapshotName = "_snapshot"         // a snapshot with tags
+	snapshotName = "_snapshot"         // a snapshot of a record
 )
 
 func timeText(micros int64) string { return timeOf(micros).Format("2006-01-02T15:04:05.000000Z") }
 
 func versionText(packed uint64) string { return savepoint.V(record.SplitVersion(packed)).String() }
+
+func packVersion(v savepoint.Version) uint64 {
+	return uint64(v.Major)<<32 | uint64(v.Minor)<<16 | uint64(v.Patch)
+}

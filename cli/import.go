@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"iter"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -20,19 +22,23 @@ import (
 )
 
 func importVerb() *verb {
-	mapPath := ""
+	mapPath, partial := "", false
 	return &verb{name: "import", args: "<file.db> [records.jsonl]", group: copies, about: "append records that export, or another program, has printed", opens: true,
 		text: `
-Append the records of a file of JSON lines, or of the standard input, to
-machines that are not there yet. The database is made if there is none. Each
-record keeps its time, its actor and what else is recorded with it. The rules of
-Check hold.
+Append the records of a file of JSON lines, or of the standard input. The
+database is created if there is none. Each record keeps its time, its actor and
+the rest of its metadata. Records that a machine already has are compared and
+skipped; a machine with another history is an error.
 
-An import ends at the first line that cannot be stored, and names it. What is
-before it is stored: mend the line, and run the same import again, which goes on
-there. Records that a machine has are compared and passed over; a machine that
-has another history is refused. A log can come in parts, in their order, if its
-lines have seq or time.
+An export is imported completely or not at all, so no transaction is ever stored
+in part. The import works on a copy of the file, which needs that much disk
+space. An export that lacks lines is rejected; pass -partial for one that you
+have filtered or split. Check is not called: the records are history.
+
+Other lines are new events, and must pass Check. Their import ends at the first
+line that cannot be stored, and names it. The lines before it are stored: fix
+the line and run the same import again. Such a log can come in parts, in their
+order, if its lines have seq or time.
 
 A line needs id and event, and may have all fields that export prints; others
 are refused. Kinds that neither the program nor the file knows are those of
@@ -45,13 +51,20 @@ games in PGN. The mapping file says which records they become. examples/import
 in the source of savepoint has two, and says what a mapping file consists of.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&mapPath, "map", "", "the mapping `file` for the lines of another program")
+			f.BoolVar(&partial, "partial", false, "accept an export that lacks some of its lines")
 		},
-		run: func(ctx context.Context, c *call) error { return runImport(ctx, c, mapPath) }}
+		run: func(ctx context.Context, c *call) error { return runImport(ctx, c, mapPath, partial) }}
 }
 
-func runImport(ctx context.Context, c *call, mapPath string) (failed error) {
-	i := importer{c: c, kinds: map[string]machines{}, seen: map[machineName]*importedMachine{}}
-	read := exportedLines
+func runImport(ctx context.Context, c *call, mapPath string, partial bool) (failed error) {
+	if partial && mapPath != "" {
+		return wrongf("-partial is for exports, and -map for the logs of other programs: pass one of them")
+	}
+	i := importer{c: c, names: map[machineName]bool{}}
+	exports := exportChecker{partial: partial}
+	read := func(in io.Reader, limits lineLimits) iter.Seq2[*importedLine, error] {
+		return exports.checked(exportedLines(in, limits))
+	}
 	if mapPath != "" {
 		m, err := readMapping(mapPath)
 		if err != nil {
@@ -91,22 +104,42 @@ func runImport(ctx context.Context, c *call, mapPath string) (failed error) {
 			return err
 		}
 	}
-	lines, end, err := i.begin(source())
+	next, end := iter.Pull2(source())
 	defer end()
-	if err != nil { // no database is made for a file that has no records
-		return err
+	i.next = next
+	for i.advance(); i.line != nil && i.lineErr == nil && i.line.Name == ""; i.advance() {
+		i.left++
 	}
-	if lines == nil {
+	if i.line == nil { // no database is created for an input without records
 		c.note("there are no records in it")
 		i.print()
 		return nil
 	}
+	if i.lineErr != nil {
+		return i.line.failed(i.lineErr)
+	}
+	// A machine must stay in memory while its records are of a version that the program cannot load.
+	o.Cache.Off, o.Cache.Machines, o.Cache.TTL = false, 0, -1
+	if o.Cache.Bytes > 0 {
+		o.Cache.Bytes = max(o.Cache.Bytes, 32<<20)
+	}
+	log := &warnings{c: c}
+	o.Logger = slog.New(log)
 	return c.writeWith(o, func(db *savepoint.DB) error {
-		i.db = db
 		stop := i.read.show(c)
-		err := i.run(ctx, lines)
+		inFile := o.Engine == nil && db.Path() != savepoint.Memory
+		err := i.run(ctx, db, inFile)
+		if err == nil && i.line != nil {
+			log.muted.Store(true) // db would warn that its file has been replaced
+			staged := *o
+			staged.Logger = slog.New(&warnings{c: c})
+			err = i.runAtomically(ctx, db, &staged)
+		}
 		stop()
 		i.print()
+		if err == nil && exports.unmarked && !partial {
+			c.note("the export has no marks of its first and last line, as in releases up to 0.2.0: a truncation cannot be detected")
+		}
 		return err
 	})
 }
@@ -118,9 +151,15 @@ type importer struct {
 	kinds map[string]machines
 	read  progress
 
-	seen    map[machineName]*importedMachine
-	paged   []*importedMachine // those with a page, the newest last
-	waiting []waitingLine      // lines that may not be on the disk yet, in their order
+	next    func() (*importedLine, error, bool)
+	line    *importedLine // the next one to import; nil at the end of the input
+	lineErr error         // why it cannot be imported
+
+	names   map[machineName]bool             // all machines of the input
+	seen    map[machineName]*importedMachine // those of the current run
+	paged   []*importedMachine               // those with a page, the newest last
+	changed bool                             // the current run has stored something
+	waiting []waitingLine                    // lines that may not be on the disk yet, in their order
 	records int
 	passed  int // records that were there already
 	left    int // lines out of which the mapping makes no record
@@ -134,6 +173,7 @@ type machineName struct{ kind, id string }
 type importedMachine struct {
 	machines
 	id     string
+	typed  bool   // the program has its kind; otherwise it is a document
 	had    uint64 // its newest record before the import
 	newest uint64
 	base   uint64 // its log begins after this record
@@ -141,6 +181,9 @@ type importedMachine struct {
 	at     uint64 // the number of that record in the database
 	last   int    // the number of the newest line in the file
 	alike  bool   // only what they say tells that its lines are records that were there: see counted
+
+	unknown error // why the program cannot compute its state; see carry.Record
+	deleted bool  // by the newest line
 
 	page []thereRecord // some of those that were there
 }
@@ -154,38 +197,42 @@ type thereRecord struct {
 
 // waitingLine is a line whose record is on its way to the disk.
 type waitingLine struct {
-	ack  *savepoint.Ack
-	line *importedLine
+	ack    *savepoint.Ack
+	line   *importedLine
+	counts bool // as a record
 }
 
 // pending is how many records may wait for the disk.
 const pending = 2048
 
-// begin reads up to the first record, and returns all lines from there on, or the error of the first one. Without any record the lines are nil.
-// The caller calls end.
-func (i *importer) begin(lines iter.Seq2[*importedLine, error]) (all iter.Seq2[*importedLine, error], end func(), err error) {
-	next, end := iter.Pull2(lines)
-	for {
-		first, err, there := next()
-		switch {
-		case !there:
-			return nil, end, nil
-		case err != nil:
-			return nil, end, first.failed(err)
-		case first.Name == "":
-			i.left++
-			continue
-		}
-		return func(yield func(*importedLine, error) bool) {
-			for l := first; there && yield(l, err); {
-				l, err, there = next()
-			}
-		}, end, nil
+// advance reads the next line.
+func (i *importer) advance() { i.line, i.lineErr, _ = i.next() }
+
+// runAtomically imports all remaining lines, or none of them.
+//
+// A database does not record which records were written together, and an export lists its machines
+// one after the other. So the parts of one transaction may be anywhere in an export, and the only
+// place where an import can safely stop is its end.
+func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savepoint.Options) error {
+	from, records, drawn := i.line.number, i.records, i.drawn
+	err := carry.Stage(ctx, db, o, func(staged any) (bool, error) {
+		err := i.run(ctx, staged.(*savepoint.DB), false)
+		return i.changed, err
+	})
+	if err != nil {
+		i.records, i.drawn = records, drawn
+		return fmt.Errorf("%w\nnothing from line %d on was imported", err, from)
 	}
+	return nil
 }
 
-func (i *importer) run(ctx context.Context, lines iter.Seq2[*importedLine, error]) error {
-	for l, err := range lines {
+// run imports lines into db, up to the end of the input or, with untilExport, up to the first line of
+// an export.
+func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
+	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
+	i.paged, i.changed = nil, false
+	for ; i.line != nil && !(untilExport && i.line.History); i.advance() {
+		l, err := i.line, i.lineErr
 		if err == nil {
 			err = ctx.Err()
 		}
@@ -206,7 +253,25 @@ func (i *importer) run(ctx context.Context, lines iter.Seq2[*importedLine, error
 	if err := i.settle(0); err != nil {
 		return err
 	}
-	return i.unsure()
+	return cmp.Or(i.unreadable(), i.unsure())
+}
+
+// unreadable returns an error if the program cannot compute the latest state of a machine.
+func (i *importer) unreadable() error {
+	var first *importedMachine
+	for _, m := range i.seen {
+		newer := errors.Is(m.unknown, savepoint.ErrNewer)
+		switch {
+		case m.unknown == nil, m.deleted && newer:
+		case !m.typed && (newer || errors.Is(m.unknown, savepoint.ErrNoMigration)): // only its own program knows the versions
+		case first == nil || m.last < first.last:
+			first = m
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	return fmt.Errorf("line %d: this program cannot compute the latest state of %s/%s: %w", first.last, first.named(), first.id, first.unknown)
 }
 
 func (l *importedLine) failed(err error) error { return fmt.Errorf("line %d: %w", l.number, err) }
@@ -219,8 +284,10 @@ func (i *importer) settle(most int) error {
 			i.waiting = nil
 			return err
 		}
+		if i.waiting[0].counts {
+			i.records++
+		}
 		i.waiting = i.waiting[1:]
-		i.records++
 	}
 	return nil
 }
@@ -234,14 +301,20 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 	if err != nil {
 		return err
 	}
+	if l.History && !m.typed && l.Name[0] != '_' && !slices.Contains(m.events(), l.Name) {
+		return fmt.Errorf("%w %q (if the kind was renamed, list this name in Kind.FormerNames)", errNoTypes, l.kind)
+	}
+	if l.auxiliary() && (l.Seq != m.line || m.at <= m.had) { // its record was there already
+		return nil
+	}
 	if l.Seq > 0 && l.Seq <= m.line && (l.Name != snapshotName || l.Seq < m.line) {
 		return i.again(ctx, m, l)
 	}
 	if err := i.place(ctx, m, l); err != nil {
 		return err
 	}
-	there := m.at <= m.newest
-	if l.Name == snapshotName && m.at == m.newest { // the newest record may have got its tags, or not
+	there := m.at <= m.newest && !l.auxiliary()
+	if there && l.Name == snapshotName && m.at == m.newest { // the newest record may have got its tags, or not
 		var err error
 		if _, there, err = i.snapshotDiffers(ctx, l, m.at); err != nil {
 			return err
@@ -254,34 +327,46 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 	return i.put(ctx, m, l)
 }
 
+// auxiliary reports whether a line is a snapshot without tags, which export prints only because the
+// importing program could not compute it.
+func (l *importedLine) auxiliary() bool {
+	return l.History && l.Name == snapshotName && len(l.Tags) == 0
+}
+
 // machine returns the machine of a line.
 func (i *importer) machine(ctx context.Context, l *importedLine) (*importedMachine, error) {
 	name := machineName{l.kind, l.id}
 	if m := i.seen[name]; m != nil {
 		return m, nil
 	}
-	kind, err := i.kind(ctx, l.kind)
+	kind, err := i.kind(ctx, l)
 	if err != nil {
 		return nil, err
 	}
 	m := &importedMachine{machines: kind, id: l.id}
+	m.typed = slices.ContainsFunc(i.c.kinds, func(k registrar) bool { return slices.Contains(k.names(), l.kind) })
 	head, base, err := headOf(ctx, i.db, kind.named(), l.id)
 	if err != nil {
 		return nil, err
 	}
 	m.had, m.newest, m.base = head.Seq, head.Seq, base
-	i.seen[name] = m
+	i.seen[name], i.names[name] = m, true
 	return m, nil
 }
 
-// kind returns the machines of a kind.
-func (i *importer) kind(ctx context.Context, name string) (m machines, err error) {
+// kind returns the machines of a line's kind.
+func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err error) {
+	name := l.kind
 	if m = i.kinds[name]; m != nil {
 		return m, nil
 	}
 	m, err = i.c.machines(ctx, i.db, name)
 	if errors.Is(err, savepoint.ErrNotFound) { // a new kind
-		m, err = typedKind[savepoint.Doc]{document.Kind(name)}.register(i.db)
+		doc := document.Kind(name)
+		if l.History && l.Version != 0 {
+			doc.Version = savepoint.V(record.SplitVersion(l.Version))
+		}
+		m, err = typedKind[savepoint.Doc]{doc}.register(i.db)
 	}
 	if err == nil {
 		i.kinds[name] = m
@@ -298,7 +383,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 		l.Time = time.Now().UnixMicro()
 	}
 	l.Mark = l.marked(m.at)
-	l.After, l.Seq = m.newest, m.at
+	l.After, l.Seq, l.Unknown = m.newest, m.at, m.unknown
 	drew := l.Seed != nil || l.Version == 0 // in a line without a version no record was exported
 	ack, err := carry.Put(ctx, i.db, m.named(), l.id, &l.Record)
 	if err != nil {
@@ -307,8 +392,11 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	if !drew && l.Seed != nil {
 		i.drawn++
 	}
-	m.newest = m.at
-	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &importedLine{number: l.number}})
+	m.newest, m.unknown, i.changed = m.at, l.Unknown, true
+	if l.Name != snapshotName {
+		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
+	}
+	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &importedLine{number: l.number}, !l.auxiliary()})
 	return nil
 }
 
@@ -322,8 +410,7 @@ func (l *importedLine) marked(seq uint64) uint64 {
 
 // explained returns the error of a record that was refused. This program may well have the types of the kind: then there is no other one to call.
 func (i *importer) explained(m *importedMachine, l *importedLine, err error) error {
-	known := slices.ContainsFunc(i.c.kinds, func(k registrar) bool { return slices.Contains(k.names(), l.kind) })
-	if !known || !errors.Is(err, savepoint.ErrBadEvent) {
+	if !m.typed || !errors.Is(err, savepoint.ErrBadEvent) {
 		return err
 	}
 	events := m.events()
@@ -340,10 +427,10 @@ func (i *importer) explained(m *importedMachine, l *importedLine, err error) err
 func (i *importer) print() {
 	c := i.c
 	if c.json {
-		c.printJSON(map[string]int{"machines": len(i.seen), "records": i.records, "passed_over": i.passed, "left_out": i.left})
+		c.printJSON(map[string]int{"machines": len(i.names), "records": i.records, "passed_over": i.passed, "left_out": i.left})
 		return
 	}
-	fmt.Fprintf(c.out, "%s of %s imported, %s there already\n", count(i.records, "record"), count(len(i.seen), "machine"), thousands(i.passed))
+	fmt.Fprintf(c.out, "%s of %s imported, %s there already\n", count(i.records, "record"), count(len(i.names), "machine"), thousands(i.passed))
 	if i.left > 0 {
 		fmt.Fprintf(c.out, "%s left out, as the mapping says\n", count(i.left, "line"))
 	}

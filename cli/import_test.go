@@ -297,16 +297,26 @@ type got struct{ Coins int }
 
 func (e got) Apply(c *tin, _ savepoint.Meta) error { c.Coins += e.Coins; return nil }
 
+var (
+	v1, v2 = savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
+
+	tins   = savepoint.Kind[tin]{Name: "purse", Version: v1, Events: savepoint.Events[tin]{"got": got{}}}
+	chests = savepoint.Kind[chest]{Name: "purse", Version: v2, Events: savepoint.Events[chest]{"earned": earned{}},
+		Migrations: []savepoint.Migration{
+			{From: v1, To: v2, Up: rename("Coins", "Gold"), Down: rename("Gold", "Coins")},
+			{From: v1, To: v2, Event: "got", Rename: "earned", Up: rename("Coins", "Gold")},
+		}}
+)
+
+func rename(from, to string) func(savepoint.Doc) (savepoint.Doc, error) {
+	return func(d savepoint.Doc) (savepoint.Doc, error) { return savepoint.Doc{to: d[from]}, nil }
+}
+
 // TestExport_OlderVersions moves machines that an older version of their kind has written, and some that were migrated in between.
 func TestExport_OlderVersions(t *testing.T) {
 	t.Parallel()
-	v1, v2 := savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
-	rename := func(from, to string) func(savepoint.Doc) (savepoint.Doc, error) {
-		return func(d savepoint.Doc) (savepoint.Doc, error) { return savepoint.Doc{to: d[from]}, nil }
-	}
-	first := savepoint.Kind[tin]{Name: "purse", Version: v1, Events: savepoint.Events[tin]{"got": got{}}, New: func() tin { return tin{100} }}
-	second := savepoint.Kind[chest]{Name: "purse", Version: v2, Events: savepoint.Events[chest]{"earned": earned{}}, New: func() chest { return chest{200} },
-		Migrations: []savepoint.Migration{{From: v1, To: v2, Up: rename("Coins", "Gold"), Down: rename("Gold", "Coins")}, {From: v1, To: v2, Event: "got", Rename: "earned", Up: rename("Coins", "Gold")}}}
+	first, second := tins, chests
+	first.New, second.New = func() tin { return tin{100} }, func() chest { return chest{200} }
 	dir := t.TempDir()
 	from, to := filepath.Join(dir, "from.db"), filepath.Join(dir, "to.db")
 	within(t, from, first, func(s *savepoint.Store[tin]) {

@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/settings"
+	"github.com/liap-tui/savepoint/internal/statedoc"
 	"github.com/liap-tui/savepoint/internal/textfile"
 	"github.com/liap-tui/savepoint/internal/when"
 )
@@ -34,6 +35,9 @@ type importedLine struct {
 	summed bool // it has a KeySum
 	event  any  // the document of the payload
 	first  any  // that of First
+	tail   bool // event is the document of a record.StateTail
+	placed bool // it has a position
+	marks  exportMarks
 }
 
 // lineLimits are the sizes up to which records can be stored.
@@ -57,7 +61,7 @@ const (
 )
 
 // wholeState is in a line that has a whole state. In a text its quotes would be escaped.
-var wholeState = regexp.MustCompile(`"event"\s*:\s*"` + record.Replaced + `"`)
+var wholeState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + snapshotName + `)"`)
 
 // longest returns how many bytes a line with this beginning may have.
 func (l lineLimits) longest(begin []byte) int {
@@ -148,6 +152,8 @@ func (l *importedLine) check() error {
 		return errors.New("it has no id")
 	case l.Name == "":
 		return errors.New("it has no event")
+	case l.tail && l.Name != record.Replaced && l.Name != snapshotName:
+		return errors.New("tail belongs to a _replaced or a _snapshot")
 	case l.first != nil && l.Seq > 1:
 		return errors.New("initial belongs to record 1")
 	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // what is shown of a first record
@@ -187,12 +193,17 @@ var lineFields = map[string]func(*importedLine, any) error{
 	"error":         textField(func(l *importedLine) *string { return &l.Error }),
 	"report":        textField(func(l *importedLine) *string { return &l.Report }),
 	"seq":           numberField(func(l *importedLine) *uint64 { return &l.Seq }),
-	"pos":           func(*importedLine, any) error { return nil }, // the record gets another one
+	"pos":           func(l *importedLine, _ any) error { l.placed = true; return nil }, // the record gets another one
 	"revision":      numberField(func(l *importedLine) *uint64 { return &l.Revision }),
 	"marked":        numberField(func(l *importedLine) *uint64 { return &l.Mark }),
 	"data":          func(l *importedLine, v any) error { l.event = v; return nil },
 	"initial":       func(l *importedLine, v any) error { l.first = v; return nil },
 	"snapshot":      snapshotField,
+	tailField:       flagField(func(l *importedLine) *bool { return &l.tail }),
+	firstField:      flagField(func(l *importedLine) *bool { return &l.marks.first }),
+	continuesField:  flagField(func(l *importedLine) *bool { return &l.marks.continues }),
+	linesField:      numberField(func(l *importedLine) *uint64 { return &l.marks.lines }),
+	lostField:       numberField(func(l *importedLine) *uint64 { return &l.marks.lost }),
 	"time": func(l *importedLine, v any) (err error) {
 		l.Time, err = microsIn(v)
 		l.timed = err == nil
@@ -231,6 +242,16 @@ func textField(field func(*importedLine) *string) func(*importedLine, any) error
 	return func(l *importedLine, v any) (err error) {
 		*field(l), err = textIn(v)
 		return err
+	}
+}
+
+func flagField(field func(*importedLine) *bool) func(*importedLine, any) error {
+	return func(l *importedLine, v any) error {
+		var ok bool
+		if *field(l), ok = v.(bool); !ok {
+			return fmt.Errorf("is %v: use true or false", shortly(v))
+		}
+		return nil
 	}
 }
 
@@ -303,7 +324,7 @@ func versionIn(v any) (uint64, error) {
 	if n, err := fmt.Sscanf(fmt.Sprint(v), "%d.%d.%d", &major, &minor, &patch); n != 3 || err != nil {
 		return 0, fmt.Errorf(`is %v: use a form such as "1.0.0"`, shortly(v))
 	}
-	return uint64(major)<<32 | uint64(minor)<<16 | uint64(patch), nil
+	return packVersion(savepoint.V(major, minor, patch)), nil
 }
 
 // snapshotField sets what export prints of a state that no record leads to.
@@ -358,7 +379,11 @@ func (l *importedLine) encode() (err error) {
 	if l.event == nil && l.Name[0] != '_' { // an event without fields
 		l.event = map[string]any{}
 	}
-	if l.event != nil {
+	if l.tail {
+		if l.Payload, err = statedoc.EncodeTail(l.event); err != nil {
+			return fmt.Errorf("data is not the tail of a state: %w", err)
+		}
+	} else if l.event != nil {
 		l.Payload, err = codec.Marshal(l.event)
 	}
 	if err == nil && l.first != nil {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ var errNoTypes = errors.New("this program does not have the types of the kind")
 // registrar registers a kind of the program.
 type registrar interface {
 	names() []string // its name and its former ones
+	version() savepoint.Version
 	register(*savepoint.DB) (machines, error)
 	// importing returns the kind without Legal: a machine may begin in any phase.
 	importing() registrar
@@ -52,6 +54,8 @@ type machines interface {
 type typedKind[S any] struct{ savepoint.Kind[S] }
 
 func (k typedKind[S]) names() []string { return append([]string{k.Name}, k.FormerNames...) }
+
+func (k typedKind[S]) version() savepoint.Version { return cmp.Or(k.Version, savepoint.V(1, 0, 0)) }
 
 func (k typedKind[S]) importing() registrar {
 	k.Legal = nil

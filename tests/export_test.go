@@ -79,7 +79,7 @@ func (w *world) edited(path string, text []byte) {
 		require.NoError(w.t, d.Decode(&fields))
 		names := slices.Sorted(maps.Keys(fields))
 		names = slices.DeleteFunc(names, func(name string) bool {
-			return slices.Contains([]string{"kind", "id", "seq", "pos", "initial", "snapshot"}, name)
+			return slices.Contains([]string{"kind", "id", "seq", "pos", "initial", "snapshot", "export_first", "export_lines", "continues"}, name)
 		})
 		name := names[w.rng.IntN(len(names))]
 		switch v := fields[name].(type) {
@@ -100,7 +100,7 @@ func (w *world) edited(path string, text []byte) {
 		for _, k := range w.kinds {
 			options = append(options, cli.Kind(k))
 		}
-		changed := strings.Join(lines[:at], "") + string(line) + "\n"
+		changed := strings.Join(lines[:at], "") + string(line) + "\n" + strings.Join(lines[at+1:], "")
 		code := cli.Run(context.Background(), []string{"import", path}, strings.NewReader(changed), &out, &errs, options...)
 		require.True(w.t, code != 0 || notThere.MatchString(errs.String()), "%s was changed in\n%sto\n%s\n%s%s", name, lines[at], line, &out, &errs)
 	}

@@ -23,12 +23,23 @@ type Record struct {
 	// Snapshot is not nil where no record is meant. The snapshot at After becomes it, if Seq is After; its State is nil for that of the machine.
 	// Otherwise the log of the machine begins with it, at Seq.
 	Snapshot *record.Snapshot
+	// History means that a savepoint database has accepted the record before. Check is not called
+	// for it, and it may be of a version of the kind that the program cannot read.
+	History bool
+	// Unknown is not nil while the program cannot compute the machine's state, and says why. The
+	// caller passes the value that Put left in the machine's previous Record, and Put updates it.
+	Unknown error
 }
 
 // The functions take a *savepoint.DB, and the name of a registered kind.
 var (
 	// Put adds a record to a machine, and returns an error if it is refused. The result is a *savepoint.Ack.
 	Put func(ctx context.Context, db any, kind, id string, r *Record) (any, error)
+	// Stage makes any number of writes atomic. It copies the file of db, opens the copy with options,
+	// a *savepoint.Options, and calls fn with it. If fn reports a change and no error, the copy
+	// replaces the file and db is closed. After an error or a crash the file is as it was; after an
+	// error, a file that db has just created and that is still empty is removed.
+	Stage func(ctx context.Context, db, options any, fn func(staged any) (changed bool, err error)) error
 	// Records calls fn with the records of a machine from a number on, until it returns false. Those that cannot be read are left out. The payload is lent.
 	Records func(ctx context.Context, db any, kind, id string, from uint64, fn func(seq uint64, e *record.Envelope) bool) error
 )

@@ -66,7 +66,7 @@ func (w *world) command(stdin []byte, subcommand string) []byte {
 	return stdout.Bytes()
 }
 
-var positionField = regexp.MustCompile(`,"pos":\d+`)
+var positionField = regexp.MustCompile(`,"(pos|export_first|export_lines)":\w+`)
 
 // sameExport compares the lines of two exports that describe games. An import assigns new
 // positions, and hidden IDs are exported in no particular order.

@@ -1,0 +1,109 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+
+	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/claim"
+	"github.com/liap-tui/savepoint/internal/erasure"
+)
+
+func init() {
+	carry.Stage = func(ctx context.Context, db, options any, fn func(any) (bool, error)) error {
+		return db.(*DB).stage(ctx, *options.(*Options), fn)
+	}
+}
+
+// stage implements [carry.Stage].
+//
+//  1. db keeps its file locked throughout, so no write by another process can be lost.
+//  2. The copy is in a temporary directory beside the file. If the process is killed, the next
+//     import or backup there removes it.
+//  3. The copy is closed, and therefore durable, before one rename puts it in place of the file.
+func (db *DB) stage(ctx context.Context, o Options, fn func(staged any) (changed bool, err error)) error {
+	path, err := filepath.EvalSymlinks(db.path)
+	if err != nil {
+		return err
+	}
+	dir, err := atomicfile.NewTempDir(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Remove() // a directory that stays is removed later, like that of a killed process
+	temp := filepath.Join(dir.Path, filepath.Base(path))
+
+	changed := false
+	staged, err := db.openCopy(ctx, temp, o)
+	if err == nil {
+		changed, err = fn(staged)
+		err = errors.Join(err, staged.Shutdown(context.WithoutCancel(ctx)))
+	}
+	if err != nil {
+		if size, _ := db.eng.Size(context.Background()); db.report.Created && size.Machines == 0 {
+			_ = db.closeWith(func() error { return os.Remove(path) }) // an empty file does no harm
+		}
+		return err
+	}
+	if !changed {
+		return nil
+	}
+	info, err := os.Stat(path)
+	if err == nil {
+		err = os.Chmod(temp, info.Mode().Perm())
+	}
+	if err == nil {
+		err = db.closeWith(func() error { return os.Rename(temp, path) })
+	}
+	if err != nil {
+		return fmt.Errorf("replace %s by its changed copy: %w", path, err)
+	}
+	return atomicfile.SyncDir(filepath.Dir(path))
+}
+
+// openCopy copies the database to path and opens the copy. Unlike other copies it owns the same
+// keys, archive segments and mirrored snapshots as db, whose place it is going to take.
+func (db *DB) openCopy(ctx context.Context, path string, o Options) (*DB, error) {
+	if _, err := db.BackupFile(ctx, path); err != nil {
+		return nil, err
+	}
+	o.Admin = false
+	staged, err := Open(path, &o)
+	if err != nil || db.claim.Place.Path == "" {
+		return staged, err
+	}
+	file := claim.PlaceOf(path)
+	staged.claim = db.claim
+	staged.claim.Place.Number, staged.claim.Place.Born = file.Number, file.Born
+	if staged.erasure != nil {
+		staged.erasure.Belong(erasure.Owner{Tag: db.claim.Tag, Refuses: staged.mayBelongToOthers})
+	}
+	note, err := staged.claim.Bytes()
+	if err == nil {
+		err = staged.setNote(ctx, noteClaim, note)
+	}
+	if err != nil {
+		return nil, errors.Join(err, staged.Close())
+	}
+	return staged, nil
+}
+
+// closeWith calls discard, which replaces or removes the database's file, and closes the database.
+func (db *DB) closeWith(discard func() error) error {
+	if runtime.GOOS == "windows" { // discard fails there while any process has the file open
+		if err := db.Close(); err != nil {
+			return err
+		}
+		return discard()
+	}
+	if err := db.Pause(context.Background(), discard); err != nil {
+		return err
+	}
+	_ = db.Close() // it may report that the file is gone
+	return nil
+}
