@@ -297,6 +297,9 @@ func (r *logPages) begin(ctx context.Context) error {
 		r.damage = &CorruptError{Kind: r.kind.name, ID: r.id, Part: "head", Seq: head.Seq, Why: err}
 		r.head.Base = engine.All // no record is known to be missing
 	}
+	if r.damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
+		r.want.After = max(r.want.After, r.head.Base)
+	}
 	r.low = max(r.want.After, r.head.Base)
 	r.next = r.want.After + 1
 	if r.want.Newest {

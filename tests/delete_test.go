@@ -258,3 +258,28 @@ func TestMachine_Delete_Killed(t *testing.T) {
 	}
 	t.Log(closed, "closed rooms were seen")
 }
+
+// A Save after a Delete is judged as the first write of a new machine is.
+func TestDelete_SaveStartsFromNew(t *testing.T) {
+	ctx, kind := t.Context(), hoardKind()
+	kind.Legal = map[string][]string{"open": {}, "over": {}}
+	path := newPath(t)
+	withKind(t, path, savepoint.Options{}, hoardKind(), func(s hoards) {
+		for _, id := range []string{"a", "b", "c"} {
+			must(t)(s.Append(ctx, id, dug{N: hoardFull}))
+		}
+	})
+	withKind(t, path, savepoint.Options{}, kind, func(s hoards) {
+		must(t)(s.Delete(ctx, "a"))
+		must(t)(s.Save(ctx, "a", hoard{Gold: 1}))
+		must(t)(s.Update(ctx, "b", func(m *savepoint.Machine[hoard]) error {
+			require.NoError(t, m.Delete())
+			return m.Save(hoard{Gold: 1})
+		}))
+		must(t)(s.Delete(ctx, "c"))
+		_, err := s.Save(ctx, "c", hoard{Gold: hoardFull})
+		says(t, err, savepoint.ErrIllegal, `"open" to "over"`)
+		_, err = s.Load(ctx, "c")
+		require.ErrorIs(t, err, savepoint.ErrDeleted)
+	})
+}

@@ -146,3 +146,20 @@ func TestStore_Keys_LateRetryAfterDelete(t *testing.T) {
 		assert.Equal(t, "x by ", load(t, s, "g").Value.Note)
 	})
 }
+
+// A write that repeats the key of a DB.Update gets the head of its own machine.
+func TestKey_RepeatedAfterUpdateOfSeveral(t *testing.T) {
+	ctx, s := t.Context(), openKind(t, savepoint.Memory, savepoint.Options{}, hoardKind())
+	require.NoError(t, s.DB().Update(ctx, func(tx *savepoint.Tx) error {
+		in := succeeds[*savepoint.Machine[hoard]](t)
+		require.NoError(t, in(s.In(tx, "a")).Append(dug{N: 1}))
+		return in(s.In(tx, "b")).Append(dug{N: 1}, dug{N: hoardFull})
+	}, savepoint.Key("k")))
+	for _, id := range []string{"a", "b"} {
+		want := loadState(t, s, id).Head
+		want.Repeated = true
+		got, err := s.Update(ctx, id, func(*savepoint.Machine[hoard]) error { return nil }, savepoint.Key("k"))
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
+	}
+}

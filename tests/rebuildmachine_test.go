@@ -153,3 +153,26 @@ func TestStore_DeleteSnapshot_IsNotUndone(t *testing.T) {
 	_, s = reopen(t, path, k, nil)
 	assert.EqualValues(t, 150, sum())
 }
+
+// A snapshot that replaces another one of the same record keeps its tags and its revision.
+func TestRebuild_KeepsTagsAndRevision(t *testing.T) {
+	ctx := t.Context()
+	for name, compacted := range map[string]bool{"with records": false, "at the base": true} {
+		t.Run(name, func(t *testing.T) {
+			s := openKind(t, newPath(t), savepoint.Options{Strategy: savepoint.Versioned}, hoardKind())
+			must(t)(s.Save(ctx, "a", hoard{Gold: 1}))
+			if compacted {
+				must(t)(s.Compact(ctx, "a", savepoint.Latest()))
+			}
+			must(t)(s.Snapshot(ctx, "a", savepoint.Tag("before the repair")))
+			must(t)(s.Rebuild(ctx, "a", savepoint.RebuildOptions{}))
+			tagged := 0
+			for _, err := range s.Snapshots(ctx, "a", savepoint.SnapshotRange{Tag: "before the repair"}) {
+				require.NoError(t, err)
+				tagged++
+			}
+			assert.Equal(t, 1, tagged)
+			must(t)(s.At(ctx, "a", savepoint.AtRevision(1)))
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/long"
 
@@ -160,4 +161,47 @@ func TestRecover_IfSeq(t *testing.T) {
 	slices.Sort(want)
 	slices.Sort(st.Value.Moves)
 	assert.Equal(t, want, st.Value.Moves, "%d moves were taken back", undone)
+}
+
+// Under SnapshotOnly, RevertTo gives the same result whether or not the writes of Go are stored yet.
+func TestRevertTo_UnsavedWrites(t *testing.T) {
+	ctx, began := t.Context(), time.Unix(1_700_000_000, 0)
+	points := []savepoint.Point{savepoint.Latest(), savepoint.BeforeLast(), savepoint.BeforeUndo()}
+	for n := range 5 {
+		points = append(points, savepoint.AtSeq(uint64(n)), savepoint.AtTime(began.Add(time.Duration(n)*time.Second)))
+	}
+	// outcome reverts after stored writes of Append and queued writes of Go, one each second.
+	outcome := func(stored, queued int, flush bool, p savepoint.Point) (int, error) {
+		now := began
+		s := openKind(t, savepoint.Memory, savepoint.Options{Strategy: savepoint.SnapshotOnly, Now: func() time.Time { return now }}, hoardKind())
+		for i := range stored + queued {
+			if now = now.Add(time.Second); i < stored {
+				must(t)(s.Append(ctx, "a", dug{N: 1}))
+			} else {
+				s.Go(ctx, "a", dug{N: 1})
+			}
+		}
+		if flush {
+			require.NoError(t, s.DB().Flush(ctx))
+		}
+		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[hoard]) error {
+			require.NoError(t, m.Append(dug{N: 100}))
+			return m.RevertTo(p)
+		})
+		return loadState(t, s, "a").Value.Gold, err
+	}
+	for stored := range 2 {
+		for queued := 1; queued <= 2; queued++ {
+			for _, p := range points {
+				want, wantErr := outcome(stored, queued, true, p)
+				got, err := outcome(stored, queued, false, p)
+				assert.Equal(t, want, got, "%d stored, %d queued, %s", stored, queued, p)
+				if wantErr == nil {
+					assert.NoError(t, err, "%d stored, %d queued, %s", stored, queued, p)
+				} else {
+					assert.ErrorIs(t, err, savepoint.ErrNoPoint, "%d stored, %d queued, %s", stored, queued, p)
+				}
+			}
+		}
+	}
 }

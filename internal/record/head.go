@@ -35,21 +35,27 @@ type Head struct {
 func (h *Head) Follow(e *Envelope, size int) {
 	h.Updated, h.Phase, h.Version = e.Time, e.To, e.Version
 	h.Bytes += uint64(size)
-	switch e.Name {
-	case Deleted:
-		h.Deleted = true
-		h.Life++
-	case Replaced:
-		if h.Deleted && e.Reason == Restored && h.Life > 0 {
-			h.Life--
-		}
-		h.Deleted = false
-	}
+	h.FollowLife(e)
 	if e.Revision != 0 {
 		h.Revision, h.RevisionName = e.Revision, e.RevisionName
 	}
 	if e.Mark != 0 {
 		h.Mark = e.Mark
+	}
+}
+
+// FollowLife updates Deleted and Life for the next record. A deletion ends a life of the machine.
+// A recovery or a migration of a deleted machine continues that life, with its idempotency keys.
+func (h *Head) FollowLife(e *Envelope) {
+	switch e.Name {
+	case Deleted:
+		h.Deleted = true
+		h.Life++
+	case Replaced:
+		if h.Deleted && (e.Reason == Restored || e.Reason == Migrated) && h.Life > 0 {
+			h.Life--
+		}
+		h.Deleted = false
 	}
 }
 

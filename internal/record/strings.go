@@ -71,6 +71,13 @@ const (
 	ActorAdmin        = "admin"
 )
 
+// Causes of the records that migrations write, as formats for fmt.Sprintf. After a rollback with
+// Restore, CauseRestored and a seq follow CauseMigrated; undo reads that seq.
+const (
+	CauseMigrated = "from version %s to %s"
+	CauseRestored = ": restored from record "
+)
+
 // Names of notes.
 const (
 	NoteKinds   = "kinds"

@@ -63,6 +63,9 @@ var storedStrings = map[string]string{
 	"BecauseRecoverAll": "recover all",
 	"ActorAdmin":        "admin",
 
+	"CauseMigrated": "from version %s to %s",
+	"CauseRestored": ": restored from record ",
+
 	"NoteKinds":   "kinds",
 	"NoteKind":    "kind/",
 	"NoteFeed":    "feed/",

@@ -22,12 +22,13 @@ type Entry struct {
 	Version uint64
 	Taken   int64 // when, in microseconds since 1970
 	Pinned  bool
+	Saved   bool // see record.Snapshot
 	Tags    []string
 }
 
 // EntryOf returns the entry of a stored snapshot.
 func EntryOf(s *record.Snapshot) Entry {
-	return Entry{Seq: s.Seq, Version: s.Version, Taken: s.Time, Pinned: s.Pinned, Tags: s.Tags}
+	return Entry{Seq: s.Seq, Version: s.Version, Taken: s.Time, Pinned: s.Pinned, Saved: s.Saved, Tags: s.Tags}
 }
 
 // Find returns the place in All of the entry with this seq, and whether there is one.

@@ -1,0 +1,294 @@
+package savepoint
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// migrateBack records the state of a draft's machine as version To has it.
+func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, error) {
+	k, to := m.kind, m.opt.To
+	u := &upcaster{kind: k, id: d.m.id}
+	now, err := k.encode(d.value())
+	if err != nil {
+		return nil, err
+	}
+	if err := d.m.awaitQueued(ctx); err != nil { // Restore reads the engine
+		return nil, err
+	}
+	c := &MachineChange{ID: u.id, Seq: d.seq, From: k.version, To: to}
+	old, err := m.olderState(ctx, u, c, now)
+	if err != nil {
+		return c, err
+	}
+	if c.Deleted {
+		d.opt = newWriteOptions([]WriteOption{OriginSystem, Cause(fmt.Sprintf("back to version %s, which has no state of it", to)), By(m.opt.Actor), Because(m.opt.Reason)})
+		return c, removeCreated(d)
+	}
+	up, err := u.state(d.seq, old.version, old.state) // the live state is of this program's version
+	if err != nil {
+		return nil, err
+	}
+	st, err := k.decode(up)
+	if err != nil {
+		return nil, err
+	}
+	cause := fmt.Sprintf(record.CauseMigrated, k.version, to)
+	if m.opt.Restore {
+		cause += record.CauseRestored + strconv.FormatUint(c.Restored, 10)
+	}
+	own := newWriteOptions([]WriteOption{OriginSystem, Cause(cause), By(m.opt.Actor), Because(m.opt.Reason)})
+	d.opt, d.olderPhase = own, m.olderPhase(ctx, u, &old, st)
+	deleted := d.h.Deleted
+	env := d.envelope(replacedName)
+	env.Version, env.Reason, env.Payload = old.version, reasonMigrated, old.state
+	if err := d.addState(&env, st, up, false); err != nil {
+		return nil, err
+	}
+	if k.strategy != EventSourced {
+		d.stateSnapshot(old.version, old.state, reasonMigrated, nil)
+	}
+	if deleted { // The older state has brought it back to life.
+		if err := d.tombstone(old.version); err != nil {
+			return nil, err
+		}
+		if !k.strategy.keepsEvents() {
+			d.stateSnapshot(old.version, old.state, reasonMigrated, nil)
+		}
+	}
+	if !m.opt.Restore {
+		return nil, nil
+	}
+	return c, nil
+}
+
+// removeCreated deletes a machine that a newer version created. Where no records are kept, a
+// tagged snapshot keeps its state.
+func removeCreated(d *draft) error {
+	err := d.migrate()
+	if err == nil && !d.m.kind.strategy.keepsEvents() {
+		err = d.snapshot(record.SnapshotBeforeRollback, []string{record.TagRollback})
+	}
+	if err != nil {
+		return err
+	}
+	return d.remove()
+}
+
+// olderState returns a state of a machine as version To has it: Down of now, the newest
+// state, or, with Restore, what lastOfVersion returns. It notes in c which one that is, or
+// that there is none.
+func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange, now []byte) (p olderPoint, err error) {
+	if !m.opt.Restore {
+		p.version = m.opt.To.pack()
+		p.state, err = u.downcast(c.Seq, m.opt.To, now)
+		return p, err
+	}
+	if p, err = m.db.lastOfVersion(ctx, m.kind, u.id, m.opt.To.pack()); err != nil {
+		return p, err
+	}
+	c.Restored, c.TakenBack, c.Deleted = p.seq, p.later, p.state == nil
+	why := fmt.Errorf("version %s made them", m.kind.version)
+	if c.Deleted {
+		why = fmt.Errorf("no state of version %s is kept, so that the machine would be deleted", m.opt.To)
+	}
+	if (p.later > 0 || c.Deleted) && !m.opt.TakeBack {
+		err = &LossError{Kind: m.kind.name, ID: u.id, From: p.seq + 1, To: c.Seq, Records: p.later, Why: why}
+	}
+	return p, err
+}
+
+// tryBack does on a copy what migrateBack does.
+func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*MachineChange, error) {
+	k, to := m.kind, m.opt.To
+	now, err := k.encode(k.value(r.st))
+	if err != nil {
+		return nil, err
+	}
+	c := &MachineChange{ID: u.id, Seq: r.seq, From: k.version, To: to}
+	old, err := m.olderState(ctx, u, c, now)
+	if err != nil || c.Deleted {
+		return c, err
+	}
+	up, err := u.state(r.seq, old.version, old.state)
+	if err != nil {
+		return c, err
+	}
+	if m.opt.Restore { // what the players lose, in the form of this version
+		old.state = up
+	}
+	c.Differences = differences(now, old.state)
+	if !r.head.Deleted {
+		err = m.validate(u, r.seq, old.version, up)
+	}
+	return c, err
+}
+
+// checkOlderProgram returns an error if machines of newer versions are left, so that a
+// program of version To cannot register the kind.
+func (m *migrator) checkOlderProgram(ctx context.Context) error {
+	to := m.opt.To
+	counts, err := engine.Versions(ctx, m.db.eng, m.kind.number, to.pack())
+	if err != nil {
+		return err
+	}
+	left := int64(0)
+	for v, n := range counts {
+		if v > to.pack() {
+			left += n
+		}
+	}
+	if left > 0 {
+		return fmt.Errorf("%d machines are of a newer version than %s: a program of that version cannot register the kind; the report says why they are left", left, to)
+	}
+	return nil
+}
+
+// olderPoint is the newest state that a machine had under a version, or under an older one
+// that a program of this version can read.
+type olderPoint struct {
+	seq     uint64 // the state is right after this record
+	version uint64
+	phase   string // as that version names it
+	state   []byte // as it is stored; nil: there is none, or the machine was deleted then
+	later   int    // how many records changed the state since, those of migrations left out
+}
+
+// lastOfVersion returns the newest state that a machine had under a version or an older one:
+// the state after the last record that such a version wrote, or its newest snapshot.
+func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uint64) (p olderPoint, err error) {
+	log := db.logOf(k, id)
+	var damage error
+	var found, deleted bool // deleted: at that point
+	migrated := 0           // how many snapshots of migrations are after the one found
+	_, h, err := log.read(ctx, log.all().Backward(true), func(e *machinelog.Entry) error {
+		switch snap, env := e.Snapshot, e.Record; {
+		case found && e.IsSnapshot:
+		case found && e.Seq <= p.seq:
+			return engine.Stop
+		case e.Err != nil:
+			if damage = log.lost(e); !e.IsSnapshot {
+				p.later += int(e.Last - e.Seq + 1)
+			}
+		case e.IsSnapshot && snap.Version <= version:
+			found, deleted, p.seq, p.version, p.state = true, snap.Deleted, e.Seq, snap.Version, bytes.Clone(snap.State)
+			p.phase = snap.Phase
+		case e.IsSnapshot:
+			if snap.Reason == reasonMigrated {
+				migrated++
+			}
+		case env.Version <= version:
+			found, deleted, p.seq, p.version, p.state = true, env.Name == deletedName, e.Seq, env.Version, nil
+			p.phase = env.To
+			return engine.Stop
+		case env.Reason != reasonMigrated && env.Name != markedName && env.Name != deletedName:
+			p.later++
+		}
+		return nil
+	})
+	if err != nil {
+		return p, err
+	}
+	if !found && damage != nil { // it may be of that version
+		return p, damage
+	}
+	if found { // the first record after it was the migration's
+		migrated = max(1, migrated)
+	}
+	if h.Base > p.seq { // the records up to the base are not there to be counted
+		p.later += max(0, int(h.Base-p.seq)-migrated)
+	}
+	if deleted {
+		p.state = nil
+	} else if found && p.state == nil {
+		t, err := db.storedState(ctx, k, id, p.seq)
+		if err == nil && t.Version > version { // Up to 0.2.0, Rebuild left such a snapshot on an older record.
+			t, _, err = db.storedStateFrom(ctx, k, id, t.Seq-1, p.seq)
+		}
+		if err != nil {
+			return p, err
+		}
+		p.state = encodedStateTail(t)
+	}
+	return p, nil
+}
+
+// restoredSeq returns the record whose state a rollback with Restore has brought back, if env is
+// the record of such a rollback.
+func restoredSeq(env *record.Envelope) (seq uint64, ok bool) {
+	if env.Name != replacedName || env.Reason != reasonMigrated {
+		return 0, false
+	}
+	_, text, _ := strings.Cut(env.Cause, record.CauseRestored)
+	seq, err := strconv.ParseUint(text, 10, 64)
+	return seq, err == nil
+}
+
+// olderPhase returns what the older version calls the phase of the state up, which is about to be
+// rolled back. Only the older program knows for sure, so the result is the name that it last stored
+// for a state in the same phase, or "" if there is none. See [DB.correctPhases].
+func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint, up any) string {
+	if m.opt.Restore {
+		return old.phase
+	}
+	k := m.kind
+	last, err := m.db.lastOfVersion(ctx, k, u.id, old.version)
+	if err != nil || last.state == nil {
+		return ""
+	}
+	then := replay{kind: k, id: u.id}
+	if then.start(&record.Snapshot{Seq: last.seq, Version: last.version, State: last.state}) != nil {
+		return ""
+	}
+	before, err1 := k.phaseOf(k.value(then.st))
+	now, err2 := k.phaseOf(k.value(up))
+	if err1 != nil || err2 != nil || before != now {
+		return ""
+	}
+	return last.phase
+}
+
+// correctPhases stores the right phase in the heads that a newer version has rolled back, since it
+// may have stored its own name for the phase. Lists, counts, timers and retention read only heads.
+//
+// A rollback cannot compute the digest of the older state either, so only heads without that
+// digest are corrected, and the correction adds it.
+func (db *DB) correctPhases(ctx context.Context, k *kind) error {
+	var ids []string
+	if err := db.eng.Scan(ctx, k.keyOf(""), "", 0, func(key string, stored engine.Head) error {
+		var h record.Head
+		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil && !h.Deleted && headNeedsSum(k, stored.Seq, &h) {
+			_, id, _ := splitKey(key)
+			ids = append(ids, id)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	var first error
+	err := parallel.Do(ctx, migrateWorkers, len(ids), func(i int) (Head, error) {
+		return waitForWrite(ctx, func() *Ack { // Loading the machine computes its phase.
+			return db.write(ctx, request{k.at(ids[i]), opFlush, defaultWriteOptions}, func(d *draft) error {
+				if !d.m.exists() || !d.m.sumAtClose() {
+					return nil
+				}
+				return d.encodeState()
+			})
+		})
+	}, func(_ int, _ Head, err error) error {
+		if first == nil {
+			first = err
+		}
+		return db.writable()
+	})
+	return errors.Join(err, first)
+}

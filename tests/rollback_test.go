@@ -1,0 +1,245 @@
+package savepoint_test
+
+import (
+	"compress/gzip"
+	"io"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+)
+
+type (
+	hoards  = *savepoint.Store[hoard]
+	hoards2 = *savepoint.Store[hoard2]
+)
+
+var (
+	rollBack = savepoint.MigrateOptions{To: hoardOne}
+	takeBack = savepoint.MigrateOptions{To: hoardOne, Restore: true, TakeBack: true}
+)
+
+// underStrategies runs fn under each strategy, or under each that keeps events.
+func underStrategies(t *testing.T, snapshotOnly bool, fn func(t *testing.T, path string, o savepoint.Options)) {
+	all := []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}
+	if snapshotOnly {
+		all = append(all, savepoint.SnapshotOnly)
+	}
+	for _, strategy := range all {
+		t.Run(strategy.String(), func(t *testing.T) { fn(t, newPath(t), savepoint.Options{Strategy: strategy}) })
+	}
+}
+
+func migrateHoards(t *testing.T, s hoards2, o savepoint.MigrateOptions) {
+	t.Helper()
+	rep, err := s.Migrate(t.Context(), o)
+	require.NoError(t, err)
+	require.Empty(t, rep.Failed)
+}
+
+func idsInPhase[S any](t *testing.T, s *savepoint.Store[S], phase string) (ids []string) {
+	t.Helper()
+	for h, err := range s.List(t.Context(), savepoint.ListOptions{Phase: phase}) {
+		require.NoError(t, err)
+		ids = append(ids, h.ID)
+	}
+	return ids
+}
+
+func revertHoard[S any](t *testing.T, s *savepoint.Store[S], p savepoint.Point) error {
+	_, err := s.Update(t.Context(), "a", func(m *savepoint.Machine[S]) error { return m.RevertTo(p) })
+	return err
+}
+
+// A deleted machine stays deleted through migrations and rollbacks. It keeps its idempotency keys
+// for a recovery, and its ID can begin a new life.
+func TestMigrate_DeletedMachine(t *testing.T) {
+	ctx := t.Context()
+	underStrategies(t, true, func(t *testing.T, path string, o savepoint.Options) {
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			for _, id := range []string{"a", "b", "c", "d"} {
+				must(t)(s.Append(ctx, id, dug{N: 5}, savepoint.Key("payment")))
+				must(t)(s.Delete(ctx, id))
+			}
+		})
+		withKind(t, path, o, hoardKind2(), func(s hoards2) { migrateHoards(t, s, savepoint.MigrateOptions{}) })
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			_, err := s.Load(ctx, "a")
+			require.ErrorIs(t, err, savepoint.ErrDeleted)
+			must(t)(s.Recover(ctx, "a", savepoint.RecoverOptions{To: savepoint.AtSeq(1)}))
+			must(t)(s.Append(ctx, "a", dug2{N: 5}, savepoint.Key("payment")))
+			assert.Equal(t, 5, loadState(t, s, "a").Value.Coins, "the key is remembered")
+			must(t)(s.Append(ctx, "b", dug2{N: 7}, savepoint.Key("payment")))
+			assert.Equal(t, 7, loadState(t, s, "b").Value.Coins, "a new life has new keys")
+			migrateHoards(t, s, rollBack)
+		})
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			_, err := s.Load(ctx, "c")
+			require.ErrorIs(t, err, savepoint.ErrDeleted)
+			must(t)(s.Recover(ctx, "c", savepoint.RecoverOptions{To: savepoint.AtSeq(1)}))
+			must(t)(s.Append(ctx, "c", dug{N: 5}, savepoint.Key("payment")))
+			assert.Equal(t, 5, loadState(t, s, "c").Value.Gold)
+			must(t)(s.Append(ctx, "d", dug{N: 7}))
+			assert.Equal(t, 7, loadState(t, s, "d").Value.Gold)
+		})
+	})
+}
+
+// Maintenance that adds no record must leave a machine readable by the version that wrote it.
+func TestRollback_AfterMaintenance(t *testing.T) {
+	ctx := t.Context()
+	underStrategies(t, false, func(t *testing.T, path string, o savepoint.Options) {
+		withKind(t, path, o, hoardKind(), func(s hoards) { secretHoard(t, s, 3) })
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			must(t)(s.Rebuild(ctx, "a", savepoint.RebuildOptions{}))
+			must(t)(s.Compact(ctx, "a", savepoint.AtSeq(2)))
+			for info, err := range s.Snapshots(ctx, "a", savepoint.SnapshotRange{}) {
+				require.NoError(t, err)
+				assert.Equal(t, hoardOne, info.Version)
+			}
+			migrateHoards(t, s, rollBack)
+		})
+		withKind(t, path, o, hoardKind(), func(s hoards) { assert.Equal(t, 3, loadState(t, s, "a").Value.Gold) })
+	})
+}
+
+func TestRollback_UndoSkipsWhatWasTakenBack(t *testing.T) {
+	ctx := t.Context()
+	underStrategies(t, false, func(t *testing.T, path string, o savepoint.Options) {
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			for _, n := range []int{1, 2, 4} {
+				must(t)(s.Append(ctx, "a", dug{N: n}))
+			}
+			require.NoError(t, revertHoard(t, s, savepoint.BeforeLast()))
+		})
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			must(t)(s.Append(ctx, "a", dug2{N: 100}))
+			must(t)(s.Append(ctx, "a", dug2{N: 200}))
+			require.NoError(t, revertHoard(t, s, savepoint.BeforeLast()))
+			migrateHoards(t, s, takeBack)
+		})
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			at := succeeds[savepoint.State[hoard]](t)
+			assert.Equal(t, 1, at(s.At(ctx, "a", savepoint.BeforeLast())).Value.Gold)
+			assert.Equal(t, 7, at(s.At(ctx, "a", savepoint.BeforeUndo())).Value.Gold, "the older version's undo can be redone")
+		})
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			for _, want := range []int{1, 0} {
+				require.NoError(t, revertHoard(t, s, savepoint.BeforeLast()))
+				assert.Equal(t, want, loadState(t, s, "a").Value.Coins)
+			}
+		})
+	})
+}
+
+func TestRollback_RenamedPhases(t *testing.T) {
+	ctx := t.Context()
+	underStrategies(t, true, func(t *testing.T, path string, o savepoint.Options) {
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			must(t)(s.Append(ctx, "same", dug{N: 1}))
+			must(t)(s.Append(ctx, "moved", dug{N: 1}))
+		})
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			must(t)(s.Fork(ctx, "same", savepoint.Latest(), "fork"))
+			for info, err := range s.Snapshots(ctx, "fork", savepoint.SnapshotRange{}) {
+				require.NoError(t, err)
+				assert.Equal(t, "lobby", info.Phase)
+			}
+			must(t)(s.Append(ctx, "same", dug2{N: 1}))
+			must(t)(s.Append(ctx, "moved", dug2{N: hoardFull}))
+			must(t)(s.Append(ctx, "new", dug2{N: 1}))
+			migrateHoards(t, s, rollBack)
+			assert.Equal(t, []string{"same"}, idsInPhase(t, s, "open"), "the name that the older version stored is used again")
+		})
+		readOnly := o
+		readOnly.ReadOnly = true
+		withKind(t, path, readOnly, hoardKind(), func(s hoards) {
+			assert.Equal(t, "over", loadState(t, s, "moved").Phase)
+			assert.Equal(t, "over", succeeds[savepoint.State[hoard]](t)(s.At(ctx, "moved", savepoint.Latest())).Phase)
+		})
+		for range 2 {
+			withKind(t, path, o, hoardKind(), func(s hoards) {
+				assert.Equal(t, []string{"fork", "new", "same"}, idsInPhase(t, s, "open"))
+				assert.Equal(t, []string{"moved"}, idsInPhase(t, s, "over"))
+				kinds := succeeds[[]savepoint.KindInfo](t)(s.DB().Kinds(ctx))
+				assert.Equal(t, map[string]int64{"open": 3, "over": 1}, kinds[0].Phases)
+			})
+		}
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			if o.Strategy != savepoint.SnapshotOnly {
+				loadState(t, s, "new")
+				must(t)(s.Compact(ctx, "new", savepoint.Latest()))
+			}
+			must(t)(s.Append(ctx, "new", dug{N: 1}))
+		})
+	})
+}
+
+// The older version cannot read the records of the newer one, but its retention must still work.
+func TestRollback_Retention(t *testing.T) {
+	ctx := t.Context()
+	underStrategies(t, false, func(t *testing.T, path string, o savepoint.Options) {
+		withKind(t, path, o, hoardKind(), func(s hoards) { secretHoard(t, s, 2) })
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			for range 3 {
+				must(t)(s.Append(ctx, "a", dug2{N: 1}))
+				must(t)(s.Snapshot(ctx, "a"))
+			}
+			migrateHoards(t, s, rollBack)
+		})
+		o.Retention.MaxRecords = 3
+		for gold := 5; gold < 10; gold++ {
+			withKind(t, path, o, hoardKind(), func(s hoards) {
+				rep, err := s.DB().Retain(ctx)
+				require.NoError(t, err)
+				assert.Empty(t, rep.Failed)
+			})
+			withKind(t, path, o, hoardKind(), func(s hoards) {
+				assert.Equal(t, gold, loadState(t, s, "a").Value.Gold)
+				must(t)(s.Append(ctx, "a", dug{N: 1}))
+			})
+		}
+		withKind(t, path, o, hoardKind(), func(s hoards) { assert.Equal(t, 4, recordsOf(t, s, "a")) })
+	})
+}
+
+// Release 0.2.0 wrote these files with the hoard game, and could not use them properly itself.
+func TestRollback_FilesOfRelease020(t *testing.T) {
+	ctx := t.Context()
+	unpacked := func(t *testing.T, name string) string {
+		f, err := os.Open("testdata/compat/v0.2.0-" + name + ".db.gz")
+		require.NoError(t, err)
+		defer f.Close()
+		path := newPath(t)
+		b := succeeds[[]byte](t)(io.ReadAll(succeeds[*gzip.Reader](t)(gzip.NewReader(f))))
+		require.NoError(t, os.WriteFile(path, b, 0o600))
+		return path
+	}
+	// Under SnapshotOnly, version 1 appended 5 gold to "a" and deleted it. Version 2 ran Migrate.
+	t.Run("deleted", func(t *testing.T) {
+		withKind(t, unpacked(t, "deleted"), savepoint.Options{Strategy: savepoint.SnapshotOnly}, hoardKind2(), func(s hoards2) {
+			_, err := s.Load(ctx, "a")
+			require.ErrorIs(t, err, savepoint.ErrDeleted)
+			must(t)(s.Append(ctx, "a", dug2{N: 1}))
+			assert.Equal(t, 1, loadState(t, s, "a").Value.Coins)
+		})
+	})
+	// Version 1 appended 1 and 2 gold to "a" and to "rebuilt". Version 2 ran Rebuild on "rebuilt",
+	// appended 100 to "a", and rolled back with Restore and TakeBack.
+	t.Run("rollback", func(t *testing.T) {
+		path, o := unpacked(t, "rollback"), savepoint.Options{}
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			assert.Equal(t, []string{"a", "rebuilt"}, idsInPhase(t, s, "open"))
+			assert.Equal(t, 3, loadState(t, s, "rebuilt").Value.Gold)
+			assert.Equal(t, 1, succeeds[savepoint.State[hoard]](t)(s.At(ctx, "a", savepoint.BeforeLast())).Value.Gold)
+		})
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			must(t)(s.Append(ctx, "rebuilt", dug2{N: 100}))
+			migrateHoards(t, s, takeBack)
+		})
+		withKind(t, path, o, hoardKind(), func(s hoards) { assert.Equal(t, 3, loadState(t, s, "rebuilt").Value.Gold) })
+	})
+}

@@ -1,0 +1,35 @@
+package savepoint_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/liap-tui/savepoint"
+)
+
+func TestStrategy_ChangedBetweenOpenings(t *testing.T) {
+	ctx, path := t.Context(), newPath(t)
+	under := func(strategy savepoint.Strategy, fn func(hoards)) {
+		withKind(t, path, savepoint.Options{Strategy: strategy}, hoardKind(), fn)
+	}
+	goldNow := func(s hoards) int {
+		return succeeds[savepoint.State[hoard]](t)(s.At(ctx, "a", savepoint.AtTime(time.Now()))).Value.Gold
+	}
+	under(savepoint.EventSourced, func(s hoards) { must(t)(s.Append(ctx, "a", dug{N: 1})) })
+	under(savepoint.SnapshotOnly, func(s hoards) {
+		assert.Equal(t, 1, goldNow(s), "the records count until the first snapshot")
+		must(t)(s.Append(ctx, "a", dug{N: 2}))
+	})
+	under(savepoint.Hybrid, func(s hoards) {
+		assert.Equal(t, 3, goldNow(s))
+		assert.Zero(t, recordsOf(t, s, "a"), "record 1 is before the base")
+		must(t)(s.Append(ctx, "a", dug{N: 4}))
+		assert.Equal(t, 1, recordsOf(t, s, "a"))
+		for rec, err := range s.Events(ctx, "a", savepoint.EventRange{Newest: true}) {
+			assert.NoError(t, err)
+			assert.EqualValues(t, 3, rec.Seq)
+		}
+	})
+}
