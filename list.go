@@ -33,9 +33,10 @@ type ListOptions struct {
 }
 
 // List returns the heads of the kind's machines, ordered by the bytes of their ids (unless they are hidden, see Options.HideIDs),
-// as they are on disk: queued writes are not seen, and those that have returned are. A machine whose head is damaged
-// yields a *CorruptError and a Head with only Kind and ID, whatever is asked for, and the list continues after
-// it; any other error ends the list.
+// as they are on disk: queued writes are not seen, and those that have returned are. A machine whose head cannot be read
+// yields an error and a Head with only Kind and ID, whatever is asked for, and the list continues
+// after it. That error is a *CorruptError, or matches ErrNewer or keystore.ErrNoKey. An error that
+// ends the list comes with the zero Head.
 //
 // The first List with a Label, a Phase, Since or Until reads the heads of all machines of the kind: of a million in about 2 seconds. From then on
 // an index in memory finds those that match, however few they are. It takes 100 to 200 bytes for each machine and some processor time at each write; a
@@ -323,7 +324,7 @@ func (db *DB) labelsOf(ctx context.Context, k *kind, id string) (labels []string
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return nil, nil
-	case errors.Is(err, ErrQuarantined), errors.Is(err, ErrProgram), errors.Is(err, keystore.ErrNoKey):
+	case errors.Is(err, ErrQuarantined), isProgramError(err), errors.Is(err, keystore.ErrNoKey):
 		fails, err = err, nil
 	}
 	if fails != nil {

@@ -109,6 +109,12 @@ func rebuildable(err error) bool {
 	return damaged(err) || errors.As(err, &p)
 }
 
+// unreadable reports whether err means that one machine cannot be read, although the database
+// works. A pass over all machines continues after such an error.
+func unreadable(err error) bool {
+	return damaged(err) || isProgramError(err) || errors.Is(err, ErrQuarantined) || errors.Is(err, keystore.ErrNoKey)
+}
+
 // damaged reports whether err says that stored bytes are damaged or missing.
 func damaged(err error) bool {
 	var c *CorruptError

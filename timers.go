@@ -26,6 +26,9 @@ import (
 // new state. Each event is appended once, whenever the process is killed, because Timer is asked again while the machine is
 // locked. A timer may be some milliseconds late, and never early by [Options.Now]. If that clock jumps ahead by more than a minute, as that of a computer which has slept, nothing fires for a minute.
 //
+// A machine that cannot be read, for example because its key is missing, stops no other timer.
+// It is tried again as a refused event is.
+//
 // An event that is refused is tried again after a minute, then after growing pauses of up to an hour, and once the next write to its machine has made the timer due again. The log and
 // [Hooks].Refused have the reason. While the store is away or full all timers wait for it.
 //
@@ -172,7 +175,7 @@ func (r *timerRun) readAll(ctx context.Context) error {
 			ids, more = ids[:0], false
 			next := after
 			for h, err := range r.db.List(ctx, r.kind.name, ListOptions{After: after, Limit: timersPage}) {
-				if err != nil && !damaged(err) {
+				if err != nil && h.ID == "" { // An error with an ID is about that machine only.
 					return err
 				}
 				if next, more = h.ID, true; err != nil || h.Upcast || !r.kind.final[h.Phase] { // a migration may rename phases

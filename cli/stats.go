@@ -83,6 +83,9 @@ func analyze(ctx context.Context, d *database, machine string, o analysis.Option
 					return nil
 				}
 				for r, err := range recordsOf(ctx, d, h, read) {
+					if errors.Is(err, savepoint.ErrNotFound) { // The server has purged it since it was listed.
+						break
+					}
 					if !yield(r, err) {
 						return engine.Stop
 					}

@@ -101,6 +101,10 @@ func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) ite
 			return errors.Is(err, savepoint.ErrNotFound) || yield(rec, err) // purged meanwhile
 		}
 		for head, err := range h.db.List(ctx, c.Kind, savepoint.ListOptions{Deleted: true, Since: since}) {
+			if err != nil && head.ID != "" { // One unreadable machine does not end the count.
+				c.Lost++
+				continue
+			}
 			if err != nil {
 				if !pass(savepoint.AnyRecord{}, err) {
 					return

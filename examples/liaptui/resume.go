@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
@@ -27,7 +26,7 @@ func seat(ctx context.Context, c *config, store *savepoint.Store[game.Game]) ([]
 	}
 	f := &found{}
 	for head, err := range store.List(ctx, savepoint.ListOptions{Deleted: true}) {
-		if err != nil && !(errors.Is(err, savepoint.ErrCorrupt) && head.ID != "") {
+		if err != nil && head.ID == "" {
 			return nil, nil, err
 		}
 		number, n, ok := parseID(head.ID)
