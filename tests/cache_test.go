@@ -453,3 +453,24 @@ func heapInUse() int64 {
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
 }
+
+// Machines with queued writes cannot be evicted. They leave once the writes are durable, even if
+// no further call is made.
+func TestCache_ShrinksAfterBurst(t *testing.T) {
+	const limit = 1 << 20
+	for name, o := range map[string]savepoint.CacheOptions{"bytes": {Bytes: limit}, "machines": {Machines: 10}, "off": {Off: true}} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, ctx context.Context) {
+				s := openKind(t, savepoint.Memory, savepoint.Options{Cache: o, Strategy: savepoint.SnapshotOnly}, hoardKind())
+				for i := range 400 {
+					s.Go(ctx, fmt.Sprint(i), dug{Name: strings.Repeat("x", 4000)})
+				}
+				time.Sleep(time.Minute)
+				require.Greater(t, cacheOf(s.DB()).Bytes, int64(limit), "unsaved machines stay")
+				require.NoError(t, s.DB().Flush(ctx))
+				time.Sleep(2 * time.Second)
+				assert.LessOrEqual(t, cacheOf(s.DB()).Bytes, int64(limit))
+			})
+		})
+	}
+}
