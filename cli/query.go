@@ -23,6 +23,7 @@ is printed if it matches all flags. With -json the array has the records.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&q.Kind, "kind", "", "of machines of this `kind`")
 			f.StringVar(&q.Name, "event", "", "with this `event`")
+			f.StringVar(&q.Action, "action", "", "transitions of a document kind with this `action`")
 			f.StringVar(&q.Actor, "actor", "", "made by this `actor`")
 			f.StringVar(&q.From, "from", "", "that begin in this `phase`")
 			f.StringVar(&q.To, "to", "", "that end in this `phase`")

@@ -49,7 +49,8 @@ func (t Transition) Check(d *savepoint.Doc, _ savepoint.Meta) error {
 	return nil
 }
 
-// Label returns the Action, by which package analysis counts transitions.
+// Label returns the Action, by which savepoint.Query finds transitions and package analysis counts
+// them.
 func (t Transition) Label() string { return t.Action }
 
 // Apply sets the phase and merges the update.
