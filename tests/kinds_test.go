@@ -67,7 +67,7 @@ func TestDB_Kinds_NotRegistered(t *testing.T) {
 		})
 		assert.Contains(t, log.String(), "kind=table machines=1")
 		assert.NotContains(t, log.String(), "kind=tabel")
-		assert.Contains(t, log.String(), "new=tabel others=[table]", "it is told at once, too")
+		assert.Contains(t, log.String(), "new=tabel others=[table]", "it is logged a few seconds after Register, too")
 	})
 }
 
@@ -246,4 +246,16 @@ func TestKind_FormerNames_Refused(t *testing.T) {
 	_, err = savepoint.Register(db, lobby)
 	says(t, err, nil, "FormerNames", "control character")
 	assert.Equal(t, uint64(2), load(t, s, "g").Seq)
+}
+
+// A kind without machines has no note in the database, so it is new at every start. That is no
+// reason for a warning if the other kinds are registered after it.
+func TestRegister_EmptyKindFirst(t *testing.T) {
+	path := newPath(t)
+	withKind(t, path, savepoint.Options{}, hoardKind(), func(s hoards) { secretHoard(t, s, 1) })
+	var log bytes.Buffer
+	withKind(t, path, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, tableKind(), func(s *savepoint.Store[table]) {
+		must(t)(savepoint.Register(s.DB(), hoardKind()))
+	})
+	assert.NotContains(t, log.String(), "mistyped")
 }
