@@ -242,7 +242,7 @@ func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint,
 	}
 	k := m.kind
 	last, err := m.db.lastOfVersion(ctx, k, u.id, old.version)
-	if err != nil || last.state == nil {
+	if err != nil || last.state == nil || last.version != old.version {
 		return ""
 	}
 	then := replay{kind: k, id: u.id}

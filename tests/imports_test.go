@@ -100,7 +100,7 @@ var rules = []rule{
 // package under test, the switch of the long tests and testify.
 var testRules = []rule{
 	{"*.go", rootTestsMay},
-	{"tests", list(rootTestsMay, bbolt, root+"/cli", root+"/inspect")},
+	{"tests", list(rootTestsMay, bbolt, root+"/analysis", root+"/cli", root+"/inspect")},
 	{"api", []string{root, root + "/*"}},
 	{"examples/*", []string{root + "/savepointtest", root + "/document"}},
 	{"admin", []string{root + "/engine/memory"}},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/memory"
 )
 
 // TestSnapshot_ByEvents_KeepPrunes takes a snapshot every five events and by hand: the newest ones, the base and those with a
@@ -401,4 +402,26 @@ func TestSnapshot_Spread(t *testing.T) {
 			assert.Equal(t, append(c.older, newest...), kept)
 		})
 	}
+}
+
+// The index of snapshots is read from the engine, and must not miss one that is still queued.
+func TestSnapshot_DeleteOneThatIsQueued(t *testing.T) {
+	bubble(t, func(t *testing.T, ctx context.Context) {
+		e := &slowCommits{Engine: &lasting{Engine: memory.New()}}
+		withKind(t, "kept", savepoint.Options{Engine: e}, hoardKind(), func(s hoards) { secretHoard(t, s, 1) })
+		withKind(t, "kept", savepoint.Options{Engine: e}, hoardKind2(), func(s hoards2) {
+			s.Go(ctx, "a", dug2{N: 1}) // It migrates the machine, with a snapshot of record 2.
+			found, err := s.DeleteSnapshot(ctx, "a", 2)
+			require.NoError(t, err)
+			assert.True(t, found)
+		})
+	})
+}
+
+// slowCommits is an engine whose commits take a second.
+type slowCommits struct{ engine.Engine }
+
+func (e *slowCommits) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+	time.Sleep(time.Second)
+	return e.Engine.Commit(ctx, steps, out)
 }
