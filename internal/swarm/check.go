@@ -161,7 +161,7 @@ func (w *world) unreadable(n name, seq uint64, err error) bool {
 func (w *world) checkTime(n name, t int64) {
 	m, p := w.Model[n], sp.AtTime(time.UnixMicro(t))
 	seq, found := m.seqAtTime(t)
-	if found && seq >= m.Base && (seq == m.seq() || !w.snapshotOnly(n)) {
+	if found && seq >= m.Base && (seq == m.seq() || w.hasLog(n)) {
 		w.checkPoint("AtTime", n, p, seq)
 		return
 	}
@@ -170,7 +170,7 @@ func (w *world) checkTime(n name, t int64) {
 	case found && err == nil:
 		w.sameState("AtTime", n, seq, st)
 	case found && w.unreadable(n, seq, err):
-	case !found || w.snapshotOnly(n) || beforeCreation && !errors.Is(err, sp.ErrCompacted):
+	case !found || !w.hasLog(n) || beforeCreation && !errors.Is(err, sp.ErrCompacted):
 		w.expect("AtTime without a state", sp.ErrNoPoint, err)
 	default:
 		w.expect("AtTime before the base", sp.ErrCompacted, err)
@@ -179,7 +179,7 @@ func (w *world) checkTime(n name, t int64) {
 
 func (w *world) checkEvents(n name, r sp.EventRange) {
 	m := w.Model[n]
-	if m == nil || w.snapshotOnly(n) && m.Base == m.seq() {
+	if m == nil || !w.hasLog(n) {
 		want, got := sp.ErrUnsupported, error(nil)
 		if m == nil {
 			want = sp.ErrNotFound
@@ -300,6 +300,9 @@ func (w *world) sameMeta(what string, n name, meta *sp.Meta) {
 	}
 	if r.Saved {
 		want.Revision = r.Revision
+	}
+	if got.Phase == w.phase(r.NamedBy, r.State.Core.Stage) {
+		want.Phase = got.Phase
 	}
 	if got.Name != "_replaced" {
 		got.Reason = ""

@@ -74,7 +74,7 @@ func (d *draft) add(name, reason string) *record {
 	p := d.last()
 	d.Records = append(d.Records, record{
 		Name: name, Reason: reason, Actor: d.actor, Key: d.key,
-		Version: d.w.Version, Time: d.w.Clock, Tick: d.w.Tick,
+		Version: d.w.Version, NamedBy: d.w.Version, Time: d.w.Clock, Tick: d.w.Tick,
 		State: p.State, Deleted: p.Deleted && name != "_replaced", Life: p.Life,
 		Revision: p.Revision, Mark: p.Mark, Undo: p.Undo, Redo: p.Redo,
 	})

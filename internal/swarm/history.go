@@ -8,6 +8,12 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+// hasLog reports whether the records of a game can be read. Under SnapshotOnly, that is the case
+// only while the game has not been written to since another strategy stored them.
+func (w *world) hasLog(n name) bool {
+	return !w.snapshotOnly(n) || w.Model[n].Base < w.Model[n].seq()
+}
+
 // reach returns the error of reading a game at a seq.
 //
 // Before the base of the log, that depends on which untagged snapshots are still kept, which the

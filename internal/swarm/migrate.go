@@ -7,7 +7,8 @@ import (
 	sp "github.com/liap-tui/savepoint"
 )
 
-// convert adds the records with which Migrate brings a game to a version.
+// convert adds the records with which Migrate brings a game to a version. The program does not
+// have the Phase function of an older version, so the records may have its own name for the phase.
 func (d *draft) convert(version int) {
 	old := *d.last()
 	r := d.add("_replaced", "migrated")
@@ -49,7 +50,8 @@ func (d *draft) takeBack(version int) {
 			break
 		}
 		r := d.add("_replaced", "migrated")
-		r.Version, r.State, r.Undo, r.Redo = old.Version, old.State, old.Undo, old.Redo
+		r.Version, r.NamedBy = old.Version, old.NamedBy
+		r.State, r.Undo, r.Redo = old.State, old.Undo, old.Redo
 		return
 	}
 	d.w.must("the model", d.delete())

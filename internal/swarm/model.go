@@ -61,6 +61,7 @@ type record struct {
 	Reason  string // of a "_replaced" record
 	Move    move
 	Version int
+	NamedBy int   // the version whose phase names it may have; see draft.convert
 	Time    int64 // in Unix microseconds
 	Tick    int   // see handover.Tick
 	Actor   string

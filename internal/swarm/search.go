@@ -27,15 +27,36 @@ func (w *world) checkLists() {
 				w.use("labels")
 			}
 		}
-		for _, phase := range []string{"open", "lobby", "play", "match", "over"} {
-			w.checkList("by phase", k, sp.ListOptions{Phase: phase}, func(r *record) bool {
-				return w.phase(r.Version, r.State.Core.Stage) == phase
-			})
-		}
+		w.checkPhases(k)
 		since := w.Clock - w.rng.Int64N(30)
 		w.checkList("by time", k, sp.ListOptions{Since: time.UnixMicro(since)}, func(r *record) bool {
 			return r.Time >= since
 		})
+	}
+}
+
+// checkPhases checks that each live game of a kind is listed under exactly one phase: the one that
+// the version of its latest record has for it.
+func (w *world) checkPhases(k int) {
+	listed := map[name][]string{}
+	for _, phase := range []string{"open", "lobby", "play", "match", "over"} {
+		for h, err := range w.stores[k].List(ctx, sp.ListOptions{Phase: phase}) {
+			w.must("List", err)
+			listed[name{k, h.ID}] = append(listed[name{k, h.ID}], phase)
+		}
+	}
+	for _, id := range ids {
+		n, want := name{k, id}, []string(nil)
+		if m := w.Model[n]; m.missing() == nil {
+			r := m.last()
+			want = []string{w.phase(r.Version, r.State.Core.Stage)}
+			// Only a program of that version can correct the name that a rollback has stored.
+			stored := []string{w.phase(r.NamedBy, r.State.Core.Stage)}
+			if r.Version != w.Version && slices.Equal(stored, listed[n]) {
+				continue
+			}
+		}
+		w.same("List by phase", n, want, listed[n])
 	}
 }
 
