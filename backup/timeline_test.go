@@ -524,3 +524,23 @@ func TestPrune_KeepsWhatTheFileLacks(t *testing.T) {
 		})
 	}
 }
+
+// TestRestore_UnreachableAtStart asks for a time at which a new generation could not be stored yet.
+// The previous generation's last state is no answer.
+func TestRestore_UnreachableAtStart(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, -1)
+	s.start()
+	s.say("a", 1)
+	s.stop()
+	reachable := make(chan struct{})
+	s.target.SetFault(func(_ int, _, _ string, b []byte) ([]byte, error) { <-reachable; return b, nil })
+	s.Store = openChats(t, s.path, s.opt)
+	between := s.say("a", 1)
+	s.say("a", 1)
+	close(reachable)
+	s.stop()
+	_, err := backup.Prune(t.Context(), s.target, 3, time.Hour)
+	require.NoError(t, err)
+	s.requireFails(backup.Moment{Time: between.time})
+}
