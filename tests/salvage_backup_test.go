@@ -122,6 +122,7 @@ func TestSalvage_BackupsContinue(t *testing.T) {
 			rep := salvageInPlace(t, path, &test.salvage)
 			assert.Equal(t, name == "records lost", rep.Lost > 0)
 
+			o.Backup.Every = 10 * time.Millisecond
 			db, s = backedUp(t, path, k, o)
 			write(t, s, "b", 1, 1)
 			for _, kept := range []string{daily + ".kept", ""} {
@@ -129,6 +130,7 @@ func TestSalvage_BackupsContinue(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, kept, report.Kept)
 			}
+			require.Eventually(t, func() bool { return db.Stats().Continuous.Copies > 2 }, time.Minute, time.Millisecond)
 			require.NoError(t, db.Close())
 			holds(t, daily+".kept", o, 20)
 
