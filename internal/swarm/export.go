@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/backup"
@@ -25,7 +26,11 @@ func (w *world) opExport(name) {
 		w.log("import again")
 		w.command(exported, "import")
 	}
-	if w.chance(2) {
+	// A SnapshotOnly kind imports the records that another strategy has left as states.
+	converts := slices.ContainsFunc(w.Model.names(), func(n name) bool {
+		return w.snapshotOnly(n) && w.Model[n].Leftover > 0
+	})
+	if w.chance(2) && !converts {
 		w.log("export again")
 		w.sameExport(exported, w.command(nil, "export"))
 	}
@@ -66,7 +71,10 @@ func (w *world) command(stdin []byte, subcommand string) []byte {
 	return stdout.Bytes()
 }
 
-var positionField = regexp.MustCompile(`,"(pos|export_first|export_lines)":\w+`)
+var (
+	positionField     = regexp.MustCompile(`,"pos":\d+`)
+	migrationSnapshot = regexp.MustCompile(`"event":"_snapshot".*"reason":"migrated"`)
+)
 
 // sameExport compares the lines of two exports that describe games. An import assigns new
 // positions, and hidden IDs are exported in no particular order.
@@ -81,7 +89,8 @@ func (w *world) sameExport(first, second []byte) {
 	}
 	var differences []string
 	for line, n := range count {
-		if n != 0 {
+		// An import stores the snapshots of a migration again, even if they had been deleted.
+		if n > 0 || n < 0 && !migrationSnapshot.MatchString(line) {
 			differences = append(differences, fmt.Sprintf("%+d %.600s", -n, line))
 		}
 	}

@@ -51,7 +51,8 @@ func (w *world) snapshots(n name) (all []sp.SnapshotInfo) {
 		all = append(all, info)
 	}
 	if len(all) == 0 {
-		w.fail("Snapshots: there is no base", "%v", n)
+		_, err := w.stores[n.Kind].load(n.ID)
+		w.fail("Snapshots: there are none", "%v; the error of Load is %v", n, err)
 	}
 	return all
 }
