@@ -32,7 +32,7 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 	}
 	if c.Deleted {
 		d.opt = newWriteOptions([]WriteOption{OriginSystem, Cause(fmt.Sprintf("back to version %s, which has no state of it", to)), By(m.opt.Actor), Because(m.opt.Reason)})
-		return c, removeCreated(d)
+		return c, removeCreated(ctx, d)
 	}
 	up, err := u.state(d.seq, old.version, old.state) // the live state is of this program's version
 	if err != nil {
@@ -73,10 +73,10 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 
 // removeCreated deletes a machine that a newer version created. Where no records are kept, a
 // tagged snapshot keeps its state.
-func removeCreated(d *draft) error {
+func removeCreated(ctx context.Context, d *draft) error {
 	err := d.migrate()
 	if err == nil && !d.m.kind.strategy.keepsEvents() {
-		err = d.snapshot(record.SnapshotBeforeRollback, []string{record.TagRollback})
+		err = d.replaceSnapshot(ctx, record.SnapshotBeforeRollback, []string{record.TagRollback})
 	}
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/internal/testhook"
 	"github.com/liap-tui/savepoint/report"
@@ -461,14 +462,12 @@ func TestCache_ShrinksAfterBurst(t *testing.T) {
 	for name, o := range map[string]savepoint.CacheOptions{"bytes": {Bytes: limit}, "machines": {Machines: 10}, "off": {Off: true}} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, ctx context.Context) {
-				s := openKind(t, savepoint.Memory, savepoint.Options{Cache: o, Strategy: savepoint.SnapshotOnly}, hoardKind())
+				s := openKind(t, "slow", savepoint.Options{Cache: o, Engine: &slowCommits{memory.New()}}, hoardKind())
 				for i := range 400 {
 					s.Go(ctx, fmt.Sprint(i), dug{Name: strings.Repeat("x", 4000)})
 				}
-				time.Sleep(time.Minute)
-				require.Greater(t, cacheOf(s.DB()).Bytes, int64(limit), "unsaved machines stay")
-				require.NoError(t, s.DB().Flush(ctx))
-				time.Sleep(2 * time.Second)
+				require.Greater(t, cacheOf(s.DB()).Bytes, int64(limit), "machines with queued writes stay")
+				time.Sleep(5 * time.Second)
 				assert.LessOrEqual(t, cacheOf(s.DB()).Bytes, int64(limit))
 			})
 		})

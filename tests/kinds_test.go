@@ -251,11 +251,15 @@ func TestKind_FormerNames_Refused(t *testing.T) {
 // A kind without machines has no note in the database, so it is new at every start. That is no
 // reason for a warning if the other kinds are registered after it.
 func TestRegister_EmptyKindFirst(t *testing.T) {
-	path := newPath(t)
-	withKind(t, path, savepoint.Options{}, hoardKind(), func(s hoards) { secretHoard(t, s, 1) })
-	var log bytes.Buffer
-	withKind(t, path, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, tableKind(), func(s *savepoint.Store[table]) {
-		must(t)(savepoint.Register(s.DB(), hoardKind()))
+	bubble(t, func(t *testing.T, _ context.Context) {
+		var log bytes.Buffer
+		o := savepoint.Options{Engine: &lasting{Engine: memory.New()}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		withKind(t, "kept", o, hoardKind(), func(s hoards) { secretHoard(t, s, 1) })
+		withKind(t, "kept", o, tableKind(), func(s *savepoint.Store[table]) {
+			time.Sleep(time.Second)
+			must(t)(savepoint.Register(s.DB(), hoardKind()))
+			time.Sleep(time.Hour / 2)
+		})
+		assert.NotContains(t, log.String(), "mistyped")
 	})
-	assert.NotContains(t, log.String(), "mistyped")
 }

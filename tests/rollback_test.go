@@ -243,3 +243,17 @@ func TestRollback_FilesOfRelease020(t *testing.T) {
 		withKind(t, path, o, hoardKind(), func(s hoards) { assert.Equal(t, 3, loadState(t, s, "rebuilt").Value.Gold) })
 	})
 }
+
+func TestRollback_KeepsTagsOfADeletedMachine(t *testing.T) {
+	ctx := t.Context()
+	s := openKind(t, newPath(t), savepoint.Options{Strategy: savepoint.SnapshotOnly}, hoardKind2())
+	must(t)(s.Append(ctx, "a", dug2{N: 1}))
+	must(t)(s.Snapshot(ctx, "a", savepoint.Tag("kept")))
+	migrateHoards(t, s, takeBack)
+	var tags []string
+	for info, err := range s.Snapshots(ctx, "a", savepoint.SnapshotRange{}) {
+		require.NoError(t, err)
+		tags = append(tags, info.Tags...)
+	}
+	assert.Equal(t, []string{"kept", "rollback"}, tags)
+}

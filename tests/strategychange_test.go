@@ -33,3 +33,18 @@ func TestStrategy_ChangedBetweenOpenings(t *testing.T) {
 		}
 	})
 }
+
+// The latest write that is not later than a time wins, even if only its snapshot is stored and the
+// clock was set back before it.
+func TestStrategy_ChangedWhileTheClockGoesBack(t *testing.T) {
+	ctx, path := t.Context(), newPath(t)
+	at := func(seconds int64, strategy savepoint.Strategy) savepoint.Options {
+		return savepoint.Options{Strategy: strategy, Now: func() time.Time { return time.Unix(seconds, 0) }}
+	}
+	for _, o := range []savepoint.Options{at(10, savepoint.Hybrid), at(11, savepoint.Hybrid), at(5, savepoint.SnapshotOnly)} {
+		withKind(t, path, o, hoardKind(), func(s hoards) { must(t)(s.Append(ctx, "a", dug{N: 1})) })
+	}
+	withKind(t, path, at(20, savepoint.Hybrid), hoardKind(), func(s hoards) {
+		assert.Equal(t, 3, succeeds[savepoint.State[hoard]](t)(s.At(ctx, "a", savepoint.AtTime(time.Unix(10, 0)))).Value.Gold)
+	})
+}
