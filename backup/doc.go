@@ -21,8 +21,8 @@
 //   - generations/.../log/FIRST-LAST-pPOSITION-TIME-TIME: a segment: the changes FIRST to LAST, the position after
 //     them, the earliest and latest time.
 //   - generations/.../copies/CHANGE-pPOSITION-TIME: a full copy: its last change, position and time; then a line for
-//     each chunk with its SHA-256. "tail" is "record" if the last write to a machine took the copy's
-//     position, "edit" if it took none, and absent if that is not known.
+//     each chunk with its SHA-256. "tail" is "edit" if something was removed or
+//     rewritten since the copy's position was taken, "record" if not, and absent if that is unknown.
 //   - chunks/9f/9f86...: a chunk of 131,072 bytes or less, under its SHA-256. The chunks of a copy, in order, are the
 //     file.
 //   - busy/9f3c5a1200b7d4e8: a full copy is being made: all chunks stay.

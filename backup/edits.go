@@ -8,10 +8,11 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// An edit is a write that takes no position: a purge, a redaction, a compaction or a snapshot, for
-// example. Because of edits, a position does not identify a state of the database.
+// An edit is a write that removes or rewrites something without taking a position: a purge, a
+// redaction or a compaction, for example. So a position does not identify a state of the database.
 
-// tail describes the last write to a machine before a full copy. The values are stored.
+// tail describes what came last before a full copy: a record or an edit. Notes and new snapshots,
+// which every Close stores, do not count. The values are stored.
 type tail string
 
 const (

@@ -19,7 +19,8 @@ import (
 //   - Moment{Time: t} is the state after the last change stored no later than t, by the server's
 //     clock and regardless of the times in the records.
 //   - Moment{Pos: p} is the state right after the write that took position p. It excludes later
-//     changes that took no position, such as a Purge, Redact, Compact or Snapshot.
+//     changes that took no position, such as a Purge, Redact, Compact or Snapshot. If the only
+//     way to p is a full copy at that position, it may contain later snapshots and feed positions.
 //   - With both, it is the state at p including such changes up to t. A Moment returned by this
 //     package therefore selects the state that it describes.
 type Moment struct {
@@ -74,7 +75,7 @@ var (
 	errNoMoment = errors.New("the backup does not have it")
 	errGap      = fmt.Errorf("%w: changes made around that time are missing", errNoMoment)
 	errInside   = errors.New("the position is inside a transaction, which is restored completely or not at all")
-	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction, compaction or snapshot; restore it by its time")
+	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction or compaction; restore it by its time")
 )
 
 // stretch is a part of a log: the changes from first to last of a generation.

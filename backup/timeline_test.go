@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -57,6 +58,11 @@ func describe(t *testing.T, s *savepoint.Store[chat]) string {
 		}
 	}
 	return b.String()
+}
+
+// withoutSnapshots removes the snapshots from a description.
+func withoutSnapshots(contents string) string {
+	return regexp.MustCompile(`(?m)^ snapshot.*\n`).ReplaceAllString(contents, "")
 }
 
 // point is a state that a server's database had.
@@ -289,7 +295,7 @@ func TestRestore_Random(t *testing.T) {
 				require.Equal(t, last.contents, s.now().contents, "rolled back to %v", when)
 			}
 			now := s.now()
-			states = append(states, state{point: now, changed: now.contents != last.contents && now.pos == last.pos})
+			states = append(states, state{point: now, changed: withoutSnapshots(now.contents) != withoutSnapshots(last.contents) && now.pos == last.pos})
 		}
 		s.stop()
 
@@ -311,8 +317,12 @@ func TestRestore_Random(t *testing.T) {
 							continue
 						}
 						got, err := s.restored(when)
+						want := st.contents
+						if pruned && when.Pos > 0 {
+							want, got = withoutSnapshots(want), withoutSnapshots(got)
+						}
 						if err == nil {
-							require.Equal(t, st.contents, got, "state %d, %v, pruned: %v", i, when, pruned)
+							require.Equal(t, want, got, "state %d, %v, pruned: %v", i, when, pruned)
 						} else if !pruned && !st.unsure && (when.Generation != "" || !errors.As(err, new(*backup.HistoriesError))) {
 							require.NoError(t, err, "state %d", i)
 						}
@@ -349,6 +359,10 @@ func TestRestore_BeforeEdit(t *testing.T) {
 
 			_, err := backup.Prune(t.Context(), s.target, 1, 0)
 			require.NoError(t, err)
+			if edit.name == "snapshot" { // It changes neither the records nor the state.
+				s.requireRestores(backup.Moment{Pos: before.pos}, after)
+				return
+			}
 			e := s.requireFails(backup.Moment{Pos: before.pos})
 			assert.ErrorContains(t, e, "may include a later purge")
 			require.NotNil(t, e.First)
@@ -378,6 +392,23 @@ func TestRestore_CopyAtPosition(t *testing.T) {
 	s.start()
 	s.stop()
 	s.requireRestores(*s.requireFails(backup.Moment{Pos: last.pos}).First, last)
+}
+
+// TestRestore_LastPositionAfterClose restores the last position from a full copy that contains the
+// snapshots and state digests that Close stores.
+func TestRestore_LastPositionAfterClose(t *testing.T) {
+	t.Parallel()
+	target, closing := &backup.Memory{}, make(chan struct{})
+	target.SetFault(func(_ int, _, _ string, b []byte) ([]byte, error) { <-closing; return b, nil })
+	g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: target}})
+	last := g.play(t, 10)
+	want := g.contents(t)
+	_, err := g.Snapshot(t.Context(), last.ID)
+	require.NoError(t, err)
+	close(closing)
+	require.NoError(t, g.db.Close())
+	restored, _ := restore(t, target, backup.Moment{Pos: last.Pos})
+	assert.Equal(t, want, contents(t, restored))
 }
 
 func TestRestore_InsideTransaction(t *testing.T) {

@@ -37,7 +37,8 @@ type Change struct {
 	// Bytes are valid until Committed returns. Nil means that the change cannot be expressed: a copy
 	// can follow only if it is made after this change.
 	Bytes []byte
-	// Edit reports that the last step of the change modified a machine without taking a position,
-	// as a purge, a trim or a snapshot does. It is not set in repeated changes (Origin.Repeated).
+	// Edit reports that, after the last step that took a position, the change removed or rewrote
+	// something, as a purge or a trim does. Storing a snapshot is not an edit. Edit is not set in
+	// repeated changes (Origin.Repeated).
 	Edit bool
 }

@@ -24,7 +24,7 @@ type ledger struct {
 	counters fileCounters // after the step accepted last
 	from     uint64       // the last position before the group
 	dirty    bool         // at least one step was accepted
-	edit     bool         // the step accepted last took no position
+	edit     bool         // see engine.Change.Edit
 	damaged  bool         // the head of a machine that the group uses is damaged
 	full     error        // why only steps that free space are accepted; nil if all are
 
@@ -63,7 +63,7 @@ type machineState struct {
 
 // begin starts a group after the counters c.
 func (l *ledger) begin(c fileCounters) {
-	l.counters, l.from, l.damaged = c, c.pos, false
+	l.counters, l.from, l.damaged, l.edit = c, c.pos, false, false
 	if l.machines == nil {
 		l.machines, l.phases = map[string]*machineState{}, phaseNames{}
 	}
@@ -106,6 +106,7 @@ func (l *ledger) take(s *engine.Step) error {
 	for i := range s.Writes {
 		w := &s.Writes[i]
 		m := l.owners[i]
+		l.edit = l.edit || w.Purge || w.TrimTo > 0 || len(w.Restore) > 0 || len(w.Drop) > 0 && len(w.Snapshots) == 0
 		if w.Purge {
 			l.purge(m)
 		} else {
@@ -114,7 +115,7 @@ func (l *ledger) take(s *engine.Step) error {
 		l.pos = append(l.pos, m.head.pos)
 		l.dirty = true
 	}
-	l.edit = l.counters.pos == before
+	l.edit = l.edit && l.counters.pos == before
 	return nil
 }
 
