@@ -9,6 +9,8 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/snapshots"
@@ -17,6 +19,9 @@ import (
 func init() {
 	carry.Put = func(ctx context.Context, db any, kind, id string, r *carry.Record) (any, error) {
 		return db.(*DB).put(ctx, kind, id, r)
+	}
+	carry.NoteVersion = func(ctx context.Context, db any, kind string, version uint64) error {
+		return db.(*DB).noteVersion(ctx, kind, version)
 	}
 	carry.Records = func(ctx context.Context, db any, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
 		_, err := db.(*DB).logOf(db.(*DB).kinds.any(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
@@ -38,6 +43,21 @@ func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, 
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // a rollback does not bring back what the machine began with
 	}
 	return ack, err
+}
+
+// noteVersion implements [carry.NoteVersion].
+func (db *DB) noteVersion(ctx context.Context, kind string, version uint64) error {
+	stored := db.kinds.any(kind).stored
+	n, there, err := kindnote.Read(ctx, db.eng, stored)
+	if err != nil || !there || n.Version >= version {
+		return err
+	}
+	n.Version = version
+	b, err := codec.Marshal(&n)
+	if err != nil {
+		return err
+	}
+	return db.setNote(ctx, kindnote.Name(stored), b)
 }
 
 // carrier fills a draft with a record of another database.
@@ -87,6 +107,17 @@ func (d carrier) carry(ctx context.Context) error {
 	if r.To != "" && r.To != d.h.Phase && r.To != env.To {
 		return fmt.Errorf("record %d is to phase %q, and leads to %q: correct the phase, or leave it out", d.seq, r.To, d.h.Phase)
 	}
+	if !d.verbatim(version) || d.snaps.current {
+		return nil
+	}
+	switch {
+	case k.strategy.keepsEvents():
+		d.snaps.current = true // suppresses the policy's snapshot, which would be of this version
+	case r.Name == replacedName:
+		d.stateSnapshot(version, env.Payload, record.SnapshotEveryWrite, nil)
+	case !d.canSnapshot():
+		return fmt.Errorf("%w: a kind under SnapshotOnly cannot store an event of version %s: convert it to version %s", ErrUnsupported, unpackVersion(version), k.version)
+	}
 	return nil
 }
 
@@ -99,9 +130,6 @@ func (d carrier) verbatim(version uint64) bool {
 
 func (d carrier) carryRecord(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
-	if d.verbatim(env.Version) && k.strategy.keepsEvents() {
-		d.snaps.current = true // suppresses the policy's snapshot, which would be of this version
-	}
 	switch {
 	case r.Name == replacedName:
 		return d.carryState(env)
@@ -322,12 +350,17 @@ func (d carrier) startFrom(version uint64) error {
 	}
 	d.state.touched, m.live, m.encoded = true, st, encodedState{state: enc}
 	if k.strategy.keepsEvents() {
-		s := newSnapshot(m, 0, version, &record.Head{Phase: d.h.Phase, Created: d.now, Updated: d.now}, stored)
-		s.Time, s.Reason, s.Pinned = d.now, record.SnapshotBase, true
 		m.snaps, d.snaps.based = &snapshots.Index{}, true
-		d.addSnapshot(s)
+		d.addFirst(version, d.h.Phase, d.now, stored)
 	}
 	return nil
+}
+
+// addFirst adds the snapshot from before record 1.
+func (d carrier) addFirst(version uint64, phase string, created int64, state []byte) {
+	s := newSnapshot(d.m, 0, version, &record.Head{Phase: phase, Created: created, Updated: created}, state)
+	s.Time, s.Reason, s.Pinned = created, record.SnapshotBase, true
+	d.addSnapshot(s)
 }
 
 // startAt lets the log of a machine begin with a state. The machine has no records, only states from before.
@@ -353,6 +386,9 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	}
 	if m.seq == 0 {
 		m.snaps = &snapshots.Index{}
+		if first := d.r.Initial; first != nil {
+			d.addFirst(first.Version, first.Phase, s.Created, first.State)
+		}
 	}
 	d.state.touched, m.live, d.seq, m.encoded, m.keys = true, st, seq, encodedState{state: enc, seq: seq}, nil
 	for _, key := range s.Keys {
@@ -370,7 +406,7 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	if d.r.History {
 		made.Phase = s.Phase
 	}
-	made.Time, made.Reason, made.Tags, made.Keys, made.Saved, made.Pinned = s.Time, s.Reason, s.Tags, s.Keys, s.Saved, k.strategy.keepsEvents()
+	made.Time, made.Reason, made.Tags, made.Keys, made.Saved, made.Pinned = s.Time, s.Reason, s.Tags, s.Keys, s.Saved, k.strategy.keepsEvents() && !d.r.Prunable
 	d.now, d.snaps.based, d.snaps.current = s.Time, true, true
 	d.addSnapshot(made)
 	return nil

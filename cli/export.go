@@ -284,11 +284,14 @@ func (p *printer) machine(h *savepoint.Head) error {
 		p.begun.Add(1)
 	}
 	var first []lineField
+	var initial map[string]any
 	for ; len(snaps) > 0 && snaps[0].Seq <= head.Base; snaps = snaps[1:] {
 		if s := snaps[0]; s.Seq > 0 {
-			err = p.state(h, s)
+			err, initial = p.state(h, s, initial), nil
 		} else if doc, unread := codec.Document(s.State); unread != nil {
 			p.lost.Add(1)
+		} else if head.Base > 0 { // it is kept as the last snapshot of its version
+			initial = map[string]any{"version": versionText(s.Version), "to": s.Phase, "data": doc}
 		} else if !codec.Equal(doc, map[string]any{}) || s.Version != p.versions[h.Kind] {
 			first = []lineField{{"initial", doc}}
 		}
@@ -388,8 +391,8 @@ func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot
 	return head, slices.DeleteFunc(all, func(s *record.Snapshot) bool { return s.Seq > head.Base && s.Version == 0 }), err
 }
 
-// state prints a state that no record leads to.
-func (p *printer) state(h *savepoint.Head, s *record.Snapshot) error {
+// state prints a state that no record leads to, and with it the one before record 1, if that is not nil.
+func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[string]any) error {
 	doc, fields, err := p.stateOf(h, s)
 	if err != nil {
 		return err
@@ -410,6 +413,9 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot) error {
 	}
 	if s.RevisionName != "" {
 		more["revision_name"] = s.RevisionName
+	}
+	if initial != nil {
+		more["initial"] = initial
 	}
 	var keys []any
 	for _, k := range s.Keys {

@@ -124,7 +124,7 @@ func TestExport_AcrossVersions(t *testing.T) {
 	t.Parallel()
 	old, next := tins, chests
 	old.Phase = func(s *tin) string { return []string{"even", "odd"}[s.Coins%2] }
-	next.Phase = func(s *chest) string { return []string{"even", "odd"}[s.Gold%2] }
+	next.Phase = func(s *chest) string { return []string{"pair", "impair"}[s.Gold%2] }
 	old.Legal = map[string][]string{"even": {"odd"}, "odd": {"even"}}
 	old.Snapshot = savepoint.SnapshotPolicy{OnClose: savepoint.Off, OnError: savepoint.On}
 	next.Snapshot = old.Snapshot
@@ -137,7 +137,7 @@ func TestExport_AcrossVersions(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 12, 400)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		original := deployment{t: t, path: filepath.Join(t.TempDir(), "original.db"), rng: rng, now: time.Unix(1.8e9, 0)}
-		original.strategy = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly}[seed%2]
+		original.strategy = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly}[seed%3]
 		old.Strategy, next.Strategy = original.strategy, original.strategy
 		back := round(&original, true, 10)
 		for range rng.IntN(4) {
@@ -185,6 +185,21 @@ func TestExport_OlderSnapshots(t *testing.T) {
 	})
 }
 
+// TestExport_InitialState moves a compacted machine whose only state of version 1 is the initial one.
+func TestExport_InitialState(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	old, next, path := eventSourced(t)
+	within(t, path, old, func(s *savepoint.Store[tin]) { must(s.Delete(ctx, "a")) })
+	within(t, path, next, func(s *savepoint.Store[chest]) {
+		must(s.Append(ctx, "a", earned{10}))
+		must(s.Compact(ctx, "a", savepoint.Latest()))
+	})
+	within(t, moved(t, next, path), next, func(s *savepoint.Store[chest]) {
+		assert.Equal(t, v1, must(s.At(ctx, "a", savepoint.AtSeq(0))).Version)
+	})
+}
+
 // TestImport_KeepsVersions checks that an import by a later version, major or minor, stores nothing
 // of that version, whatever its snapshot policy is.
 func TestImport_KeepsVersions(t *testing.T) {
@@ -222,6 +237,22 @@ func TestImport_KeepsVersions(t *testing.T) {
 	within(t, moved(t, minor, path), minor, func(s *savepoint.Store[tin]) {
 		assert.Equal(t, 8, must(s.Load(ctx, "marked")).Value.Coins)
 	})
+}
+
+// TestImport_SnapshotOnly imports the events of version 1 into a version 2 that keeps none. Those of
+// an export stay in the log, as they do in the original. Those of another log cannot be stored.
+func TestImport_SnapshotOnly(t *testing.T) {
+	t.Parallel()
+	_, next, path := eventSourced(t)
+	next.Strategy = savepoint.SnapshotOnly
+	within(t, moved(t, next, path), next, func(s *savepoint.Store[chest]) {
+		assert.Equal(t, 1, must(s.At(t.Context(), "a", savepoint.AtSeq(1))).Value.Gold)
+		assert.Equal(t, 3, must(s.Load(t.Context(), "a")).Value.Gold)
+	})
+	code, _, errs := runAs(t, next, `{"kind":"purse","id":"b","event":"got","version":"1.0.0"}`, "import", path)
+	assert.Equal(t, 3, code)
+	assert.Contains(t, errs, "SnapshotOnly cannot store an event of version 1.0.0")
+	assert.NotContains(t, good(t, "export", path), `"id":"b"`)
 }
 
 // TestImport_NewerMachine checks that a program does not import a machine that it could not load.

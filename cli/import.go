@@ -151,6 +151,9 @@ type importer struct {
 	kinds map[string]machines
 	read  progress
 
+	snapshotOnly map[string]bool   // the kinds that are registered with another strategy than that
+	versions     map[string]uint64 // by kind: the highest version that the current run has stored
+
 	next    func() (*importedLine, error, bool)
 	line    *importedLine // the next one to import; nil at the end of the input
 	lineErr error         // why it cannot be imported
@@ -215,6 +218,12 @@ func (i *importer) advance() { i.line, i.lineErr, _ = i.next() }
 // place where an import can safely stop is its end.
 func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savepoint.Options) error {
 	from, records, drawn := i.line.number, i.records, i.drawn
+	// An export of a kind under SnapshotOnly has records if the kind had another strategy before.
+	// They stay records until the machine's next write, as in the original.
+	i.snapshotOnly = map[string]bool{}
+	for n, k := range i.c.kinds {
+		i.c.kinds[n], i.snapshotOnly[k.names()[0]] = k.keepingRecords(o.Strategy)
+	}
 	err := carry.Stage(ctx, db, o, func(staged any) (bool, error) {
 		err := i.run(ctx, staged.(*savepoint.DB), false)
 		return i.changed, err
@@ -230,7 +239,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 // an export.
 func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
 	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
-	i.paged, i.changed = nil, false
+	i.paged, i.changed, i.versions = nil, false, map[string]uint64{}
 	for ; i.line != nil && !(untilExport && i.line.History); i.advance() {
 		l, err := i.line, i.lineErr
 		if err == nil {
@@ -252,6 +261,11 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 	}
 	if err := i.settle(0); err != nil {
 		return err
+	}
+	for kind, version := range i.versions {
+		if err := carry.NoteVersion(ctx, db, kind, version); err != nil {
+			return err
+		}
 	}
 	return cmp.Or(i.unreadable(), i.unsure())
 }
@@ -384,6 +398,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	}
 	l.Mark = l.marked(m.at)
 	l.After, l.Seq, l.Unknown = m.newest, m.at, m.unknown
+	l.Prunable = i.snapshotOnly[m.named()]
 	drew := l.Seed != nil || l.Version == 0 // in a line without a version no record was exported
 	ack, err := carry.Put(ctx, i.db, m.named(), l.id, &l.Record)
 	if err != nil {
@@ -393,6 +408,9 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 		i.drawn++
 	}
 	m.newest, m.unknown, i.changed = m.at, l.Unknown, true
+	if l.History {
+		i.versions[m.named()] = max(i.versions[m.named()], l.Version)
+	}
 	if l.Name != snapshotName {
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}

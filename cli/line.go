@@ -354,6 +354,15 @@ func snapshotField(l *importedLine, v any) error {
 	number("marked", &s.Mark)
 	number("life", &s.Life)
 	s.Deleted, s.Saved = fields["deleted"] == true, fields["saved"] == true
+	each("initial", func(v any) (err error) {
+		first, _ := v.(map[string]any)
+		l.Initial = &record.Snapshot{}
+		l.Initial.Phase, _ = first["to"].(string)
+		if l.Initial.Version, err = versionIn(first["version"]); err == nil {
+			l.Initial.State, err = codec.Marshal(first["data"])
+		}
+		return err
+	})
 	each("keys", func(v any) error {
 		list, _ := v.([]any)
 		for _, e := range list {

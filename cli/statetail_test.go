@@ -55,6 +55,7 @@ func TestStateTail_InRecord(t *testing.T) {
 	assert.Zero(t, end())
 
 	db := must(savepoint.Open(path, &savepoint.Options{ReadOnly: true}))
+	assert.Empty(t, must(db.Query(ctx, savepoint.Query{})).Damaged)
 	for r, err := range db.Feed(ctx, 3) {
 		require.NoError(t, err)
 		assert.Contains(t, r.Event, "_tail")

@@ -26,6 +26,9 @@ type registrar interface {
 	register(*savepoint.DB) (machines, error)
 	// importing returns the kind without Legal: a machine may begin in any phase.
 	importing() registrar
+	// keepingRecords returns the kind with a strategy that stores records, and whether its own is
+	// SnapshotOnly. fallback is Options.Strategy.
+	keepingRecords(fallback savepoint.Strategy) (registrar, bool)
 }
 
 // machines are the machines of a registered kind: a [savepoint.Store] without its type parameter.
@@ -60,6 +63,14 @@ func (k typedKind[S]) version() savepoint.Version { return cmp.Or(k.Version, sav
 func (k typedKind[S]) importing() registrar {
 	k.Legal = nil
 	return k
+}
+
+func (k typedKind[S]) keepingRecords(fallback savepoint.Strategy) (registrar, bool) {
+	if cmp.Or(k.Strategy, fallback) != savepoint.SnapshotOnly {
+		return k, false
+	}
+	k.Strategy = savepoint.Hybrid
+	return k, true
 }
 
 func (k typedKind[S]) register(db *savepoint.DB) (machines, error) {

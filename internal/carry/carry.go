@@ -23,9 +23,15 @@ type Record struct {
 	// Snapshot is not nil where no record is meant. The snapshot at After becomes it, if Seq is After; its State is nil for that of the machine.
 	// Otherwise the log of the machine begins with it, at Seq.
 	Snapshot *record.Snapshot
+	// Initial is the snapshot from before record 1, if the machine still has it although its log
+	// begins later, with Snapshot. Only its Version, Phase and State are set.
+	Initial *record.Snapshot
 	// History means that a savepoint database has accepted the record before. Check is not called
 	// for it, and it may be of a version of the kind that the program cannot read.
 	History bool
+	// Prunable means that a Snapshot at which the log begins is not pinned, because the kind is
+	// usually under SnapshotOnly.
+	Prunable bool
 	// Unknown is not nil while the program cannot compute the machine's state, and says why. The
 	// caller passes the value that Put left in the machine's previous Record, and Put updates it.
 	Unknown error
@@ -40,6 +46,9 @@ var (
 	// replaces the file and db is closed. After an error or a crash the file is as it was; after an
 	// error, a file that db has just created and that is still empty is removed.
 	Stage func(ctx context.Context, db, options any, fn func(staged any) (changed bool, err error)) error
+	// NoteVersion records that a version of a kind has written to the database, which has machines
+	// of the kind. An older program then knows that they were rolled back.
+	NoteVersion func(ctx context.Context, db any, kind string, version uint64) error
 	// Records calls fn with the records of a machine from a number on, until it returns false. Those that cannot be read are left out. The payload is lent.
 	Records func(ctx context.Context, db any, kind, id string, from uint64, fn func(seq uint64, e *record.Envelope) bool) error
 )

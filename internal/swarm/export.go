@@ -71,10 +71,8 @@ func (w *world) command(stdin []byte, subcommand string) []byte {
 	return stdout.Bytes()
 }
 
-var (
-	positionField     = regexp.MustCompile(`,"pos":\d+`)
-	migrationSnapshot = regexp.MustCompile(`"event":"_snapshot".*"reason":"migrated"`)
-)
+// orderFields depend on the order in which the games were stored or exported.
+var orderFields = regexp.MustCompile(`,"(pos|export_first|export_lines)":\w+`)
 
 // sameExport compares the lines of two exports that describe games. An import assigns new
 // positions, and hidden IDs are exported in no particular order.
@@ -82,15 +80,15 @@ func (w *world) sameExport(first, second []byte) {
 	count := map[string]int{}
 	for i, export := range [][]byte{first, second} {
 		for line := range strings.Lines(string(export)) {
-			if strings.Contains(line, `"seq":`) {
-				count[positionField.ReplaceAllString(line, "")] += 1 - 2*i
+			untagged := strings.Contains(line, `"event":"_snapshot"`) && !strings.Contains(line, `"tags":`)
+			if !untagged { // an import takes snapshots of its own
+				count[orderFields.ReplaceAllString(line, "")] += 1 - 2*i
 			}
 		}
 	}
 	var differences []string
 	for line, n := range count {
-		// An import stores the snapshots of a migration again, even if they had been deleted.
-		if n > 0 || n < 0 && !migrationSnapshot.MatchString(line) {
+		if n != 0 {
 			differences = append(differences, fmt.Sprintf("%+d %.600s", -n, line))
 		}
 	}
