@@ -327,13 +327,13 @@ func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 	return nil
 }
 
-// unsaved reports whether the next opening that wrote records after a target is missing from the
-// backup, so that it is not known when they were written.
+// unsaved reports whether the record after a target was written in an opening that did not back it
+// up, because it had no backup or crashed first. It is not known when that record was written.
 func (f *finder) unsaved(to target, end *generation) bool {
 	eras := f.erasOf(end)
 	for i, e := range eras[:len(eras)-1] {
-		if e.After >= to.pos && eras[i+1].After > e.After {
-			return !slices.ContainsFunc(f.all, func(g *generation) bool { return g.opening == e.ID && g.last() > 0 })
+		if eras[i+1].After > max(e.After, to.pos) {
+			return !slices.ContainsFunc(f.all, func(g *generation) bool { return g.opening == e.ID && g.pos() > to.pos })
 		}
 	}
 	return false

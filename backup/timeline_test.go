@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -471,6 +473,43 @@ func TestRestore_WithoutBackup(t *testing.T) {
 	e := s.requireFails(backup.Moment{Time: unsaved.time, Generation: s.generation()})
 	s.requireRestores(*e.Nearest, saved)
 	assert.ErrorAs(t, s.requireFails(backup.Moment{Time: unsaved.time}), new(*backup.HistoriesError))
+}
+
+// lossy is a target that drops what it gets while lost is set.
+type lossy struct {
+	backup.Target
+	lost atomic.Bool
+}
+
+func (l *lossy) Put(ctx context.Context, name string, b []byte) error {
+	if l.lost.Load() {
+		return nil
+	}
+	return l.Target.Put(ctx, name, b)
+}
+
+// TestRestore_AfterTheLastBackedUpRecord asks for a time between a crash and the next start. The
+// last record reached the backup only at that start, so the state before it is not an answer.
+func TestRestore_AfterTheLastBackedUpRecord(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, 0)
+	target := &lossy{Target: s.target}
+	s.opt.Backup.Target = target
+	s.start()
+	saved := s.say("a", 1)
+	require.Eventually(t, func() bool {
+		got, _ := s.restored(backup.Moment{})
+		return got == saved.contents
+	}, time.Minute, 10*time.Millisecond)
+	target.lost.Store(true)
+	unsaved := s.say("a", 1)
+	s.stop()
+	target.lost.Store(false)
+	s.start()
+	s.stop()
+	e := s.requireFails(backup.Moment{Time: unsaved.time})
+	s.requireRestores(*e.Nearest, saved)
+	s.requireRestores(backup.Moment{}, unsaved)
 }
 
 // TestRestore_EditedAfterRollback checks that an edit gives a rolled-back file a history of its own.
