@@ -165,11 +165,23 @@ func (w *world) checkTime(n name, t int64) {
 		w.checkPoint("AtTime", n, p, seq)
 		return
 	}
+	// Under SnapshotOnly only the kept snapshots count. After the clock has gone back, the answer
+	// may therefore be any record that is not later than t while its successor is.
+	sparse := !w.hasLog(n) || m.Leftover > 0
+	var candidates []uint64
+	for s := m.First + 1; found && s <= seq; s++ {
+		if s == seq || sparse && m.record(s).Time <= t && m.record(s+1).Time > t {
+			candidates = append(candidates, s)
+		}
+	}
 	st, err := w.stores[n.Kind].at(n.ID, p)
 	switch beforeCreation := t < m.Records[0].Time; {
 	case found && err == nil:
+		if slices.Contains(candidates, st.Seq) {
+			seq = st.Seq
+		}
 		w.sameState("AtTime", n, seq, st)
-	case found && w.unreadable(n, seq, err):
+	case slices.ContainsFunc(candidates, func(seq uint64) bool { return w.unreadable(n, seq, err) }):
 	case !found || !w.hasLog(n) || beforeCreation && !errors.Is(err, sp.ErrCompacted):
 		w.expect("AtTime without a state", sp.ErrNoPoint, err)
 	default:
