@@ -9,8 +9,6 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/carry"
-	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/snapshots"
@@ -19,9 +17,6 @@ import (
 func init() {
 	carry.Put = func(ctx context.Context, db any, kind, id string, r *carry.Record) (any, error) {
 		return db.(*DB).put(ctx, kind, id, r)
-	}
-	carry.NoteVersion = func(ctx context.Context, db any, kind string, version uint64) error {
-		return db.(*DB).noteVersion(ctx, kind, version)
 	}
 	carry.Records = func(ctx context.Context, db any, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
 		_, err := db.(*DB).logOf(db.(*DB).kinds.any(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
@@ -43,21 +38,6 @@ func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, 
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // a rollback does not bring back what the machine began with
 	}
 	return ack, err
-}
-
-// noteVersion implements [carry.NoteVersion].
-func (db *DB) noteVersion(ctx context.Context, kind string, version uint64) error {
-	stored := db.kinds.any(kind).stored
-	n, there, err := kindnote.Read(ctx, db.eng, stored)
-	if err != nil || !there || n.Version >= version {
-		return err
-	}
-	n.Version = version
-	b, err := codec.Marshal(&n)
-	if err != nil {
-		return err
-	}
-	return db.setNote(ctx, kindnote.Name(stored), b)
 }
 
 // carrier fills a draft with a record of another database.

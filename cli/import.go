@@ -151,8 +151,7 @@ type importer struct {
 	kinds map[string]machines
 	read  progress
 
-	snapshotOnly map[string]bool   // the kinds that are registered with another strategy than that
-	versions     map[string]uint64 // by kind: the highest version that the current run has stored
+	snapshotOnly map[string]bool // the kinds that are registered with another strategy than that
 
 	next    func() (*importedLine, error, bool)
 	line    *importedLine // the next one to import; nil at the end of the input
@@ -239,7 +238,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 // an export.
 func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
 	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
-	i.paged, i.changed, i.versions = nil, false, map[string]uint64{}
+	i.paged, i.changed = nil, false
 	for ; i.line != nil && !(untilExport && i.line.History); i.advance() {
 		l, err := i.line, i.lineErr
 		if err == nil {
@@ -261,11 +260,6 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 	}
 	if err := i.settle(0); err != nil {
 		return err
-	}
-	for kind, version := range i.versions {
-		if err := carry.NoteVersion(ctx, db, kind, version); err != nil {
-			return err
-		}
 	}
 	return cmp.Or(i.unreadable(), i.unsure())
 }
@@ -408,9 +402,6 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 		i.drawn++
 	}
 	m.newest, m.unknown, i.changed = m.at, l.Unknown, true
-	if l.History {
-		i.versions[m.named()] = max(i.versions[m.named()], l.Version)
-	}
 	if l.Name != snapshotName {
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}

@@ -46,9 +46,6 @@ var (
 	// replaces the file and db is closed. After an error or a crash the file is as it was; after an
 	// error, a file that db has just created and that is still empty is removed.
 	Stage func(ctx context.Context, db, options any, fn func(staged any) (changed bool, err error)) error
-	// NoteVersion records that a version of a kind has written to the database, which has machines
-	// of the kind. An older program then knows that they were rolled back.
-	NoteVersion func(ctx context.Context, db any, kind string, version uint64) error
 	// Records calls fn with the records of a machine from a number on, until it returns false. Those that cannot be read are left out. The payload is lent.
 	Records func(ctx context.Context, db any, kind, id string, from uint64, fn func(seq uint64, e *record.Envelope) bool) error
 )
