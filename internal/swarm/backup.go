@@ -157,9 +157,6 @@ func (w *world) opSalvage(name) {
 
 // salvage replaces the closed file by a salvaged copy, which must lack nothing.
 func (w *world) salvage() {
-	if len(w.Model) == 0 {
-		return
-	}
 	w.log("salvage")
 	to := w.file("salvaged.db")
 	o := &salvage.Options{Encryption: w.keys(), KeyStore: w.keyStore()}

@@ -13,9 +13,6 @@ import (
 
 // opExport continues with a new database, into which an export of the old one is imported.
 func (w *world) opExport(name) {
-	if len(w.Model) == 0 {
-		return
-	}
 	w.close()
 	w.log("export and import")
 	exported := w.command(nil, "export")
@@ -30,7 +27,7 @@ func (w *world) opExport(name) {
 	converts := slices.ContainsFunc(w.Model.names(), func(n name) bool {
 		return w.snapshotOnly(n) && w.Model[n].Leftover > 0
 	})
-	if w.chance(2) && !converts {
+	if w.chance(2) && !converts && len(w.Model) > 0 { // an empty import creates no file
 		w.log("export again")
 		w.sameExport(exported, w.command(nil, "export"))
 	}
