@@ -257,3 +257,22 @@ func TestRollback_KeepsTagsOfADeletedMachine(t *testing.T) {
 	}
 	assert.Equal(t, []string{"kept", "rollback"}, tags)
 }
+
+func TestRollback_ToADeletionThatWasCompacted(t *testing.T) {
+	ctx := t.Context()
+	underStrategies(t, false, func(t *testing.T, path string, o savepoint.Options) {
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			secretHoard(t, s, 1)
+			must(t)(s.Delete(ctx, "a"))
+		})
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			must(t)(s.Append(ctx, "a", dug2{N: 1}))
+			must(t)(s.Compact(ctx, "a", savepoint.Latest()))
+			migrateHoards(t, s, takeBack)
+		})
+		withKind(t, path, o, hoardKind(), func(s hoards) {
+			_, err := s.Load(ctx, "a")
+			require.ErrorIs(t, err, savepoint.ErrDeleted)
+		})
+	})
+}
