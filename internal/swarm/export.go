@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/backup"
@@ -23,11 +22,7 @@ func (w *world) opExport(name) {
 		w.log("import again")
 		w.command(exported, "import")
 	}
-	// A SnapshotOnly kind imports the records that another strategy has left as states.
-	converts := slices.ContainsFunc(w.Model.names(), func(n name) bool {
-		return w.snapshotOnly(n) && w.Model[n].Leftover > 0
-	})
-	if w.chance(2) && !converts && len(w.Model) > 0 { // an empty import creates no file
+	if w.chance(2) && len(w.Model) > 0 { // an empty import creates no file
 		w.log("export again")
 		w.sameExport(exported, w.command(nil, "export"))
 	}
