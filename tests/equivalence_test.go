@@ -74,8 +74,8 @@ func (w *world) transcript() []string {
 	return out
 }
 
-// TestEquivalence_OneHistoryOneResult runs the same random history with different options, engines and interruptions, each
-// compared with the model: all results are equal.
+// TestEquivalence_OneHistoryOneResult runs the same random history with different options, engines and interruptions.
+// All results must be equal.
 func TestEquivalence_OneHistoryOneResult(t *testing.T) {
 	t.Parallel()
 	kept := func() func(*savepoint.Options) *savepoint.DB {

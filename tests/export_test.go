@@ -35,7 +35,7 @@ func (w *world) command(in io.Reader, args ...string) []byte {
 // notThere is what is said of machines whose first records are not in the database.
 var notThere = regexp.MustCompile(`savepoint: .* not in the database.*\n`)
 
-// TestExport_EqualDatabase exports the databases that random operations leave, imports them into new ones, and holds these against the same model. The operations
+// TestExport_EqualDatabase exports the databases that random operations leave, imports them into new ones, and compares the two. The operations
 // go on there, with the keys of earlier writes among them. A second export has the same lines.
 func TestExport_EqualDatabase(t *testing.T) {
 	t.Parallel()

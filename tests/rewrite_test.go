@@ -304,6 +304,16 @@ func TestRewrite_SnapshotDuringCompaction(t *testing.T) {
 	assert.Equal(t, 1, puts)
 }
 
+// Unarchive protects a machine from retention, including a pass that has already examined it.
+func TestRewrite_UnarchiveDuringRetention(t *testing.T) {
+	ctx, shelf := t.Context(), newHookedArchive(t)
+	s := openKind(t, newPath(t), savepoint.Options{Archive: shelf, Retention: savepoint.RetentionPolicy{MaxRecords: 1}}, hoardKind())
+	secretHoard(t, s, 3)
+	shelf.beforePut = func() { must(t)(s.Unarchive(ctx, "a")) }
+	must(t)(s.DB().Retain(ctx))
+	assert.Equal(t, 3, recordsOf(t, s, "a"))
+}
+
 // While Unarchive fetches a segment, the same records are unarchived, redacted and archived again.
 // The log then has the same base as before, but other records.
 func TestRewrite_RedactDuringUnarchive(t *testing.T) {

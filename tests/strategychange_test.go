@@ -48,3 +48,14 @@ func TestStrategy_ChangedWhileTheClockGoesBack(t *testing.T) {
 		assert.Equal(t, 3, succeeds[savepoint.State[hoard]](t)(s.At(ctx, "a", savepoint.AtTime(time.Unix(10, 0)))).Value.Gold)
 	})
 }
+
+// A machine that still has records when its kind changes to SnapshotOnly needs them for a rollback.
+func TestStrategy_ChangedWithAMigration(t *testing.T) {
+	path, o := newPath(t), savepoint.Options{Strategy: savepoint.SnapshotOnly}
+	withKind(t, path, savepoint.Options{Strategy: savepoint.EventSourced}, hoardKind(), func(s hoards) { secretHoard(t, s, 2) })
+	withKind(t, path, o, hoardKind2(), func(s hoards2) {
+		migrateHoards(t, s, savepoint.MigrateOptions{})
+		migrateHoards(t, s, takeBack)
+	})
+	withKind(t, path, o, hoardKind(), func(s hoards) { assert.Equal(t, 2, loadState(t, s, "a").Value.Gold) })
+}

@@ -41,6 +41,11 @@ func (e move1) Check(g *game, _ sp.Meta) error   { return e.Move.check(&g.Core) 
 func (e *move2) Check(g *game2, _ sp.Meta) error { return e.Move.check(&g.Core) }
 func (e move3) Check(g *game3, _ sp.Meta) error  { return e.Move.check(&g.Core) }
 
+// Label is what Query.Action finds.
+func (e move1) Label() string  { return e.Move.Name }
+func (e *move2) Label() string { return e.Move.Name }
+func (e move3) Label() string  { return e.Move.Name }
+
 func (e move1) Apply(g *game, m sp.Meta) error   { return apply(e.Move, &g.Core, m) }
 func (e *move2) Apply(g *game2, m sp.Meta) error { return apply(e.Move, &g.Core, m) }
 func (e move3) Apply(g *game3, m sp.Meta) error  { return apply(e.Move, &g.Core, m) }

@@ -95,6 +95,10 @@ func (w *world) checkQueries() {
 	some := w.query(sp.Query{Actor: who, Newest: true})
 	slices.Reverse(some)
 	w.checkRecords("Query by actor", some, func(r *record) bool { return r.Actor == who })
+	action := pick(w.rng, []string{"join", "stage", "roll"})
+	w.checkRecords("Query by action", w.query(sp.Query{Action: action}), func(r *record) bool {
+		return r.Move.Name == action && r.Version <= w.Version // Newer events have no type, so no Label.
+	})
 	if len(all) == 0 || !w.on("feed") {
 		return
 	}
