@@ -28,7 +28,7 @@ import (
 // delete single segments: if Redact finds one, it returns ErrUnsupported and changes nothing.
 //
 // The old bytes stay in free space of the file as after [Store.Purge], and in backups. If fn returns an error or panics, if a changed event is refused, or would lead to another
-// phase than the record has, nothing is changed. It is ErrUnsupported under SnapshotOnly, for a machine with records of an older version of the kind, and for one with records that a recovery has given up.
+// phase than the record has, nothing is changed. It is ErrUnsupported under SnapshotOnly, for a machine with records of another version of the kind, and for one with records that a recovery has given up.
 func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func(*Record[S]) error) error {
 	return s.db.redact(ctx, s.kind, id, seqs, func(rec *AnyRecord) error {
 		typed := recordOf[S](*rec)
@@ -180,7 +180,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	r.head = &h
 	switch {
 	case first <= h.Base:
-		return stored, fmt.Errorf("%w: record %d: the log starts after record %d", ErrCompacted, first, h.Base)
+		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, call Unarchive first", ErrCompacted, first, h.Base)
 	case last > stored.Seq:
 		return stored, fmt.Errorf("%w: record %d: the machine is at %d", ErrNoPoint, last, stored.Seq)
 	case len(h.Gaps) > 0:
@@ -198,7 +198,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 func (r *redactor) next(ev *machinelog.Entry) error {
 	k, env := r.kind, *ev.Record
 	if env.Version != k.packed {
-		return fmt.Errorf("%w: version %s has written it, and only records of version %s can be changed", ErrUnsupported, unpackVersion(env.Version), k.version)
+		return fmt.Errorf("%w: version %s has written it, and Redact needs a log of version %s alone: Compact without an archive to remove the earlier records, or Purge the machine", ErrUnsupported, unpackVersion(env.Version), k.version)
 	}
 	_, asked := slices.BinarySearch(r.seqs, ev.Seq)
 	if asked {

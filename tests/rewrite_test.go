@@ -370,6 +370,26 @@ func TestRedact_UnarchivedRecords(t *testing.T) {
 	})
 }
 
+// The command archives records beside the file, whether or not the server has an archive.
+func TestRedact_ArchiveBesideTheFile(t *testing.T) {
+	ctx, path := t.Context(), newPath(t)
+	beside := archive.Dir(path + ".archive")
+	withKind(t, path, savepoint.Options{Archive: beside}, hoardKind(), func(s hoards) {
+		secretHoard(t, s, 2)
+		must(t)(s.Compact(ctx, "a", savepoint.AtSeq(1)))
+	})
+	withKind(t, path, savepoint.Options{}, hoardKind(), func(s hoards) {
+		must(t)(s.Unarchive(ctx, "a"))
+		require.NoError(t, renameFinder(s, 1))
+		must(t)(s.Compact(ctx, "a", savepoint.AtSeq(1)))
+		assert.Empty(t, archivedText(t, beside), "the old segment is deleted, and no new one is stored")
+	})
+	withKind(t, path, savepoint.Options{Archive: beside}, hoardKind(), func(s hoards) { must(t)(s.Compact(ctx, "a", savepoint.Latest())) })
+	require.NotEmpty(t, archivedText(t, beside))
+	withKind(t, path, savepoint.Options{}, hoardKind(), func(s hoards) { require.NoError(t, s.Purge(ctx, "a")) })
+	assert.Empty(t, archivedText(t, beside))
+}
+
 // beforePurge is an engine that runs a function before it commits a purge.
 type beforePurge struct {
 	engine.Engine

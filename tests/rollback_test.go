@@ -276,3 +276,18 @@ func TestRollback_ToADeletionThatWasCompacted(t *testing.T) {
 		})
 	})
 }
+
+// The older version cannot read a machine that the newer one created and the rollback deleted, so
+// its compaction must not make up a state for it.
+func TestRollback_CompactionOfADeletedMachine(t *testing.T) {
+	ctx, path, o := t.Context(), newPath(t), savepoint.Options{}
+	withKind(t, path, o, hoardKind2(), func(s hoards2) {
+		must(t)(s.Append(ctx, "a", dug2{N: 5}))
+		migrateHoards(t, s, takeBack)
+	})
+	withKind(t, path, o, hoardKind(), func(s hoards) { must(t)(s.Compact(ctx, "a", savepoint.Latest())) })
+	withKind(t, path, o, hoardKind2(), func(s hoards2) {
+		must(t)(s.Recover(ctx, "a", savepoint.RecoverOptions{To: savepoint.AtSeq(1)}))
+		assert.Equal(t, 5, loadState(t, s, "a").Value.Coins)
+	})
+}
