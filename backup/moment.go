@@ -17,7 +17,9 @@ import (
 //
 //   - The zero Moment is the latest state.
 //   - Moment{Time: t} is the state after the last change stored no later than t, by the server's
-//     clock and regardless of the times in the records.
+//     clock and regardless of the times in the records. If t is after the end of the backup
+//     ([Restored].Newest), it is the latest state. Writes between that end and t, such as the last
+//     ones before a crash, are then not included, and the backup cannot tell if there were any.
 //   - Moment{Pos: p} is the state right after the write that took position p. It excludes later
 //     changes that took no position, such as a Purge, Redact, Compact or Snapshot. If the only
 //     way to p is a full copy at that position, it may contain later snapshots and feed positions.

@@ -39,7 +39,8 @@ type Restored struct {
 //
 // Restore returns exactly the requested moment or an error. If the moment is not in the backup, is
 // inside a transaction, or depends on a part that is missing or corrupt, the error is a
-// [*MomentError] that names the nearest earlier moment, and no file is created.
+// [*MomentError] that names the nearest earlier moment, and no file is created. A time after the
+// end of the backup is not an error; see [Moment].
 //
 // If the database is encrypted, keys has to be what Options.Encryption was: the backup is encrypted with the same keys. Without them the
 // error matches encryption.ErrKey.

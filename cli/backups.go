@@ -242,6 +242,8 @@ restore a copy that "backup" has made, copy it to the path of the database.
 
 A time means what the server had stored by then. "query", "log" and "show" go by
 the time that a record has: it is a moment earlier, and any for imported ones.
+A time after the end of the backup restores the latest state, with a warning:
+after a crash, the backup may lack the last writes before that time.
 
 A position means the state right after that record, without a later purge,
 redaction or compaction. A position inside a transaction is an error.`,
@@ -283,6 +285,10 @@ redaction or compaction. A position inside a transaction is an error.`,
 			}
 			if err != nil {
 				return err
+			}
+			if to.at.After(restored.Newest.Time) {
+				c.note("the requested time is after the end of the backup: writes after %s, if there were any, are not included",
+					exactly(restored.Moment.Time))
 			}
 			if c.json {
 				c.printJSON(restored)
