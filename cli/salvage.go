@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -43,6 +44,12 @@ then continue, and the earlier ones stay restorable.`,
 		}}
 }
 
+// lossUnknown reports whether there is a sign of losses that the salvage could not count.
+func lossUnknown(r *engine.SalvageReport) bool {
+	return !r.Tree || !r.Closed || r.Nameless > 0 || r.DamagedMachines > int64(len(r.Damaged)) ||
+		slices.ContainsFunc(r.Damaged, func(m engine.SalvagedMachine) bool { return m.Head })
+}
+
 func printSalvage(c *call, r *engine.SalvageReport) {
 	fmt.Fprintf(c.out, "%s has %s, %s and %s, from %s in %v\n", printable(c.args[1]), count(r.Machines, "machine"), count(r.Records, "record"), count(r.Snapshots, "snapshot"),
 		size(r.Bytes), r.Took.Round(time.Millisecond))
@@ -54,9 +61,12 @@ func printSalvage(c *call, r *engine.SalvageReport) {
 	if r.Unreadable > 0 {
 		fmt.Fprintf(c.out, "the disk did not return %s\n", count(r.Unreadable, "byte"))
 	}
-	fmt.Fprintf(c.out, "%s lost, and %s not whole\n", count(r.Lost, "record"), count(r.DamagedMachines, "machine"))
+	fmt.Fprintf(c.out, "%s known to be lost, and %s known not to be whole\n", count(r.Lost, "record"), count(r.DamagedMachines, "machine"))
+	if lossUnknown(r) {
+		fmt.Fprintln(c.out, "the full loss is unknown, and may be larger than these counts")
+	}
 	if r.Nameless > 0 {
-		fmt.Fprintf(c.out, "%s left out, because the name or the head is lost\n", count(r.Nameless, "machine"))
+		fmt.Fprintf(c.out, "at least %s left out, because the name or the head is lost\n", count(r.Nameless, "machine"))
 	}
 	if r.Encrypted > 0 {
 		fmt.Fprintf(c.out, "%s carried over unread: salvage again with -keys and -key-store if you have\nthe keys, and more may be found\n", count(r.Encrypted, "machine"))
