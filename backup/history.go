@@ -16,9 +16,14 @@ import (
 // History is a timeline of the database. A backup contains several if a copy of the database, or a
 // restored one, was written to while the backup held later records.
 type History struct {
-	Newest  Moment // its generation is what to name in the call
-	Common  Moment // the last one that it has in common with another history; the time is that of the last segment before, zero if there is none
-	Records uint64 // that were written after Common
+	Newest Moment // its generation is what to name in the call
+	// Common has the last position that this history shares with another one. Its Time is not that
+	// of the position, but of a segment or full copy that precedes the history's own records. It is
+	// zero if there is none.
+	Common Moment
+	// Records is the number of records written after Common. It excludes the positions that a
+	// salvage skipped.
+	Records uint64
 }
 
 // HistoriesError is the Why of a [MomentError] where several histories have the moment. Name the generation of the one that is wanted.
@@ -29,7 +34,11 @@ type HistoriesError struct {
 func (e *HistoriesError) Error() string {
 	parts := make([]string, len(e.Histories))
 	for i, h := range e.Histories {
-		parts[i] = fmt.Sprintf("%v (records of its own: %d, since %v)", h.Newest, h.Records, h.Common)
+		since := fmt.Sprintf("position %d", h.Common.Pos)
+		if !h.Common.Time.IsZero() {
+			since += fmt.Sprintf(", stored after %v", Moment{Time: h.Common.Time})
+		}
+		parts[i] = fmt.Sprintf("%v (records of its own: %d, since %s)", h.Newest, h.Records, since)
 	}
 	return fmt.Sprintf("two copies of the database, or more, have stored their changes here: name the generation of the one that is wanted: %s", strings.Join(parts, "; "))
 }
@@ -273,9 +282,12 @@ func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 				h.Common.Pos = max(h.Common.Pos, f.common(end, other))
 			}
 		}
-		h.Records = h.Newest.Pos - min(h.Common.Pos, h.Newest.Pos)
+		h.Records = f.recordsAfter(end, h.Common.Pos)
 		for _, g := range f.history(end) {
-			if m := g.newest(h.Common.Pos); m != nil {
+			if !slices.ContainsFunc(f.erasOf(end), func(e engine.Era) bool { return e.ID == g.opening }) {
+				continue // It may be a copy that was opened after this history's own records.
+			}
+			if m := g.newest(min(h.Common.Pos, f.own(g, end))); m != nil {
 				h.Common.Time = m.Time
 				break
 			}

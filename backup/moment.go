@@ -331,12 +331,26 @@ func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 
 // unsaved reports whether the record after a target was written in an opening that did not back it
 // up, because it had no backup or crashed first. It is not known when that record was written.
+//
+// A jump that starts exactly at the target, after an opening that had a backup, is not such a
+// record: the file and the backup then ended with the same one.
 func (f *finder) unsaved(to target, end *generation) bool {
-	eras := f.erasOf(end)
+	eras, pos := f.erasOf(end), to.pos
 	for i, e := range eras[:len(eras)-1] {
-		if eras[i+1].After > max(e.After, to.pos) {
-			return !slices.ContainsFunc(f.all, func(g *generation) bool { return g.opening == e.ID && g.pos() > to.pos })
+		next := eras[i+1].After
+		if next <= max(e.After, pos) {
+			continue
 		}
+		reached := func(pos uint64) bool {
+			return slices.ContainsFunc(f.all, func(g *generation) bool { return g.opening == e.ID && g.pos() >= pos })
+		}
+		if reached(pos + 1) {
+			return false
+		}
+		if next != pos+positionJump || !reached(pos) {
+			return true
+		}
+		pos = next
 	}
 	return false
 }

@@ -223,8 +223,11 @@ with a continuous backup does this by itself.`,
 func askHistory(several *backup.HistoriesError) error {
 	text := "the backup has several histories of the database, because copies of it were written to: name the one that is wanted with -generation"
 	for _, h := range several.Histories {
-		text += fmt.Sprintf("\n-generation %s: up to position %s, %s; since position %s, %s, it has %s that the others do not have", h.Newest.Generation,
-			thousands(h.Newest.Pos), exactly(h.Newest.Time), thousands(h.Common.Pos), exactly(h.Common.Time), count(h.Records, "record"))
+		text += fmt.Sprintf("\n-generation %s: up to position %s, %s; since position %s, it has %s that the others do not have", h.Newest.Generation,
+			thousands(h.Newest.Pos), exactly(h.Newest.Time), thousands(h.Common.Pos), count(h.Records, "record"))
+		if h.Records > 0 && !h.Common.Time.IsZero() {
+			text += ", stored after " + exactly(h.Common.Time)
+		}
 	}
 	return wrongf("%s", text)
 }
