@@ -77,7 +77,7 @@ func (r *restorer) restore(ctx context.Context, path string, keys []encryption.K
 func (r *restorer) run(ctx context.Context) error {
 	path := r.report.Path
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, errors.New("there is a file already: name a new one"))
+		return errors.Join(err, errors.New("there is a file already: move it aside, or name a new one"))
 	}
 	dir := filepath.Dir(path)
 	f, err := newFinder(ctx, r.c)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
@@ -43,11 +44,22 @@ the database has corrupt values, the older backup is also kept.`,
 			if err != nil {
 				return err
 			}
-			if rep.Kept != "" {
+			if rep.Kept != "" && !warnedOf(c, rep.Kept) {
 				c.note("%s may contain records that %s lacks; it is kept as %s", c.args[1], c.args[0], rep.Kept)
 			}
 			return printBackup(c, &rep)
 		}}
+}
+
+// warnedOf reports whether a warning has already named the kept backup. The library logs one, which
+// the command prints only if it made the copy itself rather than through a running server.
+func warnedOf(c *call, kept string) bool {
+	for text := range c.warned.Range {
+		if strings.Contains(text.(string), "kept "+kept) {
+			return true
+		}
+	}
+	return false
 }
 
 // keepBefore makes a second name for the backup at path, which a new one will replace. done removes that again, unless the new one is damaged: then it returns

@@ -88,7 +88,7 @@ func TestBackup_Kept(t *testing.T) {
 	newer, err := os.ReadFile("copy.db")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile("rooms.db", monday, 0o600))
-	backup("copy.db may contain records that rooms.db lacks; it is kept as copy.db.kept")
+	backup("kept copy.db.kept")
 	kept, err := os.ReadFile("copy.db.kept")
 	require.NoError(t, err)
 	assert.Equal(t, newer, kept)

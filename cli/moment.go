@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +24,9 @@ type moment struct {
 
 const momentHelp = "a number, " + when.Help
 
+// groupedDigits matches a number as the commands print it, such as 1,206.
+var groupedDigits = regexp.MustCompile(`^\d{1,3}(,\d{3})+$`)
+
 var errEmpty = errors.New("it is empty: leave the flag out, or name a moment")
 
 // Set implements flag.Value.
@@ -34,7 +38,11 @@ func (m *moment) Set(text string) error {
 	case "latest":
 		return nil
 	}
-	if n, err := strconv.ParseUint(text, 10, 63); err == nil {
+	digits := text
+	if groupedDigits.MatchString(text) {
+		digits = strings.ReplaceAll(text, ",", "")
+	}
+	if n, err := strconv.ParseUint(digits, 10, 63); err == nil {
 		m.number = n
 		return nil
 	}
