@@ -67,11 +67,17 @@ func (d carrier) carry(ctx context.Context) error {
 		}
 	}
 	switch {
-	case r.Seq > d.seq+1 && r.Name != replacedName:
+	case r.Seq > d.seq+1 && r.Name != replacedName && !r.AfterGap:
 		return fmt.Errorf("record %d follows record %d, and has no whole state", r.Seq, d.seq)
 	case r.Seq > d.seq+1:
 		d.h.Gaps = append(d.h.Gaps, record.Gap{From: d.seq + 1, To: r.Seq - 1})
 		d.seq = r.Seq - 1
+		if d.detached() { // one of the missing records may have begun a new life
+			d.h.Deleted = false
+		}
+	}
+	if d.detached() {
+		r.Unknown = errNoStateAfterGap
 	}
 	env := d.envelope(r.Name)
 	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
@@ -105,8 +111,14 @@ func (d carrier) carry(ctx context.Context) error {
 // must not store anything of its own version in its place, or a rollback could not read it.
 func (d carrier) verbatim(version uint64) bool {
 	k := d.m.kind
-	return k.upcasts(version) || d.r.History && version != k.packed
+	return k.upcasts(version) || d.r.History && version != k.packed || d.detached()
 }
+
+// detached reports whether the record or snapshot follows missing records, and so cannot be derived
+// from the state in memory.
+func (d carrier) detached() bool { return d.r.AfterGap && d.r.Name != replacedName }
+
+var errNoStateAfterGap = errors.New("some of its records are missing, and no state follows them")
 
 func (d carrier) carryRecord(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
@@ -138,7 +150,7 @@ func (d carrier) add(env *record.Envelope) error {
 	if !asWritten && !tail {
 		return d.addRecord(env, false)
 	}
-	if !tail {
+	if !tail && !d.detached() {
 		if err := sumRecord(d.draft, env); err != nil {
 			return err
 		}
@@ -396,6 +408,9 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	d.now = s.Time
+	if s.State == nil && d.detached() {
+		return errors.New("a snapshot after missing records needs its state")
+	}
 	if s.State == nil && !d.verbatim(d.h.Version) {
 		return d.snapshot(s.Reason, s.Tags)
 	}
@@ -410,7 +425,7 @@ func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
 		s.Version, s.State = d.h.Version, encodedStateTail(t)
 	}
 	s.Version = cmp.Or(s.Version, k.packed)
-	if d.verbatim(s.Version) && s.Version == d.h.Version { // a load would start from it
+	if d.detached() || d.verbatim(s.Version) && s.Version == d.h.Version { // a load would start from it
 		st, enc, err := d.stateOf(d.seq, s.Version, s.State)
 		if err != nil {
 			return err

@@ -3,13 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
-	"errors"
 	"flag"
+	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint"
@@ -36,7 +36,8 @@ JSON has no form for are marked, such as {"$time": "..."}.
 If a log does not begin with record 1, the states that are kept from before are
 printed as events _replaced with the reason base. Snapshots with tags, and those
 of other versions of the kind, are events _snapshot. Corrupt records are omitted
-and reported.
+and reported. So are records that a salvage has lost; the snapshot that follows
+them is printed, so that the imported machine has the same latest state.
 
 The first line also has the field export_first and the last one export_lines,
 so that import detects a truncated export.`,
@@ -53,6 +54,10 @@ so that import detects a truncated export.`,
 				}
 				err := e.run(ctx)
 				stop()
+				slices.Sort(e.gaps)
+				for _, gap := range e.gaps {
+					c.note("%s", gap)
+				}
 				if n := e.begun.Load(); err == nil && n > 0 {
 					c.note("the first records of %s are not in the database, and not printed: %s", count(n, "machine"), archivedHelp)
 				}
@@ -75,6 +80,9 @@ type exporter struct {
 	records progress
 	lost    atomic.Int64
 	begun   atomic.Int64 // machines whose log does not begin with the first record
+
+	mu   sync.Mutex
+	gaps []string // what is missing from the logs, as notes for the user
 
 	last     uint64            // the last position to print
 	versions map[string]uint64 // by kind: the version that is likely to import its machines
@@ -114,6 +122,13 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+// noteGap adds a note about a machine's missing records.
+func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.gaps = append(e.gaps, printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
 }
 
 // archivedHelp says what to do about records from before the beginning of a log.
@@ -300,68 +315,8 @@ func (p *printer) machine(h *savepoint.Head) error {
 		}
 	}
 
-	// A record is printed when the next one is known, which is nil after the last.
-	var held savepoint.AnyRecord
-	var fields []lineField
-	flush := func(next *savepoint.AnyRecord) error {
-		if held.Seq == 0 {
-			return nil
-		}
-		if next != nil && next.Time.Equal(held.Time) { // the records of one write share their time
-			fields = append(fields, lineField{continuesField, true})
-		}
-		if err := p.line(asStored(&held), fields...); err != nil {
-			return err
-		}
-		for len(snaps) > 0 && snaps[0].Seq < held.Seq {
-			snaps = snaps[1:]
-		}
-		if len(snaps) == 0 || snaps[0].Seq != held.Seq {
-			return nil
-		}
-		s := snaps[0]
-		other := s.Version != head.Version || s.Version != p.versions[h.Kind] ||
-			next != nil && s.Version != packVersion(next.Version)
-		return p.snapshot(h, s, other)
-	}
-	next := head.Base + 1
-	var stored carry.Stored
-	for r, err := range p.d.Events(carry.With(p.ctx, &stored), h.Kind, h.ID, savepoint.EventRange{After: head.Base}) {
-		if gap, lost := errors.AsType[*savepoint.GapError](err); lost {
-			if next = gap.To + 1; gap.Why != nil { // otherwise a recovery has given it up
-				p.lost.Add(int64(gap.To - gap.From + 1))
-			}
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if r.Pos > p.last {
-			break
-		}
-		if r.Seq > next { // a live server has removed them
-			p.lost.Add(int64(r.Seq - next))
-		}
-		next = r.Seq + 1
-		p.records.done.Add(1)
-		if err := flush(&r); err != nil {
-			return err
-		}
-		held, fields = r, fields[:0]
-		if r.Seq == 1 {
-			fields = append(fields, first...)
-		}
-		if r.Key != "" {
-			fields = append(fields, lineField{"key_sum", strconv.FormatUint(stored.Record.KeySum, 10)})
-		}
-		if seed := stored.Record.Seed; len(seed) > 0 {
-			fields = append(fields, lineField{"seed", base64.StdEncoding.EncodeToString(seed)})
-		}
-		if record.IsStateTail(stored.Record.Payload) {
-			fields = append(fields, lineField{tailField, true})
-		}
-	}
-	return flush(nil)
+	log := logPrinter{printer: p, h: h, head: head, snaps: snaps, first: first}
+	return log.print()
 }
 
 func (p *printer) logOf(h *savepoint.Head) machinelog.Log {

@@ -200,6 +200,7 @@ var lineFields = map[string]func(*importedLine, any) error{
 	"initial":       func(l *importedLine, v any) error { l.first = v; return nil },
 	"snapshot":      snapshotField,
 	tailField:       flagField(func(l *importedLine) *bool { return &l.tail }),
+	afterGapField:   flagField(func(l *importedLine) *bool { return &l.AfterGap }),
 	firstField:      flagField(func(l *importedLine) *bool { return &l.marks.first }),
 	continuesField:  flagField(func(l *importedLine) *bool { return &l.marks.continues }),
 	linesField:      numberField(func(l *importedLine) *uint64 { return &l.marks.lines }),

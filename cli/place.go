@@ -24,10 +24,10 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 		return nil
 	case l.Seq == m.line+1 || l.mapped:
 		at = m.at + 1
-	case l.Name != record.Replaced:
+	case l.Name != record.Replaced && !l.AfterGap:
 		err = fmt.Errorf("record %d of %s/%s follows record %d: what is between them is missing here. If it is in a later line, sort the lines by seq. If it is lost, remove seq from all lines of the machine: their order counts then",
 			l.Seq, l.kind, l.id, m.line)
-	default: // a whole state, after records that were given up
+	default: // after records that were lost or given up
 		at = m.at + l.Seq - m.line
 	}
 	if err == nil {
@@ -38,7 +38,7 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 
 // first returns which record the first line of a machine is. Those of another program may begin with any number.
 func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
-	if l.Seq == 1 || l.Snapshot != nil {
+	if l.Seq == 1 || l.Snapshot != nil || l.AfterGap {
 		return l.Seq, nil
 	}
 	if m.had > 0 && m.base == 0 {

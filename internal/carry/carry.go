@@ -10,8 +10,8 @@ import (
 
 // Record is one record of a machine with all that is stored with it, or a snapshot.
 type Record struct {
-	// After is the newest record that the machine must have, 0 if it must not exist. The record becomes number Seq. A recovery has given up those in
-	// between: then the record holds a whole state.
+	// After is the newest record that the machine must have, 0 if it must not exist. The record becomes number Seq. Those in between
+	// are missing: then the record holds a whole state, or AfterGap is set.
 	After, Seq uint64
 	// Envelope is stored but for From, To, State and Salt, which follow from the state. A From or To that is another one refuses the record. Payload may be in another encoding than that of the kind. Version 0 is
 	// that of the kind. Seed is set to what Apply has drawn from, if it was nil.
@@ -29,6 +29,9 @@ type Record struct {
 	// History means that a savepoint database has accepted the record before. Check is not called
 	// for it, and it may be of a version of the kind that the program cannot read.
 	History bool
+	// AfterGap means that earlier records are missing, so that the state before this one is not
+	// known. An event is stored without being applied, and a Snapshot supplies the state again.
+	AfterGap bool
 	// Prunable means that a Snapshot at which the log begins is not pinned, because the kind is
 	// usually under SnapshotOnly.
 	Prunable bool

@@ -1,0 +1,200 @@
+package cli
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// afterGapField is true on the lines that follow missing records, up to the snapshot from which the
+// state is known again. See carry.Record.AfterGap.
+const afterGapField = "after_gap"
+
+// logPrinter prints the records of one machine, each followed by its snapshot if an import needs it.
+type logPrinter struct {
+	*printer
+	h     *savepoint.Head
+	head  *record.Head
+	snaps []*record.Snapshot // those that may still be printed, oldest first
+	first []lineField        // additional fields of record 1
+
+	// A record is held back until the next one is known.
+	held   savepoint.AnyRecord
+	fields []lineField
+
+	gaps     []*savepoint.GapError // since the held record
+	detached bool                  // records are missing, and no state has been printed since
+	skipped  uint64                // how many of those are not counted as lost yet
+}
+
+func (p *logPrinter) print() error {
+	next := p.head.Base + 1
+	var stored carry.Stored
+	for r, err := range p.d.Events(carry.With(p.ctx, &stored), p.h.Kind, p.h.ID, savepoint.EventRange{After: p.head.Base}) {
+		if gap, ok := errors.AsType[*savepoint.GapError](err); ok {
+			if gap.To >= next { // a gap may be reported again on the next page
+				p.gaps, next = append(p.gaps, gap), gap.To+1
+			}
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if r.Pos > p.last {
+			break
+		}
+		if r.Seq > next { // a live server has removed them
+			p.lost.Add(int64(r.Seq - next))
+		}
+		next = r.Seq + 1
+		p.records.done.Add(1)
+		if err := p.crossGaps(&r); err != nil {
+			return err
+		}
+		if err := p.hold(&r); err != nil {
+			return err
+		}
+		if r.Key != "" {
+			p.fields = append(p.fields, lineField{"key_sum", strconv.FormatUint(stored.Record.KeySum, 10)})
+		}
+		if seed := stored.Record.Seed; len(seed) > 0 {
+			p.fields = append(p.fields, lineField{"seed", base64.StdEncoding.EncodeToString(seed)})
+		}
+		if record.IsStateTail(stored.Record.Payload) {
+			p.fields = append(p.fields, lineField{tailField, true})
+		}
+	}
+	if err := p.crossGaps(nil); err != nil {
+		return err
+	}
+	if err := p.flush(nil); err != nil {
+		return err
+	}
+	if p.detached {
+		p.lost.Add(int64(p.skipped))
+		p.noteGap(p.h, `the export lacks its latest state, because no snapshot follows the missing records: run "recover -partial", and export again`)
+	}
+	return nil
+}
+
+// hold prints the held record, and holds r in its place.
+func (p *logPrinter) hold(r *savepoint.AnyRecord) error {
+	if err := p.flush(r); err != nil {
+		return err
+	}
+	// A whole state needs no mark, except where import would take it for a part of a log.
+	begins := p.held.Seq == 0 && p.head.Base == 0
+	p.held, p.fields = *r, p.fields[:0]
+	if r.Seq == 1 {
+		p.fields = append(p.fields, p.first...)
+	}
+	if p.detached && (r.Name != record.Replaced || begins) {
+		p.fields = append(p.fields, lineField{afterGapField, true})
+	}
+	if r.Name == record.Replaced {
+		p.detached, p.skipped = false, 0
+	}
+	return nil
+}
+
+// flush prints the held record and its snapshot. The next record is nil after the last one.
+func (p *logPrinter) flush(next *savepoint.AnyRecord) error {
+	if p.held.Name == "" { // there is none, or it is printed already
+		return nil
+	}
+	if next != nil && next.Time.Equal(p.held.Time) { // the records of one write share their time
+		p.fields = append(p.fields, lineField{continuesField, true})
+	}
+	if err := p.line(asStored(&p.held), p.fields...); err != nil {
+		return err
+	}
+	p.held.Name = ""
+	s := p.snapshotAt(p.held.Seq)
+	if s == nil {
+		return nil
+	}
+	if p.detached {
+		return p.bridge(s)
+	}
+	other := s.Version != p.head.Version || s.Version != p.versions[p.h.Kind] ||
+		next != nil && s.Version != packVersion(next.Version)
+	return p.snapshot(p.h, s, other)
+}
+
+// snapshotAt returns the snapshot of a record, or nil. It discards those of earlier records.
+func (p *logPrinter) snapshotAt(seq uint64) *record.Snapshot {
+	for len(p.snaps) > 0 && p.snaps[0].Seq < seq {
+		p.snaps = p.snaps[1:]
+	}
+	if len(p.snaps) == 0 || p.snaps[0].Seq != seq {
+		return nil
+	}
+	return p.snaps[0]
+}
+
+// bridge prints the first snapshot after missing records, with its state.
+func (p *logPrinter) bridge(s *record.Snapshot) error {
+	doc, fields, err := p.stateOf(p.h, s)
+	if err != nil || doc == nil {
+		return err
+	}
+	p.detached, p.skipped = false, 0
+	meta := savepoint.Meta{Kind: p.h.Kind, ID: p.h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: snapshotName,
+		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: s.Reason, Tags: s.Tags}
+	return p.line(&savepoint.AnyRecord{Meta: meta, Event: doc}, append(fields, lineField{afterGapField, true})...)
+}
+
+// crossGaps reports the records that are missing before next, which is nil at the end of the log.
+func (p *logPrinter) crossGaps(next *savepoint.AnyRecord) error {
+	gaps := p.gaps
+	if len(gaps) == 0 {
+		return nil
+	}
+	if err := p.flush(next); err != nil {
+		return err
+	}
+	p.gaps, p.detached = nil, true
+	whole := next != nil && next.Name == record.Replaced
+	for _, gap := range gaps {
+		n, which := gap.To-gap.From+1, fmt.Sprintf("records %d to %d are", gap.From, gap.To)
+		if n == 1 {
+			which = fmt.Sprintf("record %d is", gap.From)
+		}
+		switch {
+		case gap.Why != nil:
+			p.lost.Add(int64(n))
+			p.noteGap(p.h, "%s unreadable, and not in the export", which)
+		case whole && next.Report != "": // a recovery has given them up, and its record says so
+		default:
+			p.skipped += n
+			p.noteGap(p.h, "%s lost, and not in the export", which)
+		}
+	}
+	if s := p.snapshotAt(gaps[len(gaps)-1].To); s != nil && !whole {
+		return p.standIn(s)
+	}
+	return nil
+}
+
+// standIn holds a record in the place of the missing one that a snapshot belongs to.
+func (p *logPrinter) standIn(s *record.Snapshot) error {
+	doc, fields, err := p.stateOf(p.h, s)
+	if err != nil || doc == nil {
+		return err
+	}
+	r := savepoint.AnyRecord{Meta: savepoint.Meta{Kind: p.h.Kind, ID: p.h.ID, Seq: s.Seq, Time: timeOf(s.Updated), Name: record.Deleted,
+		To: s.Phase, Version: savepoint.V(record.SplitVersion(s.Version)), Origin: savepoint.OriginRecovery}}
+	if s.Deleted { // flush prints the state
+		return p.hold(&r)
+	}
+	r.Name, r.Reason, r.Event = record.Replaced, record.Restored, doc
+	r.Revision, r.RevisionName = s.Revision, s.RevisionName
+	err = p.hold(&r)
+	p.fields = append(p.fields, fields...)
+	return err
+}

@@ -1,0 +1,128 @@
+package cli_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// salvaged returns a file whose purse "a" has 150 records except for those in gaps, as a salvage
+// leaves it, and the purse's state. Only the first state and the listed records have a snapshot.
+func salvaged(t *testing.T, gaps record.Gaps, snapshots []uint64) (path string, want purse) {
+	const last = 150
+	ctx, dir, key := t.Context(), t.TempDir(), record.MachineKey("purse", "a")
+	var items []engine.Item
+	var stored engine.Head
+	within(t, filepath.Join(dir, "whole.db"), purses, func(s *savepoint.Store[purse]) {
+		for seq := uint64(1); seq <= last; seq++ {
+			must(s.Append(ctx, "a", []savepoint.Event[purse]{paid{Coins: 3}, rolled{}}[seq%2]))
+			if slices.Contains(snapshots, seq) {
+				must(s.Snapshot(ctx, "a"))
+			}
+		}
+		want = must(s.Load(ctx, "a")).Value
+		all := engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}
+		stored = must(carry.Engine(s.DB()).Load(ctx, key, all, func(it engine.Item) error {
+			it.Bytes = slices.Clone(it.Bytes)
+			items = append(items, it)
+			return nil
+		}))
+	})
+	var head record.Head
+	require.NoError(t, head.Parse(stored.Bytes, key))
+	head.Gaps = gaps
+	end := engine.Write{Seq: last}
+	var writes []engine.Write
+	for _, it := range items {
+		switch {
+		case it.Part != engine.PartSnapshot && !gaps.Has(it.Seq):
+			writes = append(writes, engine.Write{Seq: it.Seq, Events: []engine.Event{{Bytes: it.Bytes}}})
+		case it.Part == engine.PartSnapshot && (it.Seq == 0 || slices.Contains(snapshots, it.Seq)):
+			end.Snapshots = append(end.Snapshots, engine.Snapshot{Seq: it.Seq, Bytes: it.Bytes})
+		}
+	}
+	path = filepath.Join(dir, "salvaged.db")
+	within(t, path, purses, func(s *savepoint.Store[purse]) {
+		var before engine.Write
+		for n, w := range append(writes, end) {
+			w.Machine, w.Schema, w.Head = key, head.Version, head.Append(nil, key)
+			w.Expect, w.Was, w.Token = before.Seq, before.Token, [16]byte{1, byte(n)}
+			var out [1]engine.Result
+			require.NoError(t, carry.Engine(s.DB()).Commit(ctx, []engine.Step{{Writes: []engine.Write{w}}}, out[:]))
+			require.NoError(t, out[0].Err)
+			before = w
+		}
+	})
+	return path, want
+}
+
+// TestExport_Gaps exports and imports logs that lack records at the start, in the middle or at the
+// end, and then does the same with the imported file.
+func TestExport_Gaps(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		gaps      record.Gaps
+		snapshots []uint64
+	}{
+		"start":              {record.Gaps{{From: 1, To: 20}}, []uint64{70}},
+		"start, to snapshot": {record.Gaps{{From: 1, To: 20}}, []uint64{20}},
+		"middle":             {record.Gaps{{From: 11, To: 20}}, []uint64{5, 15, 30}},
+		"middle, last state": {record.Gaps{{From: 11, To: 20}}, []uint64{150}},
+		"end":                {record.Gaps{{From: 140, To: 150}}, []uint64{150}},
+		"all":                {record.Gaps{{From: 1, To: 150}}, []uint64{150}},
+		"several":            {record.Gaps{{From: 1, To: 5}, {From: 9, To: 12}, {From: 30, To: 40}}, []uint64{29, 41}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path, want := salvaged(t, c.gaps, c.snapshots)
+			for round := range 2 {
+				code, lines, errs := withPurses(t, "", "export", path)
+				require.Zero(t, code, errs)
+				for _, gap := range c.gaps {
+					assert.Contains(t, errs, fmt.Sprintf("purse/a: records %d to ", gap.From))
+				}
+				for seq := uint64(1); seq <= 150; seq++ {
+					if !c.gaps.Has(seq) {
+						require.Contains(t, lines, fmt.Sprintf(`"seq":%d,"pos"`, seq))
+					}
+				}
+				path = filepath.Join(t.TempDir(), "new.db")
+				for range 2 { // the second import finds everything there
+					code, _, errs = withPurses(t, lines, "import", path)
+					require.Zero(t, code, "round %d: %s", round, errs)
+				}
+				within(t, path, purses, func(s *savepoint.Store[purse]) {
+					have := must(s.Load(t.Context(), "a"))
+					assert.Equal(t, want, have.Value)
+					assert.EqualValues(t, 150, have.Seq)
+				})
+				code, out, errs := withPurses(t, "", "verify", path)
+				assert.Zero(t, code, out+errs)
+			}
+		})
+	}
+}
+
+// TestExport_GapWithoutState checks that export and import fail if no state follows a gap.
+func TestExport_GapWithoutState(t *testing.T) {
+	t.Parallel()
+	for _, gap := range []record.Gap{{From: 1, To: 10}, {From: 21, To: 30}, {From: 141, To: 150}} {
+		path, _ := salvaged(t, record.Gaps{gap}, nil)
+		code, lines, errs := withPurses(t, "", "export", path)
+		assert.Equal(t, 1, code)
+		assert.Contains(t, errs, "purse/a: the export lacks its latest state")
+		assert.True(t, strings.HasSuffix(lines, `"export_lost":10}`+"\n"))
+		code, _, errs = withPurses(t, lines, "import", filepath.Join(t.TempDir(), "new.db"))
+		assert.Equal(t, 3, code)
+		assert.Contains(t, errs, "lacks 10 records")
+	}
+}
