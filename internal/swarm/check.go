@@ -182,7 +182,7 @@ func (w *world) checkTime(n name, t int64) {
 		}
 		w.sameState("AtTime", n, seq, st)
 	case slices.ContainsFunc(candidates, func(seq uint64) bool { return w.unreadable(n, seq, err) }):
-	case !found || !w.hasLog(n) || beforeCreation && !errors.Is(err, sp.ErrCompacted):
+	case !found || w.snapshotOnly(n) || beforeCreation && !errors.Is(err, sp.ErrCompacted):
 		w.expect("AtTime without a state", sp.ErrNoPoint, err)
 	default:
 		w.expect("AtTime before the base", sp.ErrCompacted, err)
