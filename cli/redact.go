@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 func redactVerb() *verb {
@@ -18,7 +19,10 @@ func redactVerb() *verb {
 Remove words of one player from a machine that stays: fields of events, and who
 has made them. Name all records that say it, saved states too; "log -wide"
 prints them. The states after them follow from the changed records. It needs the
-program's types; those of package document are known.
+program's types; those of package document are known. The fields of a saved
+state begin with "State.", such as State.Players.0. For archived records, run
+"compact -undo" first. A machine cannot be redacted while its log has records of
+another version of the kind.
 
 The old bytes stay in free space of the file until "vacuum", and in backups.`,
 		flags: func(f *flag.FlagSet) {
@@ -78,6 +82,11 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 			}
 		}
 		if !found {
+			if _, base, err := headOf(ctx, d.DB, head.Kind, head.ID); err != nil {
+				return "", err
+			} else if seq <= base {
+				return "", fmt.Errorf("%w: the records of %s/%s up to %d are not in the database: %s", savepoint.ErrCompacted, head.Kind, head.ID, base, archivedHelp)
+			}
 			return "", fmt.Errorf("%w: %s/%s has no record %d", savepoint.ErrNotFound, head.Kind, head.ID, seq)
 		}
 	}
@@ -89,9 +98,14 @@ func (r *redaction) change(m *savepoint.Meta, event any) (any, error) {
 		m.Actor, m.Because, m.Cause, m.Correlation, m.Tags = "", "", "", "", nil
 	}
 	for _, path := range r.fields {
-		if !clearField(event, path) {
-			return nil, fmt.Errorf("event %s has no field %s", m.Name, strings.Join(path, "."))
+		if clearField(event, path) {
+			continue
 		}
+		name := strings.Join(path, ".")
+		if m.Name == record.Replaced && clearField(event, append([]string{"State"}, path...)) {
+			return nil, fmt.Errorf("event %s has no field %s: it holds a whole state, so use State.%[2]s", m.Name, name)
+		}
+		return nil, fmt.Errorf("event %s has no field %s", m.Name, name)
 	}
 	return event, nil
 }

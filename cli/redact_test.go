@@ -1,0 +1,34 @@
+package cli_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// TestRedact_Advice checks that the errors for an archived record and for a field of a whole state
+// say what to do.
+func TestRedact_Advice(t *testing.T) {
+	t.Parallel()
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+	within(t, path, purses, func(s *savepoint.Store[purse]) {
+		must(s.Append(ctx, "a", paid{Coins: 1}))
+		must(s.Compact(ctx, "a", savepoint.Latest()))
+		must(s.Save(ctx, "a", purse{Rolls: []int{4}}))
+	})
+	for _, c := range []struct{ seq, field, says string }{
+		{"1", "Note", `"compact -undo"`},
+		{"2", "Rolls.0", "use State.Rolls.0"},
+		{"2", "Nothing", "has no field Nothing\n"},
+		{"3", "Note", "has no record 3"},
+	} {
+		code, _, errs := withPurses(t, "", "redact", path, "a", c.seq, "-clear", c.field, "-yes")
+		assert.NotZero(t, code)
+		assert.Contains(t, errs, c.says)
+	}
+	code, _, errs := withPurses(t, "", "redact", path, "a", "2", "-clear", "State.Rolls.0", "-yes")
+	assert.Zero(t, code, errs)
+}
