@@ -88,6 +88,8 @@ func (c *exportChecker) checked(lines iter.Seq2[*importedLine, error]) iter.Seq2
 		for l, err := range lines {
 			if last = l.number; err == nil {
 				c.see(l)
+			} else if c.began != 0 && errors.Is(err, errIncomplete) {
+				err = fmt.Errorf("%w: the export that began on line %d is truncated. Export it again", errIncomplete, c.began)
 			}
 			if !yield(l, err) || err != nil {
 				return

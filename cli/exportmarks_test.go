@@ -96,7 +96,9 @@ func TestImport_Incomplete(t *testing.T) {
 	bad := []string{strings.Replace(ab[5], "paid", "payed", 1)}
 	type input struct{ text, says, flag string }
 	inputs := []input{
-		{join(ab[:5]) + ab[5][:20], "line 6: it ends before its last }", ""},
+		{join(ab[:5]) + ab[5][:20], "line 6: it ends before its last } or ]: the export that began on line 1 is truncated", ""},
+		{join(ab[1:]), "line 1: it is record 2 of purse/a, and the database has 0: the start of the export", ""},
+		{join(ab[:2], ab[3:]), "line 3: record 4 of purse/a follows record 2: lines of the export are missing", ""},
 		{join(ab[4:]), "line 2: an export ends here, but its first line is missing", ""},
 		{join(ab[:2], ab[4:]), "line 4: the export that ends here had 6 lines, and 4 are in the input", ""},
 		{join(ab[:4], cd), "line 5: another export begins here, and the one that began on line 1 is truncated", ""},
@@ -119,7 +121,7 @@ func TestImport_Incomplete(t *testing.T) {
 			assert.Equal(t, 3, code, in.says)
 			assert.Contains(t, errs, in.says)
 			assert.Equal(t, 2, strings.Count(errs, "savepoint: "), errs)
-			assert.Regexp(t, "^0 records", out)
+			assert.Empty(t, out)
 		}
 		assert.Equal(t, before, exportOf(t, there), in.says)
 		assert.Len(t, must(os.ReadDir(dir)), 1, in.says)

@@ -306,7 +306,7 @@ func TestImport_EarlierReleases(t *testing.T) {
 			for range 2 {
 				code, _, errs := runAs(t, chests, lines, "import", path)
 				require.Zero(t, code, errs)
-				assert.Contains(t, errs, "a truncation cannot be detected")
+				assert.Contains(t, errs, "missing lines cannot be detected")
 			}
 			within(t, path, chests, func(s *savepoint.Store[chest]) {
 				for id, gold := range map[string]int{"old": 7, "migrated": 27, "compacted": 37, "new": 40} {

@@ -136,9 +136,11 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 			err = i.runAtomically(ctx, db, &staged)
 		}
 		stop()
-		i.print()
+		if err == nil || i.records > 0 || c.json {
+			i.print()
+		}
 		if err == nil && exports.unmarked && !partial {
-			c.note("the export has no marks of its first and last line, as in releases up to 0.2.0: a truncation cannot be detected")
+			c.note("the export has no marks of its first and last line, so missing lines cannot be detected: either it was filtered or cut at both ends, or release 0.2.0 or earlier made it")
 		}
 		return err
 	})

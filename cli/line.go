@@ -88,7 +88,7 @@ func (l lineLimits) object(line []byte) (map[string]any, error) {
 	v, err := parseJSON(text, most)
 	if err != nil {
 		if len(text) < 3 || errors.Is(err, errIncomplete) {
-			return nil, fmt.Errorf(`%w: if an object is in several lines, "jq -c ." puts it into one`, err)
+			return nil, fmt.Errorf(`%w: the input may be truncated; if an object is in several lines, "jq -c ." puts it into one`, err)
 		}
 		return nil, fmt.Errorf("it is no JSON object: %w", err)
 	}

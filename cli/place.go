@@ -24,6 +24,9 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 		return nil
 	case l.Seq == m.line+1 || l.mapped:
 		at = m.at + 1
+	case l.Name != record.Replaced && !l.AfterGap && l.History:
+		err = fmt.Errorf("record %d of %s/%s follows record %d: lines of the export are missing or out of order. Import it unchanged, or export it again",
+			l.Seq, l.kind, l.id, m.line)
 	case l.Name != record.Replaced && !l.AfterGap:
 		err = fmt.Errorf("record %d of %s/%s follows record %d: what is between them is missing here. If it is in a later line, sort the lines by seq. If it is lost, remove seq from all lines of the machine: their order counts then",
 			l.Seq, l.kind, l.id, m.line)
@@ -55,6 +58,9 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 		return l.Seq, nil
 	case l.mapped && m.had == 0:
 		return 1, nil
+	case l.History:
+		return 0, fmt.Errorf("it is record %d of %s/%s, and the database has %d: the start of the export, or of this machine's lines, is missing. Import the whole export, or its earlier part first",
+			l.Seq, l.kind, l.id, m.had)
 	}
 	return 0, fmt.Errorf("it is record %d of %s/%s, and the database has %d: import those between first, or remove seq from the lines to number them anew",
 		l.Seq, l.kind, l.id, m.had)
