@@ -185,8 +185,8 @@ func TestExport_OlderSnapshots(t *testing.T) {
 	})
 }
 
-// TestExport_InitialState moves a compacted machine whose only state of version 1 is the initial one.
-func TestExport_InitialState(t *testing.T) {
+// TestExport_OlderDeletion moves a compacted machine whose last state of version 1 is a deletion.
+func TestExport_OlderDeletion(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	old, next, path := eventSourced(t)
@@ -196,7 +196,8 @@ func TestExport_InitialState(t *testing.T) {
 		must(s.Compact(ctx, "a", savepoint.Latest()))
 	})
 	within(t, moved(t, next, path), next, func(s *savepoint.Store[chest]) {
-		assert.Equal(t, v1, must(s.At(ctx, "a", savepoint.AtSeq(0))).Version)
+		_, err := s.At(ctx, "a", savepoint.AtSeq(3))
+		assert.ErrorIs(t, err, savepoint.ErrDeleted)
 	})
 }
 
