@@ -124,8 +124,8 @@ var positions = regexp.MustCompile(`,"pos":[0-9]+`)
 
 func withoutPositions(lines []byte) string { return positions.ReplaceAllString(string(lines), "") }
 
-// TestExport_GivenUp exports a log with a damaged record, which import refuses where that is missing; and after a recovery has given it up, when the log comes back
-// with its gap.
+// TestExport_GivenUp exports a log with a damaged record and no later state, which import rejects.
+// After a recovery has given the record up, the log is imported with its gap.
 func TestExport_GivenUp(t *testing.T) {
 	t.Parallel()
 	k := ledgerKind(-1)
@@ -141,7 +141,10 @@ func TestExport_GivenUp(t *testing.T) {
 	require.Contains(t, errs, "1 record cannot be read and left out")
 	code, _, errs = command(lines, "import", filepath.Join(t.TempDir(), "new.db"))
 	require.Equal(t, 3, code)
-	require.Contains(t, errs, "line 4: record 5 of ledger/a follows record 3: what is between them is missing")
+	require.Contains(t, errs, "the export that ends here lacks 1 record that could not be read")
+	code, _, errs = command(lines, "import", filepath.Join(t.TempDir(), "new.db"), "-partial")
+	require.Equal(t, 3, code)
+	require.Contains(t, errs, "some of its records are missing, and no state follows them")
 
 	db, s := reopen(t, path, k, nil)
 	_, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
