@@ -2,6 +2,7 @@ package savepoint
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -15,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
@@ -229,7 +231,7 @@ func (r *timerRun) lookAt(ctx context.Context, id string) error {
 	db.renamePhase(k, &h, &s.st)
 	due, _, err := db.timerOf(k, &s.st, h)
 	if err == nil && !due.IsZero() {
-		r.queue.Set(id, due, h.Seq)
+		r.queue.Set(id, due, stateID(&s.head))
 	}
 	return err
 }
@@ -349,11 +351,11 @@ func (f *firing) append(d *draft) error {
 		due := timers.Micros(at)
 		switch {
 		case n == 0 && due > d.now:
-			if f.Seq == d.seq && f.At != due {
+			if f.State != 0 && f.State == stateID(&d.h) && f.At != due {
 				f.complain("Timer returns another time for the same state: it may depend on nothing else, such as a clock, or it never fires", f.ID,
 					fmt.Errorf("it was %s, and is %s", stored(f.At), at))
 			}
-			f.queue.Set(f.ID, at, d.seq)
+			f.queue.Set(f.ID, at, stateID(&d.h))
 			return nil
 		case n > 0 && due > moment:
 			f.hurry = due-d.now < 1000 && d.now-due < 1000
@@ -403,7 +405,7 @@ func askTimer(d *draft) {
 	}
 	due, _, err := timerOfDraft(d)
 	if err == nil { // otherwise fire asks again, and has somebody to tell
-		d.timer = draftTimer{known: !due.IsZero(), at: due, seq: d.seq}
+		d.timer = draftTimer{known: !due.IsZero(), at: due, state: stateID(&d.h)}
 	}
 }
 
@@ -411,13 +413,17 @@ func askTimer(d *draft) {
 type draftTimer struct {
 	known bool
 	at    time.Time
-	seq   uint64
+	state uint64 // see stateID
 }
+
+// stateID identifies the state at a head. Its seq would not: a purge or a redaction leads to another
+// state at the same seq.
+func stateID(h *record.Head) uint64 { return binary.BigEndian.Uint64(h.Digest[:]) }
 
 // noteTimer notes what askTimer has found out, once the draft counts.
 func noteTimer(d *draft) {
 	if d.timer.known {
-		d.m.kind.timers.Set(d.m.id, d.timer.at, d.timer.seq)
+		d.m.kind.timers.Set(d.m.id, d.timer.at, d.timer.state)
 	}
 }
 

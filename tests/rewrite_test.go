@@ -1,11 +1,14 @@
 package savepoint_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -388,6 +391,29 @@ func TestRedact_ArchiveBesideTheFile(t *testing.T) {
 	require.NotEmpty(t, archivedText(t, beside))
 	withKind(t, path, savepoint.Options{}, hoardKind(), func(s hoards) { require.NoError(t, s.Purge(ctx, "a")) })
 	assert.Empty(t, archivedText(t, beside))
+}
+
+// A machine that is purged and created again has another timer at the same seq. That is no sign of a
+// Timer function that depends on a clock.
+func TestRewrite_TimerOfAPurgedMachine(t *testing.T) {
+	bubble(t, func(t *testing.T, ctx context.Context) {
+		kind := hoardKind()
+		kind.Timer = func(s *savepoint.State[hoard]) (time.Time, savepoint.Event[hoard]) {
+			return s.Updated.Add(time.Minute), dug{N: 1}
+		}
+		var log bytes.Buffer
+		withKind(t, savepoint.Memory, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, kind, func(s hoards) {
+			go s.RunTimers(ctx)
+			time.Sleep(time.Second)
+			secretHoard(t, s, 1)
+			time.Sleep(30 * time.Second)
+			require.NoError(t, s.Purge(ctx, "a"))
+			secretHoard(t, s, 1)
+			time.Sleep(time.Minute + time.Second)
+			assert.Equal(t, 2, loadState(t, s, "a").Value.Gold)
+		})
+		assert.NotContains(t, log.String(), "level=ERROR")
+	})
 }
 
 // beforePurge is an engine that runs a function before it commits a purge.

@@ -22,9 +22,9 @@ type Queue struct {
 
 // Look says when a machine is to be looked at.
 type Look struct {
-	ID  string
-	At  int64  // in microseconds since 1970
-	Seq uint64 // of the state whose timer is at At; 0 if there is another reason to look
+	ID    string
+	At    int64  // in microseconds since 1970
+	State uint64 // identifies the state whose timer is at At; 0 if there is another reason to look
 
 	place int // in Queue.next
 }
@@ -65,29 +65,29 @@ func (q *Queue) Stop() {
 // Running reports whether the queue takes machines.
 func (q *Queue) Running() bool { return q.running.Load() }
 
-// Set notes that a machine is to be looked at at a time, the zero time for at once. seq is that of the state whose timer it is, or 0.
-func (q *Queue) Set(id string, at time.Time, seq uint64) {
+// Set notes that a machine is to be looked at at a time, the zero time for at once. state identifies the state whose timer it is, or is 0.
+func (q *Queue) Set(id string, at time.Time, state uint64) {
 	if !q.running.Load() {
 		return
 	}
 	next := Micros(at)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.set(id, next, seq)
+	q.set(id, next, state)
 }
 
-func (q *Queue) set(id string, next int64, seq uint64) {
+func (q *Queue) set(id string, next int64, state uint64) {
 	if !q.running.Load() {
 		return
 	}
 	l := q.looks[id]
 	switch {
 	case l == nil:
-		l = &Look{ID: id, At: next, Seq: seq}
+		l = &Look{ID: id, At: next, State: state}
 		q.looks[id] = l
 		heap.Push(&q.next, l)
 	case next < l.At:
-		l.At, l.Seq = next, seq
+		l.At, l.State = next, state
 		heap.Fix(&q.next, l.place)
 	default:
 		return
