@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -144,6 +145,12 @@ func (w *world) restoreContinuous(at backup.Moment) {
 	w.must("backup.List", err)
 	at.Generation = generations[len(generations)-1].Name
 	_, err = backup.Restore(ctx, target, w.path(), at, w.keys())
+	// If the next record was written by a process that was killed before backing it up, nothing tells
+	// whether that was before the time. The contract is then an error that names the state before it.
+	if e, ok := errors.AsType[*backup.MomentError](err); ok && e.Nearest != nil && w.on("kill") && !at.Time.IsZero() {
+		w.log("  the nearest moment is %v", *e.Nearest)
+		_, err = backup.Restore(ctx, target, w.path(), *e.Nearest, w.keys())
+	}
 	w.must("backup.Restore", err)
 	w.use("continuous")
 }
