@@ -2,8 +2,10 @@ package swarm
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/backup"
@@ -71,9 +73,9 @@ var orderFields = regexp.MustCompile(`,"(pos|export_first|export_lines)":\w+`)
 func (w *world) sameExport(first, second []byte) {
 	count := map[string]int{}
 	for i, export := range [][]byte{first, second} {
-		for line := range strings.Lines(string(export)) {
-			untagged := strings.Contains(line, `"event":"_snapshot"`) && !strings.Contains(line, `"tags":`)
-			if !untagged { // an import takes snapshots of its own
+		lines := slices.Collect(strings.Lines(string(export)))
+		for j, line := range lines {
+			if !prunable(lines[j:]) {
 				count[orderFields.ReplaceAllString(line, "")] += 1 - 2*i
 			}
 		}
@@ -87,4 +89,21 @@ func (w *world) sameExport(first, second []byte) {
 	if differences != nil {
 		w.fail("an import exports differently", "\n%s", strings.Join(differences, ""))
 	}
+}
+
+// prunable reports whether the first line is a snapshot that the policy may add or prune during an
+// import. That excludes tagged snapshots, the base of a log, and a version's last one before it.
+func prunable(lines []string) bool {
+	var first, next struct {
+		Kind, ID, Event, Reason, Version string
+		Tags                             []string
+	}
+	if json.Unmarshal([]byte(lines[0]), &first) != nil || len(first.Tags) > 0 {
+		return false
+	}
+	if first.Event == "_snapshot" {
+		return true
+	}
+	return first.Reason == "base" && len(lines) > 1 && json.Unmarshal([]byte(lines[1]), &next) == nil &&
+		next.Reason == "base" && next.Kind == first.Kind && next.ID == first.ID && next.Version == first.Version
 }
