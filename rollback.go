@@ -161,6 +161,8 @@ type olderPoint struct {
 	phase   string // as that version names it
 	state   []byte // as it is stored; nil: there is none, or the machine was deleted then
 	later   int    // how many records changed the state since, those of migrations left out
+
+	byMigration bool // the state is that of a snapshot which a migration or a rollback has taken
 }
 
 // lastOfVersion returns the newest state that a machine had under a version or an older one:
@@ -181,7 +183,7 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 			}
 		case e.IsSnapshot && snap.Version <= version:
 			found, deleted, p.seq, p.version, p.state = true, snap.Deleted, e.Seq, snap.Version, bytes.Clone(snap.State)
-			p.phase = snap.Phase
+			p.phase, p.byMigration = snap.Phase, snap.Reason == reasonMigrated || snap.Reason == record.SnapshotBeforeMigration
 		case e.IsSnapshot:
 			if snap.Reason == reasonMigrated {
 				migrated++
@@ -243,6 +245,11 @@ func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint,
 	k := m.kind
 	last, err := m.db.lastOfVersion(ctx, k, u.id, old.version)
 	if err != nil || last.state == nil || last.version != old.version {
+		return ""
+	}
+	// An earlier rollback may have stored the name of yet another version.
+	env, pos, err := m.db.logOf(k, u.id).Record(ctx, last.seq)
+	if err != nil || env.Reason == reasonMigrated || pos == 0 && last.byMigration {
 		return ""
 	}
 	then := replay{kind: k, id: u.id}
