@@ -124,6 +124,11 @@ func (w *world) opUnarchive(n name) {
 		if m.Leftover == 0 {
 			w.same("Unarchive: records in the report", n, m.Base-base, rep.Records)
 		}
+		if w.snapshotOnly(n) { // The next write moves the base past these records, and leaves them stored.
+			m = w.Model[n].clone()
+			m.Leftover, m.FloorUnknown = m.seq(), true
+			w.commit(n, m)
+		}
 		w.use("archive")
 	}
 }
