@@ -312,7 +312,7 @@ func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte
 	return st, enc, err
 }
 
-// startFrom lets the machine begin with another state than that of New.
+// startFrom lets the machine begin with a state other than the one New returns.
 func (d carrier) startFrom(version uint64) error {
 	m, k, r := d.m, d.m.kind, d.r
 	if d.seq != 0 {
@@ -404,7 +404,7 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	return nil
 }
 
-// carrySnapshot stores a snapshot of the newest record.
+// carrySnapshot stores a snapshot of the latest record.
 func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	d.now = s.Time

@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// migrateBack records the state of a draft's machine as version To has it.
+// migrateBack converts the state of a draft's machine to version To and records it.
 func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, error) {
 	k, to := m.kind, m.opt.To
 	u := &upcaster{kind: k, id: d.m.id}
@@ -84,9 +84,9 @@ func removeCreated(ctx context.Context, d *draft) error {
 	return d.remove()
 }
 
-// olderState returns a state of a machine as version To has it: Down of now, the newest
-// state, or, with Restore, what lastOfVersion returns. It notes in c which one that is, or
-// that there is none.
+// olderState returns the machine's state in the form of version To. That is the result of Down on
+// the current state now or, with Restore, the state that lastOfVersion finds. It records in c
+// which state was restored, or that there is none.
 func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange, now []byte) (p olderPoint, err error) {
 	if !m.opt.Restore {
 		p.version = m.opt.To.pack()
@@ -107,7 +107,7 @@ func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange
 	return p, err
 }
 
-// tryBack does on a copy what migrateBack does.
+// tryBack is the dry run of migrateBack. It works on a copy of the state.
 func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*MachineChange, error) {
 	k, to := m.kind, m.opt.To
 	now, err := k.encode(k.value(r.st))
@@ -153,20 +153,20 @@ func (m *migrator) checkOlderProgram(ctx context.Context) error {
 	return nil
 }
 
-// olderPoint is the newest state that a machine had under a version, or under an older one
+// olderPoint is the latest state that a machine had under a version, or under an older one
 // that a program of this version can read.
 type olderPoint struct {
 	seq     uint64 // the state is right after this record
 	version uint64
 	phase   string // as that version names it
 	state   []byte // as it is stored; nil: there is none, or the machine was deleted then
-	later   int    // how many records changed the state since, those of migrations left out
+	later   int    // how many records changed the state since, not counting migration records
 
-	byMigration bool // the state is that of a snapshot which a migration or a rollback has taken
+	byMigration bool // the state comes from a snapshot that a migration or a rollback took
 }
 
-// lastOfVersion returns the newest state that a machine had under a version or an older one:
-// the state after the last record that such a version wrote, or its newest snapshot.
+// lastOfVersion returns the latest state that a machine had under a version or an older one:
+// the state after the last record that such a version wrote, or its latest snapshot.
 func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uint64) (p olderPoint, err error) {
 	log := db.logOf(k, id)
 	var damage error

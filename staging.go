@@ -35,7 +35,7 @@ func (db *DB) stage(ctx context.Context, o Options, fn func(staged any) (changed
 	if err != nil {
 		return err
 	}
-	defer dir.Remove() // a directory that stays is removed later, like that of a killed process
+	defer dir.Remove() // if this fails, the directory is removed later, as after a killed process
 	temp := filepath.Join(dir.Path, filepath.Base(path))
 
 	changed := false

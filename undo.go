@@ -79,7 +79,7 @@ func (d *draft) stateAt(ctx context.Context, p Point) (*rebuiltState, error) {
 	return s, err
 }
 
-// beforeLast returns the seq before the newest event that was not taken back.
+// beforeLast returns the seq before the latest event that was not taken back.
 func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 	for seq := r.newest(); seq > r.head.Base; {
 		env, rep, err := r.record(ctx, seq)
@@ -99,7 +99,7 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 	return 0, r.noPoint("the log has no event before it")
 }
 
-// beforeUndo returns the seq before the newest record of an undo that was not taken back.
+// beforeUndo returns the seq before the latest record of an undo that was not taken back.
 func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 	for seq := r.newest(); seq > r.head.Base; {
 		env, rep, err := r.record(ctx, seq)
@@ -119,8 +119,8 @@ func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 	return 0, r.noPoint("the log has no undo")
 }
 
-// undone returns the seq at which the draft finds the point of an undo or a redo, and that of a stored record with the state there: the draft's own
-// records are not stored yet.
+// undone returns the seq to which an undo or a redo returns, and the seq of a stored record with
+// the same state. They can differ because the draft's own records are not stored yet.
 func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error) {
 	if m := r.draft.m; m.unsaved != nil { // as if these writes had just been stored
 		r.top, r.head = m.seq, m.h
@@ -164,7 +164,7 @@ func isMaintenance(e *record.Envelope) bool {
 	return e.Name == markedName || e.Name == replacedName && (e.Reason == reasonMigrated || e.Reason == reasonRebuilt)
 }
 
-// newest returns the seq of the newest record, those of the point's draft included.
+// newest returns the seq of the latest record, including the records in the point's draft.
 func (r *pointReader) newest() uint64 {
 	if r.draft != nil {
 		return r.draft.seq

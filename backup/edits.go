@@ -35,7 +35,7 @@ type tailSwitch struct {
 	tail   tail
 }
 
-// add records the next change. The changes that an opening repeats, and the notes that follow
+// add records the next change. The changes that Open repeats, and the notes that follow
 // them, do not reveal the tail.
 func (t *tails) add(c *engine.Change, repeated uint64) {
 	advanced := c.Pos > t.pos

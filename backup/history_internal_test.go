@@ -34,7 +34,7 @@ type world struct {
 	from  map[string]int   // how many of them were there when it began
 	when  map[string]time.Time
 	made  int          // records
-	saved map[int]bool // records that an opening with a backup wrote
+	saved map[int]bool // records written in a run that had a backup
 }
 
 // open is an opening of a file that adds records. The backup has it if stored is true.

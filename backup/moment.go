@@ -329,10 +329,10 @@ func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 	return nil
 }
 
-// unsaved reports whether the record after a target was written in an opening that did not back it
+// unsaved reports whether the record after a target was written in a run that did not back it
 // up, because it had no backup or crashed first. It is not known when that record was written.
 //
-// A jump that starts exactly at the target, after an opening that had a backup, is not such a
+// A jump that starts exactly at the target, after a run that had a backup, is not such a
 // record: the file and the backup then ended with the same one.
 func (f *finder) unsaved(to target, end *generation) bool {
 	eras, pos := f.erasOf(end), to.pos

@@ -201,7 +201,7 @@ func (s *server) salvage() {
 	require.NoError(s.t, err)
 }
 
-// withoutBackup appends a record to the stopped server's file in an opening that has no backup.
+// withoutBackup appends a record to the stopped server's file in a run that has no backup.
 func (s *server) withoutBackup(id string) point {
 	o := s.opt
 	o.Backup = backup.Options{}
@@ -428,7 +428,7 @@ func TestRestore_InsideTransaction(t *testing.T) {
 	s.requireRestores(backup.Moment{Pos: after.pos}, after)
 }
 
-// TestRestore_SameTimeAgain rolls back repeatedly to a time between an opening and its first
+// TestRestore_SameTimeAgain rolls back repeatedly to a time between the start of a run and its first
 // record. Only that opening's generation holds the state.
 func TestRestore_SameTimeAgain(t *testing.T) {
 	t.Parallel()

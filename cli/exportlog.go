@@ -126,7 +126,7 @@ func (p *logPrinter) flush(next *savepoint.AnyRecord) error {
 	return p.snapshot(p.h, s, other)
 }
 
-// snapshotAt returns the snapshot of a record, or nil. It discards those of earlier records.
+// snapshotAt returns the snapshot of a record, or nil. It discards earlier snapshots.
 func (p *logPrinter) snapshotAt(seq uint64) *record.Snapshot {
 	for len(p.snaps) > 0 && p.snaps[0].Seq < seq {
 		p.snaps = p.snaps[1:]

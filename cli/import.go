@@ -160,7 +160,7 @@ type importer struct {
 	lineErr error         // why it cannot be imported
 
 	names   map[machineName]bool             // all machines of the input
-	seen    map[machineName]*importedMachine // those of the current run
+	seen    map[machineName]*importedMachine // the machines of the current run
 	paged   []*importedMachine               // those with a page, the newest last
 	changed bool                             // the current run has stored something
 	waiting []waitingLine                    // lines that may not be on the disk yet, in their order

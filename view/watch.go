@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/changes"
 )
 
-// Watch returns what a viewer may see of a machine now, and again after it has changed, also by a redaction, until the loop ends. A slow loop misses states in between, and never the newest.
+// Watch returns what a viewer may see of a machine now, and again after it has changed, also by a redaction, until the loop ends. A slow loop misses states in between, and never the latest.
 // It works under every strategy, and costs little for each who watches the same machine: its state is read once for all of them.
 //
 // The last value is an error: those of [savepoint.Store.Load], as for a machine that does not exist yet or was deleted or purged; the cause of ctx; ErrClosed; ErrStopped when nothing

@@ -10,7 +10,7 @@ import (
 
 // Record is one record of a machine with all that is stored with it, or a snapshot.
 type Record struct {
-	// After is the newest record that the machine must have, 0 if it must not exist. The record becomes number Seq. Those in between
+	// After is the latest record that the machine must have, 0 if it must not exist. The record becomes number Seq. Those in between
 	// are missing: then the record holds a whole state, or AfterGap is set.
 	After, Seq uint64
 	// Envelope is stored but for From, To, State and Salt, which follow from the state. A From or To that is another one refuses the record. Payload may be in another encoding than that of the kind. Version 0 is

@@ -30,7 +30,7 @@ func (s sighting) String() string {
 	return fmt.Sprintf("seq %d, tagged %v, log %v, state %.200s", s.seq, s.tagged, log, state)
 }
 
-// sight reads a game. Nothing may write to it meanwhile, but retention may shorten its log.
+// sight reads a game. Nothing may write to it concurrently, but retention may shorten its log.
 func (w *world) sight(n name) (s sighting) {
 	store := w.stores[n.Kind]
 	for head, err := range store.List(ctx, sp.ListOptions{Deleted: true}) {
