@@ -205,6 +205,8 @@ const (
 	byMsgpack
 	byBinary
 	byText
+
+	byAdapter // not a method: an Adapter stores the type, whatever methods it has
 )
 
 var encodings = [...]struct{ encode, decode reflect.Type }{
@@ -224,7 +226,10 @@ type (
 // encodedBy returns how the library encodes a t, and whether it needs the method of a pointer for that. For a time.Time
 // the result, byBinary, is wrong, since the library encodes it as an extension: callers test for a time first.
 func encodedBy(t reflect.Type) (m method, ptr bool) {
-	if t == timePointer {
+	if AdapterOf(t) != nil {
+		return byAdapter, true
+	}
+	if t == timePointer || isAdapted(t) {
 		return byShape, false
 	}
 	for m := byCodec; m <= byText; m++ {
@@ -245,7 +250,10 @@ func encodedBy(t reflect.Type) (m method, ptr bool) {
 
 // decodedBy returns how the library decodes a t.
 func decodedBy(t reflect.Type) method {
-	if t == timePointer {
+	if AdapterOf(t) != nil {
+		return byAdapter
+	}
+	if t == timePointer || isAdapted(t) {
 		return byShape
 	}
 	for m := byCodec; m <= byText; m++ {

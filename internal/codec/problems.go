@@ -22,6 +22,9 @@ func Problems(t reflect.Type) []string {
 	if name == "" {
 		name = "(value)"
 	}
+	if isAdapted(base) {
+		return nil
+	}
 	c := checker{seen: map[reflect.Type]bool{}}
 	ptr := reflect.PointerTo(base)
 	switch m, u := ptr.Implements(msgMarshalerType), ptr.Implements(msgUnmarshalerType); {
@@ -54,7 +57,7 @@ var methodNames = [...]struct{ encode, decode string }{
 }
 
 func (c *checker) check(t reflect.Type, path string) {
-	if t == timeType || c.seen[t] {
+	if t == timeType || c.seen[t] || AdapterOf(t) != nil {
 		return
 	}
 	c.seen[t] = true
@@ -109,6 +112,10 @@ func (c *checker) check(t reflect.Type, path string) {
 
 func (c *checker) fields(t reflect.Type, path string) {
 	l := layoutOf(t, []string{"msgpack"})
+	if _, ok := reflect.PointerTo(t).MethodByName("ProtoReflect"); ok && len(l.dropped) > 0 {
+		c.report(path, "is a protobuf message: add import _ \"github.com/liap-tui/savepoint/protobuf\" to your program")
+		return
+	}
 	const hollow = "is a %s, which has unexported fields only: nothing of it would be stored"
 	if len(l.fields) == 0 && len(l.dropped) > 0 {
 		c.report(path, hollow, t)
@@ -146,7 +153,7 @@ func (c *checker) fields(t reflect.Type, path string) {
 
 // key reports a problem with a map's key type. Strings and integers are decoded as they were, and documents allow them.
 func (c *checker) key(t reflect.Type, path string) {
-	if m, _ := encodedBy(t); m != byShape && t != timeType {
+	if m, _ := encodedBy(t); m != byShape && m != byAdapter && t != timeType {
 		c.report(path, "is a map whose key type %s encodes itself (%s): such a map has no document; use strings or integers", t, methodNames[m].encode)
 		return
 	}

@@ -93,6 +93,8 @@ func (r *reader) read(p *plan, i int, x slot) (next int, err *ShapeError) {
 		return r.mapping(p, i, x)
 	case opStruct:
 		return r.structure(p, i, x)
+	case opAdapter:
+		return r.adapted(p, i, x)
 	case opLibrary:
 		return r.library(p, i, x)
 	default:

@@ -62,6 +62,8 @@ func (w *writer) write(b []byte, p *plan, x slot) []byte {
 		return appendBytes(b, p.value(x).Bytes())
 	case opTime:
 		return appendTime(b, *at[time.Time](x))
+	case opAdapter:
+		return w.adapted(b, p, x)
 	case opStruct:
 		return w.structure(b, p, x)
 	case opSlice:
@@ -219,6 +221,9 @@ type zeroer interface{ IsZero() bool }
 func (p *plan) isEmpty(x slot) bool {
 	if p.op == opText && !p.zeroer {
 		return *at[string](x) == ""
+	}
+	if p.op == opAdapter { // Its memory may hold caches, so being zero says nothing about its content.
+		return false
 	}
 	v := p.value(x)
 	for v.Kind() == reflect.Interface {

@@ -1,0 +1,61 @@
+package codec
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+)
+
+// isAdapted reports whether an adapter stores t, or the type that t points to.
+func isAdapted(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return AdapterOf(t) != nil
+}
+
+// adapted appends the document that p's adapter produces for the value at x.
+func (w *writer) adapted(b []byte, p *plan, x slot) []byte {
+	doc, err := p.adapter.ToDocument(p.value(x).Addr().Interface())
+	if err == nil && doc == nil { // A pointer to the value would be decoded as a nil pointer.
+		err = errors.New("its adapter converts the value to nil, which would be loaded as a missing value: store a different value")
+	}
+	if err != nil {
+		if w.err == nil {
+			w.err = fmt.Errorf("%v: %w", p.typ, err)
+		}
+		return b
+	}
+	start := len(b)
+	if b = w.any(b, doc); w.err == nil && w.odd {
+		_, w.err = checkKeys(b, start)
+	}
+	return b
+}
+
+// adapted reads a document and passes it to p's adapter. Nil is the zero value.
+func (r *reader) adapted(p *plan, i int, x slot) (next int, failed *ShapeError) {
+	if r.b[i] == 0xc0 {
+		return i + 1, nil
+	}
+	next = skip(r.b, i)
+	in := newParser(r.b[i:next])
+	doc, err := in.value()
+	if err == nil {
+		err = p.adapter.fromDocument(doc, p.value(x).Addr().Interface())
+	}
+	if err != nil {
+		return i, &ShapeError{Why: err.Error(), Err: err}
+	}
+	return next, nil
+}
+
+// fromDocument calls FromDocument and returns a panic as an error.
+func (a *Adapter) fromDocument(doc, ptr any) (err error) {
+	defer func() {
+		if x := recover(); x != nil {
+			err = panicError(x)
+		}
+	}()
+	return a.FromDocument(doc, ptr)
+}
