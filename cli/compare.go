@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/statedoc"
 )
@@ -50,7 +51,10 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 		return "", false, err
 	}
 	if r != nil {
-		return m.difference(l, r), true, nil
+		text := func(doc any) any {
+			return i.c.reader(i.db).Stored(ctx, m.named(), r.Name, savepoint.V(record.SplitVersion(r.Version)), doc)
+		}
+		return m.difference(l, r, text), true, nil
 	}
 	if seq != m.had || !l.timed {
 		return "", false, nil
@@ -100,21 +104,22 @@ func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uin
 			return ""
 		}
 	}
-	_, enc, err := encodedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
+	head, stored, err := storedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
 	if err != nil {
 		return ""
 	}
-	state, err := codec.Document(enc)
+	state, err := codec.Document(stored.State)
 	if err != nil {
 		return ""
 	}
+	text := func(doc any) any { return i.c.reader(i.db).State(ctx, &head, stored.Typed, doc) }
 	if _, object := other.(map[string]any); !object {
-		return difference(state, other)
+		return difference(state, other, text)
 	}
 	if other, err = m.event(record.Replaced, other); err != nil { // of an older version
 		return ""
 	}
-	return difference(state, other)
+	return difference(state, other, text)
 }
 
 // What the pages of machines may hold.
@@ -158,8 +163,14 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 	return find(), err
 }
 
-// difference says what a record has that a line does not, or "".
-func (m *importedMachine) difference(l *importedLine, r *thereRecord) string {
+// matches reports whether a line describes a record.
+func (m *importedMachine) matches(l *importedLine, r *thereRecord) bool {
+	return m.difference(l, r, func(doc any) any { return doc }) == ""
+}
+
+// difference says what a record has that a line does not, or "". text returns the readable form of
+// an event.
+func (m *importedMachine) difference(l *importedLine, r *thereRecord, text func(any) any) string {
 	if l.timed && r.Time != l.Time {
 		return "is of " + exactly(timeOf(r.Time))
 	}
@@ -193,13 +204,18 @@ func (m *importedMachine) difference(l *importedLine, r *thereRecord) string {
 	if same, err := m.event(l.Name, want); err == nil { // with the fields that the line leaves out
 		want = same
 	}
-	return difference(r.event, want)
+	return difference(r.event, want, text)
 }
 
-// difference says where two documents differ, or "".
-func difference(have, want any) string {
+// difference says where two documents differ, or "". text returns the readable form of either.
+func difference(have, want any, text func(any) any) string {
 	if codec.Equal(have, want) {
 		return ""
 	}
-	return "has other data: " + shorten(codec.Diff(have, want, 1)[0], 200)
+	a, b := readable.Document{Stored: have, Text: text(have)}, readable.Document{Stored: want, Text: text(want)}
+	lines := readable.Diff(a, b, 1)
+	if len(lines) == 0 { // The line has text where bytes are stored.
+		lines = codec.Diff(have, want, 1)
+	}
+	return "has other data: " + shorten(lines[0], 200)
 }

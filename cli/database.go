@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -90,6 +91,7 @@ type database struct {
 	live    *admin.Client // the server that has the file open; nil if nobody has
 	program *program
 	store   engine.Engine // what DB reads
+	texts   *readable.Reader
 }
 
 // read opens the file that the first argument names, calls fn and closes it.
@@ -135,6 +137,7 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	if d.DB, err = savepoint.Open(path, o); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
+	d.texts = c.program.reader(d.DB)
 	return d, nil
 }
 

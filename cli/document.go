@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/readable"
 )
 
 // pretty appends a document in lines: what fits into a line is in one. The document starts at column used, below a line that is indented.
@@ -45,7 +46,7 @@ func pretty(dst []byte, v any, indent, used int) []byte {
 func plain(list []any) bool {
 	return !slices.ContainsFunc(list, func(v any) bool {
 		switch v.(type) {
-		case nil, bool, int64, uint64, float64, string, time.Time:
+		case nil, bool, int64, uint64, float64, string, readable.Number, time.Time:
 			return false
 		}
 		return true

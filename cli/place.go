@@ -47,7 +47,7 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 	if m.had > 0 && m.base == 0 {
 		as := func(seq uint64) bool {
 			r, err := i.recordAt(ctx, m, seq)
-			return err == nil && r != nil && m.difference(l, r) == ""
+			return err == nil && r != nil && m.matches(l, r)
 		}
 		if as(1) && !(l.Seq <= m.had && as(l.Seq)) {
 			return 1, nil
@@ -94,7 +94,7 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 		if err != nil {
 			return 0, err
 		}
-		if r != nil && m.difference(l, r) == "" {
+		if r != nil && m.matches(l, r) {
 			m.alike = l.Time == newest
 			return seq, nil
 		}

@@ -83,7 +83,7 @@ func (p *recordPrinter) query(ctx context.Context, d *database, q savepoint.Quer
 			p.print(&savepoint.AnyRecord{}, err)
 		}
 		for i := range page.Records {
-			p.print(&page.Records[i], nil)
+			p.print(d.withText(ctx, &page.Records[i]), nil)
 		}
 		q.Cursor = page.Next
 		if left > 0 {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/readable"
 )
 
 func showVerb() *verb {
@@ -69,7 +69,7 @@ func printState(c *call, s *shown) error {
 	case s.Deleted:
 		c.out.WriteString("deleted\n")
 	default:
-		c.out.Write(append(c.fields(pretty(nil, s.state, 0, 0)), '\n'))
+		c.out.Write(append(c.fields(pretty(nil, s.state.Text, 0, 0)), '\n'))
 	}
 	if len(s.after) == 0 {
 		return s.notExact()
@@ -101,7 +101,7 @@ func printStateJSON(c *call, s *shown) {
 	head := s.Head
 	head.Behind = 0 // the events say it
 	b := jsonform.Head(nil, &head, nil)
-	b = jsonform.Form{}.Append(append(b[:len(b)-1], `,"state":`...), s.state)
+	b = jsonform.Form{}.Append(append(b[:len(b)-1], `,"state":`...), s.state.Text)
 	if len(s.after) > 0 {
 		b = append(b, `,"events":[`...)
 		for i := range s.after {
@@ -122,7 +122,7 @@ func printDifferences(c *call, a, b *shown) error {
 			return err
 		}
 	}
-	lines := codec.Diff(a.state, b.state, mostDifferences)
+	lines := readable.Diff(a.state, b.state, mostDifferences)
 	if c.json {
 		dst := append([]byte(`{"from":`), strconv.FormatUint(a.Seq, 10)...)
 		dst = append(append(dst, `,"to":`...), strconv.FormatUint(b.Seq, 10)...)

@@ -11,23 +11,16 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// records yields the records of a machine with their events as documents, also those that a recovery gave up.
+// records yields the records of a machine with their events as readable documents, also those that a recovery gave up.
 func (d *database) records(ctx context.Context, h savepoint.Head, r savepoint.EventRange) iter.Seq2[savepoint.AnyRecord, error] {
 	r.GivenUp = true
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		for rec, err := range d.Events(ctx, h.Kind, h.ID, r) {
-			switch event := rec.Event.(type) {
-			case savepoint.Doc:
-				rec.Event = map[string]any(event)
-			default:
-				if doc, unread := codec.Normalize(event); unread == nil {
-					rec.Event = doc
-				}
-			}
-			if !yield(*asStored(&rec), err) {
+			if !yield(*asStored(d.withText(ctx, &rec)), err) {
 				return
 			}
 		}
@@ -47,7 +40,7 @@ func timeOf(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
 // shown is the state of a machine at a moment.
 type shown struct {
 	savepoint.Head
-	state any // a document
+	state readable.Document
 	// after are the records from the state to the moment. The program's types would be needed to apply them. If there is none, the state is that of
 	// the moment.
 	after []savepoint.AnyRecord
@@ -74,11 +67,13 @@ func (d *database) stateAt(ctx context.Context, head savepoint.Head, m *moment) 
 
 func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *moment) (*shown, error) {
 	s := &shown{}
-	h, enc, err := encodedAt(ctx, d.DB, head.Kind, head.ID, m.point())
+	h, stored, err := storedAt(ctx, d.DB, head.Kind, head.ID, m.point())
 	if s.Head = h; err != nil {
 		return s, err
 	}
-	if s.state, err = codec.Document(enc); err != nil || s.Behind == 0 {
+	doc, err := codec.Document(stored.State)
+	s.state = readable.Document{Stored: doc, Text: d.texts.State(ctx, &h, stored.Typed, doc)}
+	if err != nil || s.Behind == 0 {
 		return s, err
 	}
 	if s.Seq == 0 { // it began as this
@@ -102,13 +97,13 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *moment) 
 	return s, nil
 }
 
-// encodedAt returns the state of a machine at a point as it is stored.
-func encodedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoint.Point) (savepoint.Head, []byte, error) {
+// storedAt returns the state of a machine at a point as it is stored.
+func storedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoint.Point) (savepoint.Head, carry.Stored, error) {
 	var stored carry.Stored
 	for st, err := range db.States(carry.With(ctx, &stored), kind, id, p) {
-		return st.Head, stored.State, err
+		return st.Head, stored, err
 	}
-	return savepoint.Head{}, nil, savepoint.ErrNotFound // there always is a first value
+	return savepoint.Head{}, stored, savepoint.ErrNotFound // there always is a first value
 }
 
 // last returns the number of the record that the moment is right after.

@@ -62,7 +62,7 @@ func (o *tailOptions) print(ctx context.Context, c *call, d *database) error {
 			p.print(&savepoint.AnyRecord{}, err)
 		}
 		for _, r := range slices.Backward(page.Records) {
-			p.print(&r, nil)
+			p.print(d.withText(ctx, &r), nil)
 			from = max(from, r.Pos)
 		}
 	}
@@ -105,7 +105,8 @@ func (o *tailOptions) followFrom(ctx context.Context, d *database, p *recordPrin
 		case o.kind != "" && r.Kind != o.kind:
 			continue
 		}
-		p.print(&r, err)
+		d.texts.Forget() // The server records a changed type with the first write that uses it.
+		p.print(d.withText(ctx, &r), err)
 		if err := flush(); err != nil {
 			return err
 		}

@@ -23,6 +23,8 @@ var errNoTypes = errors.New("this program does not have the types of the kind")
 type registrar interface {
 	names() []string // its name and its former ones
 	version() savepoint.Version
+	// typeOf returns the type of an event, or of the state if event is empty. It may return nil.
+	typeOf(event string) reflect.Type
 	register(*savepoint.DB) (machines, error)
 	// importing returns the kind without Legal: a machine may begin in any phase.
 	importing() registrar

@@ -18,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/carry"
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -228,7 +228,8 @@ func (a *action) revert(ctx context.Context) (outcome, error) {
 }
 
 func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
-	then, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.At))
+	texts := readable.New(a.h.db)
+	then, err := a.h.textAt(ctx, texts, a.Kind, a.ID, savepoint.AtSeq(a.At))
 	if err != nil {
 		return outcome{}, err
 	}
@@ -247,8 +248,8 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 	for _, rule := range r.Violations {
 		out.Text += " That state breaks the rule that " + rule + "."
 	}
-	if now, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.head.Seq)); err == nil { // in quarantine there is none
-		out.Differences = codec.Diff(map[string]any(now.Value), map[string]any(then.Value), shownDifferences)
+	if now, err := a.h.textAt(ctx, texts, a.Kind, a.ID, savepoint.AtSeq(a.head.Seq)); err == nil { // in quarantine there is none
+		out.Differences = differences(&now, &then, shownDifferences)
 	}
 	return out, nil
 }

@@ -17,6 +17,10 @@
 // Download saves a view as JSON: of a game, the whole state at the move and all records. A page that is open while the server restarts goes on by itself.
 // Up to 256 pages are kept up to date; the more there are, the less often those that follow a game are, from ten times a second down to every three seconds.
 //
+// UUIDs, decimals, addresses and the numbers of package math/big are shown and searched as text. So
+// is any other type that is stored as bytes and has a MarshalText or String method, if its kind is
+// registered. Other bytes are shown in base64.
+//
 // # Searching for fields
 //
 // A search has up to 16 conditions, separated by blanks or commas, and all of them hold. Among machines it looks at the newest states; in a game, at the whole

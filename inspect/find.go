@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -95,20 +96,21 @@ func (h *handler) findRecords(ctx context.Context, f *finding) error {
 func (h *handler) findStates(ctx context.Context, f *finding, conditions where) error {
 	kind, id, base := f.head.Kind, f.head.ID, h.base(ctx, &f.head)
 	var start time.Time
+	texts := readable.New(h.db)
 	for from := f.To; from <= f.head.Seq && f.To < f.head.Seq; from = h.storedAfter(ctx, &f.head, max(from, f.To)) {
-		for st, err := range h.db.States(ctx, kind, id, savepoint.AtSeq(from)) {
+		for st, err := range h.textStates(ctx, texts, kind, id, savepoint.AtSeq(from)) {
 			if errors.Is(err, savepoint.ErrClosed) || ctx.Err() != nil {
 				return errors.Join(err, ctx.Err())
 			}
 			if err != nil || st.Seq > f.head.Seq {
 				break
 			}
-			match := conditions.holds(st.Value)
+			match := conditions.holds(st.text)
 			if st.Seq <= f.To { // the state that the first move is compared with
 				continue
 			}
 			if match && (f.query.Has("event") || f.query.Has("actor")) {
-				rec, ok := h.record(ctx, kind, id, st.Seq)
+				rec, ok := h.record(ctx, texts, kind, id, st.Seq)
 				match = ok && f.wants(&rec.Meta)
 			}
 			if match {

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/when"
 )
 
@@ -28,20 +29,22 @@ const (
 // state is a state, and the document of it that has its fields in their order.
 type state struct {
 	savepoint.State[savepoint.Doc]
+	text    map[string]any // Value, with UUIDs, decimals and the like as text
 	ordered any
 	viewers []string        // the names of those whose views can be shown
 	seen    json.RawMessage // what the one sees who was asked for; nil if nobody was
 }
 
 // statesFrom is States of the database, with the order of the fields, and as the player sees them whom the query names.
-func (h *handler) statesFrom(ctx context.Context, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
+func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
 		var stored carry.Stored
 		for st, err := range h.db.States(carry.With(ctx, &stored), q.Get("kind"), q.Get("id"), p) {
-			one := state{State: st, ordered: st.Value}
+			one := state{State: st, text: textOf(ctx, texts, &st, &stored)}
+			one.ordered = one.text
 			if ordered, unread := codec.Ordered(stored.State); err == nil && unread == nil {
 				if _, ok := ordered.(codec.Fields); ok { // a state that is stored as a list has names in Value only
-					one.ordered = ordered
+					one.ordered = texts.State(ctx, &st.Head, stored.Typed, ordered)
 				}
 			}
 			if err == nil {
@@ -61,17 +64,18 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	st, err := h.stateAt(r.Context(), q, at)
+	texts := readable.New(h.db)
+	st, err := h.stateAt(r.Context(), texts, q, at)
 	if err != nil {
 		return err
 	}
-	b := at.append(h.appendMoment(r.Context(), nil, &st))
+	b := at.append(h.appendMoment(r.Context(), texts, nil, &st))
 	if from := q.Get("from"); from != "" {
 		from, err := momentOf(from)
 		if err != nil {
 			return err
 		}
-		before, err := h.stateAt(r.Context(), q, from)
+		before, err := h.stateAt(r.Context(), texts, q, from)
 		if err != nil {
 			return err
 		}
@@ -80,7 +84,7 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 		}
 		b = strconv.AppendUint(append(b[:len(b)-1], `,"from":`...), before.Seq, 10)
 		b = append(b, `,"differences":[`...)
-		for i, line := range codec.Diff(map[string]any(before.Value), map[string]any(st.Value), mostDifferences) {
+		for i, line := range differences(&before, &st, mostDifferences) {
 			b = jsonform.String(jsonform.Form{}.Comma(b, i), line)
 		}
 		b = append(b, "]}"...)
@@ -100,12 +104,13 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	b, given := []byte(`{"states":[`), 0
-	for st, err := range h.statesFrom(r.Context(), q, at.Point) {
+	texts := readable.New(h.db)
+	for st, err := range h.statesFrom(r.Context(), texts, q, at.Point) {
 		switch {
 		case err == nil:
-			b = h.appendMoment(r.Context(), jsonform.Form{}.Comma(b, given), &st)
+			b = h.appendMoment(r.Context(), texts, jsonform.Form{}.Comma(b, given), &st)
 		case given == 0: // who asks for more than there is gets less
-			if b, err = h.appendProblem(r.Context(), b, q, err); err != nil {
+			if b, err = h.appendProblem(r.Context(), texts, b, q, err); err != nil {
 				return err
 			}
 		}
@@ -117,9 +122,9 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 }
 
 // appendProblem appends a record whose state cannot be rebuilt, and why. It returns the error if there is no such record.
-func (h *handler) appendProblem(ctx context.Context, b []byte, q url.Values, problem error) ([]byte, error) {
+func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b []byte, q url.Values, problem error) ([]byte, error) {
 	seq, _ := strconv.ParseUint(q.Get("at"), 10, 63) // 0 is no record
-	rec, ok := h.record(ctx, q.Get("kind"), q.Get("id"), seq)
+	rec, ok := h.record(ctx, texts, q.Get("kind"), q.Get("id"), seq)
 	if !ok {
 		return b, problem
 	}
@@ -133,10 +138,10 @@ func (h *handler) appendProblem(ctx context.Context, b []byte, q url.Values, pro
 
 // appendMoment appends a state as a JSON object: its head, the record that led to it, and its document. If that is an older one, the rest is that of the
 // moment, and behind says how many records are between them.
-func (h *handler) appendMoment(ctx context.Context, b []byte, st *state) []byte {
+func (h *handler) appendMoment(ctx context.Context, texts *readable.Reader, b []byte, st *state) []byte {
 	head := st.Head
 	head.Seq += head.Behind
-	rec, ok := h.record(ctx, st.Kind, st.ID, head.Seq)
+	rec, ok := h.record(ctx, texts, st.Kind, st.ID, head.Seq)
 	if ok && head.Behind > 0 {
 		head.Pos, head.Phase, head.Version, head.Updated = rec.Pos, rec.To, rec.Version, rec.Time
 	}
@@ -163,29 +168,16 @@ func (h *handler) appendMoment(ctx context.Context, b []byte, st *state) []byte 
 }
 
 // record returns a record of a machine. ok is false if there is none that can be read.
-func (h *handler) record(ctx context.Context, kind, id string, seq uint64) (rec savepoint.AnyRecord, ok bool) {
+func (h *handler) record(ctx context.Context, texts *readable.Reader, kind, id string, seq uint64) (rec savepoint.AnyRecord, ok bool) {
 	if seq == 0 {
 		return rec, false
 	}
 	var stored carry.Stored
 	for rec, err := range h.db.Events(carry.With(ctx, &stored), kind, id, savepoint.EventRange{After: seq - 1, To: seq}) {
-		orderEvent(&rec, stored.Record.Payload)
+		showEvent(ctx, texts, &rec, stored.Record.Payload)
 		return rec, err == nil
 	}
 	return rec, false
-}
-
-// orderEvent gives the fields of an event the order of their struct. stored is the event as the file has it, nil if that is not known.
-func orderEvent(rec *savepoint.AnyRecord, stored []byte) {
-	if rec.Event == nil {
-		return
-	}
-	if _, plain := rec.Event.(savepoint.Doc); !plain { // it may have been migrated
-		stored, _ = codec.Marshal(rec.Event) // nil, if it is none that could be stored
-	}
-	if ordered, unread := codec.Ordered(stored); unread == nil {
-		rec.Event = ordered
-	}
 }
 
 // docAt returns a state that is to be compared, and not shown.
@@ -196,8 +188,8 @@ func (h *handler) docAt(ctx context.Context, kind, id string, p savepoint.Point)
 	return st, err
 }
 
-func (h *handler) stateAt(ctx context.Context, q url.Values, m moment) (st state, err error) {
-	for st, err := range h.statesFrom(ctx, q, m.Point) {
+func (h *handler) stateAt(ctx context.Context, texts *readable.Reader, q url.Values, m moment) (st state, err error) {
+	for st, err := range h.statesFrom(ctx, texts, q, m.Point) {
 		return st, err
 	}
 	return st, savepoint.ErrNotFound // there always is a first value

@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/when"
 )
 
@@ -30,6 +31,7 @@ const (
 
 // search is a request for machines.
 type search struct {
+	texts        *readable.Reader // for where
 	handler      *handler
 	ctx          context.Context
 	kind, prefix string // only this kind; only ids that begin with this
@@ -47,7 +49,7 @@ type search struct {
 // machines returns those with the newest records first. A search by the beginning of ids or by fields has the order of ids.
 func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	s := search{handler: h, ctx: r.Context(), kind: q.Get("kind"), prefix: q.Get("id"), phase: q.Get("phase"), next: q.Get("next"),
+	s := search{handler: h, ctx: r.Context(), texts: readable.New(h.db), kind: q.Get("kind"), prefix: q.Get("id"), phase: q.Get("phase"), next: q.Get("next"),
 		deadline: time.Now().Add(searchTime), found: []json.RawMessage{}}
 	for name, t := range map[string]*time.Time{"within": &s.since, "idle": &s.until} {
 		if q.Get(name) == "" {
@@ -277,12 +279,12 @@ func (s *search) holds(h *savepoint.Head) bool {
 	if s.where == nil {
 		return true
 	}
-	st, err := s.handler.docAt(s.ctx, h.Kind, h.ID, savepoint.Latest())
+	st, err := s.handler.textAt(s.ctx, s.texts, h.Kind, h.ID, savepoint.Latest())
 	if err != nil || st.Behind > 0 {
 		s.unread++
 		return false
 	}
-	return s.where.holds(st.Value)
+	return s.where.holds(st.text)
 }
 
 // head returns the head of a machine, also of a deleted one.

@@ -74,6 +74,7 @@ func (v View) show(st *state, typed any, name string) (err error) {
 		return err
 	}
 	withNumbers(map[string]any(st.Value))
+	st.text = st.Value
 	return nil
 }
 

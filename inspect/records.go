@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/when"
 )
 
@@ -77,10 +78,10 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	list := make([]json.RawMessage, len(page.Records))
+	list, texts := make([]json.RawMessage, len(page.Records)), readable.New(h.db)
 	for i := range list {
 		rec := &page.Records[i]
-		orderEvent(rec, nil)
+		showEvent(r.Context(), texts, rec, nil)
 		if list[i] = (jsonform.Form{}).Record(nil, rec); len(list[i]) > listedBytes {
 			rec.Event = nil
 			b := jsonform.Form{}.Record(nil, rec)
@@ -117,7 +118,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	if q.Get("as") != "" {
 		return wrongf("a download has what players do not see: leave out as, or use the address machine")
 	}
-	b, damaged := []byte("{"), []any{}
+	b, damaged, texts := []byte("{"), []any{}, readable.New(h.db)
 	if query.ID != "" {
 		at, err := momentOf(q.Get("at"))
 		if err != nil {
@@ -127,8 +128,8 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 			return h.missing(ctx, query.Kind, query.ID)
 		}
 		b = append(b, `"machine":`...)
-		if st, err := h.stateAt(ctx, q, at); err == nil {
-			b = h.appendMoment(ctx, b, &st)
+		if st, err := h.stateAt(ctx, texts, q, at); err == nil {
+			b = h.appendMoment(ctx, texts, b, &st)
 		} else {
 			b = jsonform.Head(b, &savepoint.Head{Kind: query.Kind, ID: query.ID}, err)
 		}
@@ -152,7 +153,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 				more = false
 				break
 			}
-			orderEvent(rec, nil)
+			showEvent(ctx, texts, rec, nil)
 			b = jsonform.Form{}.Record(append(jsonform.Form{}.Comma(b, n), '\n'), rec)
 			n++
 		}

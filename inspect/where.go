@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/readable"
 )
 
 // Limits of a search for fields.
@@ -177,6 +178,12 @@ func (c *condition) matches(v any) bool {
 		return c.matches(strconv.FormatBool(v))
 	case time.Time:
 		return c.matches(v.Format(time.RFC3339Nano))
+	case readable.Number:
+		have, want := longNumber(string(v)), longNumber(c.text)
+		if have == nil || want == nil || c.op == "~" {
+			return c.op == "~" && c.matches(string(v))
+		}
+		order = have.Cmp(want)
 	case string:
 		if v = strings.ToLower(v); c.op == "~" {
 			return strings.Contains(v, c.text)
@@ -193,6 +200,16 @@ func (c *condition) matches(v any) bool {
 		order = have.Cmp(want)
 	}
 	return strings.IndexByte(c.op, "<=>"[order+1]) >= 0
+}
+
+// longNumber parses a number that may have as many digits as a search. It returns nil if the text
+// is longer, or is not a number.
+func longNumber(text string) *big.Float {
+	if len(text) > mostWhereBytes {
+		return nil
+	}
+	n, _, _ := big.ParseFloat(text, 10, 4*mostWhereBytes, big.ToNearestEven) // nil after an error
+	return n
 }
 
 // exact returns a number without rounding, nil for any other value.

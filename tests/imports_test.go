@@ -64,6 +64,7 @@ var rules = []rule{
 	{"internal/origin", []string{system + "/unix"}},
 	{"internal/outbox", []string{root + "/internal/async"}},
 	{"internal/jsonform", []string{root, root + "/internal/codec", root + "/internal/record"}},
+	{"internal/readable", []string{root, root + "/engine", root + "/internal/carry", root + "/internal/codec", root + "/internal/kindnote", root + "/internal/record"}},
 	{"internal/carry", []string{root + "/engine", root + "/internal/record"}},
 	{"internal/kindnote", []string{root + "/engine", root + "/internal/codec", root + "/internal/record"}},
 	{"internal/machinelog", []string{root + "/archive", root + "/engine", root + "/internal/record"}},
@@ -89,9 +90,9 @@ var rules = []rule{
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/record", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
+		root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
 	}},
-	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/when", root + "/internal/record"}},
+	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/when", root + "/internal/record"}},
 	{"examples/*", []string{root, root + "/cli", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
 	{"cmd/*", []string{root + "/cli"}},
 }

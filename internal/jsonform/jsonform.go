@@ -4,12 +4,14 @@ package jsonform
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint"
@@ -189,10 +191,23 @@ func String(dst []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c >= 0x7f || c == '"' || c == '\\' {
 			b, _ := json.Marshal(s) // a string has no error
-			return append(dst, b...)
+			return appendEscaped(dst, b)
 		}
 	}
 	return append(append(append(dst, '"'), s...), '"')
+}
+
+// appendEscaped appends JSON with DEL and the C1 control characters escaped. JSON allows them
+// unescaped, but terminals act on them.
+func appendEscaped(dst, text []byte) []byte {
+	for _, r := range string(text) {
+		if unicode.IsControl(r) {
+			dst = fmt.Appendf(dst, `\u%04x`, r)
+		} else {
+			dst = utf8.AppendRune(dst, r)
+		}
+	}
+	return dst
 }
 
 // Record appends a record as a JSON object.

@@ -1,0 +1,65 @@
+package inspect
+
+import (
+	"context"
+	"iter"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/readable"
+)
+
+// textOf returns the value of a state with UUIDs, decimals and the like as text.
+func textOf(ctx context.Context, texts *readable.Reader, st *savepoint.State[savepoint.Doc], stored *carry.Stored) map[string]any {
+	// A Doc has a state without named fields, such as a list, under the empty key.
+	if v, ok := st.Value[""]; ok && len(st.Value) == 1 {
+		doc, _ := codec.Document(stored.State) // States has decoded it before
+		if _, named := doc.(map[string]any); !named {
+			return map[string]any{"": texts.State(ctx, &st.Head, stored.Typed, v)}
+		}
+	}
+	return texts.State(ctx, &st.Head, stored.Typed, st.Value).(map[string]any)
+}
+
+// textStates is like DB.States, but also sets the text of each state. It is for states that are
+// searched or compared rather than displayed.
+func (h *handler) textStates(ctx context.Context, texts *readable.Reader, kind, id string, p savepoint.Point) iter.Seq2[state, error] {
+	return func(yield func(state, error) bool) {
+		var stored carry.Stored
+		for st, err := range h.db.States(carry.With(ctx, &stored), kind, id, p) {
+			if !yield(state{State: st, text: textOf(ctx, texts, &st, &stored)}, err) {
+				return
+			}
+		}
+	}
+}
+
+// textAt returns the first value of textStates.
+func (h *handler) textAt(ctx context.Context, texts *readable.Reader, kind, id string, p savepoint.Point) (st state, err error) {
+	for st, err = range h.textStates(ctx, texts, kind, id, p) {
+		break
+	}
+	return st, err
+}
+
+// differences returns a line for each value that differs between two states.
+func differences(a, b *state, limit int) []string {
+	return readable.Diff(readable.Document{Stored: a.Value, Text: a.text}, readable.Document{Stored: b.Value, Text: b.text}, limit)
+}
+
+// showEvent replaces rec.Event with a document for display, whose fields are in the order of their
+// struct. stored is the encoded event, or nil if that is not known.
+func showEvent(ctx context.Context, texts *readable.Reader, rec *savepoint.AnyRecord, stored []byte) {
+	if rec.Event == nil {
+		return
+	}
+	if _, plain := rec.Event.(savepoint.Doc); !plain { // it may have been migrated
+		stored, _ = codec.Marshal(rec.Event) // nil if it cannot be encoded
+	}
+	doc := rec.Event
+	if ordered, err := codec.Ordered(stored); err == nil {
+		doc = ordered
+	}
+	rec.Event = texts.Event(ctx, rec, doc)
+}

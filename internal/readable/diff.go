@@ -1,0 +1,61 @@
+package readable
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// A Document is a stored document together with its readable form.
+type Document struct{ Stored, Text any }
+
+// Diff is like [codec.Diff] for the readable forms of a and b. Where two values have the same text
+// but different bytes, as with a String method that returns a summary, it reports the bytes, so
+// that no difference is hidden.
+func Diff(a, b Document, limit int) []string {
+	a, b = Document{plain(a.Stored), plain(a.Text)}, Document{plain(b.Stored), plain(b.Text)}
+	x, y := distinguish(a, b)
+	return codec.Diff(x, y, limit)
+}
+
+// distinguish returns a.Text and b.Text with the bytes restored where only they differ.
+func distinguish(a, b Document) (x, y any) {
+	switch stored := a.Stored.(type) {
+	case []byte:
+		other, ok := b.Stored.([]byte)
+		if ok && !bytes.Equal(stored, other) && codec.Equal(a.Text, b.Text) {
+			return stored, other
+		}
+	case []any:
+		if other, ok := b.Stored.([]any); ok {
+			x, y := slices.Clone(a.Text.([]any)), slices.Clone(b.Text.([]any))
+			for i := range min(len(x), len(y)) {
+				x[i], y[i] = distinguish(Document{stored[i], x[i]}, Document{other[i], y[i]})
+			}
+			return x, y
+		}
+	case map[string]any:
+		return distinguishMaps(stored, a, b)
+	case map[int64]any:
+		return distinguishMaps(stored, a, b)
+	case map[uint64]any:
+		return distinguishMaps(stored, a, b)
+	}
+	return a.Text, b.Text
+}
+
+func distinguishMaps[K comparable](stored map[K]any, a, b Document) (any, any) {
+	other, ok := b.Stored.(map[K]any)
+	if !ok {
+		return a.Text, b.Text
+	}
+	x, y := maps.Clone(a.Text.(map[K]any)), maps.Clone(b.Text.(map[K]any))
+	for k, v := range stored {
+		if w, ok := other[k]; ok {
+			x[k], y[k] = distinguish(Document{v, x[k]}, Document{w, y[k]})
+		}
+	}
+	return x, y
+}

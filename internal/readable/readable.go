@@ -1,0 +1,179 @@
+// Package readable prepares states and events for display. Values such as UUIDs, decimals and
+// addresses are stored as byte strings, and this package replaces them with their text.
+//
+// The type of each byte string comes from the program's Go types if it has them, and otherwise
+// from the shapes in the kind's note. The results are for people: they cannot be stored or
+// imported. No function modifies the document that it is given.
+package readable
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A Reader converts the documents of one database. It reads each kind's note once, so it should
+// not outlive a request or command. It is not safe for concurrent use.
+type Reader struct {
+	// Types, if not nil, returns the program's type for an event that a version of a kind stored,
+	// or for the state if event is empty. It returns nil if there is none. Types supplements the
+	// note for kinds that the program knows but has not registered.
+	Types func(kind, event string, version savepoint.Version) reflect.Type
+
+	eng      engine.Engine
+	notes    map[string]*kindnote.Note
+	outlines map[source][]*codec.Outline
+}
+
+// A source identifies the type that wrote a document.
+type source struct {
+	kind    string
+	event   string // empty for the state
+	version savepoint.Version
+}
+
+// New returns a Reader for db.
+func New(db *savepoint.DB) *Reader {
+	return &Reader{eng: carry.Engine(db), notes: map[string]*kindnote.Note{}, outlines: map[source][]*codec.Outline{}}
+}
+
+// Forget discards the notes that r has read, which a running server may have changed since.
+func (r *Reader) Forget() {
+	clear(r.notes)
+	clear(r.outlines)
+}
+
+// State converts the document of a state. typed is the Go value that doc was encoded from, or nil
+// if the kind is not registered.
+func (r *Reader) State(ctx context.Context, h *savepoint.Head, typed, doc any) any {
+	if typed != nil {
+		return ofType(typed, doc)
+	}
+	s := source{kind: h.Kind, version: h.Version}
+	if h.Upcast { // by the server that rebuilt it
+		s.version = savepoint.V(record.SplitVersion(r.note(ctx, h.Kind).Version))
+	}
+	return r.state(ctx, s, doc)
+}
+
+// Event converts doc, which is the document of rec.Event.
+func (r *Reader) Event(ctx context.Context, rec *savepoint.AnyRecord, doc any) any {
+	switch rec.Event.(type) {
+	case nil:
+		return doc
+	case savepoint.Doc, map[string]any, map[int64]any, map[uint64]any, []any, []byte:
+		return r.Stored(ctx, rec.Kind, rec.Name, rec.Version, doc)
+	}
+	return ofType(rec.Event, doc)
+}
+
+// Stored converts the stored data of a record with the given event name and version.
+func (r *Reader) Stored(ctx context.Context, kind, event string, version savepoint.Version, doc any) any {
+	if event == record.Replaced {
+		return r.state(ctx, source{kind: kind, version: version}, doc)
+	}
+	return r.convert(ctx, source{kind, event, version}, doc)
+}
+
+func ofType(typed, doc any) any {
+	return codec.OutlineOfType(reflect.TypeOf(typed)).ReplaceBytes(plain(doc), text)
+}
+
+func plain(doc any) any {
+	if d, ok := doc.(savepoint.Doc); ok {
+		return map[string]any(d)
+	}
+	return doc
+}
+
+// state converts a state, which may be stored as an earlier state and the events that follow it.
+// Package statedoc describes that form.
+func (r *Reader) state(ctx context.Context, s source, doc any) any {
+	outer, _ := plain(doc).(map[string]any)
+	parts, _ := outer["_tail"].(map[string]any)
+	records, isTail := parts["records"].([]any)
+	if !isTail {
+		return r.convert(ctx, s, doc)
+	}
+	s.version = versionOf(parts)
+	if state, ok := parts["state"]; ok {
+		parts = maps.Clone(parts)
+		parts["state"] = r.convert(ctx, s, state)
+	} else {
+		parts = maps.Clone(r.state(ctx, s, parts).(map[string]any))
+	}
+	records = slices.Clone(records)
+	for i, rec := range records {
+		if rec, _ := rec.(map[string]any); rec["data"] != nil {
+			rec = maps.Clone(rec)
+			event, _ := rec["event"].(string)
+			rec["data"] = r.Stored(ctx, s.kind, event, versionOf(rec), rec["data"])
+			records[i] = rec
+		}
+	}
+	parts["records"], outer = records, maps.Clone(outer)
+	outer["_tail"] = parts
+	return outer
+}
+
+func versionOf(fields map[string]any) savepoint.Version {
+	text, _ := fields["version"].(string)
+	var v savepoint.Version
+	_, _ = fmt.Sscanf(text, "%d.%d.%d", &v.Major, &v.Minor, &v.Patch) // statedoc wrote it
+	return v
+}
+
+func (r *Reader) convert(ctx context.Context, s source, doc any) any {
+	outlines, ok := r.outlines[s]
+	if !ok {
+		outlines = r.outlinesOf(ctx, s)
+		r.outlines[s] = outlines
+	}
+	doc = plain(doc)
+	for _, o := range outlines {
+		doc = o.ReplaceBytes(doc, text)
+	}
+	return doc
+}
+
+// outlinesOf returns the outlines that may describe a document, the most informative first. One
+// version has several if fields were added or removed without a migration.
+func (r *Reader) outlinesOf(ctx context.Context, s source) (outlines []*codec.Outline) {
+	if r.Types != nil {
+		if t := r.Types(s.kind, s.event, s.version); t != nil {
+			outlines = append(outlines, codec.OutlineOfType(t))
+		}
+	}
+	note := r.note(ctx, s.kind)
+	isVersion := func(v uint64) bool { return savepoint.V(record.SplitVersion(v)) == s.version }
+	for _, shape := range slices.Backward(note.Shapes) {
+		// Format 1 kept only the latest shapes, so they are the best guess for earlier versions.
+		if shape.Event == s.event && (note.Old || slices.ContainsFunc(shape.Versions, isVersion)) {
+			outlines = append(outlines, codec.OutlineOfShape(shape.Text))
+		}
+	}
+	return outlines
+}
+
+// note returns the note of a kind. If it cannot be read it has no shapes, and bytes stay bytes:
+// the rest of the document is still worth showing.
+func (r *Reader) note(ctx context.Context, kind string) *kindnote.Note {
+	if n := r.notes[kind]; n != nil {
+		return n
+	}
+	n, _, _ := kindnote.Read(ctx, r.eng, kind)
+	if n.StoredAs != "" {
+		n, _, _ = kindnote.Read(ctx, r.eng, n.StoredAs)
+	}
+	r.notes[kind] = &n
+	return &n
+}
