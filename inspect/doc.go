@@ -19,7 +19,8 @@
 //
 // UUIDs, decimals, addresses and the numbers of package math/big are shown and searched as text. So
 // is any other type that is stored as bytes and has a MarshalText or String method, if its kind is
-// registered. Other bytes are shown in base64.
+// registered. Other bytes are shown in base64. A protobuf field is shown with its number, as in
+// rank#1, which a search may omit.
 //
 // # Searching for fields
 //

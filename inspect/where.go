@@ -157,13 +157,25 @@ func walk(v any, path []step, visit func([]step, any)) {
 func (c *condition) names(path []step) bool {
 	left := len(c.path)
 	for i := len(path) - 1; i >= 0 && left > 0; i-- {
-		if strings.EqualFold(path[i].name, c.path[left-1]) && (left > 1 || !path[i].index) {
+		name := path[i].name
+		if (strings.EqualFold(name, c.path[left-1]) || strings.EqualFold(withoutNumber(name), c.path[left-1])) && (left > 1 || !path[i].index) {
 			left--
 		} else if !path[i].index || left == len(c.path) {
 			return false
 		}
 	}
 	return left == 0
+}
+
+// withoutNumber returns "rank" for "rank#1", which is how a protobuf field is stored.
+// It returns any other text unchanged.
+func withoutNumber(text string) string {
+	if name, number, ok := strings.Cut(text, "#"); ok {
+		if _, err := strconv.ParseInt(number, 10, 32); err == nil {
+			return name
+		}
+	}
+	return text
 }
 
 // matches compares a value, or each element of a list. != is answered as =: it holds if no value is equal.

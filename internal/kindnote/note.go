@@ -44,6 +44,10 @@ type Shape struct {
 	Event    string   // the event's name; empty: the state
 	Text     string   // see codec.Shape
 	Versions []uint64 // of the kind
+
+	// Schema is the codec.Schema of a state. Renaming a protobuf field changes the digests of states
+	// but not Text, and digests are compared only if they have the same shape number.
+	Schema string `msgpack:",omitempty"`
 }
 
 // Read returns the note of a kind, and whether there is one.
@@ -98,7 +102,7 @@ func (n *Note) fillShapes() {
 	n.Old = true
 	add := func(event, text string, version uint64) {
 		if text != "" { // it is forgotten where the machines went back to an older version
-			n.addShape(event, strings.TrimLeft(text, "*"), version)
+			n.addShape(event, strings.TrimLeft(text, "*"), "", version)
 		}
 	}
 	add("", n.State, n.Version)
@@ -111,12 +115,12 @@ func (n *Note) fillShapes() {
 
 // Add notes a version of the kind with its types. It returns the number of the state's shape, and whether the note has changed.
 func (n *Note) Add(version uint64, state reflect.Type, events map[string]reflect.Type) (shape uint32, changed bool) {
-	shape, changed = n.addShape("", ShapeOf(state), version)
+	shape, changed = n.addShape("", ShapeOf(state), codec.Schema(state), version)
 	if n.Version < version { // it is higher where this program goes back
 		n.Version, changed = version, true
 	}
 	for _, name := range slices.Sorted(maps.Keys(events)) {
-		_, added := n.addShape(name, ShapeOf(events[name]), version)
+		_, added := n.addShape(name, ShapeOf(events[name]), "", version)
 		changed = changed || added || n.Last[name] != version
 		n.Events[name], n.Last[name] = "", version
 	}
@@ -125,11 +129,11 @@ func (n *Note) Add(version uint64, state reflect.Type, events map[string]reflect
 
 // addShape returns the number of a shape, and whether the note has changed because the
 // file did not have the shape in this version.
-func (n *Note) addShape(event, text string, version uint64) (number uint32, changed bool) {
-	i := n.shape(event, text)
+func (n *Note) addShape(event, text, schema string, version uint64) (number uint32, changed bool) {
+	i := slices.IndexFunc(n.Shapes, func(s Shape) bool { return s.Event == event && s.Text == text && s.Schema == schema })
 	if i < 0 {
 		i = len(n.Shapes)
-		n.Shapes = append(n.Shapes, Shape{Event: event, Text: text})
+		n.Shapes = append(n.Shapes, Shape{Event: event, Text: text, Schema: schema})
 	}
 	s := &n.Shapes[i]
 	if changed = !slices.Contains(s.Versions, version); changed {

@@ -1,0 +1,46 @@
+package protobuf
+
+import (
+	"reflect"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/runtime/protoimpl"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+func init() {
+	a := &codec.Adapter{Handles: isMessage, ToDocument: toDocument, FromDocument: fromDocument}
+	codec.AddAdapter(a)
+	codec.SetSchema(a, schemaOf)
+}
+
+// isMessage reports whether t is a generated message. Implementing proto.Message is not enough: a
+// struct that embeds a message does too, and its other fields would be lost.
+func isMessage(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && t.NumField() > 0 &&
+		t.Field(0).Type == reflect.TypeFor[protoimpl.MessageState]() &&
+		reflect.PointerTo(t).Implements(reflect.TypeFor[proto.Message]())
+}
+
+func toDocument(ptr any) (any, error) {
+	m := ptr.(proto.Message).ProtoReflect()
+	var e encoder
+	doc, err := e.message(m, 1)
+	if err == nil && e.unparsed {
+		// Loading parses such fields. Store the result of that, so that a message has the same
+		// document before and after it is loaded.
+		m = m.New()
+		if err = decodeMessage(doc, m); err == nil {
+			doc, err = new(encoder).message(m, 1)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return doc, nil
+}
+
+func fromDocument(doc, ptr any) error {
+	return decodeMessage(doc, ptr.(proto.Message).ProtoReflect())
+}

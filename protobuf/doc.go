@@ -1,0 +1,37 @@
+// Package protobuf lets savepoint store Protocol Buffers messages. Import it for its side effect:
+//
+//	import _ "github.com/liap-tui/savepoint/protobuf"
+//
+// States and events can then contain any message that protoc-gen-go 1.20 or later has generated.
+// Dynamic messages (package dynamicpb) are not supported, because their Go type does not identify
+// their schema.
+//
+// # Stored form
+//
+// A message is stored field by field, so the savepoint command and the inspector show it without
+// your .proto files. Fields and enum values are stored with both their name and their number:
+//
+//	{"rank#1": 7, "suit#2": "HEARTS#1"}
+//
+// Equal messages are stored as equal bytes. Field presence, oneofs, extensions, unknown fields and
+// unknown enum values are preserved. The payload of a google.protobuf.Any is stored as the bytes
+// that it is. As on the wire, a nil message in a list, map or oneof is loaded as an empty one.
+// Required fields are not checked.
+//
+// A stored value can be nested 64 levels deep. Each message, list and map counts as a level, as do
+// the Go values around the message. Writing a deeper or cyclic message is an error.
+//
+// # Changing a .proto file
+//
+// Loading uses only the numbers. You can add fields and enum values, rename them, make a field
+// repeated, and change its type between string and bytes or among integers and enums, as long as
+// the stored values fit. A stored unknown field is parsed once the message declares it.
+//
+// Loading a value for a field that the message no longer declares is an error that names the field,
+// even if its number is reserved. Either keep the field and mark it as deprecated, or raise
+// Kind.Version and delete its key in a migration. A migration may write a field or enum value by
+// its name alone, as in "rank" or "HEARTS".
+//
+// To rename or move the Go type of a message that a state or event refers to directly, you need a
+// migration too, which can leave the document unchanged.
+package protobuf
