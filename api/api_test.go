@@ -47,7 +47,9 @@ func published(t *testing.T) []string {
 // hold compares what a module has with what the lists say of it, and brings next.txt up to date if the caller asks for it.
 func hold(t *testing.T, dir string, have []string) {
 	t.Helper()
-	require.NotEmpty(t, have)
+	if dir != "protobuf" { // It is imported for its side effect, and exports nothing.
+		require.NotEmpty(t, have)
+	}
 	all := lists(t)
 	excepted := all[except]
 	delete(all, except)
