@@ -1,0 +1,304 @@
+package patch
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// An Error reports a patch that is invalid or does not fit the document.
+type Error struct {
+	Path    string // of the edit, such as players[2].name
+	Problem string
+}
+
+func (e *Error) Error() string {
+	if e.Path == "" {
+		return "invalid patch: " + e.Problem
+	}
+	return fmt.Sprintf("invalid patch at %s: %s", strings.TrimPrefix(e.Path, "."), e.Problem)
+}
+
+func errorf(format string, args ...any) *Error { return &Error{Problem: fmt.Sprintf(format, args...)} }
+
+// under prefixes the path with the key at b[i].
+func (e *Error) under(b []byte, i int) *Error {
+	if s, _, ok := codec.ReadString(b, i); ok {
+		quoted := strconv.Quote(string(s[:min(len(s), 60)]))
+		e.Path = "." + quoted[1:len(quoted)-1] + e.Path
+	} else if n, _, ok := codec.ReadInt(b, i); ok {
+		e.Path = fmt.Sprintf("[%d]%s", n, e.Path)
+	}
+	return e
+}
+
+// Apply returns the document that results from applying patch to doc, in new memory. codec.Scan
+// must have accepted doc; patch may be any bytes.
+func Apply(doc, patch []byte) ([]byte, error) {
+	if err := codec.Scan(patch, codec.Limits{}); err != nil {
+		return nil, &Error{Problem: err.Error()}
+	}
+	a := applier{doc: doc, patch: patch, out: make([]byte, 0, len(doc)+len(patch)+16)}
+	if _, err := a.edit(0, 0, len(doc)); err != nil {
+		return nil, err
+	}
+	return a.out, nil
+}
+
+type applier struct{ doc, patch, out []byte }
+
+// unknownEnd stands for the end of a value that has not been determined. Finding an end means
+// parsing the value, which is avoided for the last value of the document.
+const unknownEnd = -1
+
+// skip returns the index after n values of the document, which is end if that is known.
+func (a *applier) skip(i, n, end int) int {
+	if end != unknownEnd {
+		return end
+	}
+	return codec.Skip(a.doc, i, n)
+}
+
+// operator returns the operator of the edit at patch[p] and the index of its operand. It returns ""
+// if the edit is not an operator.
+func (a *applier) operator(p int) (op string, operand int) {
+	n, p, ok := codec.ReadMap(a.patch, p)
+	if !ok || n == 0 {
+		return "", 0
+	}
+	key, operand, _ := codec.ReadString(a.patch, p)
+	for _, op := range [...]string{opSet, opDelete, opWrap, opUnwrap, opInsert, opRemove} {
+		if string(key) == op && (n == 1 || op == opInsert) {
+			return op, operand
+		}
+	}
+	return "", 0
+}
+
+// replacement returns the value that the edit at patch[p] sets, or nil if it is another kind of edit.
+func (a *applier) replacement(p int) []byte {
+	if op, operand := a.operator(p); op == opSet {
+		p = operand
+	} else if codec.ClassOf(a.patch[p]) == codec.Map {
+		return nil
+	}
+	return a.patch[p:codec.Skip(a.patch, p, 1)]
+}
+
+// edit applies the edit at patch[p] to the value at doc[i:end], and returns the end of that value.
+func (a *applier) edit(i, p, end int) (int, *Error) {
+	if v := a.replacement(p); v != nil {
+		a.out = append(a.out, v...)
+		return a.skip(i, 1, end), nil
+	}
+	switch op, operand := a.operator(p); op {
+	case "":
+	case opWrap, opUnwrap:
+		return a.rewrap(op, i, operand, end)
+	default:
+		return 0, errorf("%s does not apply here", op)
+	}
+	switch codec.ClassOf(a.doc[i]) {
+	case codec.Map:
+		return a.entries(i, p, end)
+	case codec.Array:
+		return a.elements(i, p, end)
+	case codec.String, codec.Binary:
+		return a.bytes(i, p)
+	}
+	return 0, errorf("the stored value has no parts to edit")
+}
+
+func (a *applier) rewrap(op string, i, p, end int) (int, *Error) {
+	n, p, ok := codec.ReadArray(a.patch, p)
+	_, value, wrapped := unwrap(a.doc, i)
+	switch {
+	case ok && op == opUnwrap && wrapped && n <= 1:
+		i = value
+	case ok && op == opWrap && !wrapped && (n == 1 || n == 2) && codec.ClassOf(a.patch[p]) == codec.Integer:
+		id := a.patch[p:codec.Skip(a.patch, p, 1)]
+		a.out = append(codec.AppendString(codec.AppendMap(a.out, 2), IDKey), id...)
+		a.out = codec.AppendString(a.out, ValueKey)
+		n, p = n-1, p+len(id)
+	default:
+		return 0, errorf("%s does not fit the stored value", op)
+	}
+	if n == 1 {
+		return a.edit(i, p, end)
+	}
+	end = a.skip(i, 1, end)
+	a.out = append(a.out, a.doc[i:end]...)
+	return end, nil
+}
+
+// entries edits the map at doc[i:end].
+func (a *applier) entries(i, p, end int) (int, *Error) {
+	left, body, _ := codec.ReadMap(a.doc, i)
+	edits, p, _ := codec.ReadMap(a.patch, p)
+	count, header := left, len(a.out)
+	a.out = append(a.out, a.doc[i:body]...)
+	headerEnd := len(a.out)
+	i = body
+	for previous := -1; edits > 0; edits, previous, p = edits-1, p, codec.Skip(a.patch, p, 2) {
+		if _, ok := compareKeys(a.patch, p, a.patch, p); !ok {
+			return 0, errorf("a key is neither a string nor an integer")
+		}
+		if previous >= 0 {
+			if order, ok := compareKeys(a.patch, previous, a.patch, p); !ok || order >= 0 {
+				return 0, errorf("the keys are not in ascending order").under(a.patch, p)
+			}
+		}
+		from, found := i, false
+		for ; left > 0; left, i = left-1, codec.Skip(a.doc, i, 2) {
+			order, ok := compareKeys(a.doc, i, a.patch, p)
+			if !ok {
+				return 0, errorf("the stored map has keys of a different type").under(a.patch, p)
+			}
+			if found = order == 0; order >= 0 {
+				break
+			}
+		}
+		a.out = append(a.out, a.doc[from:i]...)
+		edit := codec.Skip(a.patch, p, 1)
+		op, _ := a.operator(edit)
+		switch {
+		case found && op == opDelete:
+			count, left, i = count-1, left-1, codec.Skip(a.doc, i, 2)
+		case found:
+			a.out = append(a.out, a.patch[p:edit]...)
+			var err *Error
+			if i, err = a.edit(codec.Skip(a.doc, i, 1), edit, endOfLast(left, end)); err != nil {
+				return 0, err.under(a.patch, p)
+			}
+			left--
+		default:
+			v := a.replacement(edit)
+			if v == nil {
+				return 0, errorf("the stored map has no such entry").under(a.patch, p)
+			}
+			a.out, count = append(append(a.out, a.patch[p:edit]...), v...), count+1
+		}
+	}
+	end = a.skip(i, 2*left, end)
+	var buf [5]byte
+	a.out = append(setHeader(a.out, header, headerEnd, codec.AppendMap(buf[:0], count)), a.doc[i:end]...)
+	return end, nil
+}
+
+// endOfLast returns the end of the next value in a container that ends at end and has left values.
+func endOfLast(left, end int) int {
+	if left == 1 {
+		return end
+	}
+	return unknownEnd
+}
+
+// elements edits the array at doc[i:end].
+func (a *applier) elements(i, p, end int) (int, *Error) {
+	n, body, _ := codec.ReadArray(a.doc, i)
+	edits, p, _ := codec.ReadMap(a.patch, p)
+	count, header := n, len(a.out)
+	a.out = append(a.out, a.doc[i:body]...)
+	headerEnd := len(a.out)
+	i = body
+	done := 0 // elements before doc[i]
+	for least := 0; edits > 0; edits, p = edits-1, codec.Skip(a.patch, p, 2) {
+		index, edit, err := a.index(p, least, n)
+		if err != nil {
+			return 0, err
+		}
+		from := i
+		i = codec.Skip(a.doc, i, index-done)
+		a.out = append(a.out, a.doc[from:i]...)
+		s, isSplice, err := a.splice(edit, codec.Array, n-index)
+		switch {
+		case err != nil:
+		case isSplice:
+			a.out = append(a.out, s.body...)
+			i, done, count = codec.Skip(a.doc, i, s.remove), index+s.remove, count+s.insert-s.remove
+		case index == n:
+			err = errorf("the stored array has %d elements", n)
+		default:
+			i, err = a.edit(i, edit, endOfLast(n-index, end))
+			done = index + 1
+		}
+		if err != nil {
+			return 0, err.under(a.patch, p)
+		}
+		least = max(done, index+1)
+	}
+	end = a.skip(i, n-done, end)
+	var buf [5]byte
+	a.out = append(setHeader(a.out, header, headerEnd, codec.AppendArray(buf[:0], count)), a.doc[i:end]...)
+	return end, nil
+}
+
+// bytes edits the string or binary value at doc[i].
+func (a *applier) bytes(i, p int) (int, *Error) {
+	class := codec.ClassOf(a.doc[i])
+	old, end, _ := codec.ReadBytes(a.doc, i)
+	edits, p, _ := codec.ReadMap(a.patch, p)
+	result, done := make([]byte, 0, len(old)), 0
+	for least := 0; edits > 0; edits, p = edits-1, codec.Skip(a.patch, p, 2) {
+		index, edit, err := a.index(p, least, len(old))
+		if err != nil {
+			return 0, err
+		}
+		s, isSplice, err := a.splice(edit, class, len(old)-index)
+		if err == nil && !isSplice {
+			err = errorf("only %s and %s apply to bytes", opInsert, opRemove)
+		}
+		if err != nil {
+			return 0, err.under(a.patch, p)
+		}
+		result, done = append(append(result, old[done:index]...), s.body...), index+s.remove
+		least = max(done, index+1)
+	}
+	a.out = appendLike(a.out, class, append(result, old[done:]...))
+	return end, nil
+}
+
+// index reads the key at patch[p], which must be an index from least to most.
+func (a *applier) index(p, least, most int) (index, edit int, err *Error) {
+	n, edit, ok := codec.ReadInt(a.patch, p)
+	if !ok || codec.ClassOf(a.patch[p]) != codec.Integer || n < int64(least) || n > int64(most) {
+		return 0, 0, errorf("want an index from %d to %d", least, most).under(a.patch, p)
+	}
+	return int(n), edit, nil
+}
+
+// A splice removes elements or bytes, and inserts others.
+type splice struct {
+	remove, insert int
+	body           []byte // what is inserted, without its header
+}
+
+// splice reads the edit at patch[p] if it is a splice. It may remove up to most elements.
+func (a *applier) splice(p int, class codec.Class, most int) (s splice, ok bool, err *Error) {
+	if op, _ := a.operator(p); op != opInsert && op != opRemove {
+		return s, false, nil
+	}
+	n, p, _ := codec.ReadMap(a.patch, p)
+	for ; n > 0; n-- {
+		key, operand, _ := codec.ReadString(a.patch, p)
+		p = codec.Skip(a.patch, p, 2)
+		switch {
+		case string(key) == opRemove:
+			remove, _, ok := codec.ReadUint(a.patch, operand)
+			if !ok || remove > uint64(most) {
+				return s, true, errorf("%s must be a number from 0 to %d", opRemove, most)
+			}
+			s.remove = int(remove)
+		case string(key) != opInsert || codec.ClassOf(a.patch[operand]) != class:
+			return s, true, errorf("%s does not fit the stored value", opInsert)
+		case class == codec.Array:
+			s.insert, operand, _ = codec.ReadArray(a.patch, operand)
+			s.body = a.patch[operand:p]
+		default:
+			s.body, _, _ = codec.ReadBytes(a.patch, operand)
+		}
+	}
+	return s, true, nil
+}

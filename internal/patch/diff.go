@@ -1,0 +1,308 @@
+package patch
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+	"unicode/utf8"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// Diff returns the patch that turns the document a into b, or nil if they are equal. codec.Scan
+// must have accepted both.
+func Diff(a, b []byte) []byte {
+	if bytes.Equal(a, b) {
+		return nil
+	}
+	d := differ{a: a, b: b, searches: maxFailedSearches}
+	d.value(0, 0)
+	return d.out
+}
+
+// A differ compares two documents in one pass. Its methods take the indexes of an old value in a
+// and a new one in b, append an edit unless the values are equal, and return the ends of both.
+type differ struct {
+	a, b, out []byte
+	searches  int // how many more searches may fail; see align
+}
+
+// minSplice is the length from which strings and binary values are edited instead of replaced.
+const minSplice = 48
+
+func (d *differ) value(i, j int) (endA, endB int) {
+	start := len(d.out)
+	endA, endB, edited := d.edit(i, j)
+	if !edited {
+		endA, endB = codec.Skip(d.a, i, 1), codec.Skip(d.b, j, 1)
+		if bytes.Equal(d.a[i:endA], d.b[j:endB]) {
+			return endA, endB
+		}
+	}
+	// Between edits and a replacement of similar size, edits are easier to read.
+	if size := endB - j; !edited || len(d.out)-start > size+size/4+16 {
+		d.out = d.out[:start]
+		d.set(d.b[j:endB])
+	}
+	return endA, endB
+}
+
+// set appends the edit that replaces a value with v.
+func (d *differ) set(v []byte) {
+	if codec.ClassOf(v[0]) == codec.Map {
+		d.out = appendOperator(d.out, opSet)
+	}
+	d.out = append(d.out, v...)
+}
+
+// edit compares two values part by part. If they have no comparable parts, it appends nothing and
+// returns false.
+func (d *differ) edit(i, j int) (endA, endB int, ok bool) {
+	_, oldValue, wasWrapped := unwrap(d.a, i)
+	id, newValue, isWrapped := unwrap(d.b, j)
+	switch class := codec.ClassOf(d.a[i]); {
+	case isWrapped && !wasWrapped:
+		endA, endB = d.rewrap(opWrap, d.b[id:codec.Skip(d.b, id, 1)], i, newValue)
+	case wasWrapped && !isWrapped:
+		endA, endB = d.rewrap(opUnwrap, nil, oldValue, j)
+	case class != codec.ClassOf(d.b[j]):
+		return 0, 0, false
+	case class == codec.Map:
+		return d.entries(i, j)
+	case class == codec.Array:
+		endA, endB = d.elements(i, j)
+	case class == codec.String || class == codec.Binary:
+		return d.bytes(class, i, j)
+	default:
+		return 0, 0, false
+	}
+	return endA, endB, true
+}
+
+func (d *differ) rewrap(op string, id []byte, i, j int) (endA, endB int) {
+	d.out = codec.AppendArray(appendOperator(d.out, op), min(len(id), 1))
+	header := len(d.out) - 1
+	d.out = append(d.out, id...)
+	start := len(d.out)
+	if endA, endB = d.value(i, j); len(d.out) > start {
+		d.out[header]++
+	}
+	return endA, endB
+}
+
+// An editMap is a map of edits that is being appended.
+type editMap struct{ start, count int }
+
+func (d *differ) begin() editMap {
+	d.out = append(d.out, 0)
+	return editMap{start: len(d.out) - 1}
+}
+
+// end writes the header of m, or removes m if it is empty.
+func (d *differ) end(m editMap) {
+	if m.count == 0 {
+		d.out = d.out[:m.start]
+		return
+	}
+	var buf [5]byte
+	d.out = setHeader(d.out, m.start, m.start+1, codec.AppendMap(buf[:0], m.count))
+}
+
+// under adds the edit of a value to m, under the key that the caller has appended at out[key:].
+func (d *differ) under(m *editMap, key, i, j int) (endA, endB int) {
+	start := len(d.out)
+	if endA, endB = d.value(i, j); len(d.out) == start {
+		d.out = d.out[:key]
+	} else {
+		m.count++
+	}
+	return endA, endB
+}
+
+// skipEqual skips up to n items that are equal in both documents, and returns their number. An item
+// consists of width values.
+func (d *differ) skipEqual(i, j, n, width int) (nextA, nextB, skipped int) {
+	shift, equal := j-i, i // a[i:equal] is known to be in b too
+	for ; skipped < n; skipped++ {
+		next := codec.Skip(d.a, i, width)
+		if next > equal { // Compare ahead, but not much further than the container can reach.
+			to := min(next+min(n-skipped-1, 64)*(next-i), len(d.a))
+			if equal += commonPrefix(d.a[equal:to], d.b[equal+shift:]); next > equal {
+				break
+			}
+		}
+		i = next
+	}
+	return i, i + shift, skipped
+}
+
+// smallMap is the size up to which a map is probably a struct. Its values may be large, so they are
+// compared directly; skipping them first would parse a changed one twice.
+const smallMap = 64
+
+func (d *differ) entries(i, j int) (endA, endB int, ok bool) {
+	na, i, _ := codec.ReadMap(d.a, i)
+	nb, j, _ := codec.ReadMap(d.b, j)
+	large := na > smallMap
+	m := d.begin()
+	for na > 0 || nb > 0 {
+		if large {
+			var n int
+			i, j, n = d.skipEqual(i, j, min(na, nb), 2)
+			na, nb = na-n, nb-n
+		}
+		order := 0
+		switch {
+		case na == 0 && nb == 0:
+			continue
+		case na == 0:
+			order = 1
+		case nb == 0:
+			order = -1
+		default:
+			if order, ok = compareKeys(d.a, i, d.b, j); !ok {
+				d.out = d.out[:m.start]
+				return 0, 0, false
+			}
+		}
+		switch key := len(d.out); {
+		case order < 0:
+			d.out = append(d.out, d.a[i:codec.Skip(d.a, i, 1)]...)
+			d.out = codec.AppendBool(appendOperator(d.out, opDelete), true)
+			i, na, m.count = codec.Skip(d.a, i, 2), na-1, m.count+1
+		case order > 0:
+			value, next := codec.Skip(d.b, j, 1), codec.Skip(d.b, j, 2)
+			d.out = append(d.out, d.b[j:value]...)
+			d.set(d.b[value:next])
+			j, nb, m.count = next, nb-1, m.count+1
+		default:
+			value := codec.Skip(d.b, j, 1)
+			d.out = append(d.out, d.b[j:value]...)
+			i, j = d.under(&m, key, codec.Skip(d.a, i, 1), value)
+			na, nb = na-1, nb-1
+		}
+	}
+	d.end(m)
+	return i, j, true
+}
+
+func (d *differ) elements(i, j int) (endA, endB int) {
+	total, i, _ := codec.ReadArray(d.a, i)
+	nb, j, _ := codec.ReadArray(d.b, j)
+	na := total
+	m := d.begin()
+	for stride := 1; ; {
+		var n int
+		i, j, n = d.skipEqual(i, j, min(na, nb), 1)
+		if na, nb = na-n, nb-n; na == 0 && nb == 0 {
+			break
+		}
+		// The next p old elements become the next q new ones.
+		p, q, aligned := na, nb, true
+		if na > 0 && nb > 0 {
+			p, q, aligned = d.align(i, j, na, nb)
+		}
+		if aligned {
+			stride = 1
+		} else { // Most elements have changed, so look for an alignment less and less often.
+			p = min(stride, na, nb)
+			q, stride = p, min(2*stride, 256)
+		}
+		for ; p > 0 && q > 0; p, q, na, nb = p-1, q-1, na-1, nb-1 {
+			key := len(d.out)
+			d.out = codec.AppendInt(d.out, int64(total-na))
+			i, j = d.under(&m, key, i, j)
+		}
+		if p+q > 0 {
+			next := codec.Skip(d.b, j, q)
+			d.splice(&m, total-na, p, q, func(b []byte) []byte { return append(codec.AppendArray(b, q), d.b[j:next]...) })
+			i, j, na, nb = codec.Skip(d.a, i, p), next, na-p, nb-q
+		}
+	}
+	d.end(m)
+	return i, j
+}
+
+// splice adds a splice at an index to m. appendInserted appends the operand of $insert.
+func (d *differ) splice(m *editMap, index, remove, insert int, appendInserted func([]byte) []byte) {
+	m.count++
+	d.out = codec.AppendMap(codec.AppendInt(d.out, int64(index)), min(remove, 1)+min(insert, 1))
+	if insert > 0 {
+		d.out = appendInserted(codec.AppendString(d.out, opInsert))
+	}
+	if remove > 0 {
+		d.out = codec.AppendInt(codec.AppendString(d.out, opRemove), int64(remove))
+	}
+}
+
+// spliceOverhead is about the size of a splice without the bytes that it inserts. Changes that are
+// closer than that share a splice.
+const spliceOverhead = 24
+
+func (d *differ) bytes(class codec.Class, i, j int) (endA, endB int, ok bool) {
+	a, endA, _ := codec.ReadBytes(d.a, i)
+	b, endB, _ := codec.ReadBytes(d.b, j)
+	if len(b) < minSplice {
+		return 0, 0, false
+	}
+	m := d.begin()
+	inPlace := len(a) == len(b)
+	for done := 0; ; {
+		from := done + commonPrefix(a[done:], b[done:])
+		if inPlace && from == len(a) {
+			break
+		}
+		toA, toB := len(a), len(b)
+		if inPlace {
+			toB = endOfChange(a, b, from)
+			toA = toB
+		} else {
+			for toA > from && toB > from && a[toA-1] == b[toB-1] {
+				toA, toB = toA-1, toB-1
+			}
+		}
+		if class == codec.String { // Insert complete characters, so that the patch is readable.
+			for from > done && from < len(b) && !utf8.RuneStart(b[from]) {
+				from--
+			}
+			for toB < len(b) && !utf8.RuneStart(b[toB]) {
+				toA, toB = toA+1, toB+1
+			}
+		}
+		d.splice(&m, from, toA-from, toB-from, func(out []byte) []byte { return appendLike(out, class, b[from:toB]) })
+		if done = toA; !inPlace {
+			break
+		}
+	}
+	d.end(m)
+	return endA, endB, true
+}
+
+// endOfChange returns the end of the changed run that starts at from, in two slices of one length.
+func endOfChange(a, b []byte, from int) int {
+	end := from + 1
+	for i := end; i < len(a) && i < end+spliceOverhead; i++ {
+		if a[i] != b[i] {
+			end = i + 1
+		}
+	}
+	return end
+}
+
+// commonPrefix returns the number of bytes at the start of a and b that are equal.
+func commonPrefix(a, b []byte) int {
+	const block = 512
+	n, i := min(len(a), len(b)), 0
+	for i+8 <= n {
+		if x := binary.LittleEndian.Uint64(a[i:]) ^ binary.LittleEndian.Uint64(b[i:]); x != 0 {
+			return i + bits.TrailingZeros64(x)/8
+		}
+		for i += 8; i%block == 0 && i+block <= n && bytes.Equal(a[i:i+block], b[i:i+block]); {
+			i += block
+		}
+	}
+	for i < n && a[i] == b[i] {
+		i++
+	}
+	return i
+}
