@@ -1,0 +1,114 @@
+package codec
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// An Opaque stores the values of a type that an adapter handles or that has a pair of encoding
+// methods, for package graph. It follows the rules of Marshal, with two differences. Text methods
+// come before binary ones, so that the value is readable without its type. And a value that would
+// not come back equal is an error.
+type Opaque struct {
+	typ          reflect.Type
+	document     bool // Marshal and Unmarshal do the work
+	text, binary bool
+	trusted      bool // its values need no round trip
+}
+
+// exactTypes are common types whose methods are known to lose nothing, by package name and name.
+var exactTypes = map[string]bool{
+	"netip.Addr": true, "netip.AddrPort": true, "netip.Prefix": true, "big.Int": true,
+	"uuid.UUID": true, "ulid.ULID": true, "xid.ID": true,
+}
+
+// OpaqueOf returns the Opaque for t, which is not a pointer type, or nil if t does not encode itself.
+func OpaqueOf(t reflect.Type) *Opaque {
+	ptr := reflect.PointerTo(t)
+	has := func(m method) bool { return ptr.Implements(encodings[m].encode) && ptr.Implements(encodings[m].decode) }
+	adapted := AdapterOf(t) != nil
+	o := &Opaque{typ: t, document: adapted || has(byCodec) || has(byMsgpack), text: has(byText), binary: has(byBinary)}
+	o.trusted = adapted || exactTypes[t.String()]
+	if !o.document && !o.text && !o.binary {
+		return nil
+	}
+	return o
+}
+
+// IsText reports whether AppendText may be called.
+func (o *Opaque) IsText() bool { return o.text && !o.document }
+
+// Append appends *ptr. The keys of maps in the result are in ascending order.
+func (o *Opaque) Append(dst []byte, ptr reflect.Value) (b []byte, err error) {
+	switch {
+	case o.document:
+		var doc any
+		if doc, err = Normalize(ptr.Interface()); err == nil {
+			b, err = Append(dst, doc)
+		}
+	case o.text:
+		if b, err = o.AppendText(dst, ptr); err == nil || !o.binary {
+			return b, err
+		}
+		fallthrough
+	default:
+		var raw []byte
+		if raw, err = ptr.Interface().(binaryMarshaler).MarshalBinary(); o.typ.PkgPath() == "net/url" {
+			b = appendText(dst, string(raw))
+		} else {
+			b = appendBytes(dst, append([]byte{}, raw...))
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b, o.check(b[len(dst):], ptr)
+}
+
+// AppendText appends *ptr as a string.
+func (o *Opaque) AppendText(dst []byte, ptr reflect.Value) ([]byte, error) {
+	text, err := ptr.Interface().(textMarshaler).MarshalText()
+	if err != nil {
+		return nil, err
+	}
+	b := appendText(dst, string(text))
+	return b, o.check(b[len(dst):], ptr)
+}
+
+// check returns an error unless b decodes to a value that is equal to *ptr.
+func (o *Opaque) check(b []byte, ptr reflect.Value) error {
+	if o.trusted {
+		return nil
+	}
+	back := reflect.New(o.typ)
+	if err := o.Read(b, back); err != nil {
+		return fmt.Errorf("its methods cannot decode what they encode: %w", err)
+	}
+	path, differs := FirstDifference(ptr.Elem(), back.Elem())
+	if !differs {
+		return nil
+	}
+	if path == "" {
+		return errors.New("its encoding methods change the value")
+	}
+	return fmt.Errorf("its encoding methods lose %s", strings.TrimPrefix(path, "."))
+}
+
+// Read sets *ptr to the value that b encodes. Scan must have accepted b.
+func (o *Opaque) Read(b []byte, ptr reflect.Value) error {
+	if o.document {
+		return Unmarshal(b, ptr.Interface())
+	}
+	ptr.Elem().SetZero()
+	raw, _, ok := ReadBytes(b, 0)
+	switch {
+	case !ok:
+		return errors.New("the stored value is neither text nor bytes")
+	case o.text && (isText(b[0]) || !o.binary):
+		return ptr.Interface().(textUnmarshaler).UnmarshalText(bytes.Clone(raw))
+	}
+	return ptr.Interface().(binaryUnmarshaler).UnmarshalBinary(bytes.Clone(raw))
+}

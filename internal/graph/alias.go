@@ -1,0 +1,161 @@
+package graph
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// A region is the memory of a node.
+type region struct {
+	start, end uintptr
+	node       int32
+}
+
+// findAliases sets node.within for the nodes that lie within others, such as the target of a pointer
+// to a field or to a slice element. Slices that overlap in part get a new node for their union. It
+// reports whether there are any.
+func (e *encoder) findAliases() (found bool) {
+	e.regions = e.regions[:0]
+	for i, n := range e.nodes.list {
+		if n.visited && n.len != mapNode {
+			e.regions = append(e.regions, region{n.start, n.end(), int32(i)})
+		}
+	}
+	e.regions, e.spare = sortRegions(e.regions, e.spare)
+	for rest := e.regions; len(rest) > 0; {
+		end, count := rest[0].end, 1
+		for ; count < len(rest) && rest[count].start < end; count++ {
+			end = max(end, rest[count].end)
+		}
+		if count > 1 {
+			e.merge(rest[:count], end)
+			found = true
+		}
+		rest = rest[count:]
+	}
+	return found
+}
+
+// sortRegions sorts regions by their start, using spare as working memory. It is a radix sort
+// because a comparison sort would be the slowest part of encoding a graph of many small nodes.
+func sortRegions(regions, spare []region) (sorted, rest []region) {
+	const bits = 9
+	var varying uintptr
+	for _, r := range regions {
+		varying |= r.start ^ regions[0].start
+	}
+	spare = slices.Grow(spare[:0], len(regions))[:len(regions)]
+	for shift := 0; varying>>shift != 0; shift += bits {
+		for varying>>shift&1 == 0 {
+			shift++
+		}
+		var next [1 << bits]int32
+		for _, r := range regions {
+			next[r.start>>shift%(1<<bits)]++
+		}
+		var sum int32
+		for digit, count := range next {
+			next[digit], sum = sum, sum+count
+		}
+		for _, r := range regions {
+			digit := r.start >> shift % (1 << bits)
+			spare[next[digit]] = r
+			next[digit]++
+		}
+		regions, spare = spare, regions
+	}
+	return regions, spare
+}
+
+// rank orders nodes of the same memory: one can contain only those of lower rank.
+func (n *node) rank() int {
+	if n.len == pointerNode {
+		return 2 * n.plan.height
+	}
+	return 2*n.plan.height + 1
+}
+
+// merge makes one node the container of overlapping regions, which end at end.
+func (e *encoder) merge(group []region, end uintptr) {
+	var outer, widest *node
+	for _, r := range group {
+		n := e.nodes.list[r.node]
+		if r.start == group[0].start && r.end == end && (outer == nil || n.rank() > outer.rank()) {
+			outer = n
+		}
+		if widest == nil || n.rank() > widest.rank() {
+			widest = n
+		}
+	}
+	if first := e.nodes.list[group[0].node]; outer == nil {
+		size := end - first.start
+		if widest.len == pointerNode || size%widest.plan.size != 0 || (widest.start-first.start)%widest.plan.size != 0 {
+			e.failOverlap(first, widest)
+		}
+		outer = e.nodes.get(nodeKey{first.start, widest.plan, int(size / widest.plan.size)})
+		outer.at, outer.detached = first.at, true
+	}
+	for _, r := range group {
+		if n := e.nodes.list[r.node]; n != outer {
+			if _, ok := locate(outer, n.nodeKey); !ok {
+				e.failOverlap(n, outer)
+			}
+			n.within, n.id = outer, 0
+		}
+	}
+}
+
+func (e *encoder) failOverlap(n, other *node) {
+	e.fail(n.home, fmt.Errorf("shares memory with %s in a way that cannot be restored, such as with a skipped field or as a different type: store a copy, or list the field in Kind.Skip", e.pathTo(other.at)))
+}
+
+// checkContainers fails if a node lies within one that the second scan did not reach.
+func (e *encoder) checkContainers() {
+	for _, n := range e.nodes.list {
+		if n.within != nil && n.within.shared && !n.within.visited {
+			e.fail(n.home, errors.New("points into a value that the game reaches only through such inner pointers: keep a pointer to the outer value in the game too"))
+		}
+	}
+}
+
+// A step selects a field, or an element if field is nil.
+type step struct {
+	field *field
+	index int
+}
+
+// descend returns the part of a p that contains an offset, and the offset within that part.
+func descend(p *plan, offset uintptr) (s step, part *plan, rest uintptr, ok bool) {
+	switch {
+	case p.op == opArray && p.elem.size > 0:
+		return step{index: int(offset / p.elem.size)}, p.elem, offset % p.elem.size, true
+	case p.op == opStruct:
+		for i := range p.fields {
+			if f := &p.fields[i]; f.offset <= offset && offset < f.offset+f.plan.size {
+				return step{field: f}, f.plan, offset - f.offset, true
+			}
+		}
+	}
+	return s, nil, 0, false
+}
+
+// locate returns the steps from outer to the start of inner.
+func locate(outer *node, inner nodeKey) (steps []step, ok bool) {
+	p, offset, following := outer.plan, inner.start-outer.start, 0 // elements from the current one on
+	if outer.len != pointerNode {
+		i := int(offset / p.size)
+		steps, offset, following = append(steps, step{index: i}), offset%p.size, outer.len-i
+	}
+	for p != inner.plan || offset != 0 {
+		s, part, rest, ok := descend(p, offset)
+		if !ok {
+			return nil, false
+		}
+		if following = 0; s.field == nil {
+			following = p.len - s.index
+		}
+		steps, p, offset = append(steps, s), part, rest
+	}
+	return steps, inner.len <= following
+}

@@ -1,0 +1,385 @@
+package graph
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// A decoder holds the state of one call of Decode or Restore. Its methods take the index of a value
+// in the document and return the index after it.
+type decoder struct {
+	*Codec
+	b       []byte
+	objects map[uint32]*object
+	reuse   map[uint32]identity // the resources that Restore fills instead of creating new ones
+	stored  map[uint32]int      // the index of each value in the table of objects
+	pending []pendingObject     // of those, the ones that are allocated and not filled yet
+	unions  []pendingObject     // references that may be the only ones to an object of the table
+	pass    int                 // 1 or 2
+	forward bool                // a reference in the first pass came before its target
+	path    []pathStep
+}
+
+// A pathStep is a field, an index, or the position of a map key in the document.
+type pathStep struct {
+	field *field
+	index int
+	key   bool
+}
+
+// Decode fills *root, which must be the zero value, from a document that codec.Scan has accepted.
+// It records the IDs of the new graph in ids. The error is an *Error.
+func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	return c.decode(b, root, ids, nil)
+}
+
+// Restore is like Decode for a graph that is in use, with the Identities of its latest encoding or
+// decoding. The skipped fields of *root keep their values. So do those of the resources that the
+// document also has, which remain the same objects. After an error the graph is unchanged.
+func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
+	if err := c.Decode(b, reflect.New(c.root.typ).Interface(), new(Identities)); err != nil {
+		return err
+	}
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	reuse := map[uint32]identity{}
+	for _, i := range ids.known {
+		if !i.object.strong().isNil() {
+			reuse[i.id] = i
+		}
+	}
+	ids.known = nil
+	err := c.decode(b, root, ids, reuse)
+	for _, i := range reuse { // They may come back with a later Restore.
+		ids.known = append(ids.known, i)
+	}
+	return err
+}
+
+func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (err error) {
+	a := addressOf(reflect.ValueOf(root))
+	d := &decoder{Codec: c, b: b, reuse: reuse}
+	d.objects = map[uint32]*object{0: {nodeKey: nodeKey{plan: c.root, len: pointerNode}, at: a}}
+	defer func() {
+		if x := recover(); x != nil {
+			err = asError(x, d.where)
+		}
+	}()
+	d.indexObjects()
+	// If references come before their targets, the first pass allocates the targets, and the second
+	// fills the same memory again.
+	for d.pass = 1; d.pass == 1 || d.pass == 2 && d.forward; d.pass++ {
+		d.objects[0].pass = d.pass
+		d.fields(c.root, a, 0)
+		d.fillPending()
+	}
+	for id, o := range d.objects {
+		if o.start = o.at.number(); id != 0 {
+			ids.remember(o.nodeKey, o.at, id)
+		}
+	}
+	return nil
+}
+
+func (d *decoder) where() string {
+	steps := []string{d.root.name}
+	for _, s := range d.path {
+		if !s.key {
+			steps = append(steps, step{s.field, s.index}.String())
+		} else if text, _, ok := codec.ReadString(d.b, s.index); ok {
+			steps = append(steps, fmt.Sprintf("[%.40q]", unescape(text)))
+		} else if n, _, ok := codec.ReadInt(d.b, s.index); ok {
+			steps = append(steps, fmt.Sprintf("[%d]", n))
+		} else {
+			steps = append(steps, "[...]")
+		}
+	}
+	return joinPath(steps)
+}
+
+func (d *decoder) failf(format string, args ...any) {
+	panic(&Error{d.where(), fmt.Errorf(format, args...)})
+}
+
+// mismatch fails because the value at b[i] does not fit p.
+func (d *decoder) mismatch(p *plan, i int) {
+	what := [...]string{codec.String: "a string", codec.Binary: "bytes", codec.Array: "a list", codec.Map: "a map"}[codec.ClassOf(d.b[i])]
+	if what == "" {
+		v, _ := codec.Document(d.b[i:codec.Skip(d.b, i, 1)])
+		what = fmt.Sprint(v)
+	}
+	d.failf("is stored as %s, which does not fit %v", what, p.typ)
+}
+
+// part decodes a field, an element or a map value.
+func (d *decoder) part(s pathStep, p *plan, a address, i int) int {
+	d.path = append(d.path, s)
+	i = d.value(p, a, i)
+	d.path = d.path[:len(d.path)-1]
+	return i
+}
+
+// value overwrites the value at a, except for its skipped fields.
+func (d *decoder) value(p *plan, a address, i int) (next int) {
+	if d.b[i] == codec.Nil {
+		reset(p, a)
+		return i + 1
+	}
+	ok := true
+	switch p.op {
+	case opBool:
+		*at[bool](a), next, ok = d.b[i] == 0xc3, i+1, d.b[i]&^1 == 0xc2
+	case opInt:
+		var n int64
+		n, next, ok = codec.ReadInt(d.b, i)
+		storeBits(a, p.size, uint64(n))
+		ok = ok && loadInt(a, p.size) == n
+	case opUint:
+		var n uint64
+		n, next, ok = codec.ReadUint(d.b, i)
+		storeBits(a, p.size, n)
+		ok = ok && loadUint(a, p.size) == n
+	case opFloat:
+		var f float64
+		if f, next, ok = codec.ReadFloat(d.b, i); p.size == 8 {
+			*at[float64](a) = f
+		} else {
+			*at[float32](a), ok = float32(f), ok && (float64(float32(f)) == f || math.IsNaN(f))
+		}
+	case opString:
+		var s []byte
+		s, next, ok = codec.ReadString(d.b, i)
+		*at[string](a) = string(s)
+	case opStruct:
+		return d.fields(p, a, i)
+	case opArray:
+		return d.elements(p, a, p.len, i)
+	case opPointer, opSlice, opMap:
+		return d.reference(p, a, i)
+	case opSyncMap:
+		m := at[sync.Map](a)
+		m.Clear()
+		return d.entries(p, i, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
+	case opInterface:
+		return d.dynamic(p, a, i)
+	default:
+		return d.special(p, a, i)
+	}
+	if !ok {
+		d.mismatch(p, i)
+	}
+	return next
+}
+
+// reset sets the value at a to zero, except for its skipped fields.
+func reset(p *plan, a address) {
+	switch {
+	case !p.resource:
+		a.value(p.typ).SetZero()
+	case p.op == opArray:
+		for i := range p.len {
+			reset(p.elem, a.element(p.elem, i))
+		}
+	default:
+		for _, f := range p.fields {
+			reset(f.plan, a.add(f.offset))
+		}
+		reviveAll(p, a)
+	}
+}
+
+func reviveAll(p *plan, a address) {
+	for i := range p.skipped {
+		revive(&p.skipped[i], a.add(p.skipped[i].offset))
+	}
+}
+
+func (d *decoder) special(p *plan, a address, i int) int {
+	next := codec.Skip(d.b, i, 1)
+	var err error
+	switch p.op {
+	case opAtomic:
+		err = readAtomic(d.b[i:next], p, a)
+	case opLeaf:
+		err = p.leaf.Read(d.b[i:next], a.pointer(p.typ))
+	case opTime:
+		if t, _, ok := codec.ReadTime(d.b, i); ok {
+			*at[time.Time](a) = t
+		} else if text, _, ok := codec.ReadString(d.b, i); ok {
+			*at[time.Time](a), err = parseTime(string(text))
+		} else {
+			d.mismatch(p, i)
+		}
+	default:
+		err = errors.New("it " + p.problem)
+	}
+	if err != nil {
+		d.failf("cannot be loaded as a %v: %w", p.typ, err)
+	}
+	return next
+}
+
+func (d *decoder) fields(p *plan, a address, start int) int {
+	n, i, ok := codec.ReadMap(d.b, start)
+	if !ok {
+		d.mismatch(p, start)
+	}
+	found := 0
+	for range n {
+		name, value, ok := codec.ReadString(d.b, i)
+		if !ok {
+			d.mismatch(p, start)
+		}
+		index := found
+		if index >= len(p.fields) || p.fields[index].name != string(name) {
+			index, ok = p.byName[string(name)]
+		}
+		switch {
+		case ok:
+			f := &p.fields[index]
+			i, found = d.part(pathStep{field: f}, f.plan, a.add(f.offset), value), found+1
+		case string(name) == idKey, start == 0 && (string(name) == MetaKey || string(name) == objectsKey):
+			i = codec.Skip(d.b, value, 1)
+		case d.dropped[p.name+"."+string(name)]:
+			i = d.drop(value)
+		default:
+			d.failf("has the stored field %.60q, which would be lost: convert it in a migration, or list %.200q in Kind.Without", name, p.name+"."+string(name))
+		}
+	}
+	for j := 0; j < len(p.fields) && found < len(p.fields); j++ {
+		if _, ok := codec.Lookup(d.b, start, p.fields[j].name); !ok {
+			reset(p.fields[j].plan, a.add(p.fields[j].offset))
+		}
+	}
+	reviveAll(p, a)
+	return i
+}
+
+// length returns the number of elements that the slice or array p is stored with.
+func (d *decoder) length(p *plan, i int) int {
+	if raw, _, ok := codec.ReadBytes(d.b, i); ok && p.elem.op == opUint && p.elem.size == 1 {
+		return len(raw)
+	}
+	n, _, ok := codec.ReadArray(d.b, i)
+	if !ok {
+		d.mismatch(p, i)
+	}
+	return n
+}
+
+// elements fills the size elements at data of the slice or array p.
+func (d *decoder) elements(p *plan, data address, size, i int) int {
+	n := d.length(p, i)
+	if n > size {
+		d.failf("has %d stored elements, which do not fit %v", n, p.typ)
+	}
+	for j := n; j < size; j++ {
+		reset(p.elem, data.element(p.elem, j))
+	}
+	if raw, next, ok := codec.ReadBytes(d.b, i); ok {
+		copy(data.bytes(n), raw)
+		return next
+	}
+	_, i, _ = codec.ReadArray(d.b, i)
+	for j := range n {
+		i = d.part(pathStep{index: j}, p.elem, data.element(p.elem, j), i)
+	}
+	return i
+}
+
+// fillMap replaces the entries of the map m.
+func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
+	m.Clear()
+	count := 0
+	next := d.entries(p, i, func(k, v reflect.Value) {
+		m.SetMapIndex(k, v)
+		count++
+	})
+	if count != m.Len() && (d.pass == 2 || !p.key.refs) {
+		d.failf("has stored keys that are equal as a %v, so an entry would be lost", p.key.typ)
+	}
+	return next
+}
+
+// entries calls set with each entry of the map p.
+func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int {
+	n, i, isMap := codec.ReadMap(d.b, start)
+	if !isMap {
+		var ok bool
+		if n, i, ok = codec.ReadArray(d.b, start); !ok {
+			d.mismatch(p, start)
+		}
+	}
+	key, value := allocate(p.key), allocate(p.elem)
+	k, v := key.value(p.key.sliceType.Elem()), value.value(p.elem.sliceType.Elem())
+	for range n {
+		if !isMap {
+			size, first, ok := codec.ReadArray(d.b, i)
+			if !ok || size != 2 {
+				d.mismatch(p, start)
+			}
+			i = first
+		}
+		k.SetZero()
+		v.SetZero()
+		s := pathStep{index: i, key: true}
+		if text, next, ok := codec.ReadString(d.b, i); isMap && ok && len(text) != len(unescape(text)) {
+			plain := decoder{Codec: d.Codec, b: codec.AppendString(nil, string(unescape(text)))}
+			plain.value(p.key, key, 0)
+			i = next
+		} else {
+			i = d.part(s, p.key, key, i)
+		}
+		i = d.part(s, p.elem, value, i)
+		set(k, v)
+	}
+	return i
+}
+
+// dynamic decodes an interface.
+func (d *decoder) dynamic(p *plan, a address, i int) int {
+	next := codec.Skip(d.b, i, 1)
+	if d.externalRef(p, a, i) {
+		return next
+	}
+	var name []byte
+	switch c := d.b[i]; {
+	case codec.ClassOf(c) == codec.Integer:
+		name = []byte("int")
+	case codec.ClassOf(c) == codec.String:
+		name = []byte("string")
+	case c&^1 == 0xc2:
+		name = []byte("bool")
+	case c == 0xca || c == 0xcb:
+		name = []byte("float64")
+	default:
+		typ, hasType := codec.Lookup(d.b, i, codec.TypeKey)
+		value, hasValue := codec.Lookup(d.b, i, valueKey)
+		if !hasType || !hasValue {
+			d.mismatch(p, i)
+		}
+		name, _, _ = codec.ReadString(d.b, typ)
+		i = value
+	}
+	ct := d.byName[string(name)]
+	if ct == nil || !ct.plan.typ.Implements(p.typ) {
+		if !d.dropped[string(name)] {
+			d.failf("holds the stored type %.60q, and no type that implements %v is registered under that name: call savepoint.RegisterType", name, p.typ)
+		}
+		reset(p, a)
+		d.drop(i)
+		return next
+	}
+	inner := allocate(ct.plan)
+	d.value(ct.plan, inner, i)
+	a.value(p.typ).Set(inner.value(ct.plan.sliceType.Elem()))
+	return next
+}

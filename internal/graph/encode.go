@@ -1,0 +1,401 @@
+package graph
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// An encoder holds the state of one call of Encode.
+type encoder struct {
+	*Codec
+	ids   *Identities
+	root  *node
+	nodes nodeSet
+	boxes map[address]box
+	used  map[uint32]bool // IDs; nil until a random one is needed
+
+	queue          []*node // the visited nodes, in order
+	later          []claim // fields that point to values which a collection may hold too
+	regions, spare []region
+	detached       []*node // nodes to be written to the table of objects
+	scratch        []byte
+
+	values  int     // in the graph, so far
+	limit   int     // of the length of the output
+	anyID   bool    // if false, references below detachDepth need not be looked up
+	current address // the latest value whose methods were called
+}
+
+var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}} }}
+
+// MaxBytes is the size beyond which Encode stops, whatever the database would accept.
+const MaxBytes = 1 << 30
+
+// Encode appends the document of the graph at root, a pointer to the Codec's type. meta is an
+// encoded value that is stored under MetaKey. The graph is only read. The error is an *Error.
+func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []byte, err error) {
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	e := encoders.Get().(*encoder)
+	defer func() {
+		if x := recover(); x != nil {
+			err = asError(x, func() string { return e.pathTo(e.current) })
+		}
+		e.release()
+	}()
+	a := addressOf(reflect.ValueOf(root))
+	e.Codec, e.ids, e.limit = c, ids, len(dst)+MaxBytes
+	e.root = e.nodes.get(nodeKey{a.number(), c.root, pointerNode})
+	e.root.at = a
+	e.recall()
+	e.scan()
+	if e.findAliases() {
+		if e.root.within != nil {
+			e.fail(e.root.within.home, errors.New("refers to memory that contains the game itself: name it in Kind.External, or list the field in Kind.Skip"))
+		}
+		e.scan() // Homes must lie outside of the nodes that are now references.
+		e.checkContainers()
+	}
+	e.anyID = e.assignIDs()
+	b = e.document(dst, meta)
+	e.rememberAll()
+	return b, nil
+}
+
+func (e *encoder) release() {
+	e.nodes.reset()
+	clear(e.boxes)
+	clear(e.later[:cap(e.later)])
+	*e = encoder{nodes: e.nodes, boxes: e.boxes, queue: e.queue, later: e.later, regions: e.regions, spare: e.spare, scratch: e.scratch}
+	encoders.Put(e)
+}
+
+func (e *encoder) document(b, meta []byte) []byte {
+	p, start := e.Codec.root, len(b)
+	e.values = 2 * (len(p.fields) + 2)
+	b = codec.AppendMap(b, len(p.fields)+1)
+	first := len(b)
+	b = append(codec.AppendString(b, MetaKey), meta...)
+	fields := len(b)
+	if b = e.fields(b, p, e.root.at, 1); len(e.detached) == 0 {
+		return b
+	}
+	type object struct {
+		id       uint32
+		from, to int
+	}
+	var objects []object
+	end := len(b)
+	for i := 0; i < len(e.detached); i++ { // Writing one may detach others.
+		n, from := e.detached[i], len(b)
+		e.count(2, n.home)
+		if n.len == pointerNode {
+			b = e.value(b, n.plan, n.at, 2)
+		} else {
+			b = e.body(b, n, 0, 2)
+		}
+		objects = append(objects, object{n.id, from, len(b)})
+	}
+	slices.SortFunc(objects, func(x, y object) int { return cmp.Compare(x.id, y.id) })
+	doc := append(codec.AppendMap(make([]byte, 0, len(b)-start+6*len(objects)+20), len(p.fields)+2), b[first:fields]...)
+	doc = codec.AppendMap(codec.AppendString(doc, objectsKey), len(objects))
+	for _, o := range objects {
+		doc = append(codec.AppendUint(doc, uint64(o.id)), b[o.from:o.to]...)
+	}
+	return append(b[:start], append(doc, b[fields:end]...)...)
+}
+
+// enter accounts for a map or array of n values that is nested in depth others.
+func (e *encoder) enter(b []byte, a address, n, depth int) {
+	if e.values += n; e.values > codec.MaxElements || depth >= maxDepth || len(b) > e.limit {
+		e.failLimit(b, a, depth)
+	}
+}
+
+func (e *encoder) failLimit(b []byte, a address, depth int) {
+	if len(b) > e.limit {
+		e.fail(a, fmt.Errorf("%w: the game has more than %d bytes; split it, or list the field in Kind.Skip", ErrTooLarge, MaxBytes))
+	}
+	if depth >= maxDepth {
+		e.failTooDeep(a)
+	}
+	e.failTooMany(a)
+}
+
+func (e *encoder) failTooDeep(a address) {
+	e.fail(a, fmt.Errorf("%w: values are nested too deeply without a pointer, slice or map between them; store a pointer in the interface", ErrTooLarge))
+}
+
+func (e *encoder) failLeaf(a address, p *plan, err error) {
+	e.fail(a, fmt.Errorf("is a %v that would not come back: %w; to store it field by field, list %q in Kind.Packages, or omit it with Kind.Skip", p.typ, err, p.typ.PkgPath()))
+}
+
+// value appends the value at a, which is nested in depth maps and arrays.
+func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
+	switch p.op {
+	case opBool:
+		return codec.AppendBool(b, *at[bool](a))
+	case opInt:
+		return codec.AppendInt(b, loadInt(a, p.size))
+	case opUint:
+		return codec.AppendUint(b, loadUint(a, p.size))
+	case opFloat:
+		return codec.AppendFloat(b, loadFloat(a, p.size))
+	case opString:
+		if b = codec.AppendString(b, *at[string](a)); len(b) > e.limit {
+			e.failLimit(b, a, depth)
+		}
+		return b
+	case opStruct:
+		e.enter(b, a, 2*len(p.fields), depth)
+		return e.fields(codec.AppendMap(b, len(p.fields)), p, a, depth+1)
+	case opArray:
+		return e.elements(b, p, a, a, p.len, depth)
+	case opPointer, opSlice, opMap, opSyncMap:
+		return e.reference(b, p, a, depth)
+	case opInterface:
+		return e.dynamic(b, p, a, depth)
+	}
+	return e.special(b, p, a, depth)
+}
+
+func (e *encoder) fields(b []byte, p *plan, a address, depth int) []byte {
+	for i := range p.fields {
+		f := &p.fields[i]
+		b = e.value(append(b, f.key...), f.plan, a.add(f.offset), depth)
+	}
+	return b
+}
+
+// elements appends the n elements at data of the slice or array p. where is its place, for errors.
+func (e *encoder) elements(b []byte, p *plan, where, data address, n, depth int) []byte {
+	if p.packed {
+		if len(b)+n > e.limit {
+			e.limit = 0
+			e.failLimit(b, where, depth)
+		}
+		if p.typ == rawJSONType {
+			return codec.AppendString(b, string(data.bytes(n)))
+		}
+		return codec.AppendBinary(b, data.bytes(n))
+	}
+	e.enter(b, where, n, depth)
+	b = codec.AppendArray(b, n)
+	for i := range n {
+		b = e.value(b, p.elem, data.element(p.elem, i), depth+1)
+	}
+	return b
+}
+
+// special appends the values that are not stored according to their kind.
+func (e *encoder) special(b []byte, p *plan, a address, depth int) []byte {
+	var err error
+	switch start := len(b); p.op {
+	case opAtomic:
+		b = appendAtomic(b, p, a)
+	case opTime:
+		if b, err = appendTime(b, *at[time.Time](a)); err != nil {
+			e.fail(a, err)
+		}
+	case opLeaf:
+		if v := a.value(p.typ); v.Kind() == reflect.Slice && v.IsNil() {
+			return append(b, codec.Nil)
+		}
+		e.current = a
+		if b, err = p.leaf.Append(b, a.pointer(p.typ)); err == nil {
+			err = checkLeaf(b[start:], depth)
+		}
+		if err != nil {
+			e.failLeaf(a, p, err)
+		}
+	default:
+		e.fail(a, fmt.Errorf("%s; to omit the field, list it in Kind.Skip", p.problem))
+	}
+	return b
+}
+
+// checkLeaf returns an error if the document of a leaf could be mistaken for something else.
+func checkLeaf(b []byte, depth int) error {
+	if b[0] == codec.Nil {
+		return errors.New("its methods encode it as nil")
+	}
+	if n, i, ok := codec.ReadMap(b, 0); ok && n > 0 {
+		if key, _, _ := codec.ReadString(b, i); bytes.HasPrefix(key, []byte("$")) {
+			return fmt.Errorf("its methods write the reserved key %q", key)
+		}
+	}
+	return codec.Scan(b, codec.Limits{Depth: max(1, maxDepth-depth)})
+}
+
+// reference appends the pointer, slice or map at a.
+func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
+	k, target, isNode := e.keyOf(p, a)
+	switch {
+	case target.isNil():
+		return append(b, codec.Nil)
+	case !isNode && p.external && e.externalName(p.typ, target) != "":
+		return e.appendExternal(b, e.externalName(p.typ, target))
+	case isNode && (e.anyID || depth >= detachDepth || k.len == mapNode):
+	case p.op == opSlice:
+		return e.elements(b, p, a, target, k.len, depth)
+	default:
+		return e.target(b, p.elem, target, 0, depth)
+	}
+	n, _ := e.nodes.find(k)
+	switch {
+	case n == nil || !n.visited && n.within == nil:
+		e.fail(a, errors.New("changed during the save: hold the game's lock while you save it"))
+	case n.within != nil:
+		return e.appendInnerRef(b, n)
+	case n.home != a:
+		return e.appendRef(b, n.id)
+	case n.detached || depth >= detachDepth && p.op != opSyncMap:
+		e.assignID(n)
+		e.detached = append(e.detached, n)
+		return e.appendRef(b, n.id)
+	}
+	return e.body(b, n, n.id, depth)
+}
+
+// body appends the value of a node. If id is not 0, it is written with the value.
+func (e *encoder) body(b []byte, n *node, id uint32, depth int) []byte {
+	if n.len == pointerNode {
+		return e.target(b, n.plan, n.at, id, depth)
+	}
+	if id != 0 {
+		b, depth = e.appendWrapper(b, id), depth+1
+	}
+	switch {
+	case n.len == mapNode:
+		return e.entries(b, n, depth)
+	case n.via == nil: // a union
+		return e.elements(b, &plan{elem: n.plan, packed: n.plan.typ == byteType}, n.at, n.at, n.len, depth)
+	}
+	return e.elements(b, n.via, n.home, n.at, n.len, depth)
+}
+
+// target appends the value that a pointer refers to.
+func (e *encoder) target(b []byte, p *plan, a address, id uint32, depth int) []byte {
+	switch {
+	case p.op == opStruct && id != 0:
+		e.enter(b, a, 2*len(p.fields)+2, depth)
+		b = codec.AppendUint(codec.AppendString(codec.AppendMap(b, len(p.fields)+1), idKey), uint64(id))
+		return e.fields(b, p, a, depth+1)
+	case id != 0:
+		b, depth = e.appendWrapper(b, id), depth+1
+	case p.op >= opSlice || p.op == opLeaf && p.typ.Kind() == reflect.Slice:
+		// The target may be nil or a reference, which must not be mistaken for the pointer.
+		e.enter(b, a, 2, depth)
+		b, depth = codec.AppendString(codec.AppendMap(b, 1), valueKey), depth+1
+	}
+	return e.value(b, p, a, depth)
+}
+
+func (e *encoder) appendWrapper(b []byte, id uint32) []byte {
+	e.values += 4
+	b = codec.AppendUint(codec.AppendString(codec.AppendMap(b, 2), idKey), uint64(id))
+	return codec.AppendString(b, valueKey)
+}
+
+func (e *encoder) appendRef(b []byte, id uint32) []byte {
+	e.values += 2
+	return codec.AppendUint(codec.AppendString(codec.AppendMap(b, 1), refKey), uint64(id))
+}
+
+func (e *encoder) appendExternal(b []byte, name string) []byte {
+	e.values += 2
+	return codec.AppendString(codec.AppendString(codec.AppendMap(b, 1), externalKey), name)
+}
+
+// appendInnerRef appends a reference to a node that lies within another.
+func (e *encoder) appendInnerRef(b []byte, n *node) []byte {
+	outer := n.within
+	if outer.via == nil && outer.detached { // A union is written with the first reference to it.
+		outer.detached, e.detached = false, append(e.detached, outer)
+	}
+	steps, _ := locate(outer, n.nodeKey)
+	e.values += 6 + len(steps)
+	keys := 3
+	if n.len == pointerNode {
+		keys = 2
+	}
+	b = codec.AppendArray(codec.AppendString(codec.AppendMap(b, keys), atKey), len(steps))
+	for _, s := range steps {
+		if s.field != nil {
+			b = append(b, s.field.key...)
+		} else {
+			b = codec.AppendInt(b, int64(s.index))
+		}
+	}
+	if n.len != pointerNode {
+		b = codec.AppendInt(codec.AppendString(b, lenKey), int64(n.len))
+	}
+	return codec.AppendUint(codec.AppendString(b, refKey), uint64(outer.id))
+}
+
+// entries appends a map.
+func (e *encoder) entries(b []byte, n *node, depth int) []byte {
+	t, p := n.table, n.via
+	if !p.plainKeys() {
+		e.enter(b, n.home, 3*len(t.order), depth+1)
+		b = codec.AppendArray(b, len(t.order))
+		for _, en := range t.order {
+			b = e.value(codec.AppendArray(b, 2), p.key, t.keys.element(p.key, en.index), depth+2)
+			b = e.value(b, p.elem, t.values.element(p.elem, en.index), depth+2)
+		}
+		return b
+	}
+	e.enter(b, n.home, 2*len(t.order), depth)
+	b = codec.AppendMap(b, len(t.order))
+	for _, en := range t.order {
+		if p.key.op == opInt || p.key.op == opUint {
+			b = e.value(b, p.key, t.keys.element(p.key, en.index), depth+1)
+		} else {
+			b = codec.AppendString(b, en.text)
+		}
+		b = e.value(b, p.elem, t.values.element(p.elem, en.index), depth+1)
+	}
+	return b
+}
+
+// dynamic appends the interface at a.
+func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
+	v := a.value(p.typ).Elem()
+	if !v.IsValid() {
+		return append(b, codec.Nil)
+	}
+	ct := e.concrete[v.Type()]
+	switch {
+	case isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
+		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
+	case ct == nil:
+		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
+	case ct.builtin && ct.name == "bool":
+		return codec.AppendBool(b, v.Bool())
+	case ct.builtin && ct.name == "int":
+		return codec.AppendInt(b, v.Int())
+	case ct.builtin && ct.name == "float64":
+		return codec.AppendFloat(b, v.Float())
+	case ct.builtin && ct.name == "string":
+		return codec.AppendString(b, v.String())
+	}
+	e.enter(b, a, 4, depth)
+	b = codec.AppendString(codec.AppendString(codec.AppendMap(b, 2), codec.TypeKey), ct.name)
+	inner, ok := e.boxes[a]
+	if !ok { // The value has no references, so its copy is needed only now, and for errors.
+		inner = box{ct.plan, allocate(ct.plan)}
+		inner.at.value(v.Type()).Set(v)
+		if ct.plan.fallible {
+			e.boxes[a] = inner
+		}
+	}
+	return e.value(codec.AppendString(b, valueKey), inner.plan, inner.at, depth+1)
+}

@@ -1,0 +1,58 @@
+package graph
+
+import (
+	"reflect"
+	"unsafe"
+	"weak"
+)
+
+// This is the only file that uses unsafe. Every address that the package computes lies within a
+// value whose type a plan describes, and is accessed as that type or one with the same layout.
+
+// An address is a pointer without a type. It has the layout of a pointer or a map.
+type address struct{ p unsafe.Pointer }
+
+// addressOf returns the address that a pointer, map or slice holds.
+func addressOf(v reflect.Value) address { return address{v.UnsafePointer()} }
+
+func (a address) isNil() bool { return a.p == nil }
+
+// number returns a for comparisons. Objects on the heap do not move.
+func (a address) number() uintptr { return uintptr(a.p) }
+
+func (a address) add(offset uintptr) address { return address{unsafe.Add(a.p, offset)} }
+
+// element returns the address of element i of an array of p that starts at a.
+func (a address) element(p *plan, i int) address { return a.add(uintptr(i) * p.size) }
+
+// pointer returns a as a *t, through which unexported fields can be set too.
+func (a address) pointer(t reflect.Type) reflect.Value { return reflect.NewAt(t, a.p) }
+
+// value returns the t at a.
+func (a address) value(t reflect.Type) reflect.Value { return a.pointer(t).Elem() }
+
+// bytes returns the n bytes at a.
+func (a address) bytes(n int) []byte { return unsafe.Slice((*byte)(a.p), n) }
+
+// at returns a as a *T.
+func at[T any](a address) *T { return (*T)(a.p) }
+
+// sliceHeader has the layout of a slice.
+type sliceHeader struct {
+	data     address
+	len, cap int
+}
+
+// allocate returns the address of a new zero value.
+func allocate(p *plan) address { return addressOf(reflect.New(p.typ)) }
+
+// allocateArray returns the address of n new zero values. It is never nil.
+func allocateArray(p *plan, n int) address { return addressOf(reflect.MakeSlice(p.sliceType, n, n)) }
+
+// A weakAddress refers to an object without keeping it alive.
+type weakAddress struct{ w weak.Pointer[byte] }
+
+func (a address) weak() weakAddress { return weakAddress{weak.Make((*byte)(a.p))} }
+
+// strong returns the address, or the nil address if the object has been collected.
+func (w weakAddress) strong() address { return address{unsafe.Pointer(w.w.Value())} }

@@ -1,0 +1,119 @@
+package graph
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// ErrTooLarge is wrapped by the errors for graphs that exceed a limit.
+var ErrTooLarge = errors.New("exceeds a limit")
+
+// An Error reports a value that cannot be stored or loaded.
+type Error struct {
+	Path string // such as Table.players[2].hand
+	Err  error  // the rest of the sentence
+}
+
+func (e *Error) Error() string { return e.Path + " " + e.Err.Error() }
+func (e *Error) Unwrap() error { return e.Err }
+
+// asError returns the error for a recovered panic, which is either an *Error that ends the work of
+// this package or a panic of an encoding method.
+func asError(recovered any, path func() string) error {
+	if err, ok := recovered.(*Error); ok {
+		return err
+	}
+	return &Error{path(), fmt.Errorf("caused a panic: %v", recovered)}
+}
+
+// joinPath joins the steps of a path. The middle of a long one is omitted.
+func joinPath(steps []string) string {
+	if len(steps) > 24 {
+		steps = slices.Concat(steps[:12], []string{"..."}, steps[len(steps)-8:])
+	}
+	return strings.Join(steps, "")
+}
+
+func (s step) String() string {
+	if s.field != nil {
+		return "." + s.field.goName
+	}
+	return fmt.Sprintf("[%d]", s.index)
+}
+
+// fail ends the encoding with an error about the value at a.
+func (e *encoder) fail(a address, err error) { panic(&Error{e.pathTo(a), err}) }
+
+// A span is an array of values whose place in the graph is known.
+type span struct {
+	start uintptr
+	plan  *plan
+	len   int
+	home  address
+	label func(index int) string
+}
+
+// spans returns all memory that the scan has seen, by address.
+func (e *encoder) spans() (spans []span) {
+	for _, n := range e.nodes.list {
+		switch t, p := n.table, n.via; {
+		case p == nil && n != e.root && !n.detached:
+		case t != nil:
+			label := func(i int) string { return keyLabel(p.key, t.keys.element(p.key, i)) }
+			spans = append(spans, span{t.keys.number(), p.key, len(t.order), n.home, func(int) string { return "[key]" }},
+				span{t.values.number(), p.elem, len(t.order), n.home, label})
+		case n.len == pointerNode && n.within == nil:
+			spans = append(spans, span{n.start, n.plan, 1, n.home, nil})
+		case n.len > 0 && n.within == nil:
+			spans = append(spans, span{n.start, n.plan, n.len, n.home, func(i int) string { return step{index: i}.String() }})
+		}
+	}
+	for slot, b := range e.boxes {
+		spans = append(spans, span{b.at.number(), b.plan, 1, slot, nil})
+	}
+	spans = slices.DeleteFunc(spans, func(s span) bool { return s.len == 0 || s.plan.size == 0 })
+	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.start, b.start) })
+	return spans
+}
+
+func keyLabel(p *plan, a address) string {
+	switch {
+	case p.op == opString:
+		return fmt.Sprintf("[%.40q]", *at[string](a))
+	case !p.refs:
+		return fmt.Sprintf("[%.40s]", fmt.Sprint(a.value(p.typ)))
+	}
+	return "[...]"
+}
+
+// pathTo returns the path of the value at a. It is slow, which keeps encoding free of bookkeeping.
+func (e *encoder) pathTo(a address) string {
+	spans := e.spans()
+	var steps []string // innermost first
+	for range spans {
+		i, _ := slices.BinarySearchFunc(spans, a.number()+1, func(s span, n uintptr) int { return cmp.Compare(s.start, n) })
+		for i--; i >= 0 && a.number() >= spans[i].start+uintptr(spans[i].len)*spans[i].plan.size; {
+			i--
+		}
+		if i < 0 {
+			break
+		}
+		s := spans[i]
+		var inner []string
+		offset := a.number() - s.start
+		if s.label != nil {
+			inner = append(inner, s.label(int(offset/s.plan.size)))
+		}
+		for next, p, rest, ok := descend(s.plan, offset%s.plan.size); ok; next, p, rest, ok = descend(p, rest) {
+			inner = append(inner, next.String())
+		}
+		slices.Reverse(inner)
+		steps, a = append(steps, inner...), s.home
+	}
+	steps = append(steps, e.Codec.root.name)
+	slices.Reverse(steps)
+	return joinPath(steps)
+}

@@ -1,0 +1,321 @@
+package graph
+
+import (
+	"fmt"
+	"go/token"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// Options are what New cannot tell from a type. Package keep documents them.
+type Options struct {
+	Skip     []string
+	Without  []string
+	Packages []string
+	External map[string]any
+}
+
+// A Codec encodes and decodes the graphs that start at one struct type. Its methods, except
+// AcceptLoss, may be called concurrently.
+type Codec struct {
+	root      *plan
+	plans     map[reflect.Type]*plan
+	concrete  map[reflect.Type]*concreteType // what interfaces may hold
+	byName    map[string]*concreteType
+	externals map[externalID]string
+	external  map[string]reflect.Value
+	rules     rules
+	dropped   map[string]bool // stored fields, types and external values that may be lost
+	matched   map[string]bool // the entries of Options.Skip that name a field
+}
+
+// A concreteType is a type that an interface may hold.
+type concreteType struct {
+	name    string
+	plan    *plan
+	builtin bool
+}
+
+type externalID struct {
+	typ reflect.Type
+	at  address
+}
+
+// A plan describes how the values of one type are stored.
+type plan struct {
+	op        op
+	typ       reflect.Type
+	sliceType reflect.Type
+	size      uintptr
+	len       int   // of an array
+	key, elem *plan // elem is also the target of a pointer
+	identity  *plan // of a map: the same for all map types that can refer to one map
+	leaf      *codec.Opaque
+
+	fields  []field // of a struct, in the order of their stored names
+	byName  map[string]int
+	skipped []field
+	name    string // of a struct, as Options.Skip has it
+
+	problem  string // why no value can be stored, as the predicate of a sentence
+	packed   bool   // a slice or array of bytes, which is stored as one value
+	refs     bool   // a value may contain pointers, slices, maps or interfaces
+	external bool   // Options.External has a value of the type
+	listed   bool   // some slice, array or map holds pointers to the type
+	resource bool   // a value contains skipped fields, such as a connection
+	fallible bool   // a value without references may still fail to be encoded
+	height   int    // how deep structs and arrays are nested in a value
+}
+
+// A field is a field of a struct.
+type field struct {
+	name   string // as stored
+	goName string
+	key    []byte // name, encoded
+	offset uintptr
+	typ    reflect.Type
+	plan   *plan  // nil if it is skipped
+	reason string // why it is skipped
+}
+
+type op uint8
+
+const (
+	opInvalid op = iota // see plan.problem
+	opBool
+	opInt
+	opUint
+	opFloat
+	opString
+	opTime
+	opAtomic
+	opLeaf
+	opStruct
+	opArray
+	opSlice // This and the following ones are references.
+	opMap
+	opSyncMap
+	opPointer
+	opInterface
+)
+
+// New returns the Codec for a struct type. It takes the types that interfaces may hold from the
+// registry of package codec. Problems reports whether the Codec can be used.
+func New(t reflect.Type, o Options) *Codec {
+	c := &Codec{
+		plans: map[reflect.Type]*plan{}, concrete: map[reflect.Type]*concreteType{}, byName: map[string]*concreteType{},
+		externals: map[externalID]string{}, external: map[string]reflect.Value{},
+		rules: newRules(t, o), dropped: map[string]bool{}, matched: map[string]bool{},
+	}
+	for _, name := range slices.Concat(o.Skip, o.Without) {
+		c.dropped[name] = true
+	}
+	c.root = c.plan(t, "")
+	registered := codec.RegisteredTypes()
+	for _, name := range slices.Sorted(maps.Keys(registered)) {
+		c.addConcrete(name, registered[name], false)
+	}
+	for _, t := range builtinTypes {
+		c.addConcrete(builtinName(t), t, true)
+	}
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(o.External))) {
+		v := reflect.ValueOf(o.External[name])
+		if c.external[name] = v; isReference(v) {
+			c.externals[externalID{v.Type(), addressOf(v)}] = name
+		}
+	}
+	c.derive()
+	return c
+}
+
+// isReference reports whether v is a pointer or a map, and not nil.
+func isReference(v reflect.Value) bool {
+	return (v.Kind() == reflect.Pointer || v.Kind() == reflect.Map) && !v.IsNil()
+}
+
+func (c *Codec) addConcrete(name string, t reflect.Type, builtin bool) {
+	if c.byName[name] == nil && c.concrete[t] == nil {
+		ct := &concreteType{name, c.plan(t, ""), builtin}
+		c.concrete[t], c.byName[name] = ct, ct
+	}
+}
+
+// plan returns the plan for t. where names the field that has it, for a struct type without a name.
+func (c *Codec) plan(t reflect.Type, where string) *plan {
+	if p := c.plans[t]; p != nil {
+		return p
+	}
+	p := &plan{typ: t, sliceType: reflect.SliceOf(t), size: t.Size()}
+	c.plans[t] = p
+	if c.planSpecial(p, where) {
+		return p
+	}
+	switch t.Kind() {
+	case reflect.Bool:
+		p.op = opBool
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		p.op = opInt
+	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		p.op = opUint
+	case reflect.Float32, reflect.Float64:
+		p.op = opFloat
+	case reflect.String:
+		p.op = opString
+	case reflect.Interface:
+		p.op = opInterface
+	case reflect.Pointer:
+		p.op = opPointer
+		p.elem = c.plan(t.Elem(), where)
+	case reflect.Slice:
+		p.op, p.packed = opSlice, t.Elem() == byteType
+		p.elem = c.plan(t.Elem(), where)
+	case reflect.Array:
+		p.op, p.packed, p.len = opArray, t.Elem() == byteType, t.Len()
+		p.elem = c.plan(t.Elem(), where)
+	case reflect.Map:
+		p.op = opMap
+		p.key, p.elem = c.plan(t.Key(), where), c.plan(t.Elem(), where)
+		p.identity = c.plan(reflect.MapOf(t.Key(), t.Elem()), where)
+	case reflect.Struct:
+		c.planStruct(p, where)
+	default:
+		p.problem = fmt.Sprintf("is a %v, which cannot be stored", t)
+	}
+	return p
+}
+
+// planSpecial plans the types that are not stored according to their kind.
+func (c *Codec) planSpecial(p *plan, where string) bool {
+	t := p.typ
+	switch name := typeName(t); {
+	case t.Kind() == reflect.Struct && t.ConvertibleTo(timeType):
+		p.op = opTime
+	case t == syncMapType:
+		p.op, p.identity = opSyncMap, p
+		p.key = c.plan(anyType, where)
+		p.elem = p.key
+	case t.PkgPath() == "sync/atomic" && name == "Pointer": // It has the layout of a *T.
+		p.op, p.typ = opPointer, t.Field(0).Type.Elem()
+		p.elem = c.plan(p.typ.Elem(), where)
+	case t.PkgPath() == "sync/atomic" && name == "Value": // It has the layout of an any.
+		p.op, p.typ = opInterface, anyType
+	case t.PkgPath() == "sync/atomic" && atomicShapes[name] != "":
+		p.op = opAtomic
+	case c.rules.encodesItself(t):
+		p.op, p.leaf = opLeaf, codec.OpaqueOf(t)
+	default:
+		return false
+	}
+	return true
+}
+
+// typeName returns the name of t without its type arguments.
+func typeName(t reflect.Type) string {
+	name, _, _ := strings.Cut(t.Name(), "[")
+	return name
+}
+
+func (c *Codec) planStruct(p *plan, where string) {
+	p.op, p.name, p.byName = opStruct, typeName(p.typ), map[string]int{}
+	if p.name == "" {
+		p.name = where
+	}
+	var stored []field
+	for sf := range p.typ.Fields() {
+		f := field{name: sf.Name, goName: sf.Name, offset: sf.Offset, typ: sf.Type}
+		name, tag := p.name+"."+sf.Name, sf.Tag.Get("keep")
+		switch f.reason = c.rules.transient(sf.Type); {
+		case sf.Name == "_":
+			continue
+		case c.rules.skip[name]:
+			f.reason, c.matched[name] = "listed in Skip", true
+		case tag == "-":
+			f.reason = `tagged keep:"-"`
+		case f.reason == "" && c.rules.hidden(sf):
+			p.op, p.problem = opInvalid, hiddenProblem(p.typ, sf.PkgPath)
+			return
+		case tag != "" && !token.IsIdentifier(tag):
+			p.problem = fmt.Sprintf("has the tag keep:%q on %s: use a Go identifier or \"-\"", tag, sf.Name)
+		case tag != "":
+			f.name = tag
+		}
+		if f.reason != "" {
+			p.skipped, c.dropped[name] = append(p.skipped, f), true
+		} else {
+			stored = append(stored, f)
+		}
+	}
+	slices.SortStableFunc(stored, func(a, b field) int { return strings.Compare(a.name, b.name) })
+	for i := range stored {
+		f := &stored[i]
+		if _, twice := p.byName[f.name]; twice {
+			p.problem = fmt.Sprintf("stores two fields under the name %s: change the keep tag", f.name)
+		}
+		f.key, f.plan, p.byName[f.name] = codec.AppendString(nil, f.name), c.plan(f.typ, p.name+"."+f.goName), i
+	}
+	if p.fields = stored; p.problem != "" {
+		p.op = opInvalid
+	}
+}
+
+// derive sets the properties of plans that depend on other plans.
+func (c *Codec) derive() {
+	external := map[reflect.Type]bool{}
+	for id := range c.externals {
+		external[id.typ] = true
+	}
+	for _, p := range c.plans {
+		p.external = external[p.typ]
+		p.deriveInline()
+		if p.op != opSlice && p.op != opArray && p.op != opMap {
+			continue
+		}
+		for _, part := range []*plan{p.key, p.elem} {
+			if part != nil && part.op == opPointer {
+				part.elem.listed = true
+			}
+		}
+	}
+}
+
+// deriveInline sets the properties that depend on what a value contains without indirection.
+func (p *plan) deriveInline() {
+	var parts []*plan
+	switch {
+	case p.height > 0:
+	case p.op == opArray:
+		parts = append(parts, p.elem)
+	case p.op == opStruct:
+		for _, f := range p.fields {
+			parts = append(parts, f.plan)
+		}
+		p.resource, p.height = len(p.skipped) > 0, 1
+	default:
+		p.refs, p.fallible = p.op >= opSlice, p.op == opInvalid || p.op == opLeaf || p.op == opTime
+	}
+	for _, part := range parts {
+		part.deriveInline()
+		p.refs, p.resource, p.fallible = p.refs || part.refs, p.resource || part.resource, p.fallible || part.fallible
+		p.height = max(p.height, part.height+1)
+	}
+}
+
+// plainKeys reports whether a map is stored as a map. Other maps are arrays of pairs.
+func (p *plan) plainKeys() bool {
+	k := p.key
+	return k.op == opString || k.op == opInt || k.op == opUint || k.op == opLeaf && k.leaf.IsText()
+}
+
+// implementations returns the concrete types that the interface p may hold, by name.
+func (c *Codec) implementations(p *plan) (types []*concreteType) {
+	for _, name := range slices.Sorted(maps.Keys(c.byName)) {
+		if ct := c.byName[name]; ct.plan.typ.Implements(p.typ) {
+			types = append(types, ct)
+		}
+	}
+	return types
+}

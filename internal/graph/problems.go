@@ -1,0 +1,124 @@
+package graph
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+)
+
+// walk calls visit for each field of each struct type that a graph may contain, and for each plan
+// that the field leads to before the next struct. If visit returns false, the plan is not entered.
+func (c *Codec) walk(visit func(owner *plan, f *field, p *plan) bool) {
+	structs, queued := []*plan{c.root}, map[*plan]bool{c.root: true}
+	for i := 0; i < len(structs); i++ {
+		owner := structs[i]
+		for j := range owner.fields {
+			seen := map[*plan]bool{}
+			var enter func(*plan)
+			enter = func(p *plan) {
+				if p == nil || seen[p] {
+					return
+				}
+				if seen[p] = true; !visit(owner, &owner.fields[j], p) {
+					return
+				}
+				if p.op == opStruct && !queued[p] {
+					structs, queued[p] = append(structs, p), true
+				}
+				if p.op == opInterface {
+					for _, ct := range c.implementations(p) {
+						enter(ct.plan)
+					}
+				}
+				enter(p.key)
+				enter(p.elem)
+			}
+			enter(owner.fields[j].plan)
+		}
+	}
+}
+
+// Problems returns a sentence for each reason why graphs cannot be stored, with the way out.
+func (c *Codec) Problems() (problems []string) {
+	report := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
+	switch t := c.root.typ; {
+	case c.root.op == opInvalid && t.Kind() == reflect.Struct:
+		return []string{fmt.Sprintf("%v %s", t, c.root.problem)}
+	case c.root.op != opStruct || c.root.size == 0:
+		return []string{fmt.Sprintf("%v is not a struct with fields of your own: use the struct type itself, or put the value into a struct", t)}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.external)) {
+		if !isReference(c.external[name]) {
+			report("External[%q] must be a pointer or a map, and not nil", name)
+		}
+	}
+	c.walk(func(owner *plan, f *field, p *plan) bool {
+		name := owner.name + "." + f.goName
+		switch {
+		case p.external, p.op == opInterface && p.typ.NumMethod() == 0:
+			return false // Whether the values of these can be stored shows only when they are saved.
+		case p.problem == protobufProblem || p.op == opInvalid && isProtobuf(p.typ):
+			report("%s %s", name, protobufProblem)
+		case p.op == opMap && c.rules.transient(p.typ.Key()) != "":
+			report("%s is a map with a %s as its key, so its values cannot be restored: list %q in Kind.Skip and refill it in Kind.Attach, or use a different key", name, c.rules.transient(p.typ.Key()), name)
+		case p.op == opInvalid:
+			report("%s %s; to omit the field, list %q in Kind.Skip", name, p.problem, name)
+		case p.op == opInterface && len(c.implementations(p)) == 0 && !c.hasExternal(p.typ):
+			report("%s is a %v, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list %q in Kind.Skip", name, p.typ, name)
+		case p.op == opPointer && p.elem != c.root && c.gamesIn(p.elem) != "":
+			report("%s leads to %s, which holds other games that would be stored with this one: name the value in Kind.External, or list %q in Kind.Skip and set it in Kind.Attach", name, c.gamesIn(p.elem), name)
+		default:
+			return true
+		}
+		return false
+	})
+	return problems
+}
+
+// isProtobuf reports whether t is a generated protobuf message.
+func isProtobuf(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && t.NumField() > 0 && within(t.Field(0).Type.PkgPath(), "google.golang.org/protobuf")
+}
+
+func (c *Codec) hasExternal(iface reflect.Type) bool {
+	for id := range c.externals {
+		if id.typ.Implements(iface) {
+			return true
+		}
+	}
+	return false
+}
+
+// gamesIn returns the name of a field of p that is a collection of pointers to roots, or "". Such a
+// struct is a server or a lobby.
+func (c *Codec) gamesIn(p *plan) string {
+	isRoot := func(p *plan) bool { return p != nil && p.op == opPointer && p.elem == c.root }
+	for _, f := range p.fields {
+		if (f.plan.op == opMap || f.plan.op == opSlice) && (isRoot(f.plan.key) || isRoot(f.plan.elem)) {
+			return p.name + "." + f.goName
+		}
+	}
+	return ""
+}
+
+// Matches reports whether an entry of Options.Skip names a field.
+func (c *Codec) Matches(skip string) bool { return c.matched[skip] }
+
+// Skipped returns the fields that are not stored, as "Player.conn (connection)", in order.
+func (c *Codec) Skipped() (skipped []string) {
+	add := func(p *plan) {
+		for _, f := range p.skipped {
+			skipped = append(skipped, fmt.Sprintf("%s.%s (%s)", p.name, f.goName, f.reason))
+		}
+	}
+	add(c.root)
+	c.walk(func(_ *plan, _ *field, p *plan) bool {
+		if p.op == opStruct {
+			add(p)
+		}
+		return true
+	})
+	slices.Sort(skipped)
+	return slices.Compact(skipped)
+}

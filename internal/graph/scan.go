@@ -1,0 +1,175 @@
+package graph
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// A claim is a reference to a node, which becomes its home if it is the first.
+type claim struct {
+	node *node
+	slot address
+	via  *plan
+	link bool // the reference is a field of a struct of the node's own type
+}
+
+// A box is a copy of the value in an interface. Several interfaces may share one immutable value,
+// but the references in it need an address of their own for each of them.
+type box struct {
+	plan *plan
+	at   address
+}
+
+// scan finds the nodes of the graph and their homes.
+func (e *encoder) scan() {
+	for _, n := range e.nodes.list {
+		n.visited, n.shared, n.detached = false, false, n.via == nil && n.detached
+	}
+	e.root.visited, e.values = true, 0
+	e.queue, e.later = append(e.queue[:0], e.root), e.later[:0]
+	for next, late := 0, 0; next < len(e.queue) || late < len(e.later); {
+		if next == len(e.queue) {
+			e.claim(e.later[late])
+			late++
+			continue
+		}
+		e.scanNode(e.queue[next])
+		next++
+	}
+}
+
+func (e *encoder) scanNode(n *node) {
+	switch n.len {
+	case pointerNode:
+		e.count(1, n.home)
+		e.scanValue(n.plan, n.at, nil, 0)
+	case mapNode:
+		t, p := e.tableOf(n), n.via
+		if p.key.refs || p.elem.refs {
+			for _, entry := range t.order {
+				e.scanValue(p.key, t.keys.element(p.key, entry.index), nil, 0)
+				e.scanValue(p.elem, t.values.element(p.elem, entry.index), nil, 0)
+			}
+		}
+	default:
+		if n.plan.typ != byteType {
+			e.count(n.len, n.home)
+		}
+		e.scanElements(n.plan, n.at, n.len, 0)
+	}
+}
+
+// count fails as soon as the graph is known to have too many values.
+func (e *encoder) count(n int, where address) {
+	if e.values += n; e.values > codec.MaxElements {
+		e.failTooMany(where)
+	}
+}
+
+func (e *encoder) failTooMany(where address) {
+	e.fail(where, fmt.Errorf("%w: the game has more than %d values; split it, or list the field in Kind.Skip", ErrTooLarge, codec.MaxElements))
+}
+
+func (e *encoder) scanElements(p *plan, a address, n, depth int) {
+	if p.refs {
+		for i := range n {
+			e.scanValue(p, a.element(p, i), nil, depth)
+		}
+	}
+}
+
+// scanValue claims the nodes that the value at a refers to. owner is the struct of which it is a
+// field, or nil. depth counts the interfaces around it.
+func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
+	switch p.op {
+	case opStruct:
+		for i := range p.fields {
+			if f := &p.fields[i]; f.plan.refs {
+				e.scanValue(f.plan, a.add(f.offset), p, depth)
+			}
+		}
+	case opArray:
+		e.scanElements(p.elem, a, p.len, depth)
+	case opInterface:
+		if b, ok := e.boxOf(p, a); ok {
+			if depth > maxDepth {
+				e.failTooDeep(a)
+			}
+			e.count(1, a)
+			e.scanValue(b.plan, b.at, nil, depth+1)
+		}
+	case opPointer, opSlice, opMap, opSyncMap:
+		k, target, ok := e.keyOf(p, a)
+		if !ok {
+			return
+		}
+		n := e.nodes.get(k)
+		n.at = target
+		if c := (claim{n, a, p, p.op == opPointer && owner == p.elem}); p.op == opPointer && owner != nil && p.elem.listed {
+			e.later = append(e.later, c)
+		} else {
+			e.claim(c)
+		}
+	}
+}
+
+// keyOf returns the key and the address of the node that the reference at a refers to. It returns
+// false if there is none: the reference is nil or external, or it refers to no memory.
+func (e *encoder) keyOf(p *plan, a address) (k nodeKey, target address, ok bool) {
+	if p.op == opSyncMap {
+		return nodeKey{a.number(), p.identity, mapNode}, a, true
+	}
+	target = *at[address](a)
+	switch {
+	case target.isNil(), p.external && e.externalName(p.typ, target) != "":
+		return k, target, false
+	case p.op == opMap:
+		return nodeKey{target.number(), p.identity, mapNode}, target, true
+	case p.op == opPointer:
+		return nodeKey{target.number(), p.elem, pointerNode}, target, p.elem.size > 0
+	}
+	n := at[sliceHeader](a).len
+	return nodeKey{target.number(), p.elem, n}, target, n > 0 && p.elem.size > 0
+}
+
+func (c *Codec) externalName(t reflect.Type, target address) string {
+	return c.externals[externalID{t, target}]
+}
+
+func (e *encoder) claim(c claim) {
+	n := c.node
+	if outer := n.within; outer != nil {
+		if outer.shared = true; outer.via == nil && !outer.visited { // A union has no home.
+			outer.visited, e.queue = true, append(e.queue, outer)
+		}
+		return
+	}
+	if n.visited {
+		n.shared = true
+		return
+	}
+	// A linked list is stored in the table, where an insertion does not move the other elements.
+	n.visited, n.home, n.via, n.detached = true, c.slot, c.via, c.link
+	e.queue = append(e.queue, n)
+}
+
+// boxOf returns the box of the interface at a, if it holds a value that contains references.
+func (e *encoder) boxOf(p *plan, a address) (box, bool) {
+	if b, ok := e.boxes[a]; ok {
+		return b, true
+	}
+	v := a.value(p.typ).Elem()
+	if !v.IsValid() {
+		return box{}, false
+	}
+	ct := e.concrete[v.Type()]
+	if ct == nil || !ct.plan.refs || isReference(v) && e.externalName(v.Type(), addressOf(v)) != "" {
+		return box{}, false
+	}
+	b := box{ct.plan, allocate(ct.plan)}
+	b.at.value(v.Type()).Set(v)
+	e.boxes[a] = b
+	return b, true
+}

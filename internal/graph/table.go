@@ -1,0 +1,177 @@
+package graph
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// A table holds copies of the entries of a map, which have addresses and an order.
+type table struct {
+	keys, values address // arrays
+	order        []entry
+}
+
+// An entry is the position of a map entry in a table, and what it is sorted by.
+type entry struct {
+	index  int
+	number uint64 // orders integer keys, and most others before text is needed
+	text   string
+}
+
+// tableOf returns the table of a map node, in order.
+func (e *encoder) tableOf(n *node) *table {
+	p := n.via
+	if n.table == nil {
+		e.copyEntries(n)
+	} else if e.count(2*len(n.table.order), n.home); !p.key.refs {
+		return n.table
+	}
+	// Pointer keys are ordered by their IDs. New ones get IDs in the order of their contents.
+	e.sort(n, false)
+	if p.key.refs {
+		e.sort(n, true)
+	}
+	return n.table
+}
+
+func (e *encoder) copyEntries(n *node) {
+	p := n.via
+	var m reflect.Value
+	if p.op == opSyncMap {
+		all := map[any]any{}
+		at[sync.Map](n.at).Range(func(k, v any) bool { all[k] = v; return true })
+		m = reflect.ValueOf(all)
+	} else {
+		m = n.home.value(p.typ)
+	}
+	size := m.Len()
+	e.count(2*size, n.home)
+	keys, values := reflect.MakeSlice(p.key.sliceType, size, size), reflect.MakeSlice(p.elem.sliceType, size, size)
+	t := &table{addressOf(keys), addressOf(values), make([]entry, size)}
+	var iter reflect.MapIter
+	iter.Reset(m)
+	for i := range size {
+		if !iter.Next() {
+			e.fail(n.home, errors.New("changed during the save: hold the game's lock while you save it"))
+		}
+		keys.Index(i).SetIterKey(&iter)
+		values.Index(i).SetIterValue(&iter)
+		t.order[i].index = i
+	}
+	n.table = t
+}
+
+func (e *encoder) sort(n *node, assignIDs bool) {
+	t, p := n.table, n.via
+	for i := range t.order {
+		en := &t.order[i]
+		switch key := t.keys.element(p.key, en.index); {
+		case p.key.op == opInt:
+			en.number = uint64(loadInt(key, p.key.size)) ^ 1<<63
+			continue
+		case p.key.op == opUint:
+			en.number = loadUint(key, p.key.size)
+			continue
+		case p.key.op == opString:
+			en.text = escape(*at[string](key))
+		case p.plainKeys():
+			b, err := p.key.leaf.AppendText(e.scratch[:0], key.pointer(p.key.typ))
+			if err != nil {
+				e.failLeaf(n.home, p.key, err)
+			}
+			text, _, _ := codec.ReadString(b, 0)
+			en.text, e.scratch = escape(string(text)), b
+		default:
+			e.scratch = e.appendOrder(e.scratch[:0], p.key, key, assignIDs, true)
+			en.text = string(e.scratch)
+		}
+		en.number = 0
+		for j := range min(len(en.text), 8) {
+			en.number |= uint64(en.text[j]) << (56 - 8*j)
+		}
+	}
+	slices.SortFunc(t.order, func(a, b entry) int {
+		if a.number != b.number {
+			return cmp.Compare(a.number, b.number)
+		}
+		return strings.Compare(a.text, b.text)
+	})
+	if p.key.op == opLeaf || p.key.op == opTime {
+		for i := 1; i < len(t.order); i++ {
+			if t.order[i-1].text == t.order[i].text {
+				e.fail(n.home, fmt.Errorf("has two keys that are stored alike, so one would be lost: normalize the keys (%v) before you use them", p.key.typ))
+			}
+		}
+	}
+}
+
+// escape returns the stored form of a map key.
+func escape(key string) string {
+	if strings.HasPrefix(key, "$") {
+		return "$" + key
+	}
+	return key
+}
+
+func unescape(key []byte) []byte {
+	if bytes.HasPrefix(key, []byte("$$")) {
+		return key[1:]
+	}
+	return key
+}
+
+// appendOrder appends the bytes by which a map key is sorted. With follow it considers pointers.
+func (e *encoder) appendOrder(b []byte, p *plan, a address, assignIDs, follow bool) []byte {
+	switch p.op {
+	case opStruct:
+		for i := range p.fields {
+			b = e.appendOrder(b, p.fields[i].plan, a.add(p.fields[i].offset), assignIDs, follow)
+		}
+	case opArray:
+		for i := range p.len {
+			b = e.appendOrder(b, p.elem, a.element(p.elem, i), assignIDs, follow)
+		}
+	case opInterface:
+		v := a.value(p.typ).Elem()
+		if !follow || !v.IsValid() {
+			return append(b, 0)
+		}
+		if inner, ok := e.boxOf(p, a); ok {
+			return e.appendOrder(append(b, e.concrete[v.Type()].name...), inner.plan, inner.at, assignIDs, follow)
+		}
+		return e.value(b, p, a, 0)
+	case opPointer:
+		if follow {
+			return e.appendPointerOrder(b, p, a, assignIDs)
+		}
+	case opSlice, opMap, opSyncMap, opInvalid:
+	default:
+		return e.value(b, p, a, 0)
+	}
+	return b
+}
+
+func (e *encoder) appendPointerOrder(b []byte, p *plan, a address, assignIDs bool) []byte {
+	k, target, ok := e.keyOf(p, a)
+	if !ok {
+		return codec.AppendString(append(b, 0), e.externalName(p.typ, target))
+	}
+	n := e.nodes.get(k)
+	n.at = target
+	owner := cmp.Or(n.within, n)
+	if assignIDs {
+		e.assignID(owner)
+	}
+	if owner.id == 0 && owner != e.root {
+		return e.appendOrder(append(b, 2), p.elem, target, false, false)
+	}
+	return codec.AppendUint(codec.AppendUint(append(b, 1), uint64(owner.id)), uint64(n.start-owner.start))
+}
