@@ -126,7 +126,7 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 	if m.opt.Restore { // what the players lose, in the form of this version
 		old.state = up
 	}
-	c.Differences = differences(now, old.state)
+	c.Differences = differences(k.shown(now), old.state)
 	if !r.head.Deleted {
 		err = m.validate(u, r.seq, old.version, up)
 	}

@@ -39,7 +39,7 @@ import (
 //
 // The error matches ErrUnsupported if the kind has no Timer, ErrBusy if its timers are run
 // already, ErrReadOnly, ErrStopped once nothing can be written any more, also because another process has taken over the store, and ErrClosed once the database is closed.
-func (s *Store[S]) RunTimers(ctx context.Context) error { return s.db.runTimers(ctx, s.kind) }
+func (s *Store[S]) RunTimers(ctx context.Context) error { return s.db.runTimers(ctx, s.kind, nil) }
 
 const (
 	timersAtOnce = 64          // machines that are looked at at once
@@ -58,9 +58,13 @@ type timerRun struct {
 	lines timers.Lines
 	away  atomic.Int64 // until when the store is left alone, in nanoseconds since began
 	began time.Time
+
+	expire func(ctx context.Context, id string) error
 }
 
-func (db *DB) runTimers(ctx context.Context, k *kind) error {
+// runTimers runs the timers of a kind. expire is nil unless the kind belongs to package keep, whose
+// timers call it instead of appending an event.
+func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Context, string) error) error {
 	if err := db.callbacks.Check(); err != nil { // it would keep the callback's machine for ever
 		return outwardf("run timers: %w", err)
 	}
@@ -70,13 +74,16 @@ func (db *DB) runTimers(ctx context.Context, k *kind) error {
 	if k.timer == nil {
 		return outwardf("%w: kind %q has no Timer", ErrUnsupported, k.name)
 	}
+	if k.patched != nil && expire == nil {
+		return outwardf("%w: kind %q belongs to package keep: call RunTimers of its keep.Store", ErrUnsupported, k.name)
+	}
 	if !k.timers.Start() {
 		return outwardf("%w: the timers of kind %q are run already", ErrBusy, k.name)
 	}
 	defer k.timers.Stop()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
-	r := &timerRun{db: db, kind: k, queue: &k.timers, began: time.Now()}
+	r := &timerRun{db: db, kind: k, queue: &k.timers, began: time.Now(), expire: expire}
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel(nil)
@@ -310,6 +317,8 @@ type firing struct {
 	*timerRun
 	timers.Look
 	hurry bool // the next event is due at the time of the one that was appended
+
+	overdue time.Time // the deadline for which expire has to be called; zero if there is none
 }
 
 // fire appends the event of a timer, if it is due by the state that the machine has now. Otherwise it notes when it is.
@@ -333,14 +342,46 @@ func (r *timerRun) fire(ctx context.Context, l timers.Look) {
 			r.complain("the event of a timer is refused", l.ID, err)
 		}
 	}()
-	_, err = waitForWrite(ctx, func() *Ack {
-		return db.write(ctx, request{r.kind.at(l.ID), opUpdate, timerOptions}, f.append)
+	failed := f.write(ctx)
+	if failed == nil && !f.overdue.IsZero() {
+		failed = f.callExpire(ctx)
+	}
+	err = failed
+}
+
+// write runs append as a write to the machine.
+func (f *firing) write(ctx context.Context) error {
+	_, err := waitForWrite(ctx, func() *Ack {
+		return f.db.write(ctx, request{f.kind.at(f.ID), opUpdate, timerOptions}, f.append)
 	})
+	return err
+}
+
+// callExpire lets the application handle a deadline, and checks that it has saved a different one.
+// The machine is not locked during the call, which takes the game's own lock first.
+func (f *firing) callExpire(ctx context.Context) (err error) {
+	defer guard("the function of RunTimers", &err)
+	deadline := f.overdue
+	if calls, tooMany := f.queue.Hurries(f.ID); tooMany {
+		return fmt.Errorf("each of the last %d calls left a deadline that had already passed: set a later deadline, or none", calls)
+	}
+	if err := f.expire(ctx, f.ID); err != nil {
+		return err
+	}
+	if err := f.write(ctx); err != nil || f.overdue.IsZero() {
+		return err
+	}
+	if f.overdue.Equal(deadline) {
+		return fmt.Errorf("the deadline %s is still stored after the function of RunTimers has returned: it must save the game with a later deadline, or none", deadline)
+	}
+	f.hurry = true
+	f.queue.Set(f.ID, f.overdue, 0)
+	return nil
 }
 
 // append appends the event to a machine whose timer is due, and those that are due at the same moment. If there is no end of them it refuses all.
 func (f *firing) append(d *draft) error {
-	f.hurry = false
+	f.hurry, f.overdue = false, time.Time{}
 	d.state.lent = true
 	moment := int64(math.MinInt64)
 	for n := 0; ; n++ {
@@ -356,6 +397,9 @@ func (f *firing) append(d *draft) error {
 					fmt.Errorf("it was %s, and is %s", stored(f.At), at))
 			}
 			f.queue.Set(f.ID, at, stateID(&d.h))
+			return nil
+		case f.expire != nil:
+			f.overdue = at
 			return nil
 		case n > 0 && due > moment:
 			f.hurry = due-d.now < 1000 && d.now-due < 1000

@@ -30,6 +30,7 @@ import (
 	"syscall"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
 )
 
 // Option says what the command line knows of the program.
@@ -46,6 +47,12 @@ type program struct {
 // Kind adds a kind: its machines are rebuilt, verified and changed with the program's own types and functions.
 func Kind[S any](k savepoint.Kind[S]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, typedKind[S]{k}) }
+}
+
+// KeepKind adds a kind of package keep. The command can show, export and import such games without
+// it; it is needed to migrate them, and to change games of an earlier version.
+func KeepKind[T any](k keep.Kind[T]) Option {
+	return func(p *program) { p.kinds = append(p.kinds, keepRegistrar(k.Name, k)) }
 }
 
 // Options sets how the program opens its database, such as Options.KeyStore or Options.Archive. Settings of the file that -config names,

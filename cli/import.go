@@ -376,7 +376,11 @@ func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err e
 		if l.History && l.Version != 0 {
 			doc.Version = savepoint.V(record.SplitVersion(l.Version))
 		}
-		m, err = typedKind[savepoint.Doc]{doc}.register(i.db)
+		if l.holdsKeptGame() {
+			m, err = untypedKeep(name, doc.Version).register(i.db)
+		} else {
+			m, err = typedKind[savepoint.Doc]{doc}.register(i.db)
+		}
 	}
 	if err == nil {
 		i.kinds[name] = m

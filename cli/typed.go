@@ -167,6 +167,9 @@ func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (
 		if k.Name != kind {
 			continue
 		}
+		if version, ok := keptVersion(ctx, db, &k); ok {
+			return untypedKeep(kind, version).register(db)
+		}
 		doc := document.Kind(kind)
 		for _, event := range k.Events {
 			if doc.Events[event] == nil {

@@ -70,6 +70,8 @@ var rules = []rule{
 	{"internal/machinelog", []string{root + "/archive", root + "/engine", root + "/internal/record"}},
 	{"internal/statedoc", []string{root + "/internal/codec", root + "/internal/record"}},
 	{"internal/snapshots", []string{root + "/internal/record"}},
+	{"internal/patch", []string{root + "/internal/codec"}},
+	{"internal/graph", []string{root + "/internal/codec", root + "/internal/patch"}},
 	{"internal/settings", []string{root + "/internal/textfile"}},
 	{"internal/*", nil},
 	{"anomaly", []string{root, root + "/report"}},
@@ -83,14 +85,15 @@ var rules = []rule{
 	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/report"}},
 	{"encryption", []string{root + "/internal/textfile"}},
 	{"document", []string{root, root + "/internal/codec", root + "/internal/record"}},
+	{"keep", []string{root, root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/graph", root + "/internal/patch", root + "/internal/record"}},
 	{"view", []string{root, root + "/internal/carry", root + "/internal/changes"}},
 	{"project", []string{root, root + "/internal/pace"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},
 	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record"}},
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
-		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
+		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keep", root + "/keystore", root + "/report", root + "/salvage",
+		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
 	}},
 	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/when", root + "/internal/record"}},
 	{"examples/*", []string{root, root + "/cli", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
@@ -107,6 +110,7 @@ var testRules = []rule{
 	{"admin", []string{root + "/engine/memory"}},
 	{"invariant", []string{root + "/cli", root + "/document", root + "/examples/*", root + "/internal/pgn"}},
 	{"monitor", []string{root}},
+	{"keep", []string{root + "/backup", root + "/cli", root + "/inspect", root + "/savepointtest"}},
 	{"view", []string{root + "/engine", root + "/engine/memory"}},
 	{"inspect", []string{root + "/document", root + "/encryption"}},
 	{"salvage", []string{root}},
@@ -129,7 +133,7 @@ var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
 		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
-		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/testhook", root + "/internal/timers",
+		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/testhook", root + "/internal/timers",
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/internal/crashload", root+"/internal/format", root+"/salvage")
 

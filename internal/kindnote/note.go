@@ -127,6 +127,13 @@ func (n *Note) Add(version uint64, state reflect.Type, events map[string]reflect
 	return shape, changed
 }
 
+// AddGraph records the shape of the games of a kind of package keep, and reports whether it is new
+// in that version.
+func (n *Note) AddGraph(text string, version uint64) bool {
+	_, changed := n.addShape(record.GraphShape, text, version)
+	return changed
+}
+
 // addShape returns the number of a shape, and whether the note has changed because the
 // file did not have the shape in this version.
 func (n *Note) addShape(event, text, schema string, version uint64) (number uint32, changed bool) {

@@ -11,6 +11,12 @@ const (
 	Marked   = "_marked"
 )
 
+// Names that package keep stores.
+const (
+	Changed    = "changed" // the event that holds a patch
+	GraphShape = "_graph"  // in a kind's note, the event name of the shapes of its games
+)
+
 // Reasons of a record. Restored, Rebuilt, Forked and Migrated are also reasons of snapshots.
 const (
 	Saved    = "saved"

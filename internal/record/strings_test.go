@@ -20,6 +20,9 @@ var storedStrings = map[string]string{
 	"Deleted":  "_deleted",
 	"Marked":   "_marked",
 
+	"Changed":    "changed",
+	"GraphShape": "_graph",
+
 	"Saved":    "saved",
 	"Restored": "restored",
 	"Rebuilt":  "rebuilt",

@@ -1,0 +1,49 @@
+package carry
+
+import "context"
+
+// Patched is what the root package must know about a kind of package keep, whose states are
+// documents of package graph and whose events are patches.
+type Patched struct {
+	// Untyped means that the kind is registered without the application's types, by the command.
+	// Then the other fields are zero.
+	Untyped bool
+	// Shape describes the game type.
+	Shape string
+	// Losses compares a stored Shape with the type that reads it. That is the input of the
+	// migration between two packed versions or, if they are 0, the game type.
+	Losses func(stored string, from, to uint64) ([]Loss, error)
+	// AcceptLoss lets the Loss with a name happen.
+	AcceptLoss func(name string)
+	// Normalize returns the result of migrations as the game type encodes it, or an error if it does
+	// not fit that type.
+	Normalize func(doc []byte) ([]byte, error)
+}
+
+// A Loss is something that stored games may contain and the game type cannot hold.
+type Loss struct {
+	Name    string // "" if the loss cannot be accepted
+	Problem string
+}
+
+// Package keep sets these functions.
+var (
+	// PatchedOf returns the Patched that the prototype of an event carries, or nil.
+	PatchedOf = func(prototype any) *Patched { return nil }
+	// KeepKind converts a keep.Kind to a savepoint.Kind[keep.Document].
+	KeepKind func(kind any) (any, error)
+	// UntypedKind returns a savepoint.Kind[keep.Document] that needs no game type.
+	UntypedKind func(name string) any
+)
+
+// The root package sets these functions. db is a *savepoint.DB.
+var (
+	// Errorf is fmt.Errorf for errors that callers of the library see. They have one prefix.
+	Errorf func(format string, args ...any) error
+	// FailedAck returns a *savepoint.Ack that has failed with err.
+	FailedAck func(err error) any
+	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed deadline.
+	RunTimers func(ctx context.Context, db any, kind string, expire func(ctx context.Context, id string) error) error
+	// MaxEvent returns Options.MaxEvent.
+	MaxEvent func(db any) int
+)

@@ -1,0 +1,37 @@
+// Package keep saves the struct that your game server already has. You keep your types, your
+// methods and your locks, and call [Store.Save] after each change:
+//
+//	tables, err := keep.Register(db, keep.Kind[Table]{Name: "table"})
+//	...
+//	t.mu.Lock()
+//	defer t.mu.Unlock()
+//	t.play(card)
+//	if _, err := tables.Save(ctx, t.id, t); err != nil { // on disk when it returns
+//		...
+//	}
+//	t.broadcast()
+//
+// At startup, [Store.Active] loads the games that are in play. docs/ADOPTING.md is a guide.
+//
+// Each save stores a patch with the fields that changed, and nothing if none did. Loading applies
+// patches and runs none of your rules, so they may use clocks and random numbers, and may change
+// from one release to the next. The savepoint command and the inspector show the games field by
+// field, at any move, without your types.
+//
+// # What is stored
+//
+// All fields are stored, exported or not. Cycles are preserved, and so are pointers, maps and slices
+// that share memory. An interface may hold the types that [savepoint.RegisterType] has registered.
+//
+// Locks, channels, functions, timers, contexts, loggers and connections are skipped;
+// [Store.Skipped] lists them, and Kind.Attach sets them after a load. Anything else that would not
+// come back as it was is an error that names the field. docs/STATES.md has the rules for each type.
+//
+// The tag `keep:"-"` skips a field, and `keep:"name"` stores it under a different name.
+//
+// # Concurrency
+//
+// A Store is safe for concurrent use, but it does not lock your games. Hold a game's lock during
+// [Store.Save], [Store.Go], [Store.Reload] and [Store.Revert]. The functions of a [Kind] run during
+// these calls, so they must not take that lock.
+package keep

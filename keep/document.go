@@ -1,0 +1,128 @@
+package keep
+
+import (
+	"bytes"
+	"errors"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/patch"
+)
+
+// A Document is a game as it is stored. It is the state type of [Store.Machines], and is immutable.
+// To see its fields without the game's type, use [savepoint.DB.States].
+type Document struct{ b []byte }
+
+// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not modify it.
+func (d Document) MarshalMsgpack() ([]byte, error) { return d.bytes(), nil }
+
+// UnmarshalMsgpack sets d to a result of MarshalMsgpack.
+func (d *Document) UnmarshalMsgpack(b []byte) error {
+	if err := codec.Scan(b, codec.Limits{}); err != nil {
+		return err
+	}
+	if codec.ClassOf(b[0]) != codec.Map {
+		return errors.New("a game must be a map of fields")
+	}
+	d.b = bytes.Clone(b)
+	return nil
+}
+
+func (d *Document) bytes() []byte {
+	if d.b == nil {
+		return []byte{0x80}
+	}
+	return d.b
+}
+
+// current returns the document as the registered version has it.
+func (d *Document) current() []byte {
+	doc, _ := patch.SplitOrigin(d.bytes())
+	return doc
+}
+
+// empty reports whether d is the state before the first save.
+func (d *Document) empty() bool { return len(d.current()) == 1 }
+
+// meta is what the functions of a Kind returned for a game. It is stored in the document, so that
+// writes need not decode the game, and tools that lack its type know it too.
+type meta struct {
+	Deadline time.Time `msgpack:"deadline"`
+	Labels   []string  `msgpack:"labels"`
+	Phase    string    `msgpack:"phase"`
+	Version  string    `msgpack:"version"` // of the Kind; "" after a migration by a different version
+}
+
+// append appends m as a map without its zero fields.
+func (m meta) append(b []byte) []byte {
+	header := len(b)
+	b = codec.AppendMap(b, 0)
+	key := func(name string) []byte {
+		b[header]++
+		return codec.AppendString(b, name)
+	}
+	if !m.Deadline.IsZero() {
+		b = codec.AppendTime(key("deadline"), m.Deadline)
+	}
+	if len(m.Labels) > 0 {
+		b = codec.AppendArray(key("labels"), len(m.Labels))
+		for _, label := range m.Labels {
+			b = codec.AppendString(b, label)
+		}
+	}
+	if m.Phase != "" {
+		b = codec.AppendString(key("phase"), m.Phase)
+	}
+	if m.Version != "" {
+		b = codec.AppendString(key("version"), m.Version)
+	}
+	return b
+}
+
+// storedMeta returns the meta in d, or the zero meta if it has no valid one.
+func (d *Document) storedMeta() (m meta) {
+	b := d.bytes()
+	if i, ok := codec.Lookup(b, 0, graph.MetaKey); !ok || codec.Unmarshal(b[i:codec.Skip(b, i, 1)], &m) != nil {
+		return meta{}
+	}
+	return m
+}
+
+// A Patch is the event that a save stores, under the name "changed". Its stored form is a document
+// of the fields that changed, such as {"players": {1: {"score": 12}}, "turn": 2}.
+// [savepoint.DB.Events] and [savepoint.DB.Feed] return that document.
+type Patch struct {
+	b    []byte
+	kind *carry.Patched // set only in the prototype, which takes it to savepoint.Register
+}
+
+// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not modify it.
+func (p Patch) MarshalMsgpack() ([]byte, error) {
+	if p.b == nil {
+		return patch.Empty, nil
+	}
+	return p.b, nil
+}
+
+// UnmarshalMsgpack sets p to a result of MarshalMsgpack.
+func (p *Patch) UnmarshalMsgpack(b []byte) error {
+	p.b = bytes.Clone(b)
+	return nil
+}
+
+// Apply implements [savepoint.Event].
+func (p Patch) Apply(d *Document, _ savepoint.Meta) error {
+	edits, _ := p.MarshalMsgpack()
+	b, err := patch.Apply(d.bytes(), edits)
+	if err != nil {
+		return err
+	}
+	if codec.ClassOf(b[0]) != codec.Map {
+		return &patch.Error{Problem: "it replaces the game with a value that has no fields"}
+	}
+	d.b = b
+	return nil
+}

@@ -1,0 +1,212 @@
+package keep
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A Kind describes the games of the struct type T. Only Name is required.
+//
+// Skip and Without name a field by its struct type and its own name, as in "Player.token".
+type Kind[T any] struct {
+	// Name is stored with the games, so it must not change. See savepoint.Kind.Name.
+	Name string
+
+	// Skip lists fields that are not stored, in addition to locks, connections and the like. They
+	// are zero after a load, except that maps are empty and pointers to locks are allocated.
+	Skip []string
+	// External names the pointers and maps that do not belong to any one game, such as the server,
+	// a rule set or the cards of a catalog. Only the name is stored, and a load restores the same
+	// pointer. Without an entry here, each game is stored and loaded with a copy of its own.
+	External map[string]any
+	// Packages lists import paths of other modules, or prefixes of them, whose types are stored
+	// field by field like your own. By default, a type of another module is stored through its
+	// encoding methods, or by its fields if they are all exported.
+	Packages []string
+	// Attach sets the skipped fields of a game that has just been loaded: it creates channels, for
+	// example, or looks up connections. It also runs for past states and after Reload and Revert,
+	// when some of the fields are still set. So it should not start goroutines.
+	Attach func(id string, game *T)
+
+	// Phase returns the phase of a game. Phase, Labels and Deadline must depend only on the stored
+	// fields, and must change nothing.
+	Phase func(*T) string
+	// Legal lists the phases that may follow each phase. A save that makes any other change of
+	// phase fails with savepoint.ErrIllegal. A game may start in any phase. Nil allows every change.
+	Legal map[string][]string
+	// Final lists the phases in which a game is finished. Store.Active omits such games.
+	Final []string
+	// Labels returns the labels by which a list finds the game. See savepoint.Kind.Labels.
+	Labels func(*T) []string
+	// Deadline returns when Store.RunTimers should call its function for the game, or the zero time.
+	Deadline func(*T) time.Time
+
+	// Version is the version of T. The default is 1.0.0. Adding a field needs no new version.
+	Version savepoint.Version
+	// Migrations convert the games of earlier versions.
+	Migrations []Migration
+	// Without lists what stored games may contain and T no longer has, so that it may be lost:
+	// fields, names of registered types, and names of External. Register rejects any other loss.
+	Without []string
+
+	// These fields have the same meaning as in savepoint.Kind.
+	FormerNames []string
+	Snapshot    savepoint.SnapshotPolicy
+	Retention   savepoint.RetentionPolicy
+	Erasable    bool
+}
+
+func init() {
+	carry.PatchedOf = func(prototype any) *carry.Patched {
+		p, _ := prototype.(Patch)
+		return p.kind
+	}
+	carry.KeepKind = func(kind any) (any, error) {
+		return kind.(interface {
+			machineKind() (savepoint.Kind[Document], error)
+		}).machineKind()
+	}
+	carry.UntypedKind = func(name string) any {
+		return documentKind(name, &carry.Patched{Untyped: true}, (*Document).storedMeta)
+	}
+}
+
+// documentKind returns a kind whose phases and labels are those that metaOf returns.
+func documentKind(name string, p *carry.Patched, metaOf func(*Document) meta) savepoint.Kind[Document] {
+	return savepoint.Kind[Document]{
+		Name:   name,
+		Events: savepoint.Events[Document]{record.Changed: Patch{kind: p}},
+		Phase:  func(d *Document) string { return metaOf(d).Phase },
+		Labels: func(d *Document) []string { return metaOf(d).Labels },
+	}
+}
+
+// A gameType converts between the games of a Kind and their documents.
+type gameType[T any] struct {
+	Kind[T]
+	codec      *graph.Codec
+	version    string
+	migrations []migration
+}
+
+// compile checks k. The error is a *savepoint.KindError.
+func (k Kind[T]) compile() (*gameType[T], error) {
+	k.Version = cmp.Or(k.Version, savepoint.V(1, 0, 0))
+	options := graph.Options{Skip: k.Skip, Without: k.Without, Packages: k.Packages, External: k.External}
+	g := &gameType[T]{Kind: k, codec: graph.New(reflect.TypeFor[T](), options), version: k.Version.String()}
+	problems := g.codec.Problems()
+	codecs := map[reflect.Type]*graph.Codec{reflect.TypeFor[T](): g.codec}
+	codecOf := func(t reflect.Type) *graph.Codec {
+		if codecs[t] == nil {
+			codecs[t] = graph.New(t, options)
+			problems = append(problems, codecs[t].Problems()...)
+		}
+		return codecs[t]
+	}
+	for _, m := range k.Migrations {
+		compiled, err := m.compile(codecOf)
+		if err != nil {
+			problems = append(problems, fmt.Sprintf("migration %s to %s: %v", m.From, m.To, err))
+		}
+		g.migrations = append(g.migrations, compiled)
+	}
+	for _, name := range k.Skip {
+		if !slices.ContainsFunc(slices.Collect(maps.Values(codecs)), func(c *graph.Codec) bool { return c.Matches(name) }) {
+			problems = append(problems, fmt.Sprintf(`Skip lists %q, which is not a field that the game leads to: write it as "Type.field", or move it to Without if the field was removed`, name))
+		}
+	}
+	if k.Phase == nil && (k.Legal != nil || len(k.Final) > 0) {
+		problems = append(problems, "Legal or Final lists phases, and Phase is nil: set it")
+	}
+	if len(problems) > 0 {
+		slices.Sort(problems)
+		return nil, &savepoint.KindError{Kind: k.Name, Problems: slices.Compact(problems)}
+	}
+	return g, nil
+}
+
+func (k Kind[T]) machineKind() (savepoint.Kind[Document], error) {
+	g, err := k.compile()
+	if err != nil {
+		return savepoint.Kind[Document]{}, err
+	}
+	return g.machines(), nil
+}
+
+// machines returns the kind under which the documents are stored.
+func (g *gameType[T]) machines() savepoint.Kind[Document] {
+	k := documentKind(g.Name, &carry.Patched{Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize}, g.metaOf)
+	k.Version, k.FormerNames, k.Final = g.Version, g.FormerNames, g.Final
+	k.Snapshot, k.Retention, k.Erasable = g.Snapshot, g.Retention, g.Erasable
+	for _, m := range g.migrations {
+		k.Migrations = append(k.Migrations, m.Migration)
+	}
+	if g.Phase == nil {
+		k.Phase = nil
+	}
+	if g.Labels == nil {
+		k.Labels = nil
+	}
+	if g.Deadline != nil {
+		k.Timer = func(s *savepoint.State[Document]) (time.Time, savepoint.Event[Document]) {
+			return g.metaOf(&s.Value).Deadline, nil
+		}
+	}
+	if k.Legal = maps.Clone(g.Legal); k.Legal != nil && k.Legal[""] == nil { // "" is the phase before the first save.
+		for from, next := range g.Legal {
+			k.Legal[""] = append(append(k.Legal[""], from), next...)
+		}
+		slices.Sort(k.Legal[""])
+	}
+	return k
+}
+
+// encode appends the document of a game.
+func (g *gameType[T]) encode(dst []byte, game *T, ids *graph.Identities) ([]byte, error) {
+	var buf [128]byte
+	return g.codec.Encode(dst, game, g.describe(game).append(buf[:0]), ids)
+}
+
+// decode returns the game of a document, without calling Attach.
+func (g *gameType[T]) decode(doc []byte, ids *graph.Identities) (*T, error) {
+	game := new(T)
+	return game, g.codec.Decode(doc, game, ids)
+}
+
+// describe calls the functions of the Kind.
+func (g *gameType[T]) describe(game *T) meta {
+	m := meta{Version: g.version}
+	if g.Phase != nil {
+		m.Phase = g.Phase(game)
+	}
+	if g.Labels != nil {
+		m.Labels = slices.Sorted(slices.Values(g.Labels(game))) // They often come from a map.
+	}
+	if g.Deadline != nil {
+		m.Deadline = g.Deadline(game)
+	}
+	return m
+}
+
+// metaOf returns what describe returns for the game of a document. That is stored in the document,
+// unless a different version wrote it.
+func (g *gameType[T]) metaOf(d *Document) meta {
+	stored := d.storedMeta()
+	if stored.Version == g.version || d.empty() {
+		return stored
+	}
+	game, err := g.decode(d.current(), new(graph.Identities))
+	if err != nil { // Load reports it.
+		return stored
+	}
+	return g.describe(game)
+}

@@ -1,0 +1,153 @@
+package keep
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/graph"
+)
+
+// Load returns a new copy of a game as it was last saved. It waits until that save is durable.
+//
+// A game that does not fit T is an error that names the field and matches savepoint.ErrShape. The
+// other errors are the same as for [savepoint.Store.Load].
+func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], error) {
+	return s.game(s.machines.Load(ctx, id))
+}
+
+// At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are the
+// same as for Load and [savepoint.Store.At]. There is no game before the first save: ErrNoPoint.
+func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepoint.State[*T], error) {
+	return s.game(s.machines.At(ctx, id, p))
+}
+
+// Active loads the games that are neither deleted nor in a phase of Kind.Final, ordered by ID. Call it
+// when your server starts. A game that cannot be loaded yields an error with its ID, and the others
+// still follow. An error without an ID ends the sequence.
+func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
+	return func(yield func(savepoint.State[*T], error) bool) {
+		for head, err := range s.machines.List(ctx, savepoint.ListOptions{}) {
+			var state savepoint.State[*T]
+			if err == nil {
+				if !head.Upcast && slices.Contains(s.typ.Final, head.Phase) { // A migration may rename phases.
+					continue
+				}
+				state, err = s.Load(ctx, head.ID)
+				if errors.Is(err, savepoint.ErrNotFound) || err == nil && slices.Contains(s.typ.Final, state.Phase) {
+					continue
+				}
+			}
+			if err != nil {
+				state.Head = head
+			}
+			if !yield(state, err) {
+				return
+			}
+		}
+	}
+}
+
+// Watch yields a new copy of a game now, and again after each change has become durable. A slow loop
+// skips states, but never the latest. The last value is an error, as for [view.View.Watch].
+func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
+	return func(yield func(savepoint.State[*T], error) bool) {
+		for doc, err := range s.watcher.Watch(ctx, id, "") {
+			if state, err := s.game(doc, err); !yield(state, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// Reload resets a game in memory to its last durable state, for example after a save has failed.
+// Hold the game's lock during the call.
+//
+// The skipped fields of *game keep their values, so its lock stays locked. A struct that has skipped
+// fields and is held by pointer, such as a player with a connection, stays the same object and keeps
+// them too. Everything else is replaced by new values, so look up other pointers into the game again.
+// Then Kind.Attach is called.
+//
+// The errors are the same as for Load, and leave the game unchanged. After a failed sync
+// (savepoint.ErrInDoubt) the durable state is unknown until the database is opened again.
+func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.Head, error) {
+	if game == nil {
+		return savepoint.Head{}, s.errorf("reload", id, errNilGame)
+	}
+	state, err := s.machines.Load(ctx, id)
+	if err != nil {
+		return savepoint.Head{}, err
+	}
+	ids, _ := s.identitiesOf(game)
+	if err := s.typ.codec.Restore(state.Value.current(), game, ids); err != nil {
+		return savepoint.Head{}, s.misfit(id, err)
+	}
+	s.attach(id, game, ids)
+	return state.Head, nil
+}
+
+// Revert sets a game back to the state that it had at a point, both on disk and, as Reload does, in
+// memory. Pass [savepoint.BeforeLast] to undo the latest save, and [savepoint.BeforeUndo] to redo it.
+// Hold the game's lock during the call. The history stays; see [savepoint.Machine.RevertTo]. The
+// first save cannot be undone.
+func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.Point, opts ...savepoint.WriteOption) (savepoint.Head, error) {
+	if game == nil {
+		return savepoint.Head{}, s.errorf("revert", id, errNilGame)
+	}
+	head, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error {
+		if err := m.RevertTo(p); err != nil {
+			return err
+		}
+		if m.State().empty() {
+			return classified{errors.New("there is nothing to undo"), errNoGame}
+		}
+		_, err := s.decode(id, m.State(), new(graph.Identities))
+		return err
+	}, opts...)
+	if errors.Is(err, errNoGame) {
+		err = classified{err, savepoint.ErrNoPoint}
+	}
+	if err == nil { // It is stored, so the game in memory must follow even if ctx is canceled now.
+		_, err = s.Reload(context.WithoutCancel(ctx), id, game)
+	}
+	return head, err
+}
+
+var errNoGame = errors.New("there is no game before the first save")
+
+// game converts the result of a read.
+func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.State[*T], error) {
+	result := savepoint.State[*T]{Head: state.Head}
+	if err != nil {
+		return result, err
+	}
+	if state.Value.empty() {
+		return result, s.errorf("load", state.ID, classified{errNoGame, savepoint.ErrNoPoint})
+	}
+	ids := new(graph.Identities)
+	if result.Value, err = s.decode(state.ID, &state.Value, ids); err == nil {
+		s.attach(state.ID, result.Value, ids)
+	}
+	return result, err
+}
+
+func (s *Store[T]) decode(id string, d *Document, ids *graph.Identities) (*T, error) {
+	game, err := s.typ.decode(d.current(), ids)
+	if err != nil {
+		return nil, s.misfit(id, err)
+	}
+	return game, nil
+}
+
+// misfit returns the error for a stored game that does not fit T.
+func (s *Store[T]) misfit(id string, err error) error {
+	return s.errorf("load", id, classified{classified{err, savepoint.ErrShape}, savepoint.ErrProgram})
+}
+
+func (s *Store[T]) attach(id string, game *T, ids *graph.Identities) {
+	if s.remember(game, ids); s.typ.Attach != nil {
+		s.typ.Attach(id, game)
+	}
+}

@@ -1,0 +1,164 @@
+package keep
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A Migration converts games from one version of a Kind to a later one. Games are converted in
+// memory when they are read, and stored in the new version with their next change, or all at once
+// by Migrate of [Store.Machines].
+//
+// Up and Down are functions of one of these forms:
+//
+//	func(old *TableV1) (*Table, error)         // of two struct types
+//	func(savepoint.Doc) (savepoint.Doc, error) // of the stored fields
+//
+// The first form keeps cycles and shared pointers intact, and Register checks that TableV1 can hold
+// the stored games. Kind.Skip, External and Packages apply to both types. The second form needs no
+// copy of the old types, and suits changes to plain fields.
+//
+// The functions may modify their argument. They run each time an old state is read, so they must
+// depend on nothing else, such as a clock or the order of a map.
+type Migration struct {
+	From, To savepoint.Version
+	// Up converts a game of version From to version To.
+	Up any
+	// Down is the reverse, for a rollback. It may be nil.
+	Down any
+}
+
+// A migration is a Migration that works on documents.
+type migration struct {
+	savepoint.Migration
+	input *graph.Codec // of Up; nil if it takes a Doc
+}
+
+type docFunc = func(savepoint.Doc) (savepoint.Doc, error)
+
+func (m Migration) compile(codecOf func(reflect.Type) *graph.Codec) (compiled migration, err error) {
+	compiled.From, compiled.To = m.From, m.To
+	if compiled.Up, compiled.input, err = converter(m.Up, codecOf); err != nil {
+		return compiled, fmt.Errorf("Up %w", err)
+	}
+	if m.Down != nil {
+		if compiled.Down, _, err = converter(m.Down, codecOf); err != nil {
+			return compiled, fmt.Errorf("Down %w", err)
+		}
+	}
+	return compiled, nil
+}
+
+// converter returns an Up or a Down as a function of documents, and the codec of its argument.
+func converter(fn any, codecOf func(reflect.Type) *graph.Codec) (_ docFunc, input *graph.Codec, err error) {
+	v := reflect.ValueOf(fn)
+	if v.Kind() == reflect.Func && !v.IsNil() {
+		if convert, ok := fn.(docFunc); ok {
+			return keepingMeta(convert), nil, nil
+		}
+		if t := v.Type(); t.NumIn() == 1 && t.NumOut() == 2 && t.Out(1) == reflect.TypeFor[error]() &&
+			t.In(0).Kind() == reflect.Pointer && t.Out(0).Kind() == reflect.Pointer {
+			input = codecOf(t.In(0).Elem())
+			return keepingMeta(structConverter(v, input, codecOf(t.Out(0).Elem()))), input, nil
+		}
+	}
+	return nil, nil, fmt.Errorf("is a %T: use a func(*Old) (*New, error) or a func(savepoint.Doc) (savepoint.Doc, error)", fn)
+}
+
+// keepingMeta hides a document's meta from convert, and marks it as outdated in the result.
+func keepingMeta(convert docFunc) docFunc {
+	return func(d savepoint.Doc) (savepoint.Doc, error) {
+		if len(d) == 0 { // the state before the first save
+			return d, nil
+		}
+		stored, _ := d[graph.MetaKey].(map[string]any)
+		delete(d, graph.MetaKey)
+		d, err := convert(d)
+		if d != nil && err == nil {
+			if delete(stored, "version"); stored == nil {
+				stored = map[string]any{}
+			}
+			d[graph.MetaKey] = stored
+		}
+		return d, err
+	}
+}
+
+func structConverter(fn reflect.Value, input, output *graph.Codec) docFunc {
+	return func(d savepoint.Doc) (savepoint.Doc, error) {
+		b, err := codec.Marshal(d)
+		if err != nil {
+			return nil, err
+		}
+		old, ids := reflect.New(fn.Type().In(0).Elem()), &graph.Identities{Deterministic: true}
+		if err := input.Decode(b, old.Interface(), ids); err != nil {
+			return nil, err
+		}
+		results := fn.Call([]reflect.Value{old})
+		if err, _ := results[1].Interface().(error); err != nil {
+			return nil, err
+		}
+		if results[0].IsNil() {
+			return nil, errors.New("it returned a nil game")
+		}
+		if b, err = output.Encode(nil, results[0].Interface(), meta{}.append(nil), ids); err != nil {
+			return nil, err
+		}
+		doc, err := codec.Document(b)
+		fields, _ := doc.(map[string]any)
+		return fields, err
+	}
+}
+
+// normalize implements carry.Patched.Normalize.
+func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
+	if len(doc) == 1 { // the state before the first save
+		return doc, nil
+	}
+	defer func() {
+		if x := recover(); x != nil {
+			err = fmt.Errorf("Phase, Labels or Deadline panicked: %v", x)
+		}
+	}()
+	ids := &graph.Identities{Deterministic: true}
+	game, err := g.decode(doc, ids)
+	if err != nil {
+		return nil, err
+	}
+	return g.encode(nil, game, ids)
+}
+
+// losses implements carry.Patched.Losses.
+func (g *gameType[T]) losses(stored string, from, to uint64) (losses []carry.Loss, err error) {
+	reader, prefix := g.codec, ""
+	for _, m := range g.migrations {
+		if m.From == savepoint.V(record.SplitVersion(from)) && m.To == savepoint.V(record.SplitVersion(to)) {
+			reader, prefix = m.input, fmt.Sprintf("the argument of migration %s to %s: ", m.From, m.To)
+		}
+	}
+	if reader == nil {
+		return nil, nil
+	}
+	found, err := reader.Losses(stored)
+	for _, loss := range found {
+		losses = append(losses, carry.Loss{Name: loss.Name, Problem: prefix + loss.Problem})
+	}
+	return losses, err
+}
+
+// acceptLoss implements carry.Patched.AcceptLoss.
+func (g *gameType[T]) acceptLoss(name string) {
+	g.codec.AcceptLoss(name)
+	for _, m := range g.migrations {
+		if m.input != nil {
+			m.input.AcceptLoss(name)
+		}
+	}
+}

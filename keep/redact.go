@@ -1,0 +1,92 @@
+package keep
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/patch"
+)
+
+// Redact rewrites the history of a game, to remove a player's name, for example. It calls fn with a
+// copy of the game after each record, oldest first, and with the record's metadata. fn may change the
+// game, except for its phase, and the metadata as [savepoint.Store.Redact] describes. All patches are
+// then computed anew, so what fn removes from every state is gone from them too.
+//
+// If the game is in memory, hold its lock during the call and [Store.Reload] it afterwards. Otherwise
+// its next save stores the name again. Kind.Attach is not called for the copies.
+//
+// The log of a fork, or of a compacted game, starts with a state that cannot be rewritten. If fn
+// would change that state, Redact fails with savepoint.ErrCompacted. The other errors and limits are
+// the same as for savepoint.Store.Redact.
+func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
+	latest, base, err := carry.Head(ctx, s.machines.DB(), s.typ.Name, id)
+	if err != nil {
+		return s.errorf("redact", id, err)
+	}
+	start, err := s.machines.At(ctx, id, savepoint.AtSeq(base))
+	if err != nil {
+		return err
+	}
+	r := redaction[T]{store: s, id: id, fn: fn, stored: start.Value, redacted: start.Value.current()}
+	if !start.Value.empty() {
+		if _, changed, err := r.redact(&savepoint.Meta{Kind: s.typ.Name, ID: id, Seq: base}); err != nil {
+			return err
+		} else if changed {
+			return s.errorf("redact", id, fmt.Errorf("%w: the state at record %d, where the log starts, would change: call Unarchive first, or save the redacted game and Compact it without an archive", savepoint.ErrCompacted, base))
+		}
+	}
+	var seqs []uint64
+	for seq := base + 1; seq <= latest.(savepoint.Head).Seq; seq++ {
+		seqs = append(seqs, seq)
+	}
+	return s.machines.Redact(ctx, id, seqs, r.record)
+}
+
+// A redaction follows the stored and the redacted history of a game side by side.
+type redaction[T any] struct {
+	store    *Store[T]
+	id       string
+	fn       func(*T, *savepoint.Meta) error
+	stored   Document // after the latest record
+	redacted []byte
+}
+
+// record rewrites the next record.
+func (r *redaction[T]) record(rec *savepoint.Record[Document]) error {
+	if err := rec.Event.Apply(&r.stored, rec.Meta); err != nil {
+		return err
+	}
+	doc, _, err := r.redact(&rec.Meta)
+	if err != nil {
+		return err
+	}
+	switch rec.Event.(type) {
+	case Patch:
+		rec.Event, r.redacted = Patch{b: patch.Diff(r.redacted, doc)}, doc
+	case *savepoint.Replaced[Document]:
+		rec.Event, r.redacted = &savepoint.Replaced[Document]{State: Document{doc}}, doc
+	}
+	return nil
+}
+
+// redact returns the stored state after fn, and whether fn has changed it.
+func (r *redaction[T]) redact(meta *savepoint.Meta) (doc []byte, changed bool, err error) {
+	ids := &graph.Identities{Deterministic: true}
+	game, err := r.store.decode(r.id, &r.stored, ids)
+	if err != nil {
+		return nil, false, err
+	}
+	before, err := r.store.typ.encode(nil, game, ids)
+	if err == nil {
+		err = r.fn(game, meta)
+	}
+	if err != nil || r.stored.empty() {
+		return r.stored.current(), false, err
+	}
+	doc, err = r.store.typ.encode(nil, game, ids)
+	return doc, !bytes.Equal(before, doc), err
+}

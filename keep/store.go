@@ -1,0 +1,177 @@
+package keep
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"weak"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/view"
+)
+
+// A Store saves and loads the games of one Kind. It is safe for concurrent use.
+type Store[T any] struct {
+	typ      *gameType[T]
+	machines *savepoint.Store[Document]
+	watcher  *view.View[Document, Document]
+	maxPatch int
+
+	buffers    sync.Pool // of *[]byte
+	identities *sync.Map // *graph.Identities by weak.Pointer[T], for as long as the game is in memory
+}
+
+// Register makes a kind known to the database and returns its Store.
+//
+// It returns a *savepoint.KindError with every field that cannot be stored, and with everything
+// that the stored games may contain and T cannot hold, such as a field that was removed or retyped.
+// The other errors are the same as for [savepoint.Register].
+func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
+	g, err := k.compile()
+	if err != nil {
+		return nil, err
+	}
+	machines, err := savepoint.Register(db, g.machines())
+	if err != nil {
+		return nil, err
+	}
+	return &Store[T]{
+		typ: g, machines: machines, maxPatch: carry.MaxEvent(db),
+		watcher:    view.New(machines, func(d *Document, _ string) Document { return *d }),
+		buffers:    sync.Pool{New: func() any { return new([]byte) }},
+		identities: new(sync.Map),
+	}, nil
+}
+
+// Machines returns the underlying store, for the operations that do not need the game's type, such
+// as List, Delete, Purge, Fork, Events, Migrate and Verify.
+func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.machines }
+
+// Skipped returns the fields that are not stored, each with the reason, as in "Player.conn (connection)".
+func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
+
+// Save stores the changes to a game since its last save, and creates the game if it does not
+// exist. They are durable when it returns. If nothing has changed, nothing is stored. Save only reads
+// the game; hold its lock during the call.
+//
+// The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq] the save fails if
+// another one came first. With a [savepoint.Key] that an earlier save had, nothing is stored and
+// Head.Repeated is set; call [Store.Reload] then, to take the repeated move back in memory too.
+//
+// A value that cannot be stored is an error that names the field and matches savepoint.ErrBadEvent,
+// or savepoint.ErrTooLarge for a limit. The other errors are the same as for Append. After an error
+// the game in memory is ahead of the stored one. Either call Reload, or carry on: the next save that
+// succeeds includes the changes.
+func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
+	buf := s.buffers.Get().(*[]byte)
+	defer s.buffers.Put(buf)
+	if err := s.encode(buf, game); err != nil {
+		return savepoint.Head{}, s.errorf("save", id, err)
+	}
+	return s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error { return s.write(m, *buf) }, opts...)
+}
+
+// Go is like Save, but returns before the changes are on disk. It has finished reading the game by
+// then, so you can release the lock and wait for the Ack afterwards. The Acks of one game resolve in
+// order. If one fails, those that are queued behind it fail too.
+func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
+	buf := s.buffers.Get().(*[]byte)
+	defer s.buffers.Put(buf)
+	if err := s.encode(buf, game); err != nil {
+		return carry.FailedAck(s.errorf("save", id, err)).(*savepoint.Ack)
+	}
+	return s.machines.GoUpdate(ctx, id, func(m *savepoint.Machine[Document]) error { return s.write(m, *buf) }, opts...)
+}
+
+func (s *Store[T]) errorf(operation, id string, err error) error {
+	return carry.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
+}
+
+var errNilGame = errors.New("the game is nil")
+
+// encode sets *buf to the document of a game.
+func (s *Store[T]) encode(buf *[]byte, game *T) error {
+	if game == nil {
+		return classified{errNilGame, savepoint.ErrBadEvent}
+	}
+	ids, known := s.identitiesOf(game)
+	b, err := s.typ.encode((*buf)[:0], game, ids)
+	switch {
+	case errors.Is(err, graph.ErrTooLarge):
+		return classified{err, savepoint.ErrTooLarge}
+	case err != nil:
+		return classified{err, savepoint.ErrBadEvent}
+	case !known:
+		s.remember(game, ids)
+	}
+	*buf = b
+	return nil
+}
+
+// classified is an error that also matches one of package savepoint, without repeating its text.
+type classified struct {
+	error
+	class error
+}
+
+func (c classified) Unwrap() []error { return []error{c.error, c.class} }
+
+// identitiesOf returns the IDs that the objects of a game had in its latest save or load.
+func (s *Store[T]) identitiesOf(game *T) (ids *graph.Identities, known bool) {
+	if ids, ok := s.identities.Load(weak.Make(game)); ok {
+		return ids.(*graph.Identities), true
+	}
+	return new(graph.Identities), false
+}
+
+func (s *Store[T]) remember(game *T, ids *graph.Identities) {
+	if ids.Empty() {
+		return
+	}
+	key, all := weak.Make(game), s.identities
+	if _, known := all.LoadOrStore(key, ids); !known {
+		runtime.AddCleanup(game, func(key weak.Pointer[T]) { all.Delete(key) }, key)
+	}
+}
+
+// smallPatch is the size up to which a change is always stored as a patch, which shows what changed.
+const smallPatch = 1024
+
+// write makes doc the state of a machine.
+func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
+	if old := m.State(); !old.empty() {
+		p := patch.Diff(old.current(), doc)
+		if p == nil {
+			return nil
+		}
+		if len(p) <= min(max(len(doc)/2, smallPatch), s.maxPatch) {
+			// The patch has been applied as a load would apply it, so the comparison covers both.
+			if err := m.Append(Patch{b: p}); err != nil || bytes.Equal(m.State().b, doc) {
+				return err
+			}
+		}
+	}
+	return m.Save(Document{doc})
+}
+
+// RunTimers calls expire for each game whose Kind.Deadline has passed, until ctx is done. Run it in
+// a goroutine of its own, after you have loaded the games.
+//
+// expire should lock the game, check the deadline again because a player may just have moved, make
+// the move, and save the game with a later deadline or none. Deadlines are part of the saved games,
+// so one that has not been replaced fires again after a restart. If expire returns an error or leaves
+// the deadline as it was, that is logged, and it is called again after a minute, and then after
+// growing pauses. Calls may run concurrently, also for one game.
+//
+// The errors are the same as for [savepoint.Store.RunTimers].
+func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {
+	if s.typ.Deadline == nil || expire == nil {
+		return carry.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a function", s.typ.Name, savepoint.ErrUnsupported)
+	}
+	return carry.RunTimers(ctx, s.machines.DB(), s.typ.Name, expire)
+}

@@ -1,0 +1,181 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// This file supports the kinds of package keep, whose events are patches. Other events are migrated
+// and then applied to the migrated state. A patch cannot be migrated, so it is applied to the state
+// of its own version, which is migrated afterwards. See patch.WithOrigin.
+
+func init() {
+	carry.Errorf = outwardf
+	carry.FailedAck = func(err error) any { return refused(err) }
+	carry.MaxEvent = func(db any) int { return db.(*DB).opt.MaxEvent }
+	carry.RunTimers = func(ctx context.Context, db any, kind string, expire func(context.Context, string) error) error {
+		return db.(*DB).runTimers(ctx, db.(*DB).kinds.any(kind), expire)
+	}
+}
+
+// untyped reports whether k is a kind of package keep that was registered without its game type.
+func (k *kind) untyped() bool { return k.patched != nil && k.patched.Untyped }
+
+// shown returns an encoded state without its origin.
+func (k *kind) shown(enc []byte) []byte {
+	if k.patched != nil {
+		enc, _ = patch.SplitOrigin(enc)
+	}
+	return enc
+}
+
+// adopt returns an encoded state as it is stored under the kind's version.
+func (k *kind) adopt(enc []byte) ([]byte, error) {
+	if k.patched == nil {
+		return enc, nil
+	}
+	enc, origin := patch.SplitOrigin(enc)
+	if origin != nil && k.patched.Untyped {
+		return nil, fmt.Errorf("%w: the state was not written by version %s of kind %q, and converting it needs the game's types: run this command from your own binary, with cli.KeepKind", ErrUnsupported, k.version, k.name)
+	}
+	return enc, nil
+}
+
+// patchedState runs a course of migrations on the stored state b. The result has b as its origin.
+func (u *upcaster) patchedState(seq, version uint64, c course, b []byte) ([]byte, error) {
+	if u.kind.patched.Untyped {
+		return patch.WithOrigin(b, b), nil
+	}
+	up, err := u.run(seq, c, b, "")
+	if err != nil {
+		return nil, err
+	}
+	if up, err = u.kind.patched.Normalize(up); err != nil {
+		return nil, u.failed(seq, version, "", fmt.Errorf("the result of Up does not fit the game type: %w", err))
+	}
+	return patch.WithOrigin(up, b), nil
+}
+
+// olderState is the state of a replay while it applies the patches of an older version.
+type olderState struct {
+	// deferred lets replay.st fall behind until upcastOlder is called, so that a run of patches
+	// costs one migration.
+	deferred bool
+
+	doc          []byte // nil if replay.st is current
+	seq, version uint64 // of the latest patch
+}
+
+// applyOlderPatch applies record seq, a patch of a version that migrations convert.
+func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
+	o := &r.older
+	doc := o.doc
+	if doc == nil {
+		enc, err := r.kind.encode(r.kind.value(r.st))
+		if err != nil {
+			return err
+		}
+		if _, doc = patch.SplitOrigin(enc); doc == nil {
+			return fmt.Errorf("it is a patch of version %s, and the state before it is not", unpackVersion(e.Version))
+		}
+	}
+	doc, err := patch.Apply(doc, e.Payload)
+	if err != nil {
+		return err
+	}
+	if o.doc, o.seq, o.version = doc, seq, e.Version; o.deferred {
+		return nil
+	}
+	return r.upcastOlder()
+}
+
+// upcastOlder brings r.st up to date with the patches that applyOlderPatch has deferred.
+func (r *replay) upcastOlder() error {
+	o := &r.older
+	doc := o.doc
+	if o.doc = nil; doc == nil {
+		return nil
+	}
+	enc, err := r.upcasterFor().state(o.seq, o.version, doc)
+	if err != nil {
+		return err
+	}
+	st, err := r.kind.decode(enc)
+	if err == nil {
+		r.st = st
+	}
+	return err
+}
+
+// catchUp is upcastOlder for an attempt. If it fails, the attempt has no state.
+func (a *attempt) catchUp() error {
+	if a.replay.older.doc == nil {
+		return nil
+	}
+	if err := a.replay.upcastOlder(); err != nil {
+		a.out.st = nil
+		return a.corrupt("event", a.replay.older.seq, err)
+	}
+	a.out.st = a.replay.st
+	return nil
+}
+
+// foldPatches applies the records of t to its state. Unlike other events, patches need no code of
+// the version that wrote them.
+func foldPatches(t *record.StateTail) error {
+	if record.IsStateTail(t.State) {
+		return errors.New("the state was written by a kind with events")
+	}
+	err := codec.Scan(t.State, codec.Limits{})
+	for ; err == nil && len(t.Records) > 0; t.Records = t.Records[1:] {
+		var env record.Envelope
+		t.Seq++
+		if err = env.Parse(t.Records[0], nil); err == nil && env.Name == record.Changed {
+			t.State, err = patch.Apply(t.State, env.Payload)
+			t.Version = env.Version
+		}
+	}
+	return err
+}
+
+// checkGraphs rejects a kind of package keep whose types cannot hold what its games may contain.
+func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
+	if u.patched == nil || u.patched.Untyped {
+		return nil, nil
+	}
+	for _, s := range n.Shapes {
+		for _, version := range s.Versions {
+			path, err := u.path(unpackVersion(version))
+			if s.Event != record.GraphShape || err != nil {
+				continue
+			}
+			var from, to uint64
+			if len(path) > 0 {
+				from, to = path[0].from.pack(), path[0].to.pack()
+			}
+			losses, err := u.patched.Losses(s.Text, from, to)
+			if err != nil {
+				return nil, fmt.Errorf("%w: the stored shape of the games: %w", ErrCorrupt, err)
+			}
+			for _, loss := range losses {
+				switch {
+				case loss.Name != "" && r.acceptLostFields:
+					u.patched.AcceptLoss(loss.Name)
+					u.fields.Lossy = true
+					r.log.Warn("a stored field is lost, as accepted", "kind", u.name, "field", loss.Name)
+				case !slices.Contains(problems, loss.Problem):
+					problems = append(problems, loss.Problem)
+				}
+			}
+		}
+	}
+	return problems, nil
+}
