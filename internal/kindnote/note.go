@@ -130,7 +130,7 @@ func (n *Note) Add(version uint64, state reflect.Type, events map[string]reflect
 // AddGraph records the shape of the games of a kind of package keep, and reports whether it is new
 // in that version.
 func (n *Note) AddGraph(text string, version uint64) bool {
-	_, changed := n.addShape(record.GraphShape, text, version)
+	_, changed := n.addShape(record.GraphShape, text, "", version)
 	return changed
 }
 
