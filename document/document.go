@@ -14,6 +14,8 @@ import (
 func init() {
 	codec.KeepSettled[reflect.TypeFor[Transition]()] = true
 	codec.KeepSettled[reflect.TypeFor[Update]()] = true
+	codec.DocumentsOnly[reflect.TypeFor[Transition]()] = true
+	codec.DocumentsOnly[reflect.TypeFor[Update]()] = true
 }
 
 // Phase is the field of a Doc that names the machine's phase.

@@ -13,6 +13,7 @@ import (
 // TestDocument_CarriesWhatIsAccepted makes random types in which Problems finds nothing, and values of them. Each value has a document, and
 // from the encoded document the same value comes back: a migration that changes nothing loses nothing.
 func TestDocument_CarriesWhatIsAccepted(t *testing.T) {
+	codec.UseTypes(t, effects)
 	for seed := range uint64(long.N(t, 500, 50_000)) {
 		r := newRandom(seed)
 		typ := r.accepted(4)

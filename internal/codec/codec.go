@@ -48,7 +48,8 @@ func Append(dst []byte, v any) ([]byte, error) {
 
 // Unmarshal decodes b, which is exactly one msgpack value, into *v. It scans b first. *v is set to its zero value before
 // decoding, so that the result depends on b alone, and it shares no memory with b; after an error it is undefined.
-// A type with UnmarshalMsg decodes itself. Values inside fields of type any are documents, every time.Time is in UTC.
+// A type with UnmarshalMsg decodes itself. Values inside fields of type any are documents or values of
+// registered types, and every time.Time is in UTC.
 //
 // Nothing that is stored is left out or changed: a field that the struct does not have, a number that the type cannot hold
 // exactly and a value of another kind are a [*ShapeError], which errors.As finds. A field that is not stored keeps its zero
@@ -65,6 +66,10 @@ type Decoder struct {
 	// which the fields are stored, without the elements of slices and maps between them: `Players.Gold`. In a type that
 	// contains itself it is the shortest path to the field, as CompareShapes has it. Drop is called for such fields only. A
 	// struct that is stored as an array has no names: an element too many is always an error.
+	//
+	// Inside a value of a registered type the path starts again with the type's name:
+	// `(fireball).Damage`. If Drop allows `(fireball)` and an interface with methods cannot hold
+	// that type, the interface is nil.
 	Drop func(path string) bool
 
 	typ  reflect.Type // the type decoded last
@@ -95,7 +100,7 @@ func (d *Decoder) Unmarshal(b []byte, v any) error {
 	if err := exts.err(b); err != nil && d.plan.op != opAny && d.plan.op != opObject {
 		return (&ShapeError{Why: err.Error()}).done(t)
 	}
-	r := reader{b: b, exts: exts, drop: d.Drop}
+	r := reader{b: b, exts: exts, drop: d.Drop, typed: !d.plan.documentsOnly && registry.Load() != nil}
 	if _, err := r.read(d.plan, 0, target(rv)); err != nil {
 		return err.done(t)
 	}
@@ -133,7 +138,9 @@ func appendValue(dst []byte, v any, s *scratch) (b []byte, err error) {
 			err = fmt.Errorf("%s: %w", strings.TrimPrefix(w.path, "."), err)
 		}
 		if err == nil && len(b)-len(dst) > maxElements { // each element has a byte at least
-			_, err = scan(b[len(dst):], maxDepth, maxElements, false)
+			if _, err = scan(b[len(dst):], maxDepth, maxElements, false); err != nil {
+				err = fmt.Errorf("%w: %s", err, shrink)
+			}
 		}
 		if err == nil && w.odd && p.holdsAny {
 			_, err = checkKeys(b[len(dst):], 0)

@@ -50,6 +50,13 @@ type parser struct {
 	texts string // a copy of b whose substrings the document's strings are, or empty
 
 	ordered bool // maps become Fields
+
+	// With typed, the stored forms of registered types become values of those types, and b must
+	// have been scanned.
+	typed  bool
+	object bool // the outermost map is a map[string]any, whatever its keys are
+	armed  bool // see extensions
+	drop   func(path string) bool
 }
 
 // shared is the largest input whose strings become substrings of one copy of the input. That halves the allocations, at
@@ -74,7 +81,7 @@ func (p *parser) value() (any, error) {
 	case c >= 0xe0:
 		return int64(int8(c)), nil
 	case c < 0x90:
-		return p.mapping(int(c & 0x0f))
+		return p.mapping(int(c&0x0f), p.i-1)
 	case c < 0xa0:
 		return p.array(int(c & 0x0f))
 	case c < 0xc0:
@@ -108,7 +115,7 @@ func (p *parser) value() (any, error) {
 	case array:
 		return p.array(n)
 	case mapping:
-		return p.mapping(n)
+		return p.mapping(n, p.i-1-w)
 	case extension:
 		rest, err := p.take(n + 1)
 		if err != nil {
@@ -209,7 +216,13 @@ func (p *parser) enter(n int) error {
 	return nil
 }
 
-func (p *parser) mapping(n int) (any, error) {
+// mapping reads the n entries of the map that starts at b[start].
+func (p *parser) mapping(n, start int) (any, error) {
+	if p.typed && n == 2 && !(p.object && start == 0) {
+		if v, ok, err := p.variant(start); ok {
+			return v, err
+		}
+	}
 	if err := p.enter(2 * n); err != nil {
 		return nil, err
 	}
@@ -450,7 +463,7 @@ func checkKeys(b []byte, i int) (end int, err error) {
 			kind := keyKindOf(b[i:])
 			kinds |= kind
 			if kind == noKey || kinds&textKey != 0 && kinds != textKey || kinds&(negativeKey|largeKey) == negativeKey|largeKey {
-				return i, fmt.Errorf("byte %d: a map in an any has string keys only or int64 keys only", i)
+				return i, fmt.Errorf("byte %d: a map in an any has string keys only or int64 keys only: %s", i, useDocumentKeys)
 			}
 			if i, err = checkKeys(b, i); err != nil {
 				return i, err

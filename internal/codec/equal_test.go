@@ -84,8 +84,8 @@ func TestNormalize_Errors(t *testing.T) {
 		want string
 	}{
 		"mixed keys":    {map[any]any{1: 1, "a": 1}, "has both"},
-		"bool keys":     {map[string]any{"x": map[bool]int{true: 1}}, "has a key that is of type bool"},
-		"text keys":     {map[netip.Addr]int{{}: 1}, "has a key that is bytes"},
+		"bool keys":     {map[string]any{"x": map[any]int{true: 1}}, "has a key that is of type bool"},
+		"binary keys":   {map[any]int{netip.Addr{}: 1}, "has a key that is bytes"},
 		"equal keys":    {map[any]int{int8(1): 1, int16(1): 1}, "two keys"},
 		"chan":          {[]any{make(chan int)}, "unsupported chan int"},
 		"func":          {func() {}, "unsupported func()"},

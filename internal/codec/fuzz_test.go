@@ -91,6 +91,7 @@ func FuzzUnmarshal(f *testing.F) {
 	targets := []reflect.Type{
 		reflect.TypeFor[cardGame](), reflect.TypeFor[everything](), reflect.TypeFor[mixed](), reflect.TypeFor[nested](), reflect.TypeFor[node](), reflect.TypeFor[arrayed](),
 		reflect.TypeFor[map[string]any](), reflect.TypeFor[[]any](), reflect.TypeFor[map[int][]string](), reflect.TypeFor[[]map[string]time.Time](), reflect.TypeFor[[]time.Time](),
+		reflect.TypeFor[map[square]any](), reflect.TypeFor[map[bool][]int](),
 	}
 	seeds(f)
 	m, err := codec.Marshal(mixed{A: map[int]any{1: 2}, Map: map[string]any{"a": 1}, Next: &mixed{}})

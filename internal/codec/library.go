@@ -32,7 +32,11 @@ func (w *writer) library(b []byte, p *plan, x slot) []byte {
 	e.enc.SetSortMapKeys(true)
 	err := e.enc.EncodeValue(p.value(x))
 	b = e.b
-	if err == nil {
+	if err != nil {
+		if m, _ := encodedBy(p.typ); m != byShape {
+			err = fmt.Errorf("%w (store only values that its %s method accepts)", err, methodNames[m].encode)
+		}
+	} else {
 		var exts extensions
 		if exts, err = scan(b[e.start:], e.depth, maxElements, false); err == nil {
 			err = exts.err(b[e.start:])
@@ -114,15 +118,15 @@ type libraryReader struct {
 	i    int
 }
 
-var libraryReaders = sync.Pool{New: func() any {
-	d := &libraryReader{dec: msgpack.NewDecoder(nil)}
-	d.maps = d.mapping
-	return d
-}}
+var libraryReaders sync.Pool // of *libraryReader
 
 // library reads the value at b[i] with the library's decoder, which sees no other byte.
 func (r *reader) library(p *plan, i int, x slot) (next int, failed *ShapeError) {
-	d := libraryReaders.Get().(*libraryReader)
+	d, ok := libraryReaders.Get().(*libraryReader)
+	if !ok {
+		d = &libraryReader{dec: msgpack.NewDecoder(nil)}
+		d.maps = d.mapping
+	}
 	next = skip(r.b, i)
 	err := d.read(r, p, r.b[i:next], x)
 	if err != nil { // d is not used again: the library's decoder may keep recording what it reads

@@ -118,6 +118,9 @@ func (p *memoryPlan) of(x slot) (size int64) {
 		if p.typ == anyType {
 			return memoryOfAny(*at[any](x))
 		}
+		if v := x.value(p.typ); !v.IsNil() && v.CanInterface() {
+			return memoryOfVariant(v.Interface())
+		}
 	case reflect.Pointer:
 		if x.address() != 0 {
 			return Allocated(int64(p.size)) + p.elem.of(x.follow())
@@ -169,7 +172,7 @@ func (p *memoryPlan) mapping(x slot) int64 {
 	return allocatedMap(n, p.size) + size*int64(n)/int64(max(1, looked))
 }
 
-// memoryOfAny returns the memory that an any leads to. What is no document counts as a number.
+// memoryOfAny returns the memory that an any leads to. An unregistered type counts as a number.
 func memoryOfAny(v any) int64 {
 	switch v := v.(type) {
 	case nil, bool:
@@ -185,7 +188,7 @@ func memoryOfAny(v any) int64 {
 	case map[string]any:
 		return memoryOfObject(v)
 	}
-	return 8
+	return memoryOfVariant(v)
 }
 
 func memoryOfList(list []any) (size int64) {

@@ -5,12 +5,52 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
+	"slices"
+	"strings"
+	"sync"
 )
 
-// Problems returns a sentence for each part of type t whose values Unmarshal would not restore from what Marshal wrote,
-// with the path of the field (`Game.Hands[].secret`), or nil. It examines types only, not what an any holds at run time.
-// Types that encode and decode themselves are trusted, but for the number of values that they write: their zero value is encoded.
-func Problems(t reflect.Type) []string {
+// A Problem is a part of a type that Unmarshal would not restore from what Marshal wrote.
+type Problem struct {
+	In    string // the caller's name for the examined type, such as `state`; may be empty
+	Place string // the path of the field, with details in parentheses: `Game.Done (chan int)`
+	cause
+}
+
+// Problems returns Describe(Examine(t)).
+func Problems(t reflect.Type) []string { return Describe(Examine(t)) }
+
+// Describe returns one line for each cause among the problems: the places, what is wrong with
+// them, and how to fix it.
+func Describe(problems []Problem) (lines []string) {
+	for i, first := range problems {
+		if slices.ContainsFunc(problems[:i], func(p Problem) bool { return p.cause == first.cause }) {
+			continue
+		}
+		var places []string
+		in := ""
+		for _, p := range problems[i:] {
+			switch {
+			case p.cause != first.cause:
+			case p.In != in:
+				in, places = p.In, append(places, p.In+" "+p.Place)
+			default:
+				places = append(places, p.Place)
+			}
+		}
+		lines = append(lines, fmt.Sprintf("%s: %s; %s", strings.Join(places, ", "), first.what, first.fix))
+	}
+	return lines
+}
+
+// Examine returns the problems of type t, and of the registered types that its interfaces with
+// methods can hold. It examines types only, not what an any holds at run time. Types that encode
+// and decode themselves are trusted, except for the number of values that they write, which is
+// found by encoding their zero value.
+func Examine(t reflect.Type) []Problem { return examine(t, true) }
+
+// examine is Examine. MarshalMsg is used only for a state or an event as a whole (root).
+func examine(t reflect.Type, root bool) []Problem {
 	if t == nil {
 		return nil
 	}
@@ -22,31 +62,90 @@ func Problems(t reflect.Type) []string {
 	if name == "" {
 		name = "(value)"
 	}
-	if isAdapted(base) {
-		return nil
-	}
 	c := checker{seen: map[reflect.Type]bool{}}
-	ptr := reflect.PointerTo(base)
-	switch m, u := ptr.Implements(msgMarshalerType), ptr.Implements(msgUnmarshalerType); {
-	case m && u:
-		c.inherited(base, name, "MarshalMsg", msgMarshalerType)
-		return c.list
-	case m:
-		c.report(name, "has MarshalMsg but no UnmarshalMsg: what is written may not be readable")
-	case u:
-		c.report(name, "has UnmarshalMsg but no MarshalMsg: what is written may not be readable")
+	if root && !isAdapted(base) {
+		c.enter(base, name)
+		ptr := reflect.PointerTo(base)
+		switch m, u := ptr.Implements(msgMarshalerType), ptr.Implements(msgUnmarshalerType); {
+		case m && u:
+			c.inherited(base, name, "MarshalMsg", msgMarshalerType)
+			return c.list
+		case m:
+			c.reportEdit(name, "has MarshalMsg but no UnmarshalMsg", halfEncoded)
+		case u:
+			c.reportEdit(name, "has UnmarshalMsg but no MarshalMsg", halfEncoded)
+		}
 	}
 	c.check(t, name)
 	return c.list
 }
 
-type checker struct {
-	list []string
-	seen map[reflect.Type]bool
+// knownProblems caches problemsInAny, whose result also depends on the registered types.
+var knownProblems sync.Map // reflect.Type -> *examined
+
+type examined struct {
+	table *typeTable
+	lines []string
 }
 
-func (c *checker) report(path, format string, args ...any) {
-	c.list = append(c.list, path+" "+fmt.Sprintf(format, args...))
+// problemsInAny returns the problems of the type of a value in an interface.
+func problemsInAny(t reflect.Type) []string {
+	table := registry.Load()
+	if known, ok := knownProblems.Load(t); ok && known.(*examined).table == table {
+		return known.(*examined).lines
+	}
+	_, registered := NameOfType(t)
+	lines := Describe(examine(t, !registered))
+	knownProblems.Store(t, &examined{table, lines})
+	return lines
+}
+
+// A checker collects the problems of a type.
+type checker struct {
+	list []Problem
+	seen map[reflect.Type]bool // structs, interfaces and named containers: each is examined once
+
+	// foreign is the place at which the walk left the program's own types, or empty. The user
+	// cannot change the declarations below it.
+	foreign string
+}
+
+func place(path string, detail any) string {
+	if detail == nil {
+		return path
+	}
+	return fmt.Sprintf("%s (%v)", path, detail)
+}
+
+// report adds a problem. detail may be nil.
+func (c *checker) report(path string, detail any, why cause) {
+	if p := (Problem{Place: place(path, detail), cause: why}); !slices.Contains(c.list, p) {
+		c.list = append(c.list, p)
+	}
+}
+
+// reportEdit adds a problem whose fix changes the declaration of the current type.
+func (c *checker) reportEdit(path string, detail any, why cause) {
+	if c.foreign != "" {
+		path, detail, why = c.foreign, nil, foreignType
+	}
+	c.report(path, detail, why)
+}
+
+// enter notes whether the program can edit the declaration of t, which is at path.
+func (c *checker) enter(t reflect.Type, path string) {
+	if t.Kind() == reflect.Pointer && t.Name() == "" {
+		t = t.Elem()
+	}
+	switch {
+	case t.PkgPath() == "":
+	case t.Kind() == reflect.Chan || t.Kind() == reflect.Func || t.Kind() == reflect.UnsafePointer:
+		// The fix changes the field that has the type, whoever declares the type.
+	case !isForeign(t.PkgPath()):
+		c.foreign = ""
+	case c.foreign == "":
+		c.foreign = place(path, t)
+	}
 }
 
 var methodNames = [...]struct{ encode, decode string }{
@@ -60,49 +159,37 @@ func (c *checker) check(t reflect.Type, path string) {
 	if t == timeType || c.seen[t] || AdapterOf(t) != nil {
 		return
 	}
-	c.seen[t] = true
-
-	enc, _ := encodedBy(t)
-	dec := decodedBy(t)
-	switch {
-	case enc == byShape && dec == byShape:
-	case t.Kind() == reflect.Interface: // an interface with methods is reported below
-	case dec == byShape:
-		c.report(path, "is encoded by %s but there is no %s to decode it", methodNames[enc].encode, methodNames[enc].decode)
-		return
-	case enc == byShape:
-		c.report(path, "is decoded by %s but there is no %s to encode it", methodNames[dec].decode, methodNames[dec].encode)
-		return
-	case enc != dec:
-		c.report(path, "is encoded by %s and decoded by %s, which do not match", methodNames[enc].encode, methodNames[dec].decode)
-		return
-	default:
-		c.inherited(t, path, methodNames[enc].encode, encodings[enc].encode)
-		c.try(t, path, enc)
+	if t.Kind() == reflect.Interface {
+		c.iface(t, path)
 		return
 	}
-
+	defer func(outer string) { c.foreign = outer }(c.foreign)
+	c.enter(t, path)
+	if c.methods(t, path) {
+		c.seen[t] = true
+		return
+	}
 	switch t.Kind() {
-	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.UnsafePointer, reflect.Uintptr:
-		c.report(path, "is a %s, which cannot be encoded", t.Kind())
-	case reflect.Interface:
-		if t == errorType {
-			c.report(path, "is an error, of which only the text would come back")
-		} else if t.NumMethod() > 0 {
-			c.report(path, "is the interface %s, which cannot be decoded; only any can", t)
-		}
+	case reflect.Chan, reflect.Func:
+		c.reportEdit(path, t, channelOrFunc)
+	case reflect.Complex64, reflect.Complex128:
+		c.reportEdit(path, t, complexNumber)
+	case reflect.UnsafePointer, reflect.Uintptr:
+		c.reportEdit(path, t, memoryAddress)
 	case reflect.Pointer:
-		elem := t.Elem()
-		if elem.Kind() == reflect.Pointer {
-			c.report(path, "is a pointer to a pointer, and a pointer to nil would come back as nil")
+		c.seen[t] = t.Name() != ""
+		if t.Elem().Kind() == reflect.Pointer {
+			c.reportEdit(path, t, pointerToPointer)
 			return
 		}
-		c.check(elem, path)
+		c.check(t.Elem(), path)
 	case reflect.Slice, reflect.Array:
+		c.seen[t] = t.Name() != ""
 		if t.Elem().Kind() != reflect.Uint8 {
 			c.check(t.Elem(), path+"[]")
 		}
 	case reflect.Map:
+		c.seen[t] = t.Name() != ""
 		c.key(t.Key(), path)
 		c.check(t.Elem(), path+"[]")
 	case reflect.Struct:
@@ -110,64 +197,159 @@ func (c *checker) check(t reflect.Type, path string) {
 	}
 }
 
-func (c *checker) fields(t reflect.Type, path string) {
-	l := layoutOf(t, []string{"msgpack"})
-	if _, ok := reflect.PointerTo(t).MethodByName("ProtoReflect"); ok && len(l.dropped) > 0 {
-		c.report(path, "is a protobuf message: add import _ \"github.com/liap-tui/savepoint/protobuf\" to your program")
+// methods checks the encoding methods of t, and reports whether it has any.
+func (c *checker) methods(t reflect.Type, path string) bool {
+	enc, _ := encodedBy(t)
+	switch dec := decodedBy(t); {
+	case enc == byShape && dec == byShape:
+		return false
+	case dec == byShape:
+		c.reportEdit(path, fmt.Sprintf("has %s but no %s", methodNames[enc].encode, methodNames[enc].decode), halfEncoded)
+	case enc == byShape:
+		c.reportEdit(path, fmt.Sprintf("has %s but no %s", methodNames[dec].decode, methodNames[dec].encode), halfEncoded)
+	case enc != dec:
+		first := methodNames[min(enc, dec)]
+		c.reportEdit(path, fmt.Sprintf("has %s and %s, but needs both %s and %s", methodNames[enc].encode, methodNames[dec].decode, first.encode, first.decode), halfEncoded)
+	default:
+		c.inherited(t, path, methodNames[enc].encode, encodings[enc].encode)
+		c.try(t, path, enc)
+	}
+	return true
+}
+
+func (c *checker) iface(t reflect.Type, path string) {
+	if isAny(t) {
 		return
 	}
-	const hollow = "is a %s, which has unexported fields only: nothing of it would be stored"
-	if len(l.fields) == 0 && len(l.dropped) > 0 {
-		c.report(path, hollow, t)
+	variants := variantsOf(t)
+	if len(variants) == 0 {
+		if why, ok := knownCause(t); ok {
+			c.reportEdit(path, t, why)
+		} else {
+			c.report(path, t, noVariants)
+		}
 		return
 	}
-	for _, h := range l.hollow {
-		c.report(path+"."+h.path, hollow, h.typ)
-	}
-	for _, p := range l.dropped {
-		c.report(path+"."+p, "is not exported and would not be stored; export it, or tag it `msgpack:\"-\"` if it may be lost")
-	}
-	for _, p := range l.selfish {
-		c.report(path+"."+p, "embeds a type that contains itself: the encoder would not return; give the field a name")
-	}
-	for _, p := range l.pointers {
-		c.report(path+"."+p, "is an embedded pointer, which comes back set even if it was nil; embed the struct itself, or give the field a name")
-	}
-	for _, p := range l.crash {
-		c.report(path+"."+p, "is embedded in a way the encoder panics on; give the field an exported name")
-	}
-	for _, x := range l.clashes {
-		c.report(path+"."+x.second, "is stored under the name %q, like %s.%s: one of them would be lost", x.name, path, x.first)
-	}
-	for _, f := range l.fields {
-		at := path + "." + f.path
-		if f.tag.has("intern") {
-			c.report(at, "has the tag option intern, with which the decoder returns wrong strings")
-		}
-		if f.tag.has("omitempty") && f.typ.Kind() == reflect.Interface {
-			c.report(at, "is an interface with omitempty: a 0, false or \"\" in it would come back as nil")
-		}
-		c.check(f.typ, at)
+	c.seen[t] = true
+	for _, v := range variants {
+		c.check(v.typ, path+"."+variantPath(v.name))
 	}
 }
 
-// key reports a problem with a map's key type. Strings and integers are decoded as they were, and documents allow them.
-func (c *checker) key(t reflect.Type, path string) {
-	if m, _ := encodedBy(t); m != byShape && m != byAdapter && t != timeType {
-		c.report(path, "is a map whose key type %s encodes itself (%s): such a map has no document; use strings or integers", t, methodNames[m].encode)
+func (c *checker) fields(t reflect.Type, path string) {
+	l := layoutOf(t, []string{"msgpack"})
+	if len(l.dropped)+len(l.hollow) > 0 && c.known(t, path) {
 		return
 	}
-	switch t.Kind() {
-	case reflect.String,
-		reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
-		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		if m := decodedBy(t); m != byShape {
-			c.report(path, "is a map whose key type %s has %s but no %s", t, methodNames[m].decode, methodNames[m].encode)
-		}
-	case reflect.Interface, reflect.Pointer, reflect.Chan, reflect.UnsafePointer, reflect.Uintptr, reflect.Complex64, reflect.Complex128:
-		c.report(path, "is a map whose keys, of type %s, do not come back as they were; use strings or integers", t)
+	c.seen[t] = true
+	if len(l.fields) == 0 && len(l.dropped) > 0 && t.ConvertibleTo(timeType) {
+		c.reportEdit(path, t, renamedTime)
+		return
+	}
+	for _, h := range l.hollow {
+		c.inField(t, path, h.path, func(at string, _ reflect.Type) { c.check(h.typ, at) })
+	}
+	for _, p := range l.dropped {
+		c.inField(t, path, p, func(at string, typ reflect.Type) {
+			if why, ok := knownCause(typ); ok && why != protobufMessage && why != errorValue {
+				c.reportEdit(at, typ, why)
+			} else {
+				c.reportEdit(at, nil, unexportedField)
+			}
+		})
+	}
+	for _, p := range slices.Concat(l.selfish, l.pointers) {
+		c.inField(t, path, p, func(at string, typ reflect.Type) {
+			// A lock, for example, has been reported above with better advice.
+			if !slices.ContainsFunc(c.list, func(p Problem) bool {
+				return p.Place == place(at, typ.Elem()) && p.cause != protobufMessage
+			}) {
+				c.reportEdit(at, nil, embeddedPointer)
+			}
+		})
+	}
+	for _, p := range l.crash {
+		c.inField(t, path, p, func(at string, _ reflect.Type) { c.reportEdit(at, nil, badEmbedding) })
+	}
+	for _, x := range l.clashes {
+		c.reportEdit(path+"."+x.second, fmt.Sprintf("stored as %q, like %s.%s", x.name, path, x.first), sameStoredName)
+	}
+	for _, f := range l.fields {
+		c.inField(t, path, f.path, func(at string, _ reflect.Type) {
+			if f.tag.has("intern") {
+				c.reportEdit(at, nil, internOption)
+			}
+			if f.tag.has("omitempty") && isAny(f.typ) {
+				c.reportEdit(at, nil, omittedAny)
+			}
+			c.check(f.typ, at)
+		})
+	}
+}
+
+// known reports a struct with unexported fields for which there is specific advice.
+func (c *checker) known(t reflect.Type, path string) bool {
+	why, ok := knownCause(t)
+	switch {
+	case !ok:
+		return false
+	case why == protobufMessage || c.foreign == place(path, t): // The fix does not edit t.
+		c.report(path, t, why)
 	default:
-		c.report(path, "is a map whose keys, of type %s, have no document; use strings or integers", t)
+		c.reportEdit(path, t, why)
+	}
+	return true
+}
+
+// inField calls visit with the path and type of a field of struct t. The field may belong to
+// embedded structs, whose names lead to it: `Base.ID`.
+func (c *checker) inField(t reflect.Type, path, field string, visit func(path string, t reflect.Type)) {
+	defer func(outer string) { c.foreign = outer }(c.foreign)
+	names := strings.Split(field, ".")
+	for i, name := range names {
+		f, _ := t.FieldByName(name)
+		t, path = f.Type, path+"."+name
+		if i == len(names)-1 {
+			break
+		}
+		for t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		c.enter(t, path)
+		if len(layoutOf(t, []string{"msgpack"}).dropped) > 0 && c.known(t, path) {
+			return
+		}
+	}
+	visit(path, t)
+}
+
+// key checks the key type of the map at path.
+func (c *checker) key(t reflect.Type, path string) {
+	if isPlainKey(t) {
+		return
+	}
+	k := keyPlanOf(t)
+	if k == nil {
+		c.reportEdit(path, "key "+t.String(), badKey)
+		return
+	}
+	c.keyMethods(k, path+"[key]")
+}
+
+// keyMethods checks the parts of a key that encode themselves.
+func (c *checker) keyMethods(k *keyPlan, path string) {
+	defer func(outer string) { c.foreign = outer }(c.foreign)
+	c.enter(k.typ, path)
+	switch k.form {
+	case keyMarshaled:
+		c.inherited(k.typ, path, "MarshalText", encodings[byText].encode)
+	case keyBinary:
+		c.inherited(k.typ, path, "MarshalBinary", encodings[byBinary].encode)
+	case keyArray:
+		c.keyMethods(k.elem, path+"[]")
+	}
+	for _, f := range k.fields {
+		c.keyMethods(f.plan, path+"."+f.name)
 	}
 }
 
@@ -186,7 +368,7 @@ func (c *checker) inherited(t reflect.Type, path, name string, iface reflect.Typ
 		}
 		if f.Type.Implements(iface) || reflect.PointerTo(f.Type).Implements(iface) {
 			if !ownMethod(t, name) {
-				c.report(path, "inherits %s from the embedded %s: its other fields would not be stored; give the field a name", name, f.Name)
+				c.reportEdit(path, fmt.Sprintf("inherits %s from %s", name, f.Name), promoted)
 			}
 			return
 		}
@@ -206,7 +388,7 @@ func (c *checker) try(t reflect.Type, path string, m method) {
 	}
 	_, err := Marshal(reflect.New(t).Interface())
 	if several, ok := errors.AsType[*severalError](err); ok {
-		c.report(path, "cannot be stored: %v", several)
+		c.reportEdit(path, fmt.Sprintf("%s writes %d values", methodNames[m].encode, several.values), severalValues)
 	}
 }
 

@@ -145,76 +145,73 @@ func (p *twoRaw) UnmarshalMsgpack(b []byte) error { p.b = b; return nil }
 
 // TestProblems_TwoValues: a type that writes several values is refused before anything is written with it.
 func TestProblems_TwoValues(t *testing.T) {
-	const text = "EncodeMsgpack has written 2 values: write one, such as an array (EncodeArrayLen) of them"
-	assert.Equal(t, []string{"twoValues cannot be stored: " + text}, problemsOf[twoValues]())
-	assert.Equal(t, []string{"(value).At cannot be stored: " + text}, problemsOf[struct{ At *twoValues }]())
-	assert.Equal(t, []string{"(value).All[][] cannot be stored: " + text}, problemsOf[struct{ All map[string][]twoValues }]())
+	const text = " (EncodeMsgpack writes 2 values): an encoding method must write exactly one value; write an array: call EncodeArrayLen before the values"
+	assert.Equal(t, []string{"twoValues" + text}, problemsOf[twoValues]())
+	assert.Equal(t, []string{"(value).At" + text}, problemsOf[struct{ At *twoValues }]())
+	assert.Equal(t, []string{"(value).All[][]" + text}, problemsOf[struct{ All map[string][]twoValues }]())
 	assert.Empty(t, problemsOf[struct{ At twoRaw }](), "what it writes for other values is not known")
 	_, err := codec.Marshal(twoRaw{[]byte{1, 0x92, 2, 3, 4}})
 	assert.ErrorContains(t, err, "MarshalMsgpack has written 3 values")
 }
 
 func TestProblems(t *testing.T) {
-	const (
-		hiddenText = "is not exported and would not be stored; export it, or tag it `msgpack:\"-\"` if it may be lost"
-		useStrings = "; use strings or integers"
-	)
+	const hiddenText = ": unexported fields are not stored"
 	for _, tt := range []struct {
 		got  []string
 		want []string
 	}{
-		{problemsOf[hidden](), []string{"hidden.b " + hiddenText}},
-		{problemsOf[*hidden](), []string{"hidden.b " + hiddenText}},
-		{problemsOf[holder[map[int][]*hidden]](), []string{"holder[map[int][]*github.com/liap-tui/savepoint/internal/codec_test.hidden].F[][].b " + hiddenText}},
-		{problemsOf[[]hidden](), []string{"(value)[].b " + hiddenText}},
-		{problemsOf[struct{ H [2]hidden }](), []string{"(value).H[].b " + hiddenText}},
-		{problemsOf[struct{ A, B hidden }](), []string{"(value).A.b " + hiddenText}},
-		{problemsOf[embedding](), []string{"embedding.hidden.b " + hiddenText}},
-		{problemsOf[onlyHidden](), []string{"onlyHidden is a codec_test.onlyHidden, which has unexported fields only: nothing of it would be stored"}},
-		{problemsOf[struct{ M sync.Mutex }](), []string{"(value).M is a sync.Mutex, which has unexported fields only: nothing of it would be stored"}},
-		{problemsOf[mutexed](), []string{"mutexed.Mutex is a sync.Mutex, which has unexported fields only: nothing of it would be stored"}},
-		{problemsOf[struct{ C chan int }](), []string{"(value).C is a chan, which cannot be encoded"}},
-		{problemsOf[struct{ C func() }](), []string{"(value).C is a func, which cannot be encoded"}},
-		{problemsOf[struct{ C complex64 }](), []string{"(value).C is a complex64, which cannot be encoded"}},
-		{problemsOf[struct{ C []complex128 }](), []string{"(value).C[] is a complex128, which cannot be encoded"}},
-		{problemsOf[struct{ C unsafe.Pointer }](), []string{"(value).C is a unsafe.Pointer, which cannot be encoded"}},
-		{problemsOf[struct{ C uintptr }](), []string{"(value).C is a uintptr, which cannot be encoded"}},
-		{problemsOf[struct{ C error }](), []string{"(value).C is an error, of which only the text would come back"}},
-		{problemsOf[struct{ C fmt.Stringer }](), []string{"(value).C is the interface fmt.Stringer, which cannot be decoded; only any can"}},
-		{problemsOf[struct{ C encoding.TextMarshaler }](), []string{"(value).C is the interface encoding.TextMarshaler, which cannot be decoded; only any can"}},
-		{problemsOf[struct{ C **int }](), []string{"(value).C is a pointer to a pointer, and a pointer to nil would come back as nil"}},
-		{problemsOf[selfEmbedding](), []string{"selfEmbedding.selfEmbedding embeds a type that contains itself: the encoder would not return; give the field a name"}},
-		{problemsOf[ptrEmbedding](), []string{"ptrEmbedding.Base2 is an embedded pointer, which comes back set even if it was nil; embed the struct itself, or give the field a name"}},
-		{problemsOf[unexported](), []string{"unexported.base is an embedded pointer"}},
-		{problemsOf[embedsScalar](), []string{"embedsScalar.stringName is embedded in a way the encoder panics on; give the field an exported name"}},
-		{problemsOf[twoNames](), []string{`twoNames.B is stored under the name "x", like twoNames.A: one of them would be lost`}},
-		{problemsOf[aliased](), []string{`aliased.B is stored under the name "A", like aliased.A: one of them would be lost`}},
-		{problemsOf[afterEmbed](), []string{`afterEmbed.ID is stored under the name "ID", like afterEmbed.Base2.ID: one of them would be lost`}},
-		{problemsOf[inlined](), []string{`inlined.Base2.ID is stored under the name "ID", like inlined.ID: one of them would be lost`}},
-		{problemsOf[inlinedPtr](), []string{"inlinedPtr.Base2 is embedded in a way the encoder panics on"}},
-		{problemsOf[nameOfEmbed](), []string{`nameOfEmbed.Base2 is stored under the name "Base2", like nameOfEmbed.B: one of them would be lost`}},
-		{problemsOf[interned](), []string{"interned.A has the tag option intern, with which the decoder returns wrong strings"}},
-		{problemsOf[omitted](), []string{`omitted.A is an interface with omitempty: a 0, false or "" in it would come back as nil`}},
-		{problemsOf[allOmitted](), []string{`allOmitted.A is an interface with omitempty`}},
-		{problemsOf[encodeOnly](), []string{"encodeOnly is encoded by MarshalText but there is no UnmarshalText to decode it"}},
-		{problemsOf[decodeOnly](), []string{"decodeOnly is decoded by UnmarshalText but there is no MarshalText to encode it"}},
-		{problemsOf[crossed](), []string{"crossed is encoded by MarshalBinary and decoded by UnmarshalText, which do not match"}},
-		{problemsOf[withTime](), []string{"withTime inherits MarshalBinary from the embedded Time: its other fields would not be stored; give the field a name"}},
-		{problemsOf[halfGenerated](), []string{"halfGenerated has MarshalMsg but no UnmarshalMsg: what is written may not be readable"}},
-		{problemsOf[embedsGenerated](), []string{"embedsGenerated inherits MarshalMsg from the embedded generated: its other fields would not be stored; give the field a name"}},
-		{problemsOf[struct{ M map[any]int }](), []string{"(value).M is a map whose keys, of type interface {}, do not come back as they were" + useStrings}},
-		{problemsOf[struct{ M map[*int]int }](), []string{"(value).M is a map whose keys, of type *int, do not come back as they were"}},
-		{problemsOf[struct{ M map[time.Time]int }](), []string{"(value).M is a map whose keys, of type time.Time, have no document"}},
-		{problemsOf[struct{ M map[point]int }](), []string{"(value).M is a map whose keys, of type codec_test.point, have no document" + useStrings}},
-		{problemsOf[struct{ M map[bool]int }](), []string{"(value).M is a map whose keys, of type bool, have no document" + useStrings}},
-		{problemsOf[struct{ M map[float64]int }](), []string{"(value).M is a map whose keys, of type float64, have no document" + useStrings}},
-		{problemsOf[struct{ M map[suitKey]int }](), []string{"(value).M is a map whose key type codec_test.suitKey encodes itself (MarshalText): such a map has no document" + useStrings}},
-		{problemsOf[struct{ M []map[string]map[bool]int }](), []string{"(value).M[][] is a map whose keys, of type bool"}},
+		{problemsOf[hidden](), []string{"hidden.b" + hiddenText}},
+		{problemsOf[*hidden](), []string{"hidden.b" + hiddenText}},
+		{problemsOf[holder[map[int][]*hidden]](), []string{"holder[map[int][]*github.com/liap-tui/savepoint/internal/codec_test.hidden].F[][].b" + hiddenText}},
+		{problemsOf[[]hidden](), []string{"(value)[].b" + hiddenText}},
+		{problemsOf[struct{ H [2]hidden }](), []string{"(value).H[].b" + hiddenText}},
+		{problemsOf[struct{ A, B hidden }](), []string{"(value).A.b" + hiddenText}},
+		{problemsOf[embedding](), []string{"embedding.hidden.b" + hiddenText}},
+		{problemsOf[onlyHidden](), []string{"onlyHidden.a" + hiddenText}},
+		{problemsOf[struct{ M sync.Mutex }](), []string{"(value).M (sync.Mutex): locks"}},
+		{problemsOf[mutexed](), []string{"mutexed.Mutex (sync.Mutex): locks"}},
+		{problemsOf[struct{ C chan int }](), []string{"(value).C (chan int): channels"}},
+		{problemsOf[struct{ C func() }](), []string{"(value).C (func()): channels and functions"}},
+		{problemsOf[struct{ C complex64 }](), []string{"(value).C (complex64): complex"}},
+		{problemsOf[struct{ C []complex128 }](), []string{"(value).C[] (complex128): complex"}},
+		{problemsOf[struct{ C unsafe.Pointer }](), []string{"(value).C (unsafe.Pointer): memory addresses"}},
+		{problemsOf[struct{ C uintptr }](), []string{"(value).C (uintptr): memory addresses"}},
+		{problemsOf[struct{ C error }](), []string{"(value).C (error): an error cannot"}},
+		{problemsOf[struct{ C fmt.Stringer }](), []string{"(value).C (fmt.Stringer): no registered type"}},
+		{problemsOf[struct{ C encoding.TextMarshaler }](), []string{"(value).C (encoding.TextMarshaler): no registered type"}},
+		{problemsOf[struct{ C **int }](), []string{"(value).C (**int): a pointer to a nil pointer"}},
+		{problemsOf[selfEmbedding](), []string{"selfEmbedding.selfEmbedding: an embedded pointer"}},
+		{problemsOf[ptrEmbedding](), []string{"ptrEmbedding.Base2: an embedded pointer"}},
+		{problemsOf[unexported](), []string{"unexported.base: an embedded pointer"}},
+		{problemsOf[embedsScalar](), []string{"embedsScalar.stringName: only structs can be embedded"}},
+		{problemsOf[twoNames](), []string{`twoNames.B (stored as "x", like twoNames.A): two fields`}},
+		{problemsOf[aliased](), []string{`aliased.B (stored as "A", like aliased.A)`}},
+		{problemsOf[afterEmbed](), []string{`afterEmbed.ID (stored as "ID", like afterEmbed.Base2.ID)`}},
+		{problemsOf[inlined](), []string{`inlined.Base2.ID (stored as "ID", like inlined.ID)`}},
+		{problemsOf[inlinedPtr](), []string{"inlinedPtr.Base2: only structs can be embedded"}},
+		{problemsOf[nameOfEmbed](), []string{`nameOfEmbed.Base2 (stored as "Base2", like nameOfEmbed.B)`}},
+		{problemsOf[interned](), []string{"interned.A: the tag option intern"}},
+		{problemsOf[omitted](), []string{"omitted.A: with omitempty"}},
+		{problemsOf[allOmitted](), []string{"allOmitted.A: with omitempty"}},
+		{problemsOf[encodeOnly](), []string{"encodeOnly (has MarshalText but no UnmarshalText)"}},
+		{problemsOf[decodeOnly](), []string{"decodeOnly (has UnmarshalText but no MarshalText)"}},
+		{problemsOf[crossed](), []string{"crossed (has MarshalBinary and UnmarshalText, but needs both MarshalBinary and UnmarshalBinary)"}},
+		{problemsOf[withTime](), []string{"withTime (inherits MarshalBinary from Time)"}},
+		{problemsOf[halfGenerated](), []string{"halfGenerated (has MarshalMsg but no UnmarshalMsg)"}},
+		{problemsOf[embedsGenerated](), []string{"embedsGenerated (inherits MarshalMsg from generated)"}},
+		{problemsOf[struct{ M map[any]int }](), []string{"(value).M (key interface {}): the map's keys"}},
+		{problemsOf[struct{ M map[*int]int }](), []string{"(value).M (key *int): the map's keys"}},
+		{problemsOf[struct{ M map[time.Time]int }](), nil},
+		{problemsOf[struct{ M map[point]int }](), nil},
+		{problemsOf[struct{ M map[bool]int }](), nil},
+		{problemsOf[struct{ M map[float64]int }](), nil},
+		{problemsOf[struct{ M map[suitKey]int }](), nil},
+		{problemsOf[struct{ M []map[string]map[[1]any]int }](), []string{"(value).M[][] (key [1]interface {})"}},
 		{problemsOf[struct {
 			A chan int
 			B hidden
-			C map[bool]func()
-		}](), []string{"(value).A is a chan", "(value).B.b is not", "(value).C is a map", "(value).C[] is a func"}},
+			C map[*int]func()
+		}](), []string{"(value).A (chan int), (value).C[] (func()):", "(value).B.b:", "(value).C (key *int):"}},
 
 		// Types without problems.
 		{problemsOf[everything](), nil}, {problemsOf[cardGame](), nil}, {problemsOf[nested](), nil}, {problemsOf[explicit](), nil}, {problemsOf[arrayed](), nil},
@@ -247,7 +244,6 @@ func TestProblems_AreReal(t *testing.T) {
 		inlined{"x", Base2{1}}, inlinedPtr{&Base2{1}}, nameOfEmbed{2, Base2{1}}, omitted{0}, allOmitted{A: false}, encodeOnly{1}, decodeOnly{1}, crossed{1},
 		withTime{time.Unix(1, 0).UTC(), 5}, halfGenerated{1}, embedsGenerated{generated{Text: "a"}, 5},
 		struct{ M map[any]int }{map[any]int{1: 1}}, struct{ M map[*int]int }{map[*int]int{&n: 1}},
-		struct{ M map[time.Time]int }{map[time.Time]int{time.Now(): 1}},
 	} {
 		rt := reflect.TypeOf(v)
 		require.NotEmpty(t, codec.Problems(rt), "%v", rt)
@@ -260,13 +256,6 @@ func TestProblems_AreReal(t *testing.T) {
 			continue
 		}
 		assert.NotEqual(t, v, got.Elem().Interface(), "%v comes back", rt)
-	}
-	// Types that are restored, but have no document.
-	for _, v := range []any{map[bool]int{true: 1}, map[float64]int{1: 1}, map[point]int{{}: 1}, map[suitKey]int{1: 1}} {
-		b, err := codec.Marshal(v)
-		require.NoError(t, err)
-		_, err = codec.Document(b)
-		assert.Error(t, err, "%T", v)
 	}
 }
 

@@ -56,11 +56,13 @@ var leafTypes = []reflect.Type{
 	reflect.TypeFor[[]byte](), reflect.TypeFor[[3]byte](), reflect.TypeFor[time.Time](), reflect.TypeFor[time.Duration](),
 	reflect.TypeFor[any](), reflect.TypeFor[map[string]any](), reflect.TypeFor[doc](), reflect.TypeFor[items](), reflect.TypeFor[point](),
 	reflect.TypeFor[ring](), reflect.TypeFor[forest](), reflect.TypeFor[spare](), reflect.TypeFor[arrayed](), reflect.TypeFor[netip.Addr](),
-	reflect.TypeFor[*big.Int](), reflect.TypeFor[struct{}](),
+	reflect.TypeFor[*big.Int](), reflect.TypeFor[struct{}](), reflect.TypeFor[effect](), reflect.TypeFor[[]effect](), reflect.TypeFor[*codec.Sealed](),
 }
 
 var keyTypes = []reflect.Type{
 	reflect.TypeFor[string](), reflect.TypeFor[tag](), reflect.TypeFor[int](), reflect.TypeFor[uint8](), reflect.TypeFor[rank](), reflect.TypeFor[uint64](),
+	reflect.TypeFor[bool](), reflect.TypeFor[float32](), reflect.TypeFor[square](), reflect.TypeFor[richKey](), reflect.TypeFor[[2]int8](),
+	reflect.TypeFor[[3]byte](), reflect.TypeFor[netip.Addr](), reflect.TypeFor[time.Time](),
 }
 
 // accepted returns a type in which Problems finds nothing.
@@ -146,6 +148,12 @@ func (r *random) fill(v reflect.Value, depth int) {
 	case *any:
 		*x = r.any(depth)
 		return
+	case *effect:
+		*x = r.effect(depth)
+		return
+	case *codec.Sealed:
+		*x = *codec.NewSealed(fmt.Sprint(r.IntN(9)))
+		return
 	}
 	switch t.Kind() {
 	case reflect.Bool:
@@ -186,7 +194,9 @@ func (r *random) fill(v reflect.Value, depth int) {
 				k, e := reflect.New(t.Key()).Elem(), reflect.New(t.Elem()).Elem()
 				r.fill(k, 0)
 				r.fill(e, depth-1)
-				v.SetMapIndex(k, e)
+				if r.wild || storable(k) {
+					v.SetMapIndex(k, e)
+				}
 			}
 			r.keep(v)
 		}
@@ -197,6 +207,25 @@ func (r *random) fill(v reflect.Value, depth int) {
 			}
 		}
 	}
+}
+
+// storable reports whether a map can be stored with the key k.
+func storable(k reflect.Value) bool {
+	_, err := codec.Marshal(mapWith(k.Interface()).Interface())
+	return err == nil
+}
+
+// effect returns nil or a value of one of the types in effects: with wild, also of another type.
+func (r *random) effect(depth int) effect {
+	if depth <= 0 || r.one(5) {
+		return nil
+	}
+	if r.wild && r.one(10) {
+		return unknown{}
+	}
+	v := reflect.New(reflect.TypeOf([]effect{burn{}, &combo{}, stun(0), chain{}}[r.IntN(4)])).Elem()
+	r.fill(v, depth-1)
+	return v.Interface().(effect)
 }
 
 // few returns how many elements a slice or a map gets.
@@ -249,9 +278,13 @@ func (r *random) any(depth int) any {
 	if r.wild && r.one(5) {
 		return []any{make(chan int), func() {}, fmt.Errorf("lost"), struct{ a int }{1}, map[bool]int{true: 1}, map[any]any{1: 1, "a": 1}}[r.IntN(6)]
 	}
+	if r.one(4) {
+		return []any{r.effect(depth), tagged("stun", 3), tagged("other", r.effect(depth))}[r.IntN(3)]
+	}
 	types := []reflect.Type{
 		reflect.TypeFor[[]any](), reflect.TypeFor[map[string]any](), reflect.TypeFor[map[int64]any](), reflect.TypeFor[[]byte](),
 		reflect.TypeFor[[]int](), reflect.TypeFor[map[int]string](), reflect.TypeFor[point](), reflect.TypeFor[*point](), reflect.TypeFor[doc](),
+		reflect.TypeFor[[]effect](), reflect.TypeFor[map[square]any](),
 	}
 	v := reflect.New(types[r.IntN(len(types))]).Elem()
 	r.fill(v, depth-1)

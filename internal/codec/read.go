@@ -33,10 +33,11 @@ func (e *ShapeError) Unwrap() error { return e.Err }
 // A reader reads one value, which has been scanned, into memory that is zero. What a type cannot hold is a ShapeError; nil
 // is the zero value of every type.
 type reader struct {
-	b    []byte
-	exts extensions
-	drop func(path string) bool
-	open []openField // that are being read, from the outermost; only with drop
+	b     []byte
+	exts  extensions
+	drop  func(path string) bool
+	typed bool        // an any may hold registered types
+	open  []openField // that are being read, from the outermost; only with drop
 }
 
 type openField struct {
@@ -93,6 +94,8 @@ func (r *reader) read(p *plan, i int, x slot) (next int, err *ShapeError) {
 		return r.mapping(p, i, x)
 	case opStruct:
 		return r.structure(p, i, x)
+	case opInterface:
+		return r.iface(p, i, x)
 	case opAdapter:
 		return r.adapted(p, i, x)
 	case opLibrary:
@@ -165,8 +168,12 @@ func (r *reader) document(p *plan, i int, x slot) (int, *ShapeError) {
 	in := parser{b: r.b[i:end]}
 	if c := r.b[i]; c&0xe0 == 0x80 || c >= 0xdc && c <= 0xdf { // a map or an array
 		in = newParser(in.b)
+		in.typed, in.object, in.armed, in.drop = r.typed, p.op == opObject, r.exts.armed, r.drop
 	}
 	v, err := in.value()
+	if inVariant, ok := err.(*ShapeError); ok {
+		return i, inVariant
+	}
 	if err != nil {
 		return i, &ShapeError{Why: err.Error()}
 	}
@@ -210,10 +217,13 @@ func (r *reader) list(p *plan, i int, x slot) (int, *ShapeError) {
 	}
 	i = next
 	for k := range n {
-		var err *ShapeError
-		if i, err = r.read(p.elem, i, x.element(k, p.elem.size)); err != nil {
-			return i, err.under("[%d]", k)
+		next, err := r.read(p.elem, i, x.element(k, p.elem.size))
+		if err != nil {
+			if next, err = r.untagged(p.elem, i, x.element(k, p.elem.size), err); err != nil {
+				return i, err.under("[%d]", k)
+			}
 		}
+		i = next
 	}
 	return i, nil
 }
@@ -259,11 +269,16 @@ func (r *reader) mapping(p *plan, i int, x slot) (int, *ShapeError) {
 		pair.key.SetZero()
 		pair.elem.SetZero()
 		var err *ShapeError
-		if i, err = r.read(p.key, i, pair.keyAt); err == nil && !pair.key.Comparable() {
+		if p.textKey != nil {
+			i, err = r.textKey(p.textKey, i, pair.key)
+		} else if i, err = r.read(p.key, i, pair.keyAt); err == nil && !pair.key.Comparable() {
 			err = misfit(r.b, at, p.typ.Key())
 		}
 		if err == nil {
-			i, err = r.read(p.elem, i, pair.elemAt)
+			value := i
+			if i, err = r.read(p.elem, i, pair.elemAt); err != nil {
+				i, err = r.untagged(p.elem, value, pair.elemAt, err)
+			}
 		}
 		if err != nil {
 			return i, err.under("[%s]", keyText(r.b, at))
@@ -344,14 +359,17 @@ func (r *reader) field(p *plan, f *part, i int, x slot) (int, *ShapeError) {
 	if r.drop != nil {
 		r.open = append(r.open, openField{p, f.name})
 	}
-	i, err := r.read(f.plan, i, x.field(f.at))
+	next, err := r.read(f.plan, i, x.field(f.at))
+	if err != nil {
+		next, err = r.untagged(f.plan, i, x.field(f.at), err)
+	}
 	if r.drop != nil {
 		r.open = r.open[:len(r.open)-1]
 	}
 	if err != nil {
 		return i, err.under(".%s", f.name)
 	}
-	return i, nil
+	return next, nil
 }
 
 // drops reports whether the caller lets go of a field that the struct p does not have.

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"unicode/utf8"
 )
 
@@ -15,12 +17,22 @@ const (
 	ValueKey = "$value" // the concrete value
 )
 
-// registry holds the concrete types that interface values may have.
-var registry = struct {
-	sync.RWMutex
+// DocumentsOnly lists the library's own state and event types in which an any always holds a
+// document. Programs that do not have the registrations, such as the stock command, register and
+// replay these types too, and must get the same results. Only init functions write to it.
+var DocumentsOnly = map[reflect.Type]bool{}
+
+// A typeTable holds the concrete types that interface values may have. It is never modified: a
+// registration replaces it. A nil table is empty.
+type typeTable struct {
 	types map[string]reflect.Type
 	names map[reflect.Type]string
-}{types: map[string]reflect.Type{}, names: map[reflect.Type]string{}}
+}
+
+var (
+	registry    atomic.Pointer[typeTable]
+	registering sync.Mutex // serializes the writers of registry
+)
 
 // RegisterType records the name under which interface values of type t are stored. Registering the
 // same pair again does nothing.
@@ -31,36 +43,90 @@ func RegisterType(name string, t reflect.Type) error {
 	case t == nil:
 		return errors.New("the prototype is nil: pass a value of the concrete type")
 	}
-	registry.Lock()
-	defer registry.Unlock()
-	if other, ok := registry.types[name]; ok && other != t {
+	registering.Lock()
+	defer registering.Unlock()
+	switch other := TypeOfName(name); {
+	case other == t:
+		return nil
+	case other != nil:
 		return fmt.Errorf("the name is already registered for %v: choose a different name", other)
 	}
-	if other, ok := registry.names[t]; ok && other != name {
+	if other, ok := NameOfType(t); ok {
 		return fmt.Errorf("%v is already registered as %q: a type has one name", t, other)
 	}
-	registry.types[name], registry.names[t] = t, name
+	next := &typeTable{types: map[string]reflect.Type{name: t}, names: map[reflect.Type]string{t: name}}
+	if old := registry.Load(); old != nil {
+		maps.Copy(next.types, old.types)
+		maps.Copy(next.names, old.names)
+	}
+	registry.Store(next)
 	return nil
 }
 
 // NameOfType returns the name under which t is registered.
 func NameOfType(t reflect.Type) (name string, ok bool) {
-	registry.RLock()
-	defer registry.RUnlock()
-	name, ok = registry.names[t]
+	if table := registry.Load(); table != nil {
+		name, ok = table.names[t]
+	}
 	return name, ok
 }
 
 // TypeOfName returns the type that is registered under name, or nil.
 func TypeOfName(name string) reflect.Type {
-	registry.RLock()
-	defer registry.RUnlock()
-	return registry.types[name]
+	if table := registry.Load(); table != nil {
+		return table.types[name]
+	}
+	return nil
 }
 
 // RegisteredTypes returns a copy of the registry.
 func RegisteredTypes() map[string]reflect.Type {
-	registry.RLock()
-	defer registry.RUnlock()
-	return maps.Clone(registry.types)
+	types := map[string]reflect.Type{}
+	if table := registry.Load(); table != nil {
+		maps.Copy(types, table.types)
+	}
+	return types
+}
+
+// nameInAny returns the name under which an any stores a value of type t. Registrations of
+// predeclared types and of the types of documents do not apply: documents must stay as they are.
+func nameInAny(t reflect.Type) (name string, ok bool) {
+	if name, ok = NameOfType(t); !ok {
+		return "", false
+	}
+	predeclared := t.PkgPath() == "" && t.Name() != ""
+	if predeclared || t == timeType || t == reflect.TypeFor[map[uint64]any]() || slices.Contains(documentTypes, t) {
+		return "", false
+	}
+	return name, true
+}
+
+// typeInAny is the inverse of nameInAny. It returns nil if there is no such type.
+func typeInAny(name string) reflect.Type {
+	t := TypeOfName(name)
+	if _, ok := nameInAny(t); !ok {
+		return nil
+	}
+	return t
+}
+
+// A variant is a registered type that an interface can hold.
+type variant struct {
+	name string
+	typ  reflect.Type
+}
+
+// variantsOf returns the variants of an interface type, sorted by name. Every type implements any,
+// including those that are registered only for package keep, so for an any the result omits the
+// types that have problems. Writing such a value fails.
+func variantsOf(iface reflect.Type) (list []variant) {
+	types := RegisteredTypes()
+	for _, name := range slices.Sorted(maps.Keys(types)) {
+		t := types[name]
+		if isAny(iface) && (typeInAny(name) == nil || len(problemsInAny(t)) > 0) || !t.Implements(iface) {
+			continue
+		}
+		list = append(list, variant{name, t})
+	}
+	return list
 }

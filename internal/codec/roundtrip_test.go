@@ -166,9 +166,9 @@ func TestMarshal_KeysInOrder(t *testing.T) {
 	assert.Equal(t, []any{"", "a", "aa", "b"}, keys(map[stringName][]map[int]int{"b": {{2: 2, 1: 1}}, "a": nil, "aa": nil, "": nil}))
 	assert.Equal(t, []any{int64(-300), int64(-1), int64(0), int64(5), uint64(300)}, keys(map[int16]any{300: 1, -1: 1, 0: map[int]int{5: 5, 4: 4, 3: 3}, 5: nil, -300: 2}))
 	assert.Equal(t, []any{int64(1), uint64(200), uint64(math.MaxUint64)}, keys(map[uint64]string{math.MaxUint64: "", 1: "", 200: ""}))
-	assert.Equal(t, []any{false, true}, keys(map[bool]int{true: 1, false: 2}))
+	assert.Equal(t, []any{"false", "true"}, keys(map[bool]int{true: 1, false: 2}))
 	assert.Equal(t, []any{int64(1), "a", "b", 0.5}, keys(map[any]int{"b": 1, 1: 1, 0.5: 2, "a": 2}))
-	assert.Equal(t, []any{map[string]any{"B": int8(1), "A": int8(2)}, map[string]any{"B": int8(2), "A": int8(1)}}, keys(map[in]int{{2, 1}: 1, {1, 2}: 2}))
+	assert.Equal(t, []any{`{"A":1,"B":2}`, `{"A":2,"B":1}`}, keys(map[in]int{{2, 1}: 1, {1, 2}: 2}))
 }
 
 // A type that encodes itself has no exported fields, and is stored nevertheless where omitempty asks whether it is empty.

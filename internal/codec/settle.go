@@ -4,14 +4,23 @@ import (
 	"errors"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // A Settler brings values of one type to the form in which they come back from their encoding.
 type Settler struct {
-	typ  reflect.Type
-	plan *settlePlan
-	root bool // pointers or slices in a value can lead into the value itself
+	typ   reflect.Type
+	plans atomic.Pointer[settlePlans]
+}
+
+// settlePlans are the plans of a Settler for one state of the registry.
+type settlePlans struct {
+	table    *typeTable
+	plan     *settlePlan
+	variants map[reflect.Type]*settleVariant
+	typed    bool // interfaces may hold registered types
+	root     bool // pointers or slices in a value can lead into the value itself
 }
 
 // KeepSettled has the types of the library's own events that put nothing into a state but parts of their decoded selves, each part once and no
@@ -21,22 +30,31 @@ var KeepSettled = map[reflect.Type]bool{}
 // SettlerOf returns the Settler of type t, in which Problems finds nothing. It is nil if there is nothing to settle: every
 // value of t is equal to what Unmarshal makes of its encoding, and no two parts of it can share memory.
 func SettlerOf(t reflect.Type) *Settler {
-	all := &settlePlanner{keys: []string{"msgpack"}, made: map[reflect.Type]*settlePlan{}, open: map[reflect.Type]bool{}, sites: sitesOf(t)}
-	if reflect.PointerTo(t).Implements(msgMarshalerType) {
-		all.keys = []string{"msg", "msgpack"}
-	}
-	p := all.of(t)
-	if p == nil {
+	plans := settlePlansOf(t)
+	if plans.plan == nil {
 		return nil
 	}
-	return &Settler{typ: t, plan: p, root: all.sites.rootShared()}
+	s := &Settler{typ: t}
+	s.plans.Store(plans)
+	return s
+}
+
+func settlePlansOf(t reflect.Type) *settlePlans {
+	table := registry.Load()
+	all := &settlePlanner{keys: []string{"msgpack"}, made: map[reflect.Type]*settlePlan{}, open: map[reflect.Type]bool{}}
+	if all.generated = reflect.PointerTo(t).Implements(msgMarshalerType); all.generated {
+		all.keys = []string{"msg", "msgpack"}
+	}
+	typed := table != nil && !all.generated && !DocumentsOnly[t]
+	all.sites = sitesOf(t, typed)
+	return &settlePlans{table: table, plan: all.of(t), variants: all.variants(), typed: typed, root: all.sites.rootShared()}
 }
 
 // Settle changes *v, where v is a pointer to the Settler's type, into what Unmarshal makes of its encoding, so that both also
 // stay equal when the same is done to them later:
 //
 //   - Times are in UTC and have no monotonic reading.
-//   - What is in an any is a document.
+//   - What is in an any is a document, or a value of a registered type.
 //   - An empty slice or map is nil where omitempty leaves it out, a pointer to nil is nil, a field tagged "-" is zero.
 //   - Slices that share memory get their own.
 //
@@ -49,8 +67,13 @@ func (s *Settler) Settle(v any) error { return s.run(v, false) }
 func (s *Settler) Check(v any) error { return s.run(v, true) }
 
 func (s *Settler) run(v any, keep bool) error {
+	plans := s.plans.Load()
+	if plans.table != registry.Load() {
+		plans = settlePlansOf(s.typ)
+		s.plans.Store(plans)
+	}
 	w := settlings.Get().(*settling)
-	w.keep = keep
+	w.settlePlans, w.keep = plans, keep
 	err := w.settle(s, reflect.ValueOf(v))
 	w.reset()
 	settlings.Put(w)
@@ -60,6 +83,7 @@ func (s *Settler) run(v any, keep bool) error {
 // A settling is the work of one Settle. Its first walk settles what it can where it is and finds out whether something is left. Only
 // then there are two more walks: one collects the memory that the value leads to, and one repairs.
 type settling struct {
+	*settlePlans
 	spans      spans
 	collection *collection // of the second walk
 	repair     *repair     // the third walk
@@ -73,7 +97,7 @@ var settlings = sync.Pool{New: func() any { return new(settling) }}
 // errUnsettled ends a walk before the last one.
 var errUnsettled = errors.New("something is left to settle")
 
-var errShared = errors.New("two parts of it share memory")
+var errShared = errors.New("two parts of it share memory: " + unshare)
 
 func (w *settling) settle(s *Settler, v reflect.Value) error {
 	err := w.from(s, v)
@@ -96,13 +120,13 @@ func (w *settling) settle(s *Settler, v reflect.Value) error {
 // from begins a walk.
 func (w *settling) from(s *Settler, v reflect.Value) error {
 	w.depth = 0
-	if s.root {
+	if w.root {
 		size := s.typ.Size()
 		if _, err := w.meet(region{start: v.Pointer(), end: v.Pointer() + size, item: size, kind: reflect.Pointer}); err != nil {
 			return err
 		}
 	}
-	return w.walk(s.plan, target(v))
+	return w.walk(w.plan, target(v))
 }
 
 func (w *settling) reset() {
@@ -126,6 +150,8 @@ func (w *settling) walk(p *settlePlan, x slot) error {
 		if changed && !w.keep {
 			*v, w.changed = settled, true
 		}
+	case settleInterface:
+		return w.iface(p, x)
 	case settleObject:
 		if m := *at[map[string]any](x); m != nil {
 			return settleDocument(w, m)
@@ -147,7 +173,7 @@ func (w *settling) walk(p *settlePlan, x slot) error {
 // enter opens a map, an array or a struct, and leave ends it.
 func (w *settling) enter(below int) error {
 	if w.depth++; w.depth+below > maxDepth {
-		return w.fail("is nested deeper than %d, or contains itself", maxDepth)
+		return w.fail("is %v", errTooDeep)
 	}
 	return nil
 }
@@ -226,6 +252,11 @@ func storedAsNil(v reflect.Value) bool {
 			if v.IsNil() {
 				return true
 			}
+			if v.Kind() == reflect.Interface {
+				if _, registered := nameInAny(v.Elem().Type()); registered || !isAny(v.Type()) {
+					return false
+				}
+			}
 			if v = v.Elem(); !encodesItself(v.Type()) {
 				continue
 			}
@@ -293,6 +324,11 @@ func (w *settling) mapping(p *settlePlan, x slot) error {
 		}
 	}
 	m := x.value(p.typ)
+	if p.checkKeys {
+		if err := w.textKeys(p.pairs, m); err != nil {
+			return err
+		}
+	}
 	if p.elem == nil || m.Len() == 0 {
 		return nil
 	}
@@ -345,6 +381,9 @@ func (w *settling) any(x any) (settled any, changed bool, err error) {
 	case []any:
 		return w.list(x, v)
 	case map[string]any:
+		if w.typed && len(v) == 2 && typeInAny(TypeNameOf(v)) != nil {
+			return w.convert(x)
+		}
 		if v != nil {
 			return x, false, settleDocument(w, v)
 		}
@@ -361,14 +400,18 @@ func (w *settling) any(x any) (settled any, changed bool, err error) {
 		if isLarge(v) {
 			return x, false, settleDocument(w, v)
 		}
+	default:
+		if variant := w.variants[reflect.TypeOf(x)]; variant != nil {
+			return w.variant(variant, x)
+		}
 	}
 	return w.convert(x)
 }
 
 // convert is any for a value that no document holds.
 func (w *settling) convert(x any) (any, bool, error) {
-	switch reflect.TypeOf(x).Kind() {
-	case reflect.Pointer, reflect.Struct, reflect.Slice, reflect.Array, reflect.Map:
+	_, tagged := nameInAny(reflect.TypeOf(x)) // Then it becomes a map, whatever its kind.
+	if k := reflect.TypeOf(x).Kind(); tagged || k == reflect.Pointer || k == reflect.Struct || k == reflect.Slice || k == reflect.Array || k == reflect.Map {
 		// Only the repair makes a map or a list of it: before, two slices may share the place of x, and would then share the map.
 		if w.collection == nil {
 			return nil, false, errUnsettled
@@ -378,9 +421,12 @@ func (w *settling) convert(x any) (any, bool, error) {
 		}
 	}
 	if problems := problemsInAny(reflect.TypeOf(x)); len(problems) > 0 {
-		return nil, false, w.fail("holds a %T, of which not all would come back: %s", x, problems[0])
+		return nil, false, w.fail("holds a %T, which cannot be stored: %s", x, problems[0])
 	}
-	d, err := normalize(x, w.depth)
+	d, err := normalizeAny(x, w.depth)
+	if err == nil && w.typed {
+		d, err = revived(d)
+	}
 	if err != nil {
 		return nil, false, w.fail("holds a %T that cannot be stored: %v", x, err)
 	}
@@ -389,18 +435,6 @@ func (w *settling) convert(x any) (any, bool, error) {
 		settled = d
 	}
 	return settled, true, err
-}
-
-var knownProblems sync.Map // reflect.Type -> []string
-
-// problemsInAny returns the Problems of the type of a value in an any.
-func problemsInAny(t reflect.Type) []string {
-	if p, ok := knownProblems.Load(t); ok {
-		return p.([]string)
-	}
-	p := Problems(t)
-	knownProblems.Store(t, p)
-	return p
 }
 
 // bytes is any for x, which is v.

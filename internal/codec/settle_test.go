@@ -18,6 +18,7 @@ import (
 // TestSettle_IsTheStoredForm makes random types and values that share slices and hold times of every kind and odd values in an
 // any. After Settle each is what comes back from its encoding, and stays equal to it when the same is done to both.
 func TestSettle_IsTheStoredForm(t *testing.T) {
+	codec.UseTypes(t, effects)
 	none := 0
 	for seed := range uint64(long.N(t, 400, 50_000)) {
 		typ := newRandom(seed).accepted(4)
@@ -34,6 +35,7 @@ func TestSettle_IsTheStoredForm(t *testing.T) {
 // TestSettle_Refuses does the same with values that share pointers and maps, contain themselves, and hold in an any what cannot be
 // stored. Each is refused, or it is what comes back.
 func TestSettle_Refuses(t *testing.T) {
+	codec.UseTypes(t, effects)
 	good, refused := 0, 0
 	for seed := range uint64(long.N(t, 500, 50_000)) {
 		typ := newRandom(seed).accepted(4)

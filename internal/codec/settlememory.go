@@ -132,7 +132,7 @@ type repair struct {
 // look returns an error if r and a region that was met before share memory and cannot be separated.
 func (w *repair) look(r region) error {
 	if w.count++; w.count > maxElements {
-		return w.fail("has more than %d elements, or contains itself", maxElements)
+		return w.fail("has more than %d elements, or contains itself: %s, or %s", maxElements, shrink, flatten)
 	}
 	if w.fatal == nil || r != w.fatal[0] && r != w.fatal[1] {
 		return nil
@@ -147,13 +147,13 @@ func (w *repair) look(r region) error {
 	inner, outer := w.where(), w.at
 	switch {
 	case r.kind == reflect.Map:
-		return fmt.Errorf("%s is the same map as %s", inner, outer)
+		return fmt.Errorf("%s is the same map as %s: copy it with maps.Clone, or %s", inner, outer, unshare)
 	case r == w.first:
-		return fmt.Errorf("%s is the same pointer as %s", inner, outer)
+		return fmt.Errorf("%s is the same pointer as %s: %s", inner, outer, unshare)
 	case r.end-r.start > w.first.end-w.first.start || r.kind == reflect.Slice:
 		inner, outer = outer, inner
 	}
-	return fmt.Errorf("%s points into %s", inner, outer)
+	return fmt.Errorf("%s points into %s: %s", inner, outer, unshare)
 }
 
 // A step of a path is the name of a field, the key of a map, or an index.

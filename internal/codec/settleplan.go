@@ -7,15 +7,16 @@ import (
 
 // A settlePlan is how a Settler walks through the values of a type. What cannot go wrong is left out.
 type settlePlan struct {
-	op    settleOp
-	typ   reflect.Type
-	toNil bool         // a pointer to nil comes back as nil
-	track bool         // other values may lead to the memory that the pointer, slice or map leads to
-	size  uintptr      // of what a pointer leads to, or of an element
-	elem  *settlePlan  // of a pointer, slice, array or map; nil if nothing in it can go wrong
-	parts []settlePart // the fields of a struct that can go wrong
-	below int          // the number of maps and arrays inside one another in what is left out
-	pairs *plan        // of a map: it has memory for a key and a value
+	op        settleOp
+	typ       reflect.Type
+	toNil     bool         // a pointer to nil comes back as nil
+	track     bool         // other values may lead to the memory that the pointer, slice or map leads to
+	size      uintptr      // of what a pointer leads to, or of an element
+	elem      *settlePlan  // of a pointer, slice, array or map; nil if nothing in it can go wrong
+	parts     []settlePart // the fields of a struct that can go wrong
+	below     int          // the number of maps and arrays inside one another in what is left out
+	checkKeys bool         // of a map: not every key can be stored
+	pairs     *plan        // of a map: it has memory for a key and a value
 }
 
 // A settlePart is a field of a struct.
@@ -34,7 +35,8 @@ const (
 	settleNothing settleOp = iota
 	settleTime
 	settleAny
-	settleObject // map[string]any
+	settleInterface // with methods
+	settleObject    // map[string]any
 	settlePointer
 	settleSlice
 	settleArray
@@ -48,6 +50,8 @@ type settlePlanner struct {
 	made  map[reflect.Type]*settlePlan
 	open  map[reflect.Type]bool
 	sites sites
+
+	generated bool // the root type has MarshalMsg, which has its own rules for keys and interfaces
 }
 
 // of returns the plan of type t, or nil if no value of it can go wrong. In a type that contains itself something always can.
@@ -77,7 +81,7 @@ func (p *settlePlan) needed() bool {
 	case settlePointer:
 		return p.track || p.elem != nil || p.toNil
 	case settleSlice, settleArray, settleMap:
-		return p.track || p.elem != nil
+		return p.track || p.elem != nil || p.checkKeys
 	case settleStruct:
 		return len(p.parts) > 0
 	}
@@ -87,8 +91,10 @@ func (p *settlePlan) needed() bool {
 // nilable reports whether nil is a value of t that is stored as nil: a pointer to it comes back as nil.
 func nilable(t reflect.Type) bool {
 	switch t.Kind() {
-	case reflect.Slice, reflect.Map, reflect.Interface:
+	case reflect.Slice, reflect.Map:
 		return !encodesItself(t)
+	case reflect.Interface:
+		return true
 	}
 	return false
 }
@@ -101,6 +107,8 @@ func (all *settlePlanner) fill(p *settlePlan) {
 		p.op = settleTime
 	case k == reflect.Interface && t.NumMethod() == 0:
 		p.op = settleAny
+	case k == reflect.Interface && !all.generated:
+		p.op = settleInterface
 	case k == reflect.Pointer:
 		p.op, p.toNil = settlePointer, nilable(t.Elem())
 	case k == reflect.Slice:
@@ -110,6 +118,7 @@ func (all *settlePlanner) fill(p *settlePlan) {
 	case k == reflect.Map:
 		p.op = settleMap
 		p.pairs = planOf(t)
+		p.checkKeys = !all.generated && p.pairs.textKey != nil && !p.pairs.textKey.exact
 	case k == reflect.Array && !own:
 		p.op = settleArray
 	case k == reflect.Struct && !own:
@@ -203,10 +212,18 @@ func emptyIsNotZero(t reflect.Type) bool {
 type sites struct {
 	root  reflect.Type
 	count map[reflect.Type]int // 2 means 2 or more
+
+	// variants are the registered types that interfaces can hold, with their names. It is nil if
+	// registrations do not apply.
+	variants   map[reflect.Type]string
+	interfaces map[reflect.Type]bool // whose variants have been added
 }
 
-func sitesOf(root reflect.Type) sites {
+func sitesOf(root reflect.Type, typed bool) sites {
 	s := sites{root: root, count: map[reflect.Type]int{}}
+	if typed {
+		s.variants, s.interfaces = map[reflect.Type]string{}, map[reflect.Type]bool{}
+	}
 	s.add(root, false, map[reflect.Type]bool{})
 	return s
 }
@@ -217,6 +234,14 @@ func (s *sites) add(t reflect.Type, many bool, open map[reflect.Type]bool) {
 	case reflect.Interface:
 		for _, in := range documentTypes {
 			s.count[in] = 2
+		}
+		if s.variants == nil || s.interfaces[t] {
+			return
+		}
+		s.interfaces[t] = true
+		for _, v := range variantsOf(t) {
+			s.variants[v.typ] = v.name
+			s.add(v.typ, true, open)
 		}
 	case reflect.Pointer, reflect.Slice, reflect.Map:
 		if s.count[t] == 2 {

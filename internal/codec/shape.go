@@ -13,6 +13,7 @@ import (
 // types, sorted, without Go's names for the types. CompareShapes reads it. Two types of equal shape can read each other's bytes. A struct type that occurs again is named by its number, so
 // that a type that contains itself has a shape too. A type that encodes itself is opaque: its shape is its name, or, if it
 // has MarshalMsg, its name and fields. The text does not depend on the Go version or the order of fields; it may be hashed.
+// The shape of an interface lists the types that are registered for it at the time of the call.
 func Shape(t reflect.Type) string {
 	if t == nil {
 		return "nil"
@@ -23,17 +24,17 @@ func Shape(t reflect.Type) string {
 		base = base.Elem()
 	}
 	if p := planOf(base); p.marshalMsg || p.unmarshalMsg {
-		s.keys = []string{"msg", "msgpack"}
+		s.keys, s.generated = []string{"msg", "msgpack"}, true
 		s.printf("msg(%s)", fullName(base))
 		if base.Kind() != reflect.Struct {
 			return s.String()
 		}
 		s.printf(" ")
-		s.seen[base] = 1
+		s.number(base)
 		s.fields(base)
 		return s.String()
 	}
-	s.keys = []string{"msgpack"}
+	s.keys, s.documentsOnly = []string{"msgpack"}, DocumentsOnly[base]
 	s.shape(t)
 	return s.String()
 }
@@ -82,6 +83,8 @@ func CompareShapes(old, new string) ([]Change, error) {
 type Change struct {
 	// Path is the field, with the names under which fields are stored and without the elements of slices and maps between
 	// them, as Decoder.Drop has it: `Players.Gold`. It is empty for the value itself.
+	// In a registered type it starts with the type's name, wherever the type occurs:
+	// `(fireball).Damage`, or `(fireball)` for the type as a whole.
 	Path string
 	What What
 	// From and To are the shapes of the field before and after; empty where there is none.
@@ -114,6 +117,28 @@ type shaper struct {
 	seen map[reflect.Type]int // numbers of the structs met so far
 	open []reflect.Type       // named types, other than structs, that contain the current type
 	keys []string             // keys of struct tags
+
+	numbered      int  // how many structs and interfaces have a number
+	generated     bool // the root type has MarshalMsg, which has its own rules for keys and interfaces
+	documentsOnly bool // see DocumentsOnly
+}
+
+// number gives t the next number.
+func (s *shaper) number(t reflect.Type) {
+	s.numbered++
+	s.seen[t] = s.numbered
+}
+
+// fieldName writes what precedes the shape of field number i.
+func (s *shaper) fieldName(i int, name, alias string) {
+	if i > 0 {
+		s.printf(" ")
+	}
+	s.printf("%s", name)
+	if alias != "" {
+		s.printf("|%s", alias)
+	}
+	s.printf(":")
 }
 
 func (s *shaper) printf(format string, args ...any) { fmt.Fprintf(s, format, args...) }
@@ -121,6 +146,10 @@ func (s *shaper) printf(format string, args ...any) { fmt.Fprintf(s, format, arg
 func (s *shaper) shape(t reflect.Type) {
 	if t == timeType {
 		s.printf("time")
+		return
+	}
+	if isInterface(t) && !s.generated && !s.documentsOnly {
+		s.iface(t)
 		return
 	}
 	if m, _ := encodedBy(t); m != byShape {
@@ -137,7 +166,7 @@ func (s *shaper) shape(t reflect.Type) {
 			s.printf("#%d", n)
 			return
 		}
-		s.seen[t] = len(s.seen) + 1
+		s.number(t)
 	case t.Name() != "": // may contain itself without a struct: type tree []tree
 		if i := slices.Index(s.open, t); i >= 0 {
 			s.printf("^%d", len(s.open)-i)
@@ -176,7 +205,13 @@ func (s *shaper) shape(t reflect.Type) {
 		s.shape(t.Elem())
 	case reflect.Map:
 		s.printf("map[")
-		s.shape(t.Key())
+		if k := keyPlanOf(t.Key()); k != nil && !s.generated {
+			s.printf("key(")
+			s.keyShape(k)
+			s.printf(")")
+		} else {
+			s.shape(t.Key())
+		}
 		s.printf("]")
 		s.shape(t.Elem())
 	case reflect.Struct:
@@ -196,14 +231,7 @@ func (s *shaper) fields(t reflect.Type) {
 	}
 	s.printf("%s", open)
 	for i, f := range l.fields {
-		if i > 0 {
-			s.printf(" ")
-		}
-		s.printf("%s", f.name)
-		if f.alias() != "" {
-			s.printf("|%s", f.alias())
-		}
-		s.printf(":")
+		s.fieldName(i, f.name, f.alias())
 		s.shape(f.typ)
 	}
 	s.printf("%s", end)
@@ -218,9 +246,10 @@ func fullName(t reflect.Type) string {
 
 // A comparison compares the shape of old values with that of their new type.
 type comparison struct {
-	list  []Change
-	open  [][2]*shape // structs that contain the current ones
-	steps int         // of work that are left, because one struct may be reached on very many ways
+	list       []Change
+	open       [][2]*shape // structs that contain the current ones
+	interfaces [][2]*shape // that have been compared
+	steps      int         // of work that are left, because one struct may be reached on very many ways
 }
 
 func (c *comparison) compare(a, b *shape, path string) {
@@ -231,6 +260,10 @@ func (c *comparison) compare(a, b *shape, path string) {
 	switch {
 	case b.kind == '*' && a.kind != '*':
 		c.compare(a, b.elem, path)
+	case a.isInterface() && b.isInterface() && (a.name == b.name || b.name == "any"):
+		c.variants(a, b)
+	case a.kind == 'k' && b.kind == 'k':
+		c.compare(a.elem, b.elem, path)
 	case b.kind == 'w' && b.name == "any":
 		if !a.isDocument(nil) {
 			retyped()
@@ -240,7 +273,7 @@ func (c *comparison) compare(a, b *shape, path string) {
 	case a.kind == 'm' && b.kind == 'm':
 		key := comparison{steps: c.steps}
 		key.compare(a.key, b.key, "")
-		if c.steps = key.steps; len(key.list) > 0 {
+		if c.steps = key.steps; slices.ContainsFunc(key.list, func(c Change) bool { return c.What != Added }) {
 			retyped()
 			return
 		}
@@ -249,14 +282,17 @@ func (c *comparison) compare(a, b *shape, path string) {
 		c.structs(a, b, path)
 	case a.kind == '(' && b.kind == '(':
 		c.tuples(a, b, path)
-	case a.kind == 'w' && b.kind == 'w' && widens(a, b), a.kind == 'o' && b.kind == 'o' && sameName(a.name, b.name), a.kind == '^' && b.kind == '^' && a.len == b.len:
+	case a.kind == 'w' && b.kind == 'w' && widens(a, b), a.kind == b.kind && strings.IndexByte("otb", a.kind) >= 0 && sameName(a.name, b.name), a.kind == '^' && b.kind == '^' && a.len == b.len:
 	default:
 		retyped()
 	}
 }
 
 func (c *comparison) report(path string, what What, from, to string) {
-	c.list = append(c.list, Change{path, what, from, to})
+	// Two interfaces that can hold the same registered type find the same changes in it.
+	if change := (Change{path, what, from, to}); !strings.HasPrefix(path, "(") || !slices.Contains(c.list, change) {
+		c.list = append(c.list, change)
+	}
 }
 
 func (c *comparison) structs(a, b *shape, path string) {
@@ -350,6 +386,8 @@ func sameName(a, b string) bool {
 type shape struct {
 	// kind is 'w' for a word as int64, '*' for a pointer, '[' for a slice, ']' for an array, 'm' for a map, '{' for a struct,
 	// '(' for one that is stored as an array, 'o' for a type that encodes itself, '^' for a type that contains this place.
+	// 'k' is a map key that is stored as a string, in which 't' and 'b' are types with MarshalText and
+	// MarshalBinary. Interfaces are the words any and oneof.
 	kind   byte
 	text   string
 	name   string // of a word, or of a type that encodes itself
@@ -357,6 +395,8 @@ type shape struct {
 	key    *shape
 	elem   *shape
 	fields []shapeField
+
+	variants []shapeField // the registered types of an interface
 }
 
 type shapeField struct {
@@ -383,6 +423,8 @@ func (s *shape) isDocument(open []*shape) bool {
 	switch s.kind {
 	case 'o':
 		return false
+	case 'w':
+		return s.name != "oneof"
 	case 'm':
 		if s.key.name != "string" && (numbers[s.key.name].class == 0 || numbers[s.key.name].class == 'f' || s.key.name == "uint64") {
 			return false
@@ -453,6 +495,19 @@ func (p *shapeParser) shape() (s *shape, err error) {
 		s.kind, err = '{', p.fields(s, '}')
 	case p.take("("):
 		s.kind, err = '(', p.fields(s, ')')
+	case p.take("any{"), p.take("oneof{"):
+		s.kind, s.name = 'w', p.text[start:p.i-1]
+		err = p.variants(s)
+	case p.take("key("):
+		s.kind = 'k'
+		if s.elem, err = p.shape(); err == nil && !p.take(")") {
+			err = errors.New("no )")
+		}
+	case p.take("text("), p.take("binary("):
+		if s, err = p.opaque(s, start); err == nil && s.kind == 'o' {
+			s.kind = p.text[start]
+		}
+		return s, err
 	case p.take("msg("), p.take("opaque("), p.take("interface("):
 		return p.opaque(s, start)
 	default:

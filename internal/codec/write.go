@@ -78,6 +78,8 @@ func (w *writer) write(b []byte, p *plan, x slot) []byte {
 		return w.mapping(b, p, x)
 	case opAny:
 		return w.any(b, *at[any](x))
+	case opInterface:
+		return w.iface(b, p.value(x).Interface())
 	case opPointer:
 		v := p.value(x)
 		if v.IsNil() {
@@ -95,7 +97,7 @@ func (w *writer) under(format string, args ...any) { w.path = fmt.Sprintf(format
 func (w *writer) enter() bool {
 	w.depth++
 	if w.depth > maxDepth && w.err == nil {
-		w.err = fmt.Errorf("nested deeper than %d", maxDepth)
+		w.err = errTooDeep
 	}
 	return w.err == nil
 }
@@ -104,7 +106,7 @@ func (w *writer) enter() bool {
 func (w *writer) hop() bool {
 	w.hops++
 	if w.hops > 16*maxDepth && w.err == nil {
-		w.err = errors.New("a pointer leads to itself")
+		w.err = errors.New("a pointer leads to itself: " + flatten)
 	}
 	return w.err == nil
 }
@@ -133,10 +135,13 @@ func (w *writer) any(b []byte, v any) []byte {
 	case string:
 		return appendText(b, v)
 	}
+	if name, ok := nameInAny(reflect.TypeOf(v)); ok {
+		return w.variant(b, name, v)
+	}
 	p := planOf(reflect.TypeOf(v))
 	if p.op == opLibrary || p.op >= opPointer && !(p.op == opSlice && p.elem.op == opAny) {
 		if problems := problemsInAny(p.typ); len(problems) > 0 && w.err == nil {
-			w.err = fmt.Errorf("an any holds a %v, of which not all would come back: %s", p.typ, problems[0])
+			w.err = fmt.Errorf("an any holds a %v, which cannot be stored: %s", p.typ, problems[0])
 		}
 	}
 	if w.hop() {
@@ -226,6 +231,9 @@ func (p *plan) isEmpty(x slot) bool {
 		return false
 	}
 	v := p.value(x)
+	if p.op == opInterface {
+		return v.IsNil()
+	}
 	for v.Kind() == reflect.Interface {
 		if v.IsNil() {
 			return true
@@ -278,9 +286,16 @@ func (w *writer) mapping(b []byte, p *plan, x slot) []byte {
 		pair.key.SetIterKey(&pair.iter)
 		pair.elem.SetIterValue(&pair.iter)
 		e := mapEntry{from: len(b)}
-		b = w.write(b, p.key, pair.keyAt)
+		var text int
+		if p.textKey == nil {
+			b = w.write(b, p.key, pair.keyAt)
+		} else if b, text = w.textKey(b, p.textKey, pair); w.err != nil {
+			break
+		}
 		e.text, e.value = e.from, len(b)
 		switch {
+		case p.textKey != nil:
+			e.text = e.value - text
 		case p.key.op == opText:
 			e.text = e.value - pair.key.Len()
 		case p.key.op == opLibrary:
@@ -294,7 +309,11 @@ func (w *writer) mapping(b []byte, p *plan, x slot) []byte {
 			w.odd = true
 		}
 		if b = w.write(b, p.elem, pair.elemAt); w.err != nil {
-			w.under("[%s]", brief(normal(pair.key.Interface())))
+			if p.textKey != nil {
+				w.under("[%v]", pair.key)
+			} else {
+				w.under("[%s]", brief(normal(pair.key.Interface())))
+			}
 			break
 		}
 		e.to = len(b)
@@ -330,7 +349,7 @@ func (w *writer) sort(b []byte, start int, entries []mapEntry) []byte {
 	}
 	for i := 1; w.odd && i < len(entries); i++ {
 		if order(entries[i-1], entries[i]) == 0 {
-			w.err = errors.New("two keys of a map have the same encoding")
+			w.err = errors.New("two keys of a map have the same encoding: " + useDocumentKeys)
 		}
 	}
 	return b
@@ -348,6 +367,10 @@ type mapPair struct {
 	key, elem     reflect.Value
 	keyAt, elemAt slot
 	iter          reflect.MapIter
+
+	// For keys that are converted to strings.
+	spare reflect.Value // a second key
+	text  []byte
 }
 
 // pair returns a pair for the map type of p, both zero. Call release after the last use.
@@ -356,7 +379,11 @@ func (p *plan) pair() *mapPair {
 		return m
 	}
 	key, elem := reflect.New(p.typ.Key()), reflect.New(p.typ.Elem())
-	return &mapPair{key: key.Elem(), elem: elem.Elem(), keyAt: target(key), elemAt: target(elem)}
+	m := &mapPair{key: key.Elem(), elem: elem.Elem(), keyAt: target(key), elemAt: target(elem)}
+	if p.textKey != nil {
+		m.spare = reflect.New(p.typ.Key()).Elem()
+	}
+	return m
 }
 
 func (m *mapPair) release(p *plan) {

@@ -69,6 +69,9 @@ func fieldName(event, path string) string {
 
 // renamedField returns the name of the one new field that may be gone under another name.
 func renamedField(gone codec.Change, changes []codec.Change) (name string) {
+	if _, isType := codec.VariantOfPath(gone.Path); isType {
+		return ""
+	}
 	parent := func(path string) string { return path[:strings.LastIndexByte(path, '.')+1] }
 	for _, c := range changes {
 		if gone.What != codec.Gone || c.What != codec.Added || c.To != gone.From || parent(c.Path) != parent(gone.Path) {
@@ -92,7 +95,11 @@ func (f *LostField) Problem() string {
 	if at == "" {
 		at = "the value itself"
 	}
+	name, isType := codec.VariantOfPath(f.Path)
 	switch {
+	case f.What == codec.Gone && isType && !f.older:
+		return fmt.Sprintf("%s: the database may hold values of type %q, %s; list a migration if the type was replaced, or list %q in Kind.Without "+
+			"to load such values as nil (in an any, as maps)", what, name, whyUnregistered(name), f)
 	case f.What == codec.Retyped:
 		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: list a migration, or give the new field another name and list %q in Kind.Without if the old one may be lost", what, at, f.From, f.To, f)
 	case f.older:
@@ -101,6 +108,19 @@ func (f *LostField) Problem() string {
 		return fmt.Sprintf("%s: the database has %s (%s), and the program has not: if it is called %s now, tag that field `msgpack:\"%s,alias:%s\"` or list a migration; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
 	}
 	return fmt.Sprintf("%s: the database has %s (%s), and the program has not: list a migration, or list %q in Kind.Without if it may be lost", what, at, f.From, f)
+}
+
+// whyUnregistered says why the type that was stored under name can no longer be loaded, and how to
+// change that.
+func whyUnregistered(name string) string {
+	t := codec.TypeOfName(name)
+	if t == nil {
+		return "which is not registered: call savepoint.RegisterType for it before Register"
+	}
+	if problems := codec.Problems(t); len(problems) > 0 {
+		return fmt.Sprintf("and %v can no longer be stored (%s)", t, problems[0])
+	}
+	return fmt.Sprintf("and %v no longer implements the interface that held them: add the missing methods", t)
 }
 
 // AcceptVariable is the environment variable for Options.AcceptLostFields. Open reads it

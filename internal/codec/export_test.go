@@ -1,0 +1,23 @@
+package codec
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// UseTypes replaces the registry with the types of the prototypes until the test ends.
+func UseTypes(t testing.TB, prototypes map[string]any) {
+	old := registry.Swap(nil)
+	t.Cleanup(func() { registry.Store(old) })
+	for name, prototype := range prototypes {
+		require.NoError(t, RegisterType(name, reflect.TypeOf(prototype)))
+	}
+}
+
+// Sealed is a type that is stored by an adapter.
+type Sealed = sealed
+
+// NewSealed returns a Sealed that holds text.
+func NewSealed(text string) *Sealed { return &sealed{text: text} }
