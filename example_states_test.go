@@ -76,7 +76,6 @@ type Lobby struct {
 	Name    string
 	members []string
 	Waiting chan string
-	Tables  map[[2]int]string
 	Joined  func(string)
 	Err     error
 }
@@ -94,11 +93,9 @@ func Example_typesThatAreRefused() {
 		}
 	}
 	// Output:
-	// state Lobby.Err is an error, of which only the text would come back
-	// state Lobby.Joined is a func, which cannot be encoded
-	// state Lobby.Tables is a map whose keys, of type [2]int, have no document; use strings or integers
-	// state Lobby.Waiting is a chan, which cannot be encoded
-	// state Lobby.members is not exported and would not be stored; export it, or tag it `msgpack:"-"` if it may be lost
+	// state Lobby.Err (error): an error cannot be stored unless its concrete type is registered; store its message in a string, or call savepoint.RegisterType for your error types before Register
+	// state Lobby.Waiting (chan string), Lobby.Joined (func(string)): channels and functions cannot be stored; hold them outside the state, for example in a map by machine ID, or tag the field `msgpack:"-"`, which clears it after every event, or store the state with package github.com/liap-tui/savepoint/keep, which skips them
+	// state Lobby.members: unexported fields are not stored; store the state with package github.com/liap-tui/savepoint/keep, which stores them, or export the field with the tag `json:"-"` so that JSON sent to clients does not reveal it, or, if it is only a cache, tag the field `msgpack:"-"`, which clears it after every event
 }
 
 // Rummy has fields of which not every value comes back as it was.
@@ -177,7 +174,7 @@ func Example_memoryThatIsShared() {
 	fmt.Println(err)
 	// Output:
 	// [7H 8H JS] [9H TH]
-	// savepoint: append to game "w-1": bad event: Apply leaves a state that cannot be stored as it is: Current is the same pointer as Players[1]
+	// savepoint: append to game "w-1": bad event: Apply leaves a state that cannot be stored as it is: Current is the same pointer as Players[1]: store an index or an ID in one of the two places, or store the state with package github.com/liap-tui/savepoint/keep, which preserves shared pointers and cycles
 }
 
 // Bid is an event whose rules would be off.

@@ -105,6 +105,7 @@ var rules = []rule{
 var testRules = []rule{
 	{"*.go", rootTestsMay},
 	{"tests", list(rootTestsMay, bbolt, root+"/analysis", root+"/cli", root+"/inspect")},
+	{"tests/registered", []string{root, root + "/cli", root + "/document", root + "/internal/codec"}},
 	{"api", []string{root, root + "/*"}},
 	{"examples/*", []string{root + "/savepointtest", root + "/document"}},
 	{"admin", []string{root + "/engine/memory"}},

@@ -183,7 +183,7 @@ func TestRegister_BadKinds(t *testing.T) {
 		"library's name":  {func(k *savepoint.Kind[table]) { k.Events["_saved"] = clapped{} }, []string{`"_saved"`}},
 		"empty name":      {func(k *savepoint.Kind[table]) { k.Events[""] = clapped{} }, []string{`event name ""`, "empty"}},
 		"nil prototype":   {func(k *savepoint.Kind[table]) { k.Events["none"] = nil }, []string{`"none"`, "no prototype"}},
-		"dropped field":   {func(k *savepoint.Kind[table]) { k.Events["secret"] = secretMove{} }, []string{`"secret"`, "secretMove.secret", "not exported", "export it"}},
+		"dropped field":   {func(k *savepoint.Kind[table]) { k.Events["secret"] = secretMove{} }, []string{`"secret"`, "secretMove.secret", "unexported", "export the field"}},
 		"channel":         {func(k *savepoint.Kind[table]) { k.Events["piped"] = piped{} }, []string{`"piped"`, "piped.C", "chan"}},
 		"two names":       {func(k *savepoint.Kind[table]) { k.Events["walked"] = moved{} }, []string{"savepoint_test.moved", `"moved"`, `"walked"`}},
 		"bad strategy":    {func(k *savepoint.Kind[table]) { k.Strategy = 99 }, []string{"trategy", "99"}},
@@ -210,7 +210,7 @@ func TestRegister_BadKinds(t *testing.T) {
 		_, err := savepoint.Register(db, savepoint.Kind[secretive]{Name: "refused"})
 		var ke *savepoint.KindError
 		require.ErrorAs(t, err, &ke)
-		says(t, err, nil, "secretive.hand", "not exported")
+		says(t, err, nil, "secretive.hand", "unexported")
 		_, err = savepoint.Register(db, savepoint.Kind[struct{ F func() }]{Name: "refused"})
 		says(t, err, nil, "F", "func")
 	})

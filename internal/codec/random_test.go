@@ -223,7 +223,7 @@ func (r *random) effect(depth int) effect {
 	if r.wild && r.one(10) {
 		return unknown{}
 	}
-	v := reflect.New(reflect.TypeOf([]effect{burn{}, &combo{}, stun(0), chain{}}[r.IntN(4)])).Elem()
+	v := reflect.New(reflect.TypeOf([]effect{burn{}, &combo{}, stun(0), series{}}[r.IntN(4)])).Elem()
 	r.fill(v, depth-1)
 	return v.Interface().(effect)
 }

@@ -237,18 +237,18 @@ func TestSettle_NamesBothPaths(t *testing.T) {
 	list[0] = list
 	notes["all"] = []any{map[string]any{"again": notes}}
 	for want, g := range map[string]game{
-		"Players[1].Partner is the same pointer as Players[0]":                          {Players: []*player{a, {Partner: a}}},
-		`ByName["b"] is the same pointer as Players[1]`:                                 {Players: []*player{a, b}, ByName: map[string]*player{"b": b}},
-		"Row points into Rows":                                                          {Rows: rows, Row: &rows[1]},
-		"Score points into Rows":                                                        {Rows: rows, Score: &rows[0].Name},
-		"Score points into Row":                                                         {Row: a, Score: &a.Name},
-		"Marks is the same map as Players[0].Marks":                                     {Players: []*player{{Marks: marks}}, Marks: marks},
-		"Row.Partner is the same pointer as Row":                                        {Row: ring},
-		`Notes["all"][0]["again"] is the same map as Notes`:                             {Notes: notes},
-		"is nested deeper than 64, or contains itself":                                  {Extra: list},
-		"Extra holds a chan int, of which not all would come back":                      {Extra: make(chan int)},
-		`Notes["err"] holds a *errors.errorString, of which not all would come back: `:  {Notes: map[string]any{"err": errSpilled}},
-		"Extra[1][7] holds a func(), of which not all would come back: (value) is a fu": {Extra: []any{1, map[int64]any{7: func() {}}}},
+		"Players[1].Partner is the same pointer as Players[0]":                 {Players: []*player{a, {Partner: a}}},
+		`ByName["b"] is the same pointer as Players[1]`:                        {Players: []*player{a, b}, ByName: map[string]*player{"b": b}},
+		"Row points into Rows":                                                 {Rows: rows, Row: &rows[1]},
+		"Score points into Rows":                                               {Rows: rows, Score: &rows[0].Name},
+		"Score points into Row":                                                {Row: a, Score: &a.Name},
+		"Marks is the same map as Players[0].Marks":                            {Players: []*player{{Marks: marks}}, Marks: marks},
+		"Row.Partner is the same pointer as Row":                               {Row: ring},
+		`Notes["all"][0]["again"] is the same map as Notes`:                    {Notes: notes},
+		"is nested deeper than 64, or contains itself":                         {Extra: list},
+		"Extra holds a chan int, which cannot be stored":                       {Extra: make(chan int)},
+		`Notes["err"] holds a *errors.errorString, which cannot be stored: `:   {Notes: map[string]any{"err": errSpilled}},
+		"Extra[1][7] holds a func(), which cannot be stored: (value) (func())": {Extra: []any{1, map[int64]any{7: func() {}}}},
 	} {
 		err := codec.SettlerOf(reflect.TypeFor[game]()).Settle(&g)
 		require.ErrorContains(t, err, want)

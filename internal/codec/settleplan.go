@@ -11,11 +11,11 @@ type settlePlan struct {
 	typ       reflect.Type
 	toNil     bool         // a pointer to nil comes back as nil
 	track     bool         // other values may lead to the memory that the pointer, slice or map leads to
+	checkKeys bool         // of a map: not every key can be stored
 	size      uintptr      // of what a pointer leads to, or of an element
 	elem      *settlePlan  // of a pointer, slice, array or map; nil if nothing in it can go wrong
 	parts     []settlePart // the fields of a struct that can go wrong
 	below     int          // the number of maps and arrays inside one another in what is left out
-	checkKeys bool         // of a map: not every key can be stored
 	pairs     *plan        // of a map: it has memory for a key and a value
 }
 

@@ -290,9 +290,10 @@ func (c *comparison) compare(a, b *shape, path string) {
 
 func (c *comparison) report(path string, what What, from, to string) {
 	// Two interfaces that can hold the same registered type find the same changes in it.
-	if change := (Change{path, what, from, to}); !strings.HasPrefix(path, "(") || !slices.Contains(c.list, change) {
-		c.list = append(c.list, change)
+	if strings.HasPrefix(path, "(") && slices.ContainsFunc(c.list, func(old Change) bool { return old.Path == path && old.What == what }) {
+		return
 	}
+	c.list = append(c.list, Change{path, what, from, to})
 }
 
 func (c *comparison) structs(a, b *shape, path string) {

@@ -25,7 +25,7 @@ type (
 		Extra any
 	}
 	stun    int8
-	chain   []effect
+	series  []effect
 	hexed   struct{ secret int }
 	unknown struct{}
 
@@ -41,23 +41,23 @@ type (
 func (burn) effect()    {}
 func (*combo) effect()  {}
 func (stun) effect()    {}
-func (chain) effect()   {}
+func (series) effect()  {}
 func (hexed) effect()   {}
 func (unknown) effect() {}
 
-var effects = map[string]any{"burn": burn{}, "combo": &combo{}, "stun": stun(0), "chain": chain{}, "sealed": &codec.Sealed{}}
+var effects = map[string]any{"burn": burn{}, "combo": &combo{}, "stun": stun(0), "chain": series{}, "sealed": &codec.Sealed{}}
 
 func tagged(name string, value any) map[string]any {
 	return map[string]any{"$type": name, "$value": value}
 }
 
 func newSpellbook() *spellbook {
-	var none effect = chain(nil)
+	var none effect = series(nil)
 	return &spellbook{
 		Hand:  []effect{burn{Damage: 3}, nil, (*combo)(nil), &combo{Parts: []effect{stun(1)}, Extra: stun(2)}},
 		Last:  stun(0),
 		Ptr:   &none,
-		Any:   []any{codec.NewSealed("s"), map[int64]any{1: chain{stun(3)}}},
+		Any:   []any{codec.NewSealed("s"), map[int64]any{1: series{stun(3)}}},
 		Notes: map[string]any{"$type": "stun", "$value": stun(4)},
 	}
 }
@@ -179,7 +179,7 @@ func TestVariants_Decode(t *testing.T) {
 	lost := map[string]any{"Last": tagged("chain", []any{old}), "Any": []any{old}}
 	assert.ErrorContains(t, decode(lost, &v), "Any.(burn).Heat: stored, but")
 	require.NoError(t, decode(lost, &v, "(burn).Heat"))
-	assert.Equal(t, spellbook{Last: chain{burn{Damage: 1}}, Any: []any{burn{Damage: 1}}}, v)
+	assert.Equal(t, spellbook{Last: series{burn{Damage: 1}}, Any: []any{burn{Damage: 1}}}, v)
 
 	assert.ErrorContains(t, decode(map[string]any{"Last": 3}, &v), `keys "$type" and "$value"`)
 	assert.ErrorContains(t, decode(map[string]any{"Last": codec.NewSealed("s")}, &v), "does not implement")
@@ -224,11 +224,11 @@ func TestVariants_Shapes(t *testing.T) {
 		"a type with MarshalMsg keeps the shape that earlier releases stored")
 	assert.NoError(t, codec.SettlerOf(reflect.TypeFor[generatedHolder]()).Check(&generatedHolder{E: unknown{}}))
 
-	few := with(map[string]any{"stun": stun(0), `é "}`: chain{}})
+	few := with(map[string]any{"stun": stun(0), `é "}`: series{}})
 	assert.Equal(t, `{E:oneof{"stun":int8 "\u00e9 \"}":[]#2}}`, shapeFor[struct{ E effect }]())
 	assert.Equal(t, []string{`gone (é "})`}, changesOf(t, few, all))
 
-	changed := with(map[string]any{"burn": burnWithoutMarks{}, "combo": &combo{}, "chain": chain{}, "sealed": &codec.Sealed{}})
+	changed := with(map[string]any{"burn": burnWithoutMarks{}, "combo": &combo{}, "chain": series{}, "sealed": &codec.Sealed{}})
 	assert.ElementsMatch(t, []string{"retyped (burn).Damage", "gone (burn).Marks", "gone (stun)"}, changesOf(t, all, changed))
 
 	assert.Empty(t, changesOf(t, "any", `any{"a":int8}`))
