@@ -254,6 +254,7 @@ func TestConflictMerge(t *testing.T) {
 		"different fields": {map[Square]Piece{a: Pawn{Steps: 1}}, map[Square]Piece{a: Pawn{Kills: 1}}, map[Square]Piece{a: Pawn{1, 1}}},
 		"different types":  {map[Square]Piece{a: Rook{}}, map[Square]Piece{a: Pawn{Kills: 1}}, nil},
 		"same new type":    {map[Square]Piece{a: Rook{Steps: 1}}, map[Square]Piece{a: Rook{Kills: 1}}, nil},
+		"their new type":   {map[Square]Piece{a: Pawn{Kills: 1}}, map[Square]Piece{a: Rook{}}, nil},
 	} {
 		within(t, savepoint.Memory, boardKind(), func(s *savepoint.Store[Board]) {
 			base, err := s.Save(t.Context(), "g", Board{Pieces: map[Square]Piece{a: Pawn{}}})
