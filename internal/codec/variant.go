@@ -53,7 +53,8 @@ func checkVariant(t reflect.Type) error {
 }
 
 // iface appends the value of an interface with methods.
-func (w *writer) iface(b []byte, v any) []byte {
+func (w *writer) iface(b []byte, p *plan, x slot) []byte {
+	v := p.value(x).Interface()
 	if v == nil {
 		return append(b, 0xc0)
 	}

@@ -79,7 +79,7 @@ func (w *writer) write(b []byte, p *plan, x slot) []byte {
 	case opAny:
 		return w.any(b, *at[any](x))
 	case opInterface:
-		return w.iface(b, p.value(x).Interface())
+		return w.iface(b, p, x)
 	case opPointer:
 		v := p.value(x)
 		if v.IsNil() {
