@@ -126,6 +126,7 @@ var testRules = []rule{
 	{"internal/compat", []string{root + "/backup", bbolt}},
 	{"internal/contract", []string{root + "/engine/*"}},
 	{"internal/kindnote", []string{root + "/engine/memory"}},
+	{"internal/readable", []string{root + "/internal/readable/testdata/*"}},
 	{"internal/machinelog", []string{root + "/engine/memory"}},
 	{"*", nil},
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/readable/testdata/decimal"
 )
 
 func unhex(s string) []byte {
@@ -86,6 +87,12 @@ func FuzzText(f *testing.F) {
 			assert.LessOrEqual(t, len(s), 4*len(b)+maxZeros+10)
 		}
 	})
+}
+
+func TestText_WrappedDecimal(t *testing.T) {
+	type money struct{ decimal.Decimal }
+	assert.Equal(t, "100", ofType(money{}, unhex("00000002")))
+	assert.IsType(t, []byte{}, ofType(money{}, unhex("00100000")), "a huge exponent must not reach String")
 }
 
 type card struct{ rank, suit byte }
