@@ -16,6 +16,8 @@ type Outline struct {
 	tuple   []*Outline          // of a struct that is stored as an array
 	elem    *Outline            // of a slice, array or map
 	dynamic bool                // an interface: the document may name a registered type
+
+	variants map[string]*Outline // the registered types that the shape of an interface lists
 }
 
 // A Leaf describes a type whose values may be stored as byte strings.
@@ -61,6 +63,13 @@ func (seen shapeOutliner) of(s *shape, outer, inner []*Outline) *Outline {
 	case 'o':
 		o.leaf = &Leaf{Name: s.name}
 	case 'w':
+		if len(s.variants) > 0 {
+			seen[s], o.dynamic, o.variants = o, true, map[string]*Outline{}
+			for _, v := range s.variants {
+				o.variants[v.name] = seen.of(v.shape, nil, nil)
+			}
+			return o
+		}
 		if s.name != "bytes" {
 			return nil
 		}
@@ -198,6 +207,8 @@ func (o *Outline) child(key string, typeName any) *Outline {
 		return o.fields[key]
 	case !o.dynamic:
 		return o.elem
+	case named && key == ValueKey && o.variants != nil:
+		return o.variants[name]
 	case named && key == ValueKey:
 		if t := TypeOfName(name); t != nil {
 			return OutlineOfType(t)

@@ -217,6 +217,41 @@ func TestText_Paths(t *testing.T) {
 	assert.Equal(t, want, untyped)
 }
 
+type action interface{ act() }
+
+type combo struct {
+	Card card
+	Then action
+}
+
+func (combo) act() {}
+
+func TestText_InterfacesAndKeys(t *testing.T) {
+	type object = map[string]any
+	require.NoError(t, codec.RegisterType("combo", reflect.TypeFor[combo]()))
+	c := card{'7', 'H'}
+	v := struct {
+		Next  action
+		Extra any
+		Seen  map[netip.Addr]card
+	}{combo{c, combo{c, nil}}, []any{combo{c, nil}}, map[netip.Addr]card{netip.MustParseAddr("::1"): c}}
+	last := object{"$type": "combo", "$value": object{"Card": "7H", "Then": nil}}
+	want := object{
+		"Next":  object{"$type": "combo", "$value": object{"Card": "7H", "Then": last}},
+		"Extra": []any{last},
+		"Seen":  object{"::1": "7H"},
+	}
+	typed, untyped := both(t, v)
+	assert.Equal(t, want, typed)
+	assert.Equal(t, want, untyped)
+
+	b, err := codec.Marshal(v.Next)
+	require.NoError(t, err)
+	ordered, err := codec.Ordered(b)
+	require.NoError(t, err)
+	assert.NotContains(t, fmt.Sprint(ofType(v.Next, ordered)), fmt.Sprint([]byte("7H")), "in the inspector's form")
+}
+
 func TestDiff(t *testing.T) {
 	document := func(d dice, c card) Document {
 		v := map[string][]struct {
