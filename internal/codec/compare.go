@@ -34,6 +34,14 @@ func FirstDifference(a, b reflect.Value) (path string, differs bool) {
 	return joinReversed(c.path), true
 }
 
+// SameValues reports whether two decoded values are equal by the rules of FirstDifference.
+func SameValues(a, b any) bool {
+	x, y := reflect.ValueOf(a), reflect.ValueOf(b)
+	_, lost := FirstDifference(x, y)
+	_, gained := FirstDifference(y, x)
+	return !lost && !gained
+}
+
 // maxPathSteps limits the length of a reported path, which a linked list could make very long.
 const maxPathSteps = 32
 
@@ -62,6 +70,8 @@ func accessible(v reflect.Value) reflect.Value {
 
 // A comparer holds the state of one comparison.
 type comparer struct {
+	documents bool // in an any, numbers, strings, slices and maps may become their document types
+
 	path    []string              // of the difference, innermost step first
 	depth   int                   // references followed to reach the current values
 	outer   [shallowDepth]visited // the first of those references
@@ -124,7 +134,11 @@ func (c *comparer) sameStructure(r *compareRule, a, b reflect.Value) bool {
 			return a.IsNil() == b.IsNil() || !a.IsNil() && ruleOf(a.Elem().Type()).ignored
 		}
 		x, y := accessible(a).Elem(), accessible(b).Elem()
-		return x.Type() == y.Type() && c.same(ruleOf(x.Type()), accessible(x), accessible(y))
+		if x.Type() != y.Type() {
+			fault, _ := faultInAny(x.Type())
+			return c.documents && fault == Converted && Equal(x.Interface(), y.Interface())
+		}
+		return c.same(ruleOf(x.Type()), accessible(x), accessible(y))
 	}
 	return c.sameReferences(r, a, b)
 }

@@ -111,7 +111,9 @@ var derivedChessFields = map[string]bool{"Position.validMoves": true, "Move.numb
 // isTransient reports whether field f of struct t is not expected to survive encoding.
 func isTransient(t reflect.Type, f reflect.StructField) bool {
 	switch {
-	case f.Name == "_" || f.Tag.Get("msgpack") == "-" || strings.HasPrefix(f.Name, "XXX_"):
+	case f.Name == "_" || f.Tag.Get("msgpack") == "-" || f.Tag.Get("msg") == "-":
+		return true
+	case strings.HasPrefix(f.Name, "XXX_"):
 		return true
 	case f.IsExported():
 		return false
