@@ -51,7 +51,9 @@ func sumRecord(d *draft, env *record.Envelope) (err error) {
 		if enc, err = encodeProven(d.db, d.m, d, env); err != nil {
 			return err
 		}
-		d.state.setEncoded(len(d.made.records)+1, enc)
+		if k.undecodable(d.value()) == nil { // Otherwise a replay in memory could not start from it.
+			d.state.setEncoded(len(d.made.records)+1, enc)
+		}
 	}
 	if env.State, err = sumState(k, enc); err == nil {
 		d.h.State, d.h.StateSeq = env.State, seq

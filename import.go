@@ -215,7 +215,8 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 	d.draws = &draws{seed: r.Seed}
 	d.meta.draws = d.draws
 	d.draws.state.Store(drawsOpen)
-	err = d.apply(t, ev, env.Payload)
+	d.state.appended = !r.History
+	err = d.apply(t, ev, env.Payload, 0)
 	d.draws.state.Store(drawsEnded)
 	if err != nil {
 		return d.refusal(t.name, err, err)

@@ -52,6 +52,10 @@ type kindMutations struct {
 	epoch                                          atomic.Uint32 // live states of an earlier epoch are made again from the records
 	unsteady                                       atomic.Bool   // an Apply gave another state at a second run: replays prove nothing
 	order                                          atomic.Int32  // of what is encoded; see changed
+
+	unsteadyTypes atomic.Uint32 // how many event types are known to be nondeterministic
+	audit         kindAudit
+	resaves       resaves
 }
 
 // due reports whether a call is compared: one of the first, one of oneIn later ones, or each
@@ -154,17 +158,18 @@ const (
 	orderRandom
 )
 
-// changed reports whether two encoded states are not the same. A type with methods of its own for its encoding may write a map in any order. The states of such a kind
-// are not compared, which is found out at the first difference.
+// changed reports whether two encoded states differ. If not even the decoded values of a kind stay
+// the same when they are encoded again, its states are not compared. That is found out at the first
+// difference.
 func changed(k *kind, a, b []byte) bool {
 	o := &k.mutations.order
-	if sameEncoded(a, b) || o.Load() == orderRandom {
+	if k.sameStates(a, b) || o.Load() == orderRandom {
 		return false
 	}
 	for _, enc := range [][]byte{a, b} {
 		for n := 0; n < encodedAgain && o.Load() == orderUnknown; n++ {
 			st, err := k.decode(enc)
-			if err != nil || !sameEncoded(enc, encodeOrNil(k, st)) {
+			if err != nil || !k.sameStates(enc, encodeOrNil(k, st)) {
 				o.Store(orderRandom)
 				return false
 			}
@@ -381,7 +386,7 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 	if err != nil {
 		return nil
 	}
-	if sameEncoded(first, live) {
+	if m.kind.sameStates(first, live) {
 		return first
 	}
 	if unsteady(db, m.kind) { // a clock that counts seconds gives all replays of one second the same
@@ -389,11 +394,47 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 	}
 	for range confirmations {
 		again, err := replayAgain(m, d, next)
-		if err != nil || !sameEncoded(first, again) {
+		if err != nil {
+			return nil
+		}
+		if !m.kind.sameStates(first, again) {
+			findUnsteady(db, m, d, next)
 			return nil
 		}
 	}
 	return first
+}
+
+// findUnsteady looks for the event that makes the replays of a machine differ, by applying each
+// record twice to the same state. d and next are those of encodeProven.
+func findUnsteady(db *DB, m *machine, d *draft, next *record.Envelope) {
+	k := m.kind
+	var records [][]byte
+	for i := range m.encoded.tail.ends {
+		records = append(records, m.encoded.tail.record(i))
+	}
+	if d != nil {
+		records = append(records, d.made.records...)
+	}
+	if next != nil {
+		records = append(records, next.Append(nil))
+	}
+	state, seq := m.encoded.state, m.encoded.seq
+	for _, b := range records {
+		var after [2][]byte
+		var r replay
+		for i := range after {
+			r = replay{kind: k, id: m.id}
+			if r.begin(seq, state) != nil || r.applyTail(1, func(int) []byte { return b }) != nil {
+				return
+			}
+			after[i] = encodeOrNil(k, r.st)
+		}
+		if state, seq = after[0], seq+1; r.typ != nil && changed(k, after[0], after[1]) {
+			db.nondeterministic(k, &appliedEvent{typ: r.typ, id: m.id, seq: seq, after: after[0]}, after[1], nil)
+			return
+		}
+	}
 }
 
 func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
@@ -435,10 +476,10 @@ func changedField(k *kind, before, after []byte) string {
 //
 // Programs have an Apply that counts, logs or sends something besides. A replay repeats that, and so does a second run, where nobody may have seen one yet. To harm such a program least,
 //
-//  1. there are few second runs, none under SnapshotOnly, which has no replays, and none of an event that is refused;
+//  1. there are few second runs, none of an event that is refused, and under SnapshotOnly only of events that stay in memory, since no others are replayed;
 //  2. the caller waits for them: in a program with one goroutine no Apply runs beside another;
 //  3. after secondRunWait it waits no longer, and there are no more second runs of that type: one that blocks keeps a copy, and no lock;
-//  4. whatever comes of it, the event is stored as the first run left it.
+//  4. whatever comes of it, the event is stored as the first run left it; see storeOutcome.
 //
 // To compare only the replays that happen anyway would need none of this. But the first one may come weeks later, with games that are wrong by then. Those are compared too: by Verify,
 // and when a machine is loaded (see DB.diverged).
@@ -455,6 +496,8 @@ type repeats struct {
 	tried sampler                      // events for which a second run was prepared
 	made  atomic.Int32                 // runs
 	kept  atomic.Pointer[appliedEvent] // for the later run
+
+	unsteady atomic.Bool // Apply is known not to be deterministic
 }
 
 // end ends the second runs of the type.
@@ -476,7 +519,10 @@ type appliedEvent struct {
 // beforeSecondRun returns the encoded state before an event is applied, if there is to be a second run.
 func beforeSecondRun(d *draft, t *eventType) []byte {
 	k := d.m.kind
-	if t.again.made.Load() >= secondRuns || !k.strategy.keepsEvents() || len(d.m.encoded.state) > maxSecondRun || !t.again.tried.first(comparedFirst) {
+	if t.again.made.Load() >= secondRuns || !k.strategy.keepsEvents() && !d.state.unsaved || len(d.m.encoded.state) > maxSecondRun || !t.again.tried.first(comparedFirst) {
+		return nil
+	}
+	if !k.comesBack(d.value()) { // A second run would start from a different state.
 		return nil
 	}
 	return encodeOrNil(k, d.m.live)
@@ -529,8 +575,6 @@ func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
 	if fails == nil && (a.after == nil || !changed(k, a.after, again)) {
 		return true
 	}
-	a.typ.again.end()
-	k.mutations.unsteady.Store(true)
 	db.nondeterministic(k, a, again, fails)
 	return false
 }
@@ -547,6 +591,9 @@ func unsteady(db *DB, k *kind) bool {
 
 // nondeterministic notes an event whose Apply has led to the state again, or has failed, when it was called a second time.
 func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
+	if !k.markUnsteady(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
+		return
+	}
 	l, field := &db.metrics.mutations, ""
 	if fails == nil {
 		field = changedField(k, a.after, again)
@@ -556,10 +603,10 @@ func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails err
 	l.again.Kind, l.again.Event, l.again.Field = k.name, a.typ.name, field
 	l.mu.Unlock()
 	if fails != nil {
-		db.log.Error(fmt.Sprintf("Apply of %s/%s fails at a second run, as in each replay: it may depend only on the state, the event and its Meta", k.name, a.typ.name),
+		db.log.Error(fmt.Sprintf("Apply of %s/%s fails at a second run, so from now on the full state is stored with each such event: Apply may depend only on the state, the event and its Meta", k.name, a.typ.name),
 			"kind", k.name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}
-	db.log.Error(fmt.Sprintf("Apply of %s/%s gives another %s at a second run, and so does each replay, as after a restart: use Meta.Time and Meta.Rand in place of a clock and a random source, sort the keys of a map, or store the value in the event",
+	db.log.Error(fmt.Sprintf("Apply of %s/%s gives another %s at a second run, so from now on the full state is stored with each such event: use Meta.Time and Meta.Rand in place of a clock and a random source, sort the keys of a map, or store the value in the event",
 		k.name, a.typ.name, cmp.Or(field, "state")), "kind", k.name, "id", a.id, "record", a.seq)
 }

@@ -84,6 +84,9 @@ type redactor struct {
 	copied  *machinelog.Copy // all records of the log
 	changed int              // so many of them, from the first on, are stored again
 	replay  replay
+
+	outcomes outcomes
+	rerun    bool // a dropped snapshot was the outcome of a nondeterministic event
 }
 
 // run makes the change. It holds the machine's lock until the write is durable.
@@ -116,6 +119,9 @@ func (r *redactor) run(ctx context.Context) error {
 	if err == nil {
 		db.log.Info("records were redacted", "kind", k.name, "id", r.id, "records", r.seqs)
 	}
+	if err == nil && r.rerun {
+		db.log.Error("the redaction has removed the stored results of nondeterministic events, so the state may differ from what the players saw: check it, and Save the right one", "kind", k.name, "id", r.id)
+	}
 	return err
 }
 
@@ -133,8 +139,9 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 	h.Labels = nil // they may name what is redacted: if it has no others, List asks for them
 	h.Bytes = 0
 	r.replay.chainFrom(r.base.Seq, r.base.Digest)
+	r.outcomes.log = log
 	err = r.replay.run(ctx, log.in(r.copied), r.replay.upTo(stored.Seq), func(e *machinelog.Entry) error {
-		if err := r.next(e); err != nil {
+		if err := r.next(ctx, e); err != nil {
 			return fmt.Errorf("record %d: %w", e.Seq, err)
 		}
 		h.Bytes += uint64(len(e.Bytes))
@@ -169,6 +176,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 		switch {
 		case e.Seq >= first: // a damaged one too: most of its text is there
 			r.drop = append(r.drop, e.Seq)
+			r.rerun = r.rerun || e.Err == nil && isOutcome(e.Snapshot.Tags)
 		case e.Err == nil:
 			newest = e.Seq
 		}
@@ -195,7 +203,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 }
 
 // next changes a record if it is asked for, in the entry and in the copy, and applies it.
-func (r *redactor) next(ev *machinelog.Entry) error {
+func (r *redactor) next(ctx context.Context, ev *machinelog.Entry) error {
 	k, env := r.kind, *ev.Record
 	if env.Version != k.packed {
 		return fmt.Errorf("%w: version %s has written it, and Redact needs a log of version %s alone: Compact without an archive to remove the earlier records, or Purge the machine", ErrUnsupported, unpackVersion(env.Version), k.version)
@@ -206,11 +214,11 @@ func (r *redactor) next(ev *machinelog.Entry) error {
 			return err
 		}
 	}
+	if ev.Seq < r.seqs[0] {
+		return r.outcomes.apply(ctx, &r.replay, ev.Seq, &env)
+	}
 	if err := r.replay.apply(ev.Seq, &env); err != nil {
 		return err
-	}
-	if ev.Seq < r.seqs[0] {
-		return nil
 	}
 	value := k.value(r.replay.st)
 	if phase, err := k.phaseOf(value); err != nil || phase != env.To {

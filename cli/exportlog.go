@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
@@ -12,7 +13,8 @@ import (
 )
 
 // afterGapField is true on the lines that follow missing records, up to the snapshot from which the
-// state is known again. See carry.Record.AfterGap.
+// state is known again, and likewise on a nondeterministic event and its snapshot. See
+// carry.Record.AfterGap.
 const afterGapField = "after_gap"
 
 // logPrinter prints the records of one machine, each followed by its snapshot if an import needs it.
@@ -92,6 +94,9 @@ func (p *logPrinter) hold(r *savepoint.AnyRecord) error {
 	p.held, p.fields = *r, p.fields[:0]
 	if r.Seq == 1 {
 		p.fields = append(p.fields, p.first...)
+	}
+	if s := p.snapshotAt(r.Seq); s != nil && slices.Contains(s.Tags, record.TagNondeterministic) {
+		p.detached = p.detached || r.Name != record.Replaced // Import cannot compute this state either.
 	}
 	if p.detached && (r.Name != record.Replaced || begins) {
 		p.fields = append(p.fields, lineField{afterGapField, true})

@@ -191,10 +191,13 @@ func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 	k.Events["dice"] = dice{}
 	onEachKind(t, savepoint.Options{}, k, func(t *testing.T, s *savepoint.Store[table]) {
 		begin(t, s, "g", 2)
-		_, err := s.Append(t.Context(), "g", dice{})
+		rolled, err := s.Append(t.Context(), "g", dice{})
 		require.NoError(t, err)
 		_, err = s.Append(t.Context(), "g", moved{To: "scoring"})
 		require.NoError(t, err)
+		found, err := s.DeleteSnapshot(t.Context(), "g", rolled.Seq) // Earlier releases stored none.
+		require.NoError(t, err)
+		require.True(t, found)
 		for _, to := range []uint64{2, 5} {
 			rep, err := s.Compact(t.Context(), "g", savepoint.AtSeq(to))
 			require.ErrorContains(t, err, "nothing is removed")
@@ -261,6 +264,7 @@ func TestCompact_RefusesABaseThatLeadsElsewhere(t *testing.T) {
 	require.ErrorContains(t, err, "nothing is removed: a replay from record 3")
 	assert.Zero(t, rep.Records)
 	assert.Equal(t, 6, recordsOf(t, s, "g"))
+	assert.Zero(t, db.Stats().Nondeterminism, "the encoding is at fault, not Apply")
 }
 
 // addedTwice is added with an Apply that adds the number twice.

@@ -20,6 +20,7 @@ type Counts struct {
 	CacheMachines int   // Options.Cache.Machines
 	Unsure        error // why the store may belong to another process by now, because it does not respond; nil if that is not so
 
+	Losses  []string              // describe the values that do not come back as they were written
 	Reasons []report.HealthReason // of the program
 }
 
@@ -271,7 +272,10 @@ func (v *verdict) data() {
 		v.add(report.Degraded, "mutation", "%s has changed %s of a %s, which only events may change: append an event whose Apply makes the change", function, cmp.Or(m.Field, "the state"), m.Kind)
 	}
 	if d := v.now.Nondeterminism; d.Count > 0 {
-		v.add(report.Degraded, "nondeterminism", "Apply of %s/%s gives another %s when it is called again, and so does each replay: use Meta.Time and Meta.Rand, or store the value in the event", d.Kind, d.Event, cmp.Or(d.Field, "state"))
+		v.add(report.Degraded, "nondeterminism", "Apply of %s/%s gives another %s when it is called again, so the full state is stored with each such event: use Meta.Time and Meta.Rand, or store the value in the event", d.Kind, d.Event, cmp.Or(d.Field, "state"))
+	}
+	for _, loss := range v.now.Losses {
+		v.add(report.Degraded, "lossy", "%s", loss)
 	}
 	if n := len(v.now.Unregistered); n > 0 {
 		v.add(report.Degraded, "unregistered", "the database has machines of kinds that the program does not register: %q", v.now.Unregistered)

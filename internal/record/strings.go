@@ -72,9 +72,10 @@ const (
 
 // Metadata that the library and its command add to their own writes.
 const (
-	TagRollback       = "rollback" // of the snapshot before a rollback
-	BecauseRecoverAll = "recover all"
-	ActorAdmin        = "admin"
+	TagRollback         = "rollback"         // of the snapshot before a rollback
+	TagNondeterministic = "nondeterministic" // and reason, of a snapshot that no replay reproduces
+	BecauseRecoverAll   = "recover all"
+	ActorAdmin          = "admin"
 )
 
 // Causes of the records that migrations write, as formats for fmt.Sprintf. After a rollback with

@@ -62,9 +62,10 @@ var storedStrings = map[string]string{
 	"SourceMirror":   "mirror",
 	"SourceBackup":   "backup",
 
-	"TagRollback":       "rollback",
-	"BecauseRecoverAll": "recover all",
-	"ActorAdmin":        "admin",
+	"TagNondeterministic": "nondeterministic",
+	"TagRollback":         "rollback",
+	"BecauseRecoverAll":   "recover all",
+	"ActorAdmin":          "admin",
 
 	"CauseMigrated": "from version %s to %s",
 	"CauseRestored": ": restored from record ",

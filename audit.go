@@ -1,0 +1,351 @@
+package savepoint
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// Register can tell from a type whether its fields are stored, but not what its encoding methods do
+// or what an any holds. Writes therefore audit states and events of such types:
+//
+//  1. A state that cannot be decoded is rejected, on every write.
+//  2. A value that its own methods restore differently is reported, on every write.
+//  3. A value that loses its type inside an any is reported, in a sample of the writes.
+//
+// Other kinds have no auditors and pay nothing.
+
+// The sample of writes in which the contents of interfaces are audited.
+const (
+	auditedFirst = 256 // of Save, and of each event type
+	auditedLater = 64  // one in this many
+)
+
+// kindAudit holds the checks of one kind. It is set by Register.
+type kindAudit struct {
+	state  *codec.Auditor // nil if every state comes back intact
+	saves  sampler
+	events []eventAudit // by eventType.place
+}
+
+// eventAudit holds the checks of one event type.
+type eventAudit struct {
+	auditor *codec.Auditor      // nil if every event comes back intact
+	sharing *codec.SharingCheck // nil if no event can share a pointer
+	writes  sampler
+}
+
+// prepareAudit sets up the checks of a kind that is being registered, and returns a *KindError if
+// no machine of the kind could ever be created.
+func (db *DB) prepareAudit(k *kind) error {
+	a := &k.mutations.audit
+	a.state, a.events = codec.AuditorOf(k.state), make([]eventAudit, len(k.types))
+	for _, t := range k.types {
+		typ := t.typ
+		if typ.Kind() == reflect.Pointer {
+			typ = typ.Elem()
+		}
+		if !codec.KeepSettled[typ] {
+			a.events[t.place].auditor = codec.AuditorOf(typ)
+			a.events[t.place].sharing = codec.SharingCheckOf(typ)
+		}
+	}
+	if k.stateScope() == 0 {
+		return nil
+	}
+	var err error
+	db.callbacks.Run(func() (panicked error) { // The first write reports a New that panics.
+		defer guard("New", &panicked)
+		value := k.value(k.fresh())
+		k.initial(value)
+		err = db.auditState(k, "", value, k.stateScope())
+		return nil
+	})
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("new machines would start in a state that cannot be loaded: %w; Kind.New sets that state", err)
+	if !db.hasMachines(k) {
+		return &KindError{Kind: k.name, Problems: []string{err.Error()}}
+	}
+	db.log.Error("existing machines can be used, but "+err.Error(), "kind", k.name)
+	return nil
+}
+
+// hasMachines reports whether the database may contain machines of a kind.
+func (db *DB) hasMachines(k *kind) bool {
+	found := len(k.former) > 0
+	err := db.eng.Scan(db.background, k.keyOf(""), "", 1, func(string, engine.Head) error {
+		found = true
+		return nil
+	})
+	return found || err != nil
+}
+
+// selfCoded reports whether the encoding of a state can depend on methods of the application.
+func (k *kind) selfCoded() bool { return k.mutations.audit.state.Scope()&codec.Methods != 0 }
+
+// stateScope returns what an audit can find in a state. A Doc is meant to hold documents.
+func (k *kind) stateScope() codec.Scope {
+	scope := k.mutations.audit.state.Scope()
+	if k.state == reflect.TypeFor[Doc]() {
+		scope &^= codec.Interfaces
+	}
+	return scope
+}
+
+// sampleInterfaces returns the scope codec.Interfaces for the writes that are in the sample.
+func sampleInterfaces(writes *sampler) codec.Scope {
+	if n := writes.calls.Add(1); n <= auditedFirst || n%auditedLater == 0 {
+		return codec.Interfaces
+	}
+	return 0
+}
+
+// auditEvent rejects an event that reaches a pointer or a map twice, and reports the parts of it
+// that will come back different. It returns the scope in which to audit the state after Apply.
+func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) {
+	k := d.m.kind
+	a := &k.mutations.audit.events[t.place]
+	if a.auditor == nil && a.sharing == nil && k.mutations.audit.state == nil {
+		return 0, nil
+	}
+	defer guard(t.encoding, &err)
+	scope := a.auditor.Scope()
+	if k.unsettles {
+		after = k.stateScope() & codec.Interfaces
+	}
+	if (scope|after)&codec.Interfaces != 0 {
+		sampled := codec.Methods | sampleInterfaces(&a.writes)
+		scope, after = scope&sampled, after&sampled
+	}
+	if scope == 0 && a.sharing == nil {
+		return after, nil
+	}
+	if t.typ.Kind() != reflect.Pointer {
+		p := reflect.New(t.typ)
+		p.Elem().Set(reflect.ValueOf(ev))
+		ev = p.Interface()
+	}
+	if a.sharing != nil {
+		if err := a.sharing.Check(ev); err != nil {
+			return 0, fmt.Errorf("%w: event %q cannot be stored as it is: %w", ErrBadEvent, t.name, err)
+		}
+	}
+	if scope != 0 {
+		d.db.reportLosses(k, d.m.id, t, a.auditor.Audit(ev, scope))
+	}
+	return after, nil
+}
+
+// applyAudited is like kind.apply, but audits the state while values in interfaces still have the
+// types that Apply gave them.
+func (d *draft) applyAudited(ev any, scope codec.Scope) (err error) {
+	k := d.m.kind
+	if scope == 0 {
+		return k.apply(ev, d.value(), &d.meta)
+	}
+	if err := k.change(ev, d.value(), &d.meta); err != nil {
+		return err
+	}
+	defer guard("a method of the state", &err)
+	found := k.mutations.audit.state.Audit(d.value(), scope)
+	if k.settler != nil {
+		if err := k.settle(d.value()); err != nil { // Nothing is stored, so nothing is lost.
+			return err
+		}
+	}
+	d.db.reportLosses(k, d.m.id, nil, found)
+	return nil
+}
+
+// encodeSaved encodes the *S that was passed to Save or returned by Merge, and audits it.
+func (d *draft) encodeSaved(value any) ([]byte, error) {
+	k := d.m.kind
+	enc, err := k.encodeGiven(value)
+	if scope := k.stateScope(); err == nil && scope != 0 {
+		scope &= codec.Methods | sampleInterfaces(&k.mutations.audit.saves)
+		err = d.db.auditState(k, d.m.id, value, scope)
+	}
+	return enc, err
+}
+
+// auditResult rejects a write whose events leave a state that cannot be decoded. Earlier releases
+// accepted such writes, so a machine that is already in such a state may take any number of events
+// to get out of it.
+func (d *draft) auditResult() error {
+	m, k := d.m, d.m.kind
+	if !d.state.appended || !k.selfCoded() {
+		return nil
+	}
+	err := d.db.auditState(k, m.id, d.value(), codec.Methods)
+	if err == nil {
+		return nil
+	}
+	if m.exists() {
+		if before, failed := m.replayed(); failed != nil || k.undecodable(k.value(before.st)) != nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: Apply leaves a state that cannot be loaded: %w", ErrBadEvent, err)
+}
+
+// auditState reports the parts of a state, a *S, that will come back different. It returns an error
+// if the state will not come back at all.
+func (db *DB) auditState(k *kind, id string, value any, scope codec.Scope) (err error) {
+	if scope == 0 {
+		return nil
+	}
+	defer guard("a method of the state", &err)
+	found := k.mutations.audit.state.Audit(value, scope)
+	if err := k.confirmUndecodable(value, found); err != nil {
+		return err
+	}
+	db.reportLosses(k, id, nil, found)
+	return nil
+}
+
+// comesBack reports whether the encoding methods in a state, a *S, restore all of it.
+func (k *kind) comesBack(value any) (intact bool) {
+	var panicked error
+	defer guard("a method of the state", &panicked)
+	return !k.selfCoded() || len(k.mutations.audit.state.Audit(value, codec.Methods)) == 0
+}
+
+// undecodable returns the reason why a state, a *S, cannot be decoded, or nil.
+func (k *kind) undecodable(value any) (err error) {
+	if !k.selfCoded() {
+		return nil
+	}
+	defer guard("a method of the state", &err)
+	return k.confirmUndecodable(value, k.mutations.audit.state.Audit(value, codec.Methods))
+}
+
+// confirmUndecodable returns an error for the first finding that makes a state undecodable. The
+// audit tries each part by itself; the full state has the last word.
+func (k *kind) confirmUndecodable(value any, found []codec.Finding) error {
+	i := slices.IndexFunc(found, func(f codec.Finding) bool { return f.Fault == codec.Undecodable })
+	if i < 0 {
+		return nil
+	}
+	enc, err := k.encode(value)
+	if err == nil {
+		_, err = k.decode(enc)
+	}
+	if err == nil {
+		return nil
+	}
+	f := found[i]
+	return fmt.Errorf("%s is a %v that does not survive %s and %s: %w; use a value that they accept, or a nil pointer until there is one",
+		pathIn(k.state, f.Path), f.Type, f.Encode, f.Decode, f.Err)
+}
+
+// pathIn returns a path within a value of type t, such as Game.Seats[2].
+func pathIn(t reflect.Type, path string) string {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Name() == "" {
+		return "(value)" + path
+	}
+	return t.Name() + path
+}
+
+// lossLog remembers the values that were found to come back different, once per kind and type.
+type lossLog struct {
+	seen    sync.Map // keys of type lossKey
+	mu      sync.Mutex
+	reasons []string
+}
+
+type lossKey struct {
+	kind  *kind
+	fault codec.Fault
+	typ   reflect.Type // nil for codec.Converted, which is logged once per kind
+}
+
+// maxLossReasons limits the length of a health report. The log has the others.
+const maxLossReasons = 20
+
+// reportLosses logs new findings in an event of type t, or in a state if t is nil.
+func (db *DB) reportLosses(k *kind, id string, t *eventType, found []codec.Finding) {
+	l := &db.metrics.losses
+	for _, f := range found {
+		key := lossKey{k, f.Fault, f.Type}
+		if f.Fault == codec.Converted {
+			key.typ = nil
+		}
+		if _, seen := l.seen.Load(key); seen || f.Fault == codec.Undecodable {
+			continue
+		}
+		if _, seen := l.seen.LoadOrStore(key, true); seen {
+			continue
+		}
+		text := describeLoss(k, t, f)
+		if f.Fault == codec.Converted { // Many correct programs rely on this.
+			db.log.Warn(text, "kind", k.name, "id", id)
+			continue
+		}
+		db.log.Error(text, "kind", k.name, "id", id)
+		l.mu.Lock()
+		if len(l.reasons) < maxLossReasons {
+			l.reasons = append(l.reasons, text)
+		}
+		l.mu.Unlock()
+	}
+}
+
+func describeLoss(k *kind, t *eventType, f codec.Finding) string {
+	root, where := k.state, "the state of "+k.name
+	if t != nil {
+		root, where = t.typ, "event "+k.name+"/"+t.name
+	}
+	path := pathIn(root, f.Path)
+	switch f.Fault {
+	case codec.Lossy:
+		return fmt.Sprintf("%s%s in %s comes back different from %s and %s of %v: make them keep the whole value, or store a type that does; if the difference is harmless, say so with a method Equal or the tag `msgpack:\"-\"`",
+			path, f.Inside, where, f.Encode, f.Decode, f.Type)
+	case codec.Untyped:
+		return fmt.Sprintf("%s in %s holds a %v, which loses its type inside an any and comes back as maps, lists or bytes: register %[3]v with savepoint.RegisterType, or give the field a concrete type",
+			path, where, f.Type)
+	}
+	return fmt.Sprintf("%s in %s holds a value of type %v, which comes back as %s: assert that type when you read it, or give the field a concrete type",
+		path, where, f.Type, documentType(f.Type))
+}
+
+// documentType names the type that a value of type t has after it was stored in an any.
+func documentType(t reflect.Type) string {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	switch name := t.Kind().String(); {
+	case strings.Contains(name, "int"):
+		return "int64"
+	case strings.HasPrefix(name, "float"):
+		return "float64"
+	case name == "slice" || name == "array":
+		if t.Elem().Kind() == reflect.Uint8 {
+			return "[]byte"
+		}
+		return "[]any"
+	case name == "map":
+		return "map[" + documentType(t.Key()) + "]any"
+	case name == "struct" && t.Name() == "":
+		return "map[string]any"
+	case name == "struct":
+		return t.String()
+	default:
+		return name
+	}
+}
+
+func (l *lossLog) healthReasons() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.reasons)
+}

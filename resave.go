@@ -1,0 +1,58 @@
+package savepoint
+
+import (
+	"bytes"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// A kind is warned about once it has had this many more saves of a large state that barely changed
+// than saves of a large state that did.
+const (
+	wastefulSaves = 32
+	largeState    = 8 << 10 // encoded bytes
+)
+
+// resaves counts the wasteful saves of one kind, up to wastefulSaves.
+type resaves struct{ count atomic.Int32 }
+
+// noteSave warns, once per kind, about an application that keeps saving nearly the same state.
+func (d *draft) noteSave(enc []byte) {
+	m, k := d.m, d.m.kind
+	count := &k.mutations.resaves.count
+	if len(enc) < largeState || !m.exists() || count.Load() >= wastefulSaves || k.state.PkgPath() == codec.KeepPackage {
+		return
+	}
+	if !similar(m.encoded.state, enc) {
+		if n := count.Load(); n > 0 && n < wastefulSaves {
+			count.CompareAndSwap(n, n-1)
+		}
+		return
+	}
+	if count.Add(1) == wastefulSaves {
+		d.db.log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: package %s stores only the changes, and so do events", len(enc), k.name, codec.KeepPackage),
+			"kind", k.name, "id", m.id)
+	}
+}
+
+// similar estimates whether most of b, which has at least largeState bytes, also occurs in a. It
+// looks for a few short pieces of b near their old places, so its cost does not depend on the size.
+func similar(a, b []byte) bool {
+	const pieces, length, reach, mayDiffer = 16, 24, 1 << 10, 3
+	missing := 0
+	for i := range pieces {
+		at := (2*i + 1) * len(b) / (2 * pieces)
+		near := func(center int) bool {
+			from, to := max(0, center-reach), min(len(a), center+reach)
+			return from < to && bytes.Contains(a[from:to], b[at:at+length])
+		}
+		if !near(at) && !near(at+len(a)-len(b)) {
+			if missing++; missing > mayDiffer {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -1,0 +1,150 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// An encoding method may write different bytes for equal values, as encoding/gob and protobuf do
+// for maps. Where such methods are involved, different bytes do not prove that two values differ,
+// and the functions in this file compare the decoded values instead.
+
+// reencodings is how often a state is encoded again to find out whether its bytes vary. Go ranges
+// over a map of two entries in the same order seven times out of eight.
+const reencodings = 128
+
+// sameStates reports whether two encoded states decode to equal values.
+func (k *kind) sameStates(a, b []byte) bool {
+	if sameEncoded(a, b) {
+		return true
+	}
+	return k.selfCoded() && sameDecoded(a, b, func(enc []byte) (any, error) {
+		st, err := k.decode(enc)
+		if err != nil {
+			return nil, err
+		}
+		return k.value(st), nil
+	})
+}
+
+func sameDecoded(a, b []byte, decode func([]byte) (any, error)) bool {
+	x, errX := decode(a)
+	y, errY := decode(b)
+	return errX == nil && errY == nil && codec.SameValues(x, y)
+}
+
+// stateDifferences lists the places where two encoded states differ.
+func (k *kind) stateDifferences(a, b []byte) []string {
+	how := differences(a, b)
+	if len(how) > 0 && k.selfCoded() && k.sameStates(a, b) {
+		return nil
+	}
+	return how
+}
+
+// compareStates reports whether two *State[S] are stored as equal values, and where they differ.
+func (k *kind) compareStates(a, b any) (same bool, how []string) {
+	if same, how = k.equal(k.value(a), k.value(b)); same || !k.selfCoded() {
+		return same, how
+	}
+	if x, y := encodeOrNil(k, a), encodeOrNil(k, b); x != nil && k.sameStates(x, y) {
+		return true, nil
+	}
+	return false, how
+}
+
+// sumVaries reports whether st, a *State[S] that was just found to have the digest sum, has other
+// digests too. A stored digest proves nothing about such a state.
+func (k *kind) sumVaries(st any, sum record.StateSum) bool {
+	if !k.selfCoded() {
+		return false
+	}
+	for range reencodings {
+		if again, err := sumState(k, encodeOrNil(k, st)); err == nil && again != sum {
+			return true
+		}
+	}
+	return false
+}
+
+// encodingCaveat returns what else may explain a digest that does not match, or "".
+func (k *kind) encodingCaveat() string {
+	if !k.selfCoded() {
+		return ""
+	}
+	return caveatFor(k.mutations.audit.state)
+}
+
+func caveatFor(a *codec.Auditor) string {
+	return " (or " + a.Encoder() + " does not always write the same bytes for the same value)"
+}
+
+// beginRecord is like begin for a write of one record: an event of type t, or a state if t is nil.
+// If the write's key was used for other bytes that may mean the same, it compares the values.
+func (d *draft) beginRecord(ctx context.Context, t *eventType, payload []byte) (done bool, err error) {
+	if d.opt.key == "" {
+		return d.begin(0)
+	}
+	m, k := d.m, d.m.kind
+	name, auditor, same := replacedName, k.mutations.audit.state, k.sameStates
+	if t != nil {
+		name, auditor = t.name, k.mutations.audit.events[t.place].auditor
+		same = func(a, b []byte) bool { return sameDecoded(a, b, t.decode) }
+	}
+	sum, err := keySum(name, payload)
+	if err != nil {
+		return false, err
+	}
+	done, reused := d.begin(sum)
+	if !errors.Is(reused, ErrKeyReused) || auditor.Scope()&codec.Methods == 0 {
+		return done, reused
+	}
+	var earlier *knownKey
+	for i, key := range slices.Backward(m.keys) {
+		if earlier == nil && key.Name == d.opt.key && key.counts(sum, m.h.Life) {
+			earlier = &m.keys[i]
+		}
+	}
+	stored, err := d.storedPayload(ctx, earlier.Seq, name)
+	switch {
+	case err != nil:
+		return false, err
+	case stored == nil:
+		return true, fmt.Errorf("%w%s", reused, caveatFor(auditor))
+	case earlier.Sum > deletionSum && same(stored, payload):
+		return d.begin(earlier.Sum)
+	}
+	return true, reused
+}
+
+// storedPayload returns the payload of record seq, or nil if the log no longer contains it in the
+// form of this version. The payload of a record with another name is empty.
+func (d *draft) storedPayload(ctx context.Context, seq uint64, name string) (payload []byte, err error) {
+	m, k := d.m, d.m.kind
+	if !k.strategy.keepsEvents() {
+		if name == replacedName && m.seq == seq && m.encoded.current(seq) {
+			return m.encoded.state, nil
+		}
+		return nil, nil
+	}
+	if err := m.awaitQueued(ctx); err != nil {
+		return nil, err
+	}
+	_, err = d.db.logOf(k, m.id).Walk(ctx, machinelog.Records(seq-1, seq), func(e *machinelog.Entry) error {
+		switch {
+		case e.Record == nil || e.Seq != seq || e.Record.Version != k.packed:
+		case e.Record.Name == name:
+			payload = slices.Clone(e.Record.Payload)
+		default:
+			payload = []byte{}
+		}
+		return nil
+	})
+	return payload, wrapEngineError(k, m.id, err)
+}
