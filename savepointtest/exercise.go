@@ -23,7 +23,9 @@ const replays = 4
 // unless
 //
 //   - each event of the kind was appended at least once;
-//   - each event is unchanged after encoding and decoding it;
+//   - each event and each state is unchanged after encoding and decoding it: no encoding method
+//     loses data, and no struct turns into a map inside an any (the contents of an any are checked
+//     in the first 256 writes with each event type, and in a sample of the rest);
 //   - no function but Apply changes a state: neither Check, Phase, Validate, SnapshotWhen, Timer and
 //     Labels, nor the callbacks of View and Update;
 //   - several replays result in the states that were stored. They do not if an Apply
@@ -64,6 +66,12 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 	if m := db.Stats().Mutations; m.Count > 0 {
 		return fmt.Errorf("%s changed a state that it may only read: only Apply may", m.Function)
 	}
+	var lost []error
+	for _, r := range db.Health().Reasons {
+		if r.What == "lossy" {
+			lost = append(lost, errors.New(r.Text))
+		}
+	}
 	missing := maps.Clone(k.Events)
 	for rec, err := range s.Events(ctx, id, savepoint.EventRange{}) {
 		if err != nil {
@@ -77,6 +85,9 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 			return fmt.Errorf("record %d, event %q: %w", rec.Seq, rec.Name, err)
 		}
 	}
+	if len(lost) > 0 {
+		return errors.Join(lost...)
+	}
 	if len(missing) > 0 {
 		return fmt.Errorf("play did not append the events %q: append each at least once", slices.Sorted(maps.Keys(missing)))
 	}
@@ -84,6 +95,9 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 		rep, err := s.Verify(ctx, id)
 		if err != nil {
 			return err
+		}
+		if !rep.OK() && len(rep.Divergences) == 0 {
+			return errors.New(rep.String())
 		}
 		if !rep.OK() {
 			return fmt.Errorf("a replay results in another state than the stored one: %s", rep.Divergences[0])
@@ -107,9 +121,13 @@ func askTimer[S any](ctx context.Context, s *savepoint.Store[S], timer func(*sav
 	if err != nil {
 		return err
 	}
+	kept, err := s.At(ctx, id, savepoint.AtSeq(seq)) // An encoding method may vary its bytes.
+	if err != nil {
+		return err
+	}
 	timer(&st)
 	after, err := codec.Normalize(st.Value)
-	if err == nil && !codec.Equal(before, after) {
+	if err == nil && !codec.Equal(before, after) && !codec.SameValues(kept.Value, st.Value) {
 		err = errors.New("Kind.Timer changed a state that it may only read: only Apply may")
 	}
 	return err
@@ -137,7 +155,7 @@ func roundTrip(ev any) error {
 	if err != nil {
 		return err
 	}
-	if !codec.Equal(was, is) {
+	if !codec.Equal(was, is) && !codec.SameValues(reflect.Indirect(reflect.ValueOf(ev)).Interface(), reflect.ValueOf(again).Elem().Interface()) {
 		return fmt.Errorf("it differs after encoding and decoding it: %v", codec.Diff(was, is, 5))
 	}
 	return nil

@@ -3,6 +3,7 @@ package savepointtest_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -204,4 +205,65 @@ func TestReplay_ComparesNothing(t *testing.T) {
 	require.NoError(t, s.Warm(t.Context(), "a", "b"))
 	require.NoError(t, db.Close())
 	assert.Empty(t, replay())
+}
+
+// A secret is left out by its own encoding.
+type secret struct{ N int }
+
+func (secret) MarshalText() ([]byte, error) { return []byte("?"), nil }
+func (*secret) UnmarshalText([]byte) error  { return nil }
+
+// A bag is encoded in the order of its map.
+type bag map[byte]bool
+
+func (b bag) MarshalBinary() ([]byte, error) { return slices.Collect(maps.Keys(b)), nil }
+
+func (b *bag) UnmarshalBinary(items []byte) error {
+	*b = bag{}
+	for _, item := range items {
+		(*b)[item] = true
+	}
+	return nil
+}
+
+type vault struct {
+	Secret secret
+	Extra  any
+	Bag    bag
+}
+
+type filledVault struct {
+	What string
+	Bag  bag
+}
+
+func (e filledVault) Apply(v *vault, _ savepoint.Meta) error {
+	switch v.Bag = e.Bag; e.What {
+	case "secret":
+		v.Secret.N = 7
+	case "struct":
+		v.Extra = act{}
+	case "int":
+		v.Extra = 7
+	}
+	return nil
+}
+
+func TestExercise_Losses(t *testing.T) {
+	k := savepoint.Kind[vault]{Name: "vault", Events: savepoint.Events[vault]{"filled": filledVault{}},
+		Timer: func(*savepoint.State[vault]) (time.Time, savepoint.Event[vault]) { return time.Time{}, nil }}
+	full := bag{}
+	for i := range byte(50) {
+		full[i] = true
+	}
+	for what, want := range map[string]string{"secret": "vault.Secret.N", "struct": "savepoint.RegisterType", "int": ""} {
+		text := errorsOf(t, func(t testing.TB) {
+			savepointtest.Exercise(t, k, func(ctx context.Context, s *savepoint.Store[vault], id string) error {
+				_, err := s.Append(ctx, id, filledVault{what, full})
+				return err
+			})
+		})
+		assert.Contains(t, text, want)
+		assert.Equal(t, want == "", text == "", text)
+	}
 }
