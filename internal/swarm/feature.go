@@ -53,6 +53,7 @@ var features = []feature{
 	{"across", 40, nil, anywhere},
 	{"rand", 50, nil, anywhere},
 	{"big", 15, nil, anywhere},
+	{"undecodable", 30, nil, anywhere},
 	{"save", 50, nil, anywhere},
 	{"undo", 50, nil, anywhere},
 	{"fork", 50, nil, anywhere},

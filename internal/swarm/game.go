@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -24,6 +25,19 @@ type core struct {
 	Die      int64            // what Meta.Rand returned for it
 	Deadline int64            // of the timer, in Unix microseconds; 0 means none
 	Padding  string
+	Seal     seal // never broken in a stored state
+}
+
+// A seal has its own encoding, which cannot decode a broken one.
+type seal struct{ broken bool }
+
+func (s seal) MarshalText() ([]byte, error) { return strconv.AppendBool(nil, s.broken), nil }
+
+func (s *seal) UnmarshalText(text []byte) error {
+	if string(text) != "false" {
+		return errors.New("the seal is broken")
+	}
+	return nil
 }
 
 const stageOver = 2
@@ -33,7 +47,7 @@ func newGame() game { return game{Gold: 1} }
 
 // A move is an event of any version.
 type move struct {
-	Name string // join, stage, roll, arm, timeout, pad, fail, add or idle
+	Name string // join, stage, roll, arm, timeout, pad, fail, spoil, add or idle
 	N    int64
 	Who  string
 }
@@ -74,6 +88,8 @@ func (mv move) play(c *core, seq uint64, at int64) error {
 		c.Deadline = 0
 	case "pad":
 		c.Padding = padding(mv.N)
+	case "spoil":
+		c.Seal.broken = true
 	case "fail":
 		return errRule
 	}

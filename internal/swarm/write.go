@@ -137,6 +137,25 @@ func (w *world) newMark(n name, seq uint64) *write {
 func (w *world) opAppend(n name) {
 	w.writeRandomly(w.newAppend(n, w.randomMove(), !w.sometimes("go", 2)))
 }
+
+// opSpoil makes a write that leaves a state which cannot be decoded, and so must change nothing.
+func (w *world) opSpoil(n name) {
+	spoil, wait := move{Name: "spoil"}, !w.sometimes("go", 2)
+	wr := w.newAppend(n, spoil, wait)
+	if first := w.randomMove(); w.chance(2) {
+		wr = w.newUpdate(n, []step{{what: "move", move: first}, {what: "move", move: spoil}}, wait)
+	}
+	plan := wr.plan
+	wr.plan = func(d *draft) error {
+		if err := plan(d); err != nil {
+			return err
+		}
+		w.use("undecodable")
+		return sp.ErrBadEvent
+	}
+	w.writeRandomly(wr)
+}
+
 func (w *world) opSave(n name)   { w.writeRandomly(w.newSave(n, w.randomState())) }
 func (w *world) opDelete(n name) { w.writeRandomly(w.newDelete(n)) }
 func (w *world) opMark(n name)   { w.writeRandomly(w.newMark(n, w.randomSeq(n))) }
