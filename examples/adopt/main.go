@@ -1,0 +1,46 @@
+// Adopt is a WebSocket server for the dice game Pig that survives kill -9. It shows how to add
+// savepoint to a server that was not written for it; docs/ADOPTING.md is the guide.
+//
+// The rules (table.go) and the transport (server.go) do not import savepoint. This file opens the
+// database, and persist.go contains the rest.
+//
+// Start it with "go run .", and open the address that it prints in two browser tabs. Kill it in the
+// middle of a game and start it again: both tabs reconnect, and the game continues.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+)
+
+func main() {
+	addr := flag.String("http", "127.0.0.1:8080", "the `address` to listen on")
+	path := flag.String("db", "games.db", "the database `file`")
+	turnTime := flag.Duration("turn", 30*time.Second, "the time for a move at new tables")
+	flag.Parse()
+
+	// Every save is durable, so the server can stop at any time without closing the database.
+	db, err := savepoint.Open(*path, &savepoint.Options{Admin: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+	s := &Server{turnTime: *turnTime}
+	if err := persist(context.Background(), db, s); err != nil {
+		log.Fatal(err)
+	}
+
+	listener, err := net.Listen("tcp", *addr)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("http://%s\n", listener.Addr())
+	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second}
+	log.Fatal(server.Serve(listener))
+}
