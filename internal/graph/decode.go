@@ -66,6 +66,7 @@ func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 
 func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (err error) {
 	a := addressOf(reflect.ValueOf(root))
+	ids.seed(b)
 	d := &decoder{Codec: c, b: b, reuse: reuse}
 	d.objects = map[uint32]*object{0: {nodeKey: nodeKey{plan: c.root, len: pointerNode}, at: a}}
 	defer func() {

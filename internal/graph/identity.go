@@ -1,6 +1,7 @@
 package graph
 
 import (
+	"hash/fnv"
 	"math/rand/v2"
 	"sync"
 )
@@ -14,12 +15,14 @@ import (
 // back past a restart or a migration. So a resource gets a random ID, which no other object in the
 // game's history has. Other nodes get small IDs, which take less space.
 type Identities struct {
-	// Deterministic makes all new IDs small, so that the document depends on the graph alone.
+	// Deterministic derives the IDs of new resources from the document that was decoded last, so
+	// that a conversion of a document always has the same result.
 	Deterministic bool
 
-	mu    sync.Mutex
-	known []identity
-	last  uint32 // the largest small ID so far
+	mu     sync.Mutex
+	known  []identity
+	last   uint32   // the largest small ID so far
+	seeded rand.PCG // draws the IDs of resources if Deterministic is set
 }
 
 type identity struct {
@@ -41,6 +44,23 @@ func (ids *Identities) Empty() bool {
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
 	return len(ids.known) == 0
+}
+
+// seed makes the IDs that a Deterministic encoding draws depend on a document.
+func (ids *Identities) seed(doc []byte) {
+	if ids.Deterministic {
+		h := fnv.New64a()
+		h.Write(doc)
+		ids.seeded.Seed(h.Sum64(), 0)
+	}
+}
+
+func (ids *Identities) randomID() uint32 {
+	draw := rand.Uint64
+	if ids.Deterministic {
+		draw = ids.seeded.Uint64
+	}
+	return minRandomID + uint32(draw()%(maxID-minRandomID))
 }
 
 // remember adds a node whose memory is at a.
@@ -84,7 +104,7 @@ func (e *encoder) assignIDs() (some bool) {
 func (e *encoder) assignID(n *node) {
 	switch {
 	case n.id != 0 || n == e.root:
-	case e.ids.last < minRandomID-1 && (e.ids.Deterministic || !n.isResource()):
+	case e.ids.last < minRandomID-1 && !n.isResource():
 		e.ids.last++
 		n.id = e.ids.last
 	default:
@@ -95,7 +115,7 @@ func (e *encoder) assignID(n *node) {
 			}
 		}
 		for n.id == 0 || e.used[n.id] {
-			n.id = minRandomID + rand.Uint32N(maxID-minRandomID)
+			n.id = e.ids.randomID()
 		}
 		e.used[n.id] = true
 	}
