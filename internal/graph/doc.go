@@ -18,7 +18,7 @@ import "github.com/liap-tui/savepoint/internal/patch"
 // gets a second "$".
 const (
 	// MetaKey holds a value that the caller of Encode supplies. It is the first key of a document.
-	MetaKey = "$keep"
+	MetaKey = patch.MetaKey
 
 	objectsKey  = "$objects" // of the root: the nodes that are stored apart from their home, by ID
 	idKey       = patch.IDKey

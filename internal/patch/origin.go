@@ -7,6 +7,9 @@ import "github.com/liap-tui/savepoint/internal/codec"
 // is a binary value under the first key, and is never written to a database.
 const originKey = "$before"
 
+// MetaKey is the key under which a document has the phase, the labels and the version of its game.
+const MetaKey = "$keep"
+
 // WithOrigin returns doc, a map, with an origin.
 func WithOrigin(doc, origin []byte) []byte {
 	n, body, _ := codec.ReadMap(doc, 0)
