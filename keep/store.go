@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/patch"
 	"github.com/liap-tui/savepoint/view"
@@ -146,7 +147,7 @@ const smallPatch = 1024
 func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 	if old := m.State(); !old.empty() {
 		p := patch.Diff(old.current(), doc)
-		if p == nil {
+		if p == nil || onlyMeta(p) && old.storedMeta().Version != s.typ.version {
 			return nil
 		}
 		if len(p) <= min(max(len(doc)/2, smallPatch), s.maxPatch) {
@@ -157,6 +158,14 @@ func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 		}
 	}
 	return m.Save(Document{doc})
+}
+
+// onlyMeta reports whether a patch leaves all fields of the game as they are. Against a document of
+// another version, such a patch is no change, and must not become a step of undo.
+func onlyMeta(p []byte) bool {
+	n, _, _ := codec.ReadMap(p, 0)
+	_, found := codec.Lookup(p, 0, graph.MetaKey)
+	return n == 1 && found
 }
 
 // RunTimers calls expire for each game whose Kind.Deadline has passed, until ctx is done. Run it in
