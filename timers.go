@@ -319,6 +319,11 @@ type firing struct {
 	hurry bool // the next event is due at the time of the one that was appended
 
 	overdue time.Time // the deadline for which expire has to be called; zero if there is none
+
+	// An undo may bring back the deadline that expire has just replaced. So the writes to the machine
+	// report that they have replaced it.
+	deadline time.Time // the first overdue; the machine's lock guards it
+	replaced atomic.Bool
 }
 
 // fire appends the event of a timer, if it is due by the state that the machine has now. Otherwise it notes when it is.
@@ -342,6 +347,10 @@ func (r *timerRun) fire(ctx context.Context, l timers.Look) {
 			r.complain("the event of a timer is refused", l.ID, err)
 		}
 	}()
+	if f.expire != nil {
+		r.kind.expiring.Store(&f, nil)
+		defer r.kind.expiring.Delete(&f)
+	}
 	failed := f.write(ctx)
 	if failed == nil && !f.overdue.IsZero() {
 		failed = f.callExpire(ctx)
@@ -371,7 +380,7 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	if err := f.write(ctx); err != nil || f.overdue.IsZero() {
 		return err
 	}
-	if f.overdue.Equal(deadline) {
+	if f.overdue.Equal(deadline) && !f.replaced.Load() {
 		return fmt.Errorf("the deadline %s is still stored after the function of RunTimers has returned: it must save the game with a later deadline, or none", deadline)
 	}
 	f.hurry = true
@@ -399,7 +408,9 @@ func (f *firing) append(d *draft) error {
 			f.queue.Set(f.ID, at, stateID(&d.h))
 			return nil
 		case f.expire != nil:
-			f.overdue = at
+			if f.overdue = at; f.deadline.IsZero() {
+				f.deadline = at
+			}
 			return nil
 		case n > 0 && due > moment:
 			f.hurry = due-d.now < 1000 && d.now-due < 1000
@@ -450,6 +461,13 @@ func askTimer(d *draft) {
 	due, _, err := timerOfDraft(d)
 	if err == nil { // otherwise fire asks again, and has somebody to tell
 		d.timer = draftTimer{known: !due.IsZero(), at: due, state: stateID(&d.h)}
+	}
+	if err == nil && k.patched != nil {
+		for key := range k.expiring.Range {
+			if f := key.(*firing); f.ID == d.m.id && !f.deadline.IsZero() && !f.deadline.Equal(due) {
+				f.replaced.Store(true)
+			}
+		}
 	}
 }
 
