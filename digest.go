@@ -62,9 +62,10 @@ func sumRecord(d *draft, env *record.Envelope) (err error) {
 }
 
 // headNeedsSum reports whether the digest in a head is not of the newest state, seq, and
-// could be.
+// could be. A kind without its types adds none, because a digest vouches for the phase in the head;
+// see [DB.correctPhases].
 func headNeedsSum(k *kind, seq uint64, h *record.Head) bool {
-	return h.StateSeq < seq && h.Version == k.packed
+	return h.StateSeq < seq && h.Version == k.packed && !k.untyped()
 }
 
 // sumHead puts the digest of enc, the state at the draft's seq, into the head.

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/patch"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/snapshots"
 )
@@ -145,7 +146,7 @@ func (d carrier) add(env *record.Envelope) error {
 	r := d.r
 	d.h.Follow(env, 0)
 	asWritten := d.verbatim(env.Version) && (r.History || r.To != "") ||
-		r.History && (env.Reason == reasonMigrated || env.Name != replacedName)
+		r.History && (env.Reason == reasonMigrated || env.Name != replacedName || d.m.kind.untyped())
 	tail := record.IsStateTail(env.Payload)
 	if !asWritten && !tail {
 		return d.addRecord(env, false)
@@ -168,7 +169,7 @@ func (d carrier) add(env *record.Envelope) error {
 // ownPhase puts this program's name for the phase into a head of its version. A rollback may have
 // stored the newer version's name, which Register would not accept in a new file.
 func (d carrier) ownPhase() (err error) {
-	if !d.verbatim(d.h.Version) && !d.h.Deleted {
+	if !d.verbatim(d.h.Version) && !d.h.Deleted && !d.m.kind.untyped() {
 		d.h.Phase, err = d.m.kind.phaseOf(d.value())
 	}
 	return err
@@ -320,6 +321,9 @@ func (d carrier) startFrom(version uint64) error {
 		return errors.New("only a new machine has a first state")
 	}
 	first := r.First
+	if first == nil && k.patched != nil { // A game of package keep starts empty in every version.
+		first = patch.Empty
+	}
 	if first == nil { // the record is of an older version, and its base should be too
 		enc, err := k.first()
 		if err != nil {

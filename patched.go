@@ -1,14 +1,17 @@
 package savepoint
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/patch"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -20,6 +23,9 @@ import (
 func init() {
 	carry.Errorf = outwardf
 	carry.FailedAck = func(err error) any { return refused(err) }
+	carry.LogStart = func(ctx context.Context, db any, kind, id string) ([]byte, uint64, uint64, error) {
+		return db.(*DB).logStart(ctx, db.(*DB).kinds.any(kind), id)
+	}
 	carry.MaxEvent = func(db any) int { return db.(*DB).opt.MaxEvent }
 	carry.RunTimers = func(ctx context.Context, db any, kind string, expire func(context.Context, string) error) error {
 		return db.(*DB).runTimers(ctx, db.(*DB).kinds.any(kind), expire)
@@ -43,10 +49,78 @@ func (k *kind) adopt(enc []byte) ([]byte, error) {
 		return enc, nil
 	}
 	enc, origin := patch.SplitOrigin(enc)
-	if origin != nil && k.patched.Untyped {
-		return nil, fmt.Errorf("%w: the state was not written by version %s of kind %q, and converting it needs the game's types: run this command from your own binary, with cli.KeepKind", ErrUnsupported, k.version, k.name)
+	if k.patched.Untyped && (origin != nil || !savedBy(enc, k.version)) {
+		return nil, fmt.Errorf("%w: the state was not saved by version %s of kind %q, and converting it needs the game's types: run this command from your own binary, with cli.KeepKind", ErrUnsupported, k.version, k.name)
 	}
 	return enc, nil
+}
+
+// savedBy reports whether a version has computed the phase and the labels in the document of a game.
+// It has not if a rollback wrote the document.
+func savedBy(doc []byte, v Version) bool {
+	i, ok := codec.Lookup(doc, 0, patch.MetaKey)
+	if !ok {
+		return bytes.Equal(doc, patch.Empty)
+	}
+	if i, ok = codec.Lookup(doc, i, "version"); !ok {
+		return false
+	}
+	text, _, _ := codec.ReadString(doc, i)
+	return string(text) == v.String()
+}
+
+// checkUntypedWrite rejects a record for a game whose phase the kind cannot compute without its types.
+func (d *draft) checkUntypedWrite() error {
+	k := d.m.kind
+	if !k.untyped() || d.h.Deleted {
+		return nil
+	}
+	enc, err := k.encode(d.value())
+	if err == nil {
+		_, err = k.adopt(enc)
+	}
+	return err
+}
+
+// checkSaved rejects the state that a game of package keep has before its first save. No game can be
+// loaded from it, so a fork or a revert must not lead there.
+func (k *kind) checkSaved(st any) error {
+	if k.patched == nil {
+		return nil
+	}
+	enc, err := k.encode(k.value(st))
+	if err == nil && bytes.Equal(k.shown(enc), patch.Empty) {
+		err = fmt.Errorf("%w: there is no game before the first save", ErrNoPoint)
+	}
+	return err
+}
+
+// logStart implements carry.LogStart.
+func (db *DB) logStart(ctx context.Context, k *kind, id string) (state []byte, base, latest uint64, err error) {
+	if !k.strategy.keepsEvents() {
+		return nil, 0, 0, errNothingToRedact
+	}
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		return nil, 0, 0, err
+	}
+	snaps := map[uint64]*record.Snapshot{} // One read, because a compaction may move the base.
+	stored, h, err := db.logOf(k, id).read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Snapshot != nil {
+			snaps[e.Seq] = e.KeepSnapshot()
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	if snaps[h.Base] == nil {
+		return nil, 0, 0, corrupt(k, id, "snapshot", h.Base, machinelog.ErrMissing)
+	}
+	r := replay{kind: k, id: id}
+	if err = r.start(snaps[h.Base]); err == nil {
+		state, err = k.encode(k.value(r.st))
+	}
+	return state, h.Base, stored.Seq, err
 }
 
 // patchedState runs a course of migrations on the stored state b. The result has b as its origin.
@@ -146,6 +220,17 @@ func foldPatches(t *record.StateTail) error {
 	return err
 }
 
+// unknownGraph is the shape of the games of a kind that was imported without its types.
+const unknownGraph = "?"
+
+// importedUntyped reports whether a kind was created by an import without its types. Its games may
+// have been rolled back, and such an import cannot tell, or correct the names of their phases.
+func importedUntyped(n *kindnote.Note) bool {
+	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
+		return s.Event == record.GraphShape && s.Text == unknownGraph
+	})
+}
+
 // checkGraphs rejects a kind of package keep whose types cannot hold what its games may contain.
 func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
 	if u.patched == nil || u.patched.Untyped {
@@ -154,7 +239,7 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 	for _, s := range n.Shapes {
 		for _, version := range s.Versions {
 			path, err := u.path(unpackVersion(version))
-			if s.Event != record.GraphShape || err != nil {
+			if s.Event != record.GraphShape || s.Text == unknownGraph || err != nil {
 				continue
 			}
 			var from, to uint64

@@ -70,6 +70,8 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn 
 // reasonRedacted is the reason of an event that Redact has changed.
 const reasonRedacted = record.Redacted
 
+var errNothingToRedact = fmt.Errorf("%w: snapshot-only keeps no records: save a state, and delete the snapshots before it", ErrUnsupported)
+
 // redactor changes records of one machine.
 type redactor struct {
 	db     *DB
@@ -93,7 +95,7 @@ type redactor struct {
 func (r *redactor) run(ctx context.Context) error {
 	db, k := r.db, r.kind
 	if !k.strategy.keepsEvents() {
-		return fmt.Errorf("%w: snapshot-only keeps no records: save a state, and delete the snapshots before it", ErrUnsupported)
+		return errNothingToRedact
 	}
 	if len(r.seqs) == 0 {
 		return nil

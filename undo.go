@@ -38,6 +38,9 @@ func revert(ctx context.Context, d *draft, p Point) error {
 	if err == nil && s.head.Deleted {
 		err = ErrDeleted
 	}
+	if err == nil {
+		err = k.checkSaved(s.st)
+	}
 	if err != nil {
 		return err
 	}

@@ -44,6 +44,10 @@ var (
 	FailedAck func(err error) any
 	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed deadline.
 	RunTimers func(ctx context.Context, db any, kind string, expire func(ctx context.Context, id string) error) error
+	// LogStart returns the encoded state at which the log of a game starts, even if the game was
+	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does for
+	// a kind without a log.
+	LogStart func(ctx context.Context, db any, kind, id string) (state []byte, base, latest uint64, err error)
 	// MaxEvent returns Options.MaxEvent.
 	MaxEvent func(db any) int
 )
