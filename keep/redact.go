@@ -23,16 +23,13 @@ import (
 // would change that state, Redact fails with savepoint.ErrCompacted. The other errors and limits are
 // the same as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
-	latest, base, err := carry.Head(ctx, s.machines.DB(), s.typ.Name, id)
+	state, base, latest, err := carry.LogStart(ctx, s.machines.DB(), s.typ.Name, id)
 	if err != nil {
 		return s.errorf("redact", id, err)
 	}
-	start, err := s.machines.At(ctx, id, savepoint.AtSeq(base))
-	if err != nil {
-		return err
-	}
-	r := redaction[T]{store: s, id: id, fn: fn, stored: start.Value, redacted: start.Value.current()}
-	if !start.Value.empty() {
+	start := Document{state}
+	r := redaction[T]{store: s, id: id, fn: fn, stored: start, redacted: start.current()}
+	if !start.empty() {
 		if _, changed, err := r.redact(&savepoint.Meta{Kind: s.typ.Name, ID: id, Seq: base}); err != nil {
 			return err
 		} else if changed {
@@ -40,7 +37,7 @@ func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta 
 		}
 	}
 	var seqs []uint64
-	for seq := base + 1; seq <= latest.(savepoint.Head).Seq; seq++ {
+	for seq := base + 1; seq <= latest; seq++ {
 		seqs = append(seqs, seq)
 	}
 	return s.machines.Redact(ctx, id, seqs, r.record)
