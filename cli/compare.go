@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -98,14 +100,15 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 
 // stateDiffers says where the state after a record differs from another one, or "". It is "" too if the state is not kept any more.
 func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uint64, other any) string {
-	log := machinelog.Log{Source: carry.Engine(i.db), Key: record.MachineKey(m.named(), m.id)}
+	note, _, _ := kindnote.Read(ctx, carry.Engine(i.db), m.named()) // The kind may have been renamed.
+	log := machinelog.Log{Source: carry.Engine(i.db), Key: record.MachineKey(cmp.Or(note.StoredAs, m.named()), m.id)}
 	if s, _ := log.Snapshot(ctx, seq); s != nil { // as it is stored, whatever its version and form
 		if stored, err := statedoc.Document(s.State); err == nil && codec.Equal(stored, other) {
 			return ""
 		}
 	}
 	head, stored, err := storedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
-	if err != nil {
+	if err != nil || head.Upcast && isKeptGame(other) { // Its type cannot tell the versions apart.
 		return ""
 	}
 	state, err := codec.Document(stored.State)

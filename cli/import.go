@@ -153,7 +153,8 @@ type importer struct {
 	kinds map[string]machines
 	read  progress
 
-	snapshotOnly map[string]bool // the kinds that are registered with another strategy than that
+	snapshotOnly map[string]bool    // the kinds that are registered with another strategy than that
+	strategy     savepoint.Strategy // Options.Strategy during the import of an export
 
 	next    func() (*importedLine, error, bool)
 	line    *importedLine // the next one to import; nil at the end of the input
@@ -221,7 +222,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 	from, records, drawn := i.line.number, i.records, i.drawn
 	// An export of a kind under SnapshotOnly has records if the kind had another strategy before.
 	// They stay records until the machine's next write, as in the original.
-	i.snapshotOnly = map[string]bool{}
+	i.snapshotOnly, i.strategy = map[string]bool{}, o.Strategy
 	for n, k := range i.c.kinds {
 		i.c.kinds[n], i.snapshotOnly[k.names()[0]] = k.keepingRecords(o.Strategy)
 	}
@@ -377,7 +378,11 @@ func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err e
 			doc.Version = savepoint.V(record.SplitVersion(l.Version))
 		}
 		if l.holdsKeptGame() {
-			m, err = untypedKeep(name, doc.Version).register(i.db)
+			k, snapshotOnly := untypedKeep(name, doc.Version).keepingRecords(i.strategy)
+			if snapshotOnly {
+				i.snapshotOnly[name] = true
+			}
+			m, err = k.register(i.db)
 		} else {
 			m, err = typedKind[savepoint.Doc]{doc}.register(i.db)
 		}

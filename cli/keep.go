@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -42,22 +43,46 @@ func untypedKeep(name string, version savepoint.Version) registrar {
 }
 
 // keptVersion reports whether a stored kind belongs to package keep, and returns the latest version
-// that its machines have.
+// that its games have. Deleted games count only if there are no others, because a rollback may have
+// left them with a version that the server no longer accepts.
 func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (latest savepoint.Version, ok bool) {
-	for v := range k.Versions {
-		if v.Compare(latest) > 0 {
-			latest = v
-		}
-	}
 	note, _, err := kindnote.Read(ctx, carry.Engine(db), k.Name)
 	shape := kindnote.ShapeOf(reflect.TypeFor[keep.Document]())
-	return latest, err == nil && slices.ContainsFunc(note.Shapes, func(s kindnote.Shape) bool {
-		return s.Text == shape && slices.Contains(s.Versions, min(packVersion(latest), note.Version))
-	})
+	if err != nil {
+		return latest, false
+	}
+	counts, err := carry.Engine(db).Counts(ctx)
+	if err != nil {
+		return latest, false
+	}
+	var live, all uint64
+	for _, c := range counts {
+		if c.Kind != note.Number || c.Machines == 0 {
+			continue
+		}
+		if all = max(all, c.Schema); !c.Deleted {
+			live = max(live, c.Schema)
+		}
+	}
+	latest = savepoint.V(record.SplitVersion(cmp.Or(live, all, note.Version)))
+	// An import without the types records only the first version that it meets.
+	for _, version := range []uint64{packVersion(latest), note.Version} {
+		if i := slices.IndexFunc(note.Shapes, func(s kindnote.Shape) bool {
+			return s.Event == "" && slices.Contains(s.Versions, version)
+		}); i >= 0 {
+			return latest, note.Shapes[i].Text == shape
+		}
+	}
+	return latest, false
 }
 
 // holdsKeptGame reports whether a line of an export has the state of a game of package keep.
 func (l *importedLine) holdsKeptGame() bool {
-	state, _ := l.event.(map[string]any)
-	return l.History && (l.Name == record.Replaced || l.Name == snapshotName) && state[graph.MetaKey] != nil
+	return l.History && (l.Name == record.Replaced || l.Name == snapshotName) && isKeptGame(l.event)
+}
+
+// isKeptGame reports whether a state is a game of package keep.
+func isKeptGame(state any) bool {
+	fields, _ := state.(map[string]any)
+	return fields[graph.MetaKey] != nil
 }
