@@ -82,10 +82,10 @@ func (b *burst) redact(n name) *call {
 	}
 	b.redacts, w.redacted = true, append(w.redacted, n)
 	c := &call{what: fmt.Sprint(red, " ", n), feature: "redact"}
-	c.run = func() error { return red.run(w.stores[n.Kind], n.ID) }
+	c.run = func() error { return w.stores[n.Kind].redact(n.ID, red) }
 	c.effects = append(c.effects, func() bool {
-		if errors.Is(c.err, sp.ErrCompacted) {
-			return b.mayCompact(n) >= red.seqs[0]
+		if errors.Is(c.err, sp.ErrCompacted) && b.mayCompact(n) >= red.seqs[0] {
+			return true
 		}
 		m, want := w.afterRedaction(n, red)
 		if want == nil {

@@ -87,6 +87,9 @@ func (w *world) checkGame(n name) {
 		w.checkNamedPoints(n)
 		w.checkStates(n)
 	}
+	if w.keeps(n) {
+		w.checkNoOrigin(n)
+	}
 	w.checkLatest(n)
 }
 
@@ -154,6 +157,7 @@ func (w *world) checkNamedPoints(n name) {
 func (w *world) unreadable(n name, seq uint64, err error) bool {
 	m := w.Model[n]
 	return errors.Is(err, sp.ErrDeleted) && m.record(seq).Deleted ||
+		errors.Is(err, sp.ErrNoPoint) && m.record(seq).State.blank() ||
 		errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.First)
 }
 
@@ -226,6 +230,7 @@ func (w *world) checkEvents(n name, r sp.EventRange) {
 		w.must("Events", err)
 		w.sameMeta("Events", n, &e.Meta)
 		switch {
+		case w.keeps(n):
 		case rec.Name == "_replaced" && e.state == nil:
 			w.fail("Events: a record has no state", "%v", where)
 		case rec.Name == "_replaced":
@@ -246,11 +251,20 @@ func (w *world) checkStates(n name) {
 		if newer && isAny(err, sp.ErrNewer, sp.ErrDeleted) {
 			return
 		}
-		if w.expect("States", w.reach(n, seq), err); err != nil {
+		want := w.reach(n, seq)
+		if want == sp.ErrNoPoint && seq <= m.seq() && m.record(seq).State.blank() {
+			want = nil // It is an empty document.
+		}
+		if w.expect("States", want, err); err != nil {
 			return
 		}
-		core, _ := st.Value["Core"].(map[string]any)
-		w.same("States", n, []any{seq, m.record(seq).State.Core.Trail}, []any{st.Seq, core["Trail"]})
+		w.same("States: seq", n, seq, st.Seq)
+		if w.keeps(n) {
+			w.sameDocument("States", n, seq, w.Version, st.Value)
+		} else {
+			core, _ := st.Value["Core"].(map[string]any)
+			w.same("States", n, m.record(seq).State.Core.Trail, core["Trail"])
+		}
 		seq++
 	}
 	w.same("States: end", n, m.seq()+1, seq)
@@ -313,7 +327,7 @@ func (w *world) sameMeta(what string, n name, meta *sp.Meta) {
 	if r.Saved {
 		want.Revision = r.Revision
 	}
-	if got.Phase == w.phase(r.NamedBy, r.State.Core.Stage) {
+	if got.Phase == w.phase(r.NamedBy, r.State.Core.Stage) || r.State.blank() {
 		want.Phase = got.Phase
 	}
 	if got.Name != "_replaced" {

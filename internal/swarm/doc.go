@@ -11,6 +11,12 @@
 // determines the operations but not the scheduling of goroutines or the moment of a kill, so a
 // race may need -count to show again.
 //
+// # Package keep
+//
+// With the feature "keep", one of the kinds saves a struct with package keep in place of appending
+// events. A small server (keepstore.go) offers it through the same interface as the other kinds, so
+// every operation applies to it. keepmodel.go holds what the model predicts differently.
+//
 // # Running
 //
 // [Run] is the entry point. This package calls it for the file and the memory engine, and the

@@ -25,6 +25,17 @@ func (s step) String() string {
 	return s.what
 }
 
+// point returns the point of an undo, a redo or a revert, and false for any other step.
+func (s step) point() (sp.Point, bool) {
+	switch s.what {
+	case "undo":
+		return sp.BeforeLast(), true
+	case "redo":
+		return sp.BeforeUndo(), true
+	}
+	return sp.AtSeq(s.seq), s.what == "revert"
+}
+
 // A draft is a write to a copy of one game of the model. Its methods return the error that the
 // library must return.
 type draft struct {
@@ -43,7 +54,7 @@ func (w *world) draftOn(n name, m *machine) *draft {
 	if m != nil {
 		d.machine = m.clone()
 	} else {
-		first := record{Version: w.Version, Time: w.Clock, State: newGame()}
+		first := record{Version: w.Version, Time: w.Clock, State: w.initial(n)}
 		d.machine = &machine{Records: []record{first}}
 	}
 	return d
@@ -91,7 +102,7 @@ func (d *draft) upgrade() {
 
 // current returns the state that the next move starts from.
 func (d *draft) current() game {
-	if d.last().Deleted {
+	if d.last().Deleted || d.last().State.blank() {
 		return newGame()
 	}
 	return d.last().State
@@ -120,6 +131,10 @@ func (d *draft) steps(steps []step) error {
 }
 
 func (d *draft) move(mv move) error {
+	if d.w.keeps(d.name) {
+		after, _ := d.current().afterKept(mv, d.w.Clock) // see world.unsavable
+		return d.keep(after)
+	}
 	d.upgrade()
 	before := d.current()
 	if d.last().Deleted {
@@ -142,16 +157,24 @@ func (d *draft) move(mv move) error {
 }
 
 func (d *draft) save(g game) error {
+	if d.w.keeps(d.name) {
+		return d.keep(g)
+	}
 	d.upgrade()
 	if err := allowed(d.current(), g); err != nil {
 		return err
 	}
+	d.addSaved(g)
+	return nil
+}
+
+// addSaved adds a record with a whole state that the program has saved.
+func (d *draft) addSaved(g game) {
 	r := d.add("_replaced", "saved")
 	r.State, r.Undo, r.Redo = g, push(r.Undo, d.seq()-1), nil
 	if d.w.Strategies[d.name.Kind] == sp.Versioned {
 		r.Revision, r.Saved = r.Revision+1, true
 	}
-	return nil
 }
 
 func (d *draft) delete() error {

@@ -43,6 +43,9 @@ func (w *world) planRedaction(n name, who string) *redaction {
 	if old == nil {
 		return nil
 	}
+	if w.keeps(n) {
+		return &redaction{who: who, seqs: []uint64{old.Base + 1}} // and all later ones
+	}
 	m := old.clone()
 	red := &redaction{who: who, result: m}
 	for seq := m.Base + 1; seq <= m.seq(); seq++ {
@@ -96,6 +99,8 @@ func (m *machine) replay(seq uint64) {
 func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 	old := w.Model[n]
 	switch {
+	case w.keeps(n):
+		return w.afterKeptRedaction(n, red.who)
 	case w.snapshotOnly(n):
 		return nil, sp.ErrUnsupported
 	case old == nil:
@@ -118,21 +123,20 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 	return m, nil
 }
 
-func (red *redaction) run(s store, id string) error {
-	return s.redact(id, red.seqs, func(e *entry) {
-		r := red.result.record(e.Seq)
-		if r.Time != e.Time.UnixMicro() {
-			return // the record belongs to a new game with the same ID
-		}
-		e.Actor = r.Actor
-		if e.move != nil {
-			*e.move = r.Move
-		} else if e.state != nil {
-			die := e.state.Core.Die
-			*e.state = r.State
-			e.state.Core.Die = die
-		}
-	})
+// change rewrites a record of an event kind.
+func (red *redaction) change(e *entry) {
+	r := red.result.record(e.Seq)
+	if r.Time != e.Time.UnixMicro() {
+		return // the record belongs to a new game with the same ID
+	}
+	e.Actor = r.Actor
+	if e.move != nil {
+		*e.move = r.Move
+	} else if e.state != nil {
+		die := e.state.Core.Die
+		*e.state = r.State
+		e.state.Core.Die = die
+	}
 }
 
 func (red *redaction) String() string { return fmt.Sprintf("Redact %s in %v of", red.who, red.seqs) }
@@ -145,7 +149,10 @@ func (w *world) opRedact(n name) {
 	m, want := w.afterRedaction(n, red)
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
-	if w.change(red.String(), n, m, want, func() error { return red.run(w.stores[n.Kind], n.ID) }) {
+	if w.change(red.String(), n, m, want, func() error { return w.stores[n.Kind].redact(n.ID, red) }) {
 		w.use("redact", "vacuumatpurge")
+		if w.keeps(n) {
+			w.checkRedacted(n, red.who)
+		}
 	}
 }

@@ -8,25 +8,31 @@ import (
 	"slices"
 	"strings"
 
+	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/cli"
 )
 
 // opExport continues with a new database, into which an export of the old one is imported.
 func (w *world) opExport(name) {
+	renamed := w.storedName(w.KeepKind) != w.kindName(w.KeepKind)
 	w.close()
-	w.log("export and import")
-	exported := w.command(nil, "export")
+	typedExport, typedImport := !w.sometimes("stock", 2), !w.sometimes("stock", 2)
+	if renamed { // Only the program knows the new name.
+		typedExport, typedImport = true, true
+	}
+	w.log("export and import; with the types of package keep: %t and %t", typedExport, typedImport)
+	exported := w.command(nil, typedExport, "export", w.path())
 	w.Dir += "i"
 	w.prepareDir()
-	w.command(exported, "import")
+	w.command(exported, typedImport, "import", w.path())
 	if w.chance(2) {
 		w.log("import again")
-		w.command(exported, "import")
+		w.command(exported, typedImport, "import", w.path())
 	}
 	if w.chance(2) && len(w.Model) > 0 { // an empty import creates no file
 		w.log("export again")
-		w.sameExport(exported, w.command(nil, "export"))
+		w.sameExport(exported, w.command(nil, typedExport, "export", w.path()))
 	}
 	for n, m := range w.Model {
 		m = m.clone()
@@ -47,22 +53,41 @@ func (w *world) opExport(name) {
 // specifics matches the parts of a message that differ from run to run.
 var specifics = regexp.MustCompile(`"[^"]*"|\S*/\S*|[\d\s]+`)
 
-// command runs a subcommand of the command-line tool on the closed file and returns its output.
-func (w *world) command(stdin []byte, subcommand string) []byte {
+// command runs the command-line tool on a closed file and returns its output. Unless typed is set,
+// the tool lacks the types of the kind that belongs to package keep.
+func (w *world) command(stdin []byte, typed bool, args ...string) []byte {
+	out, err := w.runCommand(w.commandOptions(), stdin, typed, args...)
+	if err != nil {
+		text := err.Error()
+		last := specifics.ReplaceAllString(text[max(0, strings.LastIndex(text, "savepoint")):], " ")
+		w.fail(fmt.Sprintf("%s, typed %t: %.70s", args[0], typed, last), "%s", text)
+	}
+	if bytes.Contains(out, []byte(originKey)) {
+		w.fail(args[0]+" prints "+originKey, "%.2000s", out)
+	}
+	return out
+}
+
+func (w *world) commandOptions() *sp.Options {
 	o := w.options()
 	o.Backup, o.RetainEvery = backup.Options{}, -1
+	return o
+}
+
+func (w *world) runCommand(o *sp.Options, stdin []byte, typed bool, args ...string) ([]byte, error) {
 	options := []cli.Option{cli.Options(o)}
 	for k := range w.Strategies {
-		options = append(options, programs[w.Version].cliKind(w.setup, k))
+		if !w.keeps(name{Kind: k}) {
+			options = append(options, programs[w.Version].cliKind(w.setup, k))
+		} else if typed {
+			options = append(options, keepPrograms[w.Version].cliKind(w.setup, k))
+		}
 	}
 	var stdout, stderr bytes.Buffer
-	args := []string{subcommand, w.path()}
 	if code := cli.Run(ctx, args, bytes.NewReader(stdin), &stdout, &stderr, options...); code != 0 {
-		text := stderr.String()
-		last := specifics.ReplaceAllString(text[max(0, strings.LastIndex(text, "savepoint")):], " ")
-		w.fail(fmt.Sprintf("%s: exit status %d: %.70s", subcommand, code, last), "%s", text)
+		return nil, fmt.Errorf("exit status %d: %s", code, &stderr)
 	}
-	return stdout.Bytes()
+	return stdout.Bytes(), nil
 }
 
 // orderFields depend on the order in which the games were stored or exported.

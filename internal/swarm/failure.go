@@ -74,7 +74,7 @@ func class(err error) string {
 	for _, known := range []error{
 		sp.ErrCorrupt, sp.ErrProgram, sp.ErrNewer, sp.ErrDeleted, sp.ErrNotFound, sp.ErrNoPoint,
 		sp.ErrCompacted, sp.ErrKeyReused, sp.ErrIllegal, errRule, sp.ErrRefused, sp.ErrConflict,
-		sp.ErrUnsupported, sp.ErrQuarantined, keystore.ErrNoKey,
+		sp.ErrUnsupported, sp.ErrQuarantined, sp.ErrBadEvent, keystore.ErrNoKey,
 	} {
 		if errors.Is(err, known) {
 			return fmt.Sprintf("%q", strings.TrimPrefix(known.Error(), "savepoint: "))

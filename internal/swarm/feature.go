@@ -46,6 +46,9 @@ var features = []feature{
 	{"snapshot_only", 30, nil, anywhere},
 	{"versioned", 35, nil, anywhere},
 
+	// One of the kinds belongs to package keep.
+	{"keep", 45, nil, anywhere},
+
 	// Writes.
 	{"go", 50, nil, anywhere},
 	{"keys", 50, nil, anywhere},
@@ -99,6 +102,7 @@ var features = []feature{
 	{"backupfile", 30, nil, fileOnly},
 	{"restore", 60, nil, fileOnly},
 	{"export", 35, nil, fileOnly},
+	{"stock", 60, []string{"keep"}, fileOnly},
 	{"salvage", 25, nil, fileOnly},
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// game is the state of the game under test, as the model and version 1 of the program have it.
+// game is the state of the game under test, as the model has it.
 type game struct {
 	Core core
 	Gold int64

@@ -52,6 +52,8 @@ func (w *world) reach(n name, seq uint64) error {
 		return sp.ErrNewer
 	case r.Deleted:
 		return sp.ErrDeleted
+	case r.State.blank():
+		return sp.ErrNoPoint
 	}
 	return nil
 }

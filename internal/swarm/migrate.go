@@ -14,7 +14,7 @@ func (d *draft) convert(version int) {
 	r := d.add("_replaced", "migrated")
 	r.Version = version
 	if old.Version > d.w.Version {
-		r.State = newGame() // a newer program has deleted the game, and this one cannot read its state
+		r.State = d.w.initial(d.name) // a newer program has deleted the game, and this one cannot read its state
 	}
 	if old.Deleted {
 		r := d.add("_deleted", "")

@@ -70,7 +70,12 @@ func (w *world) connect(path string, o *sp.Options) {
 	w.must("Open", err)
 	w.stores = nil
 	for k := range w.Strategies {
-		s, err := programs[w.Version].register(w.db, w.setup, k)
+		var s store
+		if w.keeps(name{Kind: k}) {
+			s, err = keepPrograms[w.Version].register(w, k)
+		} else {
+			s, err = programs[w.Version].register(w.db, w.setup, k)
+		}
 		w.must("Register", err)
 		w.stores = append(w.stores, s)
 	}

@@ -61,6 +61,7 @@ func init() {
 		{"moment", "continuous", 2, false, (*world).opMoment},
 		{"restore", "restore", 1, false, (*world).opRestore},
 		{"export", "export", 1, false, (*world).opExport},
+		{"stock", "stock", 1, false, (*world).opStock},
 		{"salvage", "salvage", 1, false, (*world).opSalvage},
 		{"corrupt", "corrupt", 2, false, (*world).opCorrupt},
 		{"kill", "kill", 2, false, nil}, // it takes the operations after it; see world.run

@@ -18,12 +18,19 @@ import (
 //
 // Versions 2 and 3 may each rename a phase as well; see setup.phase.
 type (
+	game1 struct {
+		Core  core
+		Index index
+		Gold  int64
+	}
 	game2 struct {
 		Core  core
+		Index index
 		Coins int64
 	}
 	game3 struct {
 		Core  core
+		Index index
 		Purse purse
 	}
 	purse struct{ Cents int64 }
@@ -37,7 +44,7 @@ type (
 	gain3 struct{ Cents int64 }
 )
 
-func (e move1) Check(g *game, _ sp.Meta) error   { return e.Move.check(&g.Core) }
+func (e move1) Check(g *game1, _ sp.Meta) error  { return e.Move.check(&g.Core) }
 func (e *move2) Check(g *game2, _ sp.Meta) error { return e.Move.check(&g.Core) }
 func (e move3) Check(g *game3, _ sp.Meta) error  { return e.Move.check(&g.Core) }
 
@@ -46,27 +53,28 @@ func (e move1) Label() string  { return e.Move.Name }
 func (e *move2) Label() string { return e.Move.Name }
 func (e move3) Label() string  { return e.Move.Name }
 
-func (e move1) Apply(g *game, m sp.Meta) error   { return apply(e.Move, &g.Core, m) }
-func (e *move2) Apply(g *game2, m sp.Meta) error { return apply(e.Move, &g.Core, m) }
-func (e move3) Apply(g *game3, m sp.Meta) error  { return apply(e.Move, &g.Core, m) }
-func (idle1) Apply(*game, sp.Meta) error         { return nil }
+func (e move1) Apply(g *game1, m sp.Meta) error  { return apply(e.Move, &g.Core, &g.Index, m) }
+func (e *move2) Apply(g *game2, m sp.Meta) error { return apply(e.Move, &g.Core, &g.Index, m) }
+func (e move3) Apply(g *game3, m sp.Meta) error  { return apply(e.Move, &g.Core, &g.Index, m) }
+func (idle1) Apply(*game1, sp.Meta) error        { return nil }
 
-func (e add1) Apply(g *game, m sp.Meta) error {
+func (e add1) Apply(g *game1, m sp.Meta) error {
 	g.Gold += e.Gold
-	return apply(move{Name: "add"}, &g.Core, m)
+	return apply(move{Name: "add"}, &g.Core, &g.Index, m)
 }
 
 func (e earn2) Apply(g *game2, m sp.Meta) error {
 	g.Coins += e.Coins
-	return apply(move{Name: "add"}, &g.Core, m)
+	return apply(move{Name: "add"}, &g.Core, &g.Index, m)
 }
 
 func (e gain3) Apply(g *game3, m sp.Meta) error {
 	g.Purse.Cents += e.Cents
-	return apply(move{Name: "add"}, &g.Core, m)
+	return apply(move{Name: "add"}, &g.Core, &g.Index, m)
 }
 
-func apply(mv move, c *core, m sp.Meta) error {
+func apply(mv move, c *core, x *index, m sp.Meta) error {
+	defer x.update(c)
 	if mv.Name == "roll" {
 		c.Die = 1 + m.Rand().Int64N(1<<40)
 	}
@@ -100,8 +108,8 @@ func schemaVersion(major int) sp.Version { return sp.V(uint16(major), 0, 0) }
 var migrations = []sp.Migration{
 	{
 		From: schemaVersion(1), To: schemaVersion(2),
-		Up:   convert(func(g game) game2 { return game2{g.Core, g.Gold * 10} }),
-		Down: convert(func(g game2) game { return game{g.Core, g.Coins / 10} }),
+		Up:   convert(func(g game1) game2 { return game2{g.Core, g.Index, g.Gold * 10} }),
+		Down: convert(func(g game2) game1 { return game1{g.Core, g.Index, g.Coins / 10} }),
 	},
 	{
 		From: schemaVersion(1), To: schemaVersion(2), Event: "add", Rename: "earn",
@@ -110,8 +118,8 @@ var migrations = []sp.Migration{
 	{From: schemaVersion(1), To: schemaVersion(2), Event: "idle", Drop: true},
 	{
 		From: schemaVersion(2), To: schemaVersion(3),
-		Up:   convert(func(g game2) game3 { return game3{g.Core, purse{g.Coins * 100}} }),
-		Down: convert(func(g game3) game2 { return game2{g.Core, g.Purse.Cents / 100} }),
+		Up:   convert(func(g game2) game3 { return game3{g.Core, g.Index, purse{g.Coins * 100}} }),
+		Down: convert(func(g game3) game2 { return game2{g.Core, g.Index, g.Purse.Cents / 100} }),
 	},
 	{
 		From: schemaVersion(2), To: schemaVersion(3), Event: "earn", Rename: "gain",
@@ -137,12 +145,12 @@ var programs = map[int]interface {
 	register(db *sp.DB, s setup, k int) (store, error)
 	cliKind(s setup, k int) cli.Option
 }{
-	1: program[game]{
+	1: program[game1]{
 		version: 1,
-		events:  sp.Events[game]{"move": move1{}, "add": add1{}, "idle": idle1{}},
-		game:    func(g *game) game { return *g },
-		state:   func(g game) game { return g },
-		event: func(mv move) sp.Event[game] {
+		events:  sp.Events[game1]{"move": move1{}, "add": add1{}, "idle": idle1{}},
+		game:    func(g *game1) game { return game{g.Index.checked(g.Core), g.Gold} },
+		state:   func(g game) game1 { return game1{g.Core, newIndex(&g.Core), g.Gold} },
+		event: func(mv move) sp.Event[game1] {
 			switch mv.Name {
 			case "add":
 				return add1{mv.N}
@@ -155,8 +163,8 @@ var programs = map[int]interface {
 	2: program[game2]{
 		version: 2,
 		events:  sp.Events[game2]{"move": &move2{}, "earn": earn2{}},
-		game:    func(g *game2) game { return game{g.Core, g.Coins / 10} },
-		state:   func(g game) game2 { return game2{g.Core, g.Gold * 10} },
+		game:    func(g *game2) game { return game{g.Index.checked(g.Core), g.Coins / 10} },
+		state:   func(g game) game2 { return game2{g.Core, newIndex(&g.Core), g.Gold * 10} },
 		event: func(mv move) sp.Event[game2] {
 			if mv.Name == "add" {
 				return earn2{mv.N * 10}
@@ -167,8 +175,8 @@ var programs = map[int]interface {
 	3: program[game3]{
 		version: 3,
 		events:  sp.Events[game3]{"move": move3{}, "gain": gain3{}},
-		game:    func(g *game3) game { return game{g.Core, g.Purse.Cents / 1000} },
-		state:   func(g game) game3 { return game3{g.Core, purse{g.Gold * 1000}} },
+		game:    func(g *game3) game { return game{g.Index.checked(g.Core), g.Purse.Cents / 1000} },
+		state:   func(g game) game3 { return game3{g.Core, newIndex(&g.Core), purse{g.Gold * 1000}} },
 		event: func(mv move) sp.Event[game3] {
 			if mv.Name == "add" {
 				return gain3{mv.N * 1000}
@@ -182,15 +190,16 @@ var programs = map[int]interface {
 func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 	phase := func(stage int64) string { return s.phase(p.version, stage) }
 	kind := sp.Kind[S]{
-		Version:  schemaVersion(p.version),
-		Events:   p.events,
-		Strategy: s.Strategies[k],
-		Snapshot: s.Snapshots,
-		Erasable: s.Erasable,
-		New:      func() S { return p.state(newGame()) },
-		Phase:    func(st *S) string { return phase(p.game(st).Core.Stage) },
-		Legal:    map[string][]string{phase(0): {phase(1)}, phase(1): {phase(2)}, phase(2): {phase(0)}},
-		Final:    []string{phase(stageOver)},
+		Version:   schemaVersion(p.version),
+		Events:    p.events,
+		Strategy:  s.Strategies[k],
+		Snapshot:  s.Snapshots,
+		Retention: s.retentionPolicy(k),
+		Erasable:  s.Erasable,
+		New:       func() S { return p.state(newGame()) },
+		Phase:     func(st *S) string { return phase(p.game(st).Core.Stage) },
+		Legal:     s.legal(p.version),
+		Final:     []string{phase(stageOver)},
 		Validate: func(st *S) error {
 			if p.game(st).Gold < 0 {
 				return errRule
@@ -213,12 +222,6 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 				return time.UnixMicro(at), p.event(move{Name: "timeout"})
 			}
 			return time.Time{}, nil
-		}
-	}
-	if s.on("retention") && kind.Strategy != sp.SnapshotOnly {
-		kind.Retention = sp.RetentionPolicy{MaxRecords: retainRecords, Batch: retainBatch}
-		if s.on("archive") {
-			kind.Retention.ArchiveAfter = time.Nanosecond
 		}
 	}
 	return kind

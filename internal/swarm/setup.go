@@ -23,6 +23,7 @@ type setup struct {
 	Location   Location // used with an external engine
 	Version    int
 	Strategies []sp.Strategy // one for each kind
+	KeepKind   int           // the kind that belongs to package keep, with the feature "keep"
 	Snapshots  sp.SnapshotPolicy
 	Cache      sp.CacheOptions
 	Keys       int // the number of encryption keys; 0 means no encryption
@@ -76,6 +77,7 @@ func newSetup(seed uint64, on featureSet, dir string) setup {
 		s.Keys = 1
 	}
 	s.Erasable = rng.IntN(4) > 0 && s.on("erasable")
+	s.KeepKind = rng.IntN(len(s.Strategies))
 	return s
 }
 
@@ -97,6 +99,26 @@ func (s *setup) phase(version int, stage int64) string {
 		}
 	}
 	return [...]string{"open", "play", "over"}[stage]
+}
+
+// legal returns Kind.Legal for a version of the program.
+func (s *setup) legal(version int) map[string][]string {
+	legal := map[string][]string{}
+	for stage := range int64(3) {
+		legal[s.phase(version, stage)] = []string{s.phase(version, (stage+1)%3)}
+	}
+	return legal
+}
+
+// retentionPolicy returns Kind.Retention for kind number k.
+func (s *setup) retentionPolicy(k int) (p sp.RetentionPolicy) {
+	if s.on("retention") && s.Strategies[k] != sp.SnapshotOnly {
+		p = sp.RetentionPolicy{MaxRecords: retainRecords, Batch: retainBatch}
+		if s.on("archive") {
+			p.ArchiveAfter = time.Nanosecond
+		}
+	}
+	return p
 }
 
 // kindNames returns Kind.Name and Kind.FormerNames for kind number k.
@@ -153,6 +175,9 @@ func (s *setup) options() *sp.Options {
 		RetainEvery:   -1,
 		// These limits judge the host and the workload, not the database.
 		Health: report.HealthLimits{WriteLatency: -1, HitRate: -1, DiskFree: -1, Queue: -1},
+	}
+	if s.on("keep") {
+		o.Strategy = s.Strategies[s.KeepKind]
 	}
 	if s.on("nojournal") {
 		o.Journal = -1

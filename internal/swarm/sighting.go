@@ -51,6 +51,11 @@ func (w *world) sight(n name) (s sighting) {
 	for e, err := range store.events(n.ID, sp.EventRange{}) {
 		if !isAny(err, sp.ErrNewer, sp.ErrUnsupported, sp.ErrCompacted) {
 			w.must("Events", err)
+			if w.keeps(n) { // A redaction may have changed only earlier states.
+				if st, err := store.at(n.ID, sp.AtSeq(e.Seq)); err == nil {
+					e.state = &st.Value
+				}
+			}
 			s.entries = append(s.entries, e)
 		}
 	}

@@ -33,19 +33,23 @@ type store interface {
 	List(context.Context, sp.ListOptions) iter.Seq2[sp.Head, error]
 	RunTimers(context.Context) error
 
-	append(id string, mv move, opts ...sp.WriteOption) (sp.Head, error)
-	goAppend(id string, mv move, opts ...sp.WriteOption) *sp.Ack
-	save(id string, g game, opts ...sp.WriteOption) (sp.Head, error)
 	update(id string, cb *callback, opts ...sp.WriteOption) (sp.Head, error)
 	goUpdate(id string, cb *callback, opts ...sp.WriteOption) *sp.Ack
 	in(tx *sp.Tx, id string, cb *callback) error
-	redact(id string, seqs []uint64, fn func(*entry)) error
+	redact(id string, red *redaction) error
 
 	load(id string) (sp.State[game], error)
 	view(id string) (sp.State[game], error)
 	at(id string, p sp.Point) (sp.State[game], error)
 	events(id string, r sp.EventRange) iter.Seq2[entry, error]
 	watch(ctx context.Context, id string) iter.Seq2[sp.State[game], error]
+}
+
+// An eventStore is the store of a kind that does not belong to package keep.
+type eventStore interface {
+	append(id string, mv move, opts ...sp.WriteOption) (sp.Head, error)
+	goAppend(id string, mv move, opts ...sp.WriteOption) *sp.Ack
+	save(id string, g game, opts ...sp.WriteOption) (sp.Head, error)
 }
 
 // An entry is a record as the program reads it.
@@ -57,9 +61,10 @@ type entry struct {
 
 // A callback describes the function of an Update, and receives what that function saw.
 type callback struct {
-	steps []step
-	saw   *game  // the state at the start; nil if the function did not run
-	seq   uint64 // the seq at the end
+	steps       []step
+	conditional bool   // the write has a key or an IfSeq
+	saw         *game  // the state at the start; nil if the function did not run
+	seq         uint64 // the seq at the end
 }
 
 type typedStore[S any] struct {
@@ -107,14 +112,11 @@ func (t typedStore[S]) run(m *sp.Machine[S], cb *callback) error {
 			err = m.Save(t.program.state(s.state))
 		case "delete":
 			err = m.Delete()
-		case "undo":
-			err = m.RevertTo(sp.BeforeLast())
-		case "redo":
-			err = m.RevertTo(sp.BeforeUndo())
-		case "revert":
-			err = m.RevertTo(sp.AtSeq(s.seq))
 		case "refuse":
 			err = errRule
+		default:
+			p, _ := s.point()
+			err = m.RevertTo(p)
 		}
 		if err != nil {
 			return err
@@ -131,10 +133,10 @@ func (t typedStore[S]) copyOf(st *S) game {
 	return g
 }
 
-func (t typedStore[S]) redact(id string, seqs []uint64, fn func(*entry)) error {
-	return t.Redact(ctx, id, seqs, func(r *sp.Record[S]) error {
+func (t typedStore[S]) redact(id string, red *redaction) error {
+	return t.Redact(ctx, id, red.seqs, func(r *sp.Record[S]) error {
 		e := t.entry(r)
-		fn(&e)
+		red.change(&e)
 		r.Meta = e.Meta
 		if e.move != nil {
 			r.Event = t.program.event(*e.move)

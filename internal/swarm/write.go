@@ -80,7 +80,10 @@ func moveContent(version int, mv move) string {
 func stateContent(version int, g game) string { return fmt.Sprint("save ", version, g) }
 
 func (w *world) newAppend(n name, mv move, wait bool) *write {
-	s := w.stores[n.Kind]
+	s, ok := w.stores[n.Kind].(eventStore)
+	if !ok {
+		return w.newUpdate(n, []step{{what: "move", move: mv}}, wait)
+	}
 	wr := &write{
 		game: n, content: moveContent(w.Version, mv),
 		plan: func(d *draft) error { return d.move(mv) },
@@ -96,6 +99,11 @@ func (w *world) newAppend(n name, mv move, wait bool) *write {
 }
 
 func (w *world) newUpdate(n name, steps []step, wait bool) *write {
+	if w.keeps(n) {
+		steps = []step{keptStep(steps)}
+		_, reverts := steps[0].point()
+		wait = wait || reverts
+	}
 	s, cb := w.stores[n.Kind], &callback{steps: steps}
 	wr := &write{game: n, callback: cb, plan: func(d *draft) error { return d.steps(steps) }}
 	if wait {
@@ -103,13 +111,19 @@ func (w *world) newUpdate(n name, steps []step, wait bool) *write {
 		wr.call = func(o ...sp.WriteOption) (sp.Head, error) { return s.update(n.ID, cb, o...) }
 	} else {
 		wr.what = fmt.Sprint("GoUpdate ", steps)
-		wr.goCall = func(o ...sp.WriteOption) *sp.Ack { return s.goUpdate(n.ID, cb, o...) }
+		wr.goCall = func(o ...sp.WriteOption) *sp.Ack {
+			cb.conditional = wr.options.key != "" || wr.options.ifSeq != nil
+			return s.goUpdate(n.ID, cb, o...)
+		}
 	}
 	return wr
 }
 
 func (w *world) newSave(n name, g game) *write {
-	s := w.stores[n.Kind]
+	s, ok := w.stores[n.Kind].(eventStore)
+	if !ok {
+		return w.newUpdate(n, []step{{what: "save", state: g}}, true)
+	}
 	return &write{
 		what: fmt.Sprint("Save ", g), game: n, content: stateContent(w.Version, g),
 		plan: func(d *draft) error { return d.save(g) },
@@ -141,6 +155,10 @@ func (w *world) opAppend(n name) {
 // opSpoil makes a write that leaves a state which cannot be decoded, and so must change nothing.
 func (w *world) opSpoil(n name) {
 	spoil, wait := move{Name: "spoil"}, !w.sometimes("go", 2)
+	if w.keeps(n) { // A table has no encoding of its own; see world.unsavable.
+		w.writeRandomly(w.newAppend(n, move{Name: "fail"}, wait))
+		return
+	}
 	wr := w.newAppend(n, spoil, wait)
 	if first := w.randomMove(); w.chance(2) {
 		wr = w.newUpdate(n, []step{{what: "move", move: first}, {what: "move", move: spoil}}, wait)
@@ -184,6 +202,9 @@ type prediction struct {
 
 func (w *world) predict(wr *write) prediction {
 	old, o := w.Model[wr.game], wr.options
+	if w.unsavable(wr) {
+		return prediction{err: sp.ErrBadEvent}
+	}
 	if seq, err := old.keyed(o.key, wr.content); seq > 0 || err != nil {
 		return prediction{err: err, seq: seq, repeated: seq > 0}
 	}
@@ -263,6 +284,7 @@ func (w *world) useWrite(d *draft, o writeOptions) {
 			w.use(feature)
 		}
 	}
+	useIf("keep", w.keeps(d.name))
 	useIf("encryption", w.Keys > 0)
 	useIf("erasable", w.Erasable)
 	useIf("ifseq", o.ifSeq != nil)
@@ -324,7 +346,11 @@ func (w *world) newTransaction(games []name, steps func(name) []step) *transacti
 	t.options.ifSeq = nil // DB.Update does not support it
 	for _, n := range games {
 		if !slices.Contains(t.games, n) {
-			t.games, t.callbacks = append(t.games, n), append(t.callbacks, &callback{steps: steps(n)})
+			cb := &callback{steps: steps(n)}
+			if w.keeps(n) {
+				cb.steps = nil
+			}
+			t.games, t.callbacks = append(t.games, n), append(t.callbacks, cb)
 		}
 	}
 	return t

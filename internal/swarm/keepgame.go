@@ -1,0 +1,235 @@
+package swarm
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+// A table is the game as a server that uses package keep would write it. M is the form of its
+// money, which differs between the versions of the program.
+type table[M any] struct {
+	mu   sync.Mutex
+	conn io.Closer
+
+	stage    int64
+	seats    []*seat[M]
+	newest   *seat[M] // the last of seats
+	counts   map[string]int64
+	trail    int64
+	effect   any // nil or a *rolled
+	deadline time.Time
+	padding  string
+	money    M
+}
+
+type seat[M any] struct {
+	name  string
+	table *table[M]
+	conn  io.Closer
+}
+
+type rolled struct {
+	roll string
+	die  int64
+}
+
+// unregistered is a value that makes a save fail.
+type unregistered struct{}
+
+func init() { sp.RegisterType("swarm.rolled", &rolled{}) }
+
+// A connection is not empty, so that each has an address of its own.
+type connection struct{ closed bool }
+
+func (c *connection) Close() error {
+	c.closed = true
+	return nil
+}
+
+// attach gives a connection to the table and the seats that have none.
+func (t *table[M]) attach() {
+	if t.conn == nil {
+		t.conn = new(connection)
+	}
+	for _, s := range t.seats {
+		if s.conn == nil {
+			s.conn = new(connection)
+		}
+	}
+}
+
+// The money of the three versions.
+type (
+	gold   struct{ gold int64 }
+	coins  struct{ coins int64 }
+	wallet struct{ purse struct{ cents int64 } }
+)
+
+// keepMigrations lead to versions 2 and 3. The first works on structs, the second on documents.
+var keepMigrations = []keep.Migration{
+	{
+		From: schemaVersion(1), To: schemaVersion(2),
+		Up:   convertTable(func(m gold) coins { return coins{m.gold * 10} }),
+		Down: convertTable(func(m coins) gold { return gold{m.coins / 10} }),
+	},
+	{
+		From: schemaVersion(2), To: schemaVersion(3),
+		Up: func(d sp.Doc) (sp.Doc, error) {
+			d["money"] = map[string]any{"purse": map[string]any{"cents": number(d, "money", "coins") * 100}}
+			return d, nil
+		},
+		Down: func(d sp.Doc) (sp.Doc, error) {
+			d["money"] = map[string]any{"coins": number(d, "money", "purse", "cents") / 100}
+			return d, nil
+		},
+	},
+}
+
+func convertTable[Old, New any](money func(Old) New) func(*table[Old]) (*table[New], error) {
+	return func(old *table[Old]) (*table[New], error) {
+		t := &table[New]{money: money(old.money)}
+		t.setCore(old.core())
+		return t, nil
+	}
+}
+
+// number returns the number at a path in a document, or 0 if there is none.
+func number(doc map[string]any, path ...string) int64 {
+	for _, key := range path[:len(path)-1] {
+		doc, _ = doc[key].(map[string]any)
+	}
+	switch n := doc[path[len(path)-1]].(type) {
+	case int64:
+		return n
+	case float64: // from JSON
+		return int64(n)
+	}
+	return 0
+}
+
+// core returns a copy of the table's state. A pointer that is wrong shows as a wrong player.
+func (t *table[M]) core() core {
+	c := core{Stage: t.stage, Counts: maps.Clone(t.counts), Trail: t.trail, Padding: t.padding}
+	var last *seat[M]
+	for _, last = range t.seats {
+		if c.Players = append(c.Players, last.name); last.table != t {
+			c.Players = append(c.Players, "(at another table)")
+		}
+	}
+	if t.newest != last {
+		c.Players = append(c.Players, "(not the newest)")
+	}
+	if r, ok := t.effect.(*rolled); ok {
+		c.Roll, c.Die = r.roll, r.die
+	}
+	if !t.deadline.IsZero() {
+		c.Deadline = t.deadline.UnixMicro()
+	}
+	return c
+}
+
+// setCore changes the table in place. The players who stay keep their seats.
+func (t *table[M]) setCore(c core) {
+	t.stage, t.trail, t.padding = c.Stage, c.Trail, c.Padding
+	free := slices.Clone(t.seats)
+	t.seats, t.newest, t.effect, t.deadline = nil, nil, nil, time.Time{}
+	for _, name := range c.Players {
+		t.newest = &seat[M]{name: name, table: t}
+		if i := slices.IndexFunc(free, func(s *seat[M]) bool { return s.name == name }); i >= 0 {
+			t.newest = free[i]
+			free = slices.Delete(free, i, i+1)
+		}
+		t.seats = append(t.seats, t.newest)
+	}
+	if t.counts == nil {
+		t.counts = map[string]int64{}
+	}
+	clear(t.counts)
+	maps.Copy(t.counts, c.Counts)
+	if c.Roll != "" {
+		t.effect = &rolled{c.Roll, c.Die}
+	}
+	if c.Deadline != 0 {
+		t.deadline = time.UnixMicro(c.Deadline).UTC()
+	}
+}
+
+// A keepProgram is one version of the table, with the functions that translate its money.
+type keepProgram[M any] struct {
+	version int
+	gold    func(M) int64
+	money   func(gold int64) M
+}
+
+// keepPrograms holds the programs by their version.
+var keepPrograms = map[int]interface {
+	register(w *world, k int) (store, error)
+	cliKind(s setup, k int) cli.Option
+}{
+	1: keepProgram[gold]{1, func(m gold) int64 { return m.gold }, func(n int64) gold { return gold{n} }},
+	2: keepProgram[coins]{
+		2, func(m coins) int64 { return m.coins / 10 }, func(n int64) coins { return coins{n * 10} },
+	},
+	3: keepProgram[wallet]{
+		3, func(m wallet) int64 { return m.purse.cents / 1000 },
+		func(n int64) (m wallet) {
+			m.purse.cents = n * 1000
+			return m
+		},
+	},
+}
+
+// goldIn returns the gold in the document of a table of a version.
+func goldIn(doc map[string]any, version int) int64 {
+	switch version {
+	case 1:
+		return number(doc, "money", "gold")
+	case 2:
+		return number(doc, "money", "coins") / 10
+	case 3:
+		return number(doc, "money", "purse", "cents") / 1000
+	}
+	panic(fmt.Sprint("there is no version ", version))
+}
+
+func (p keepProgram[M]) game(t *table[M]) game { return game{t.core(), p.gold(t.money)} }
+
+func (p keepProgram[M]) set(t *table[M], g game) {
+	t.setCore(g.Core)
+	t.money = p.money(g.Gold)
+	t.attach()
+}
+
+// kind returns kind number k of a setup. Its strategy is Options.Strategy.
+func (p keepProgram[M]) kind(s setup, k int) keep.Kind[table[M]] {
+	phase := func(stage int64) string { return s.phase(p.version, stage) }
+	kind := keep.Kind[table[M]]{
+		Version:    schemaVersion(p.version),
+		Migrations: keepMigrations[:p.version-1],
+		Snapshot:   s.Snapshots,
+		Retention:  s.retentionPolicy(k),
+		Erasable:   s.Erasable,
+		Attach:     func(_ string, t *table[M]) { t.attach() },
+		Phase:      func(t *table[M]) string { return phase(t.stage) },
+		Legal:      s.legal(p.version),
+		Final:      []string{phase(stageOver)},
+	}
+	kind.Name, kind.FormerNames = s.kindNames(k)
+	if s.on("labels") {
+		kind.Labels = func(t *table[M]) []string { return t.core().Players }
+	}
+	if s.on("timers") {
+		kind.Deadline = func(t *table[M]) time.Time { return t.deadline }
+	}
+	return kind
+}
+
+func (p keepProgram[M]) cliKind(s setup, k int) cli.Option { return cli.KeepKind(p.kind(s, k)) }

@@ -1,0 +1,111 @@
+package swarm
+
+import (
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// With the feature "keep", one of the kinds belongs to package keep. It shares the model and the
+// operations with the event kinds. This file holds what the model predicts differently for it.
+
+// keeps reports whether a game belongs to package keep.
+func (s *setup) keeps(n name) bool { return s.On["keep"] && n.Kind == s.KeepKind }
+
+// blankGame stands for the state of a kept game before its first save, which cannot be loaded.
+func blankGame() game { return game{Core: core{Trail: -1}} }
+
+func (g game) blank() bool { return g.Core.Trail < 0 }
+
+// initial returns the state that the library starts a game from.
+func (s *setup) initial(n name) game {
+	if s.keeps(n) {
+		return blankGame()
+	}
+	return newGame()
+}
+
+// afterKept returns the state of a kept game after a move. The server does not know the seq, and
+// applies the rules itself.
+func (g game) afterKept(mv move, at int64) (game, error) {
+	if mv.Name == "pad" {
+		mv.N += 4000 // so large that the model knows that the save is no patch
+	}
+	after, err := g.after(mv, 0, at)
+	if err == nil && (mv.check(&g.Core) != nil || after.Gold < 0) {
+		err = errRule
+	}
+	return after, err
+}
+
+// keptStep returns the step that a kept game makes in place of an Update. It has only one, and by
+// default saves the game unchanged.
+func keptStep(steps []step) step {
+	for _, s := range steps {
+		if s.what != "delete" && s.what != "refuse" {
+			return s
+		}
+	}
+	return step{what: "move", move: move{Name: "idle"}}
+}
+
+// unsavable reports whether a write fails before it reaches the database. The server lets a move
+// that breaks the rules put a value into the table that cannot be stored.
+func (w *world) unsavable(wr *write) bool {
+	if !w.keeps(wr.game) || wr.callback == nil || wr.callback.steps[0].what != "move" {
+		return false
+	}
+	_, err := w.draft(wr.game).current().afterKept(wr.callback.steps[0].move, w.Clock)
+	return err != nil
+}
+
+// keep is keep.Store.Save.
+func (d *draft) keep(g game) error {
+	before := d.last().State
+	creates := d.last().Deleted || before.blank()
+	if !creates && g.equal(before) {
+		return nil
+	}
+	d.upgrade()
+	if err := allowed(before, g); err != nil && !creates {
+		return err
+	}
+	if creates || g.Core.Padding != "" && g.Core.Padding != before.Core.Padding {
+		d.addSaved(g)
+		return nil
+	}
+	r := d.add("move", "")
+	r.State, r.Undo, r.Redo = g, push(r.Undo, d.seq()-1), nil
+	return nil
+}
+
+// afterKeptRedaction returns a kept game after keep.Store.Redact, which rewrites its whole log.
+func (w *world) afterKeptRedaction(n name, who string) (*machine, error) {
+	old := w.Model[n]
+	switch {
+	case w.snapshotOnly(n):
+		return nil, sp.ErrUnsupported
+	case old == nil:
+		return nil, sp.ErrNotFound
+	case old.record(old.Base).Version > w.Version:
+		return nil, sp.ErrNewer
+	case slices.Contains(old.record(old.Base).State.Core.Players, who):
+		return nil, sp.ErrCompacted
+	case old.hasOther(w.Version, old.Base+1):
+		return nil, sp.ErrUnsupported
+	}
+	m := old.clone()
+	for seq := m.Base + 1; seq <= m.seq(); seq++ {
+		r := m.record(seq)
+		if r.Actor == who {
+			r.Actor = ""
+		}
+		names := slices.Clone(r.State.Core.Players)
+		if i := slices.Index(names, who); i >= 0 {
+			names[i] = anonymous
+		}
+		r.State.Core.Players = names
+	}
+	m.untag(func(seq uint64) bool { return seq > m.Base })
+	return m, nil
+}
