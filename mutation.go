@@ -364,7 +364,8 @@ func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, 
 		oneIn = max(oneIn, len(d.made.records)/4)
 	}
 	enc, err := k.encode(k.value(m.live))
-	if err != nil || !k.mutations.states.due(k, uint32(oneIn)) {
+	// Package keep compares the result of each patch itself, and its states are immutable.
+	if err != nil || k.patched != nil || !k.mutations.states.due(k, uint32(oneIn)) {
 		return enc, err
 	}
 	replayed := replayedState(db, m, d, next, enc)

@@ -1,32 +1,20 @@
 package graph
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 )
 
-// A region is the memory of a node.
-type region struct {
-	start, end uintptr
-	node       int32
-}
-
 // findAliases sets node.within for the nodes that lie within others, such as the target of a pointer
 // to a field or to a slice element. Slices that overlap in part get a new node for their union. It
 // reports whether there are any.
 func (e *encoder) findAliases() (found bool) {
-	e.regions = e.regions[:0]
-	for i, n := range e.nodes.list {
-		if n.visited && n.len != mapNode {
-			e.regions = append(e.regions, region{n.start, n.end(), int32(i)})
-		}
-	}
-	e.regions, e.spare = sortRegions(e.regions, e.spare)
-	for rest := e.regions; len(rest) > 0; {
-		end, count := rest[0].end, 1
+	for rest := e.overlapping(); len(rest) > 0; {
+		end, count := rest[0].end(), 1
 		for ; count < len(rest) && rest[count].start < end; count++ {
-			end = max(end, rest[count].end)
+			end = max(end, rest[count].end())
 		}
 		if count > 1 {
 			e.merge(rest[:count], end)
@@ -37,35 +25,29 @@ func (e *encoder) findAliases() (found bool) {
 	return found
 }
 
-// sortRegions sorts regions by their start, using spare as working memory. It is a radix sort
-// because a comparison sort would be the slowest part of encoding a graph of many small nodes.
-func sortRegions(regions, spare []region) (sorted, rest []region) {
-	const bits = 9
-	var varying uintptr
-	for _, r := range regions {
-		varying |= r.start ^ regions[0].start
+// overlapping returns, by address, all nodes that overlap another, and possibly some more. Sorting
+// all nodes would be the slowest part of encoding, and most graphs have few overlaps or none.
+func (e *encoder) overlapping() (nodes []*node) {
+	var contested [][2]uintptr
+	for _, n := range e.queue {
+		if n.len != mapNode && e.occupied.mark(n.start, n.end()) {
+			contested = append(contested, [2]uintptr{n.start, n.end()})
+		}
 	}
-	spare = slices.Grow(spare[:0], len(regions))[:len(regions)]
-	for shift := 0; varying>>shift != 0; shift += bits {
-		for varying>>shift&1 == 0 {
-			shift++
-		}
-		var next [1 << bits]int32
-		for _, r := range regions {
-			next[r.start>>shift%(1<<bits)]++
-		}
-		var sum int32
-		for digit, count := range next {
-			next[digit], sum = sum, sum+count
-		}
-		for _, r := range regions {
-			digit := r.start >> shift % (1 << bits)
-			spare[next[digit]] = r
-			next[digit]++
-		}
-		regions, spare = spare, regions
+	if e.occupied.reset(); contested == nil {
+		return nil
 	}
-	return regions, spare
+	for _, r := range contested {
+		e.occupied.mark(r[0], r[1])
+	}
+	for _, n := range e.queue {
+		if n.len != mapNode && e.occupied.any(n.start, n.end()) {
+			nodes = append(nodes, n)
+		}
+	}
+	e.occupied.reset()
+	slices.SortStableFunc(nodes, func(a, b *node) int { return cmp.Compare(a.start, b.start) })
+	return nodes
 }
 
 // rank orders nodes of the same memory: one can contain only those of lower rank.
@@ -76,19 +58,18 @@ func (n *node) rank() int {
 	return 2*n.plan.height + 1
 }
 
-// merge makes one node the container of overlapping regions, which end at end.
-func (e *encoder) merge(group []region, end uintptr) {
+// merge makes one node the container of overlapping nodes, which end at end.
+func (e *encoder) merge(group []*node, end uintptr) {
 	var outer, widest *node
-	for _, r := range group {
-		n := e.nodes.list[r.node]
-		if r.start == group[0].start && r.end == end && (outer == nil || n.rank() > outer.rank()) {
+	for _, n := range group {
+		if n.start == group[0].start && n.end() == end && (outer == nil || n.rank() > outer.rank()) {
 			outer = n
 		}
 		if widest == nil || n.rank() > widest.rank() {
 			widest = n
 		}
 	}
-	if first := e.nodes.list[group[0].node]; outer == nil {
+	if first := group[0]; outer == nil {
 		size := end - first.start
 		if widest.len == pointerNode || size%widest.plan.size != 0 || (widest.start-first.start)%widest.plan.size != 0 {
 			e.failOverlap(first, widest)
@@ -96,12 +77,13 @@ func (e *encoder) merge(group []region, end uintptr) {
 		outer = e.nodes.get(nodeKey{first.start, widest.plan, int(size / widest.plan.size)})
 		outer.at, outer.detached = first.at, true
 	}
-	for _, r := range group {
-		if n := e.nodes.list[r.node]; n != outer {
+	for _, n := range group {
+		if n != outer {
 			if _, ok := locate(outer, n.nodeKey); !ok {
 				e.failOverlap(n, outer)
 			}
 			n.within, n.id = outer, 0
+			e.notable.add(n.start)
 		}
 	}
 }

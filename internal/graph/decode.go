@@ -172,7 +172,7 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 	case opInterface:
 		return d.dynamic(p, a, i)
 	default:
-		return d.special(p, a, i)
+		return d.opaque(p, a, i)
 	}
 	if !ok {
 		d.mismatch(p, i)
@@ -203,7 +203,7 @@ func reviveAll(p *plan, a address) {
 	}
 }
 
-func (d *decoder) special(p *plan, a address, i int) int {
+func (d *decoder) opaque(p *plan, a address, i int) int {
 	next := codec.Skip(d.b, i, 1)
 	var err error
 	switch p.op {

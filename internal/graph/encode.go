@@ -22,15 +22,15 @@ type encoder struct {
 	boxes map[address]box
 	used  map[uint32]bool // IDs; nil until a random one is needed
 
-	queue          []*node // the visited nodes, in order
-	later          []claim // fields that point to values which a collection may hold too
-	regions, spare []region
-	detached       []*node // nodes to be written to the table of objects
-	scratch        []byte
+	queue    []*node // the visited nodes, in order
+	later    []claim // fields that point to values which a collection may hold too
+	occupied occupancy
+	notable  addressFilter // the nodes that have an ID or lie within another; only they are looked up
+	detached []*node       // nodes to be written to the table of objects
+	scratch  []byte
 
 	values  int     // in the graph, so far
 	limit   int     // of the length of the output
-	anyID   bool    // if false, references below detachDepth need not be looked up
 	current address // the latest value whose methods were called
 }
 
@@ -64,7 +64,7 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 		e.scan() // Homes must lie outside of the nodes that are now references.
 		e.checkContainers()
 	}
-	e.anyID = e.assignIDs()
+	e.assignIDs()
 	b = e.document(dst, meta)
 	e.rememberAll()
 	return b, nil
@@ -74,7 +74,7 @@ func (e *encoder) release() {
 	e.nodes.reset()
 	clear(e.boxes)
 	clear(e.later[:cap(e.later)])
-	*e = encoder{nodes: e.nodes, boxes: e.boxes, queue: e.queue, later: e.later, regions: e.regions, spare: e.spare, scratch: e.scratch}
+	*e = encoder{nodes: e.nodes, boxes: e.boxes, queue: e.queue, later: e.later, occupied: e.occupied, scratch: e.scratch}
 	encoders.Put(e)
 }
 
@@ -164,13 +164,28 @@ func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 	case opInterface:
 		return e.dynamic(b, p, a, depth)
 	}
-	return e.special(b, p, a, depth)
+	return e.opaque(b, p, a, depth)
 }
 
 func (e *encoder) fields(b []byte, p *plan, a address, depth int) []byte {
 	for i := range p.fields {
 		f := &p.fields[i]
-		b = e.value(append(b, f.key...), f.plan, a.add(f.offset), depth)
+		if n := len(b); len(f.key) <= len(f.shortKey) && cap(b)-n >= len(f.shortKey) { // This avoids a call.
+			*(*[len(f.shortKey)]byte)(b[n:cap(b)]) = f.shortKey
+			b = b[:n+len(f.key)]
+		} else {
+			b = append(b, f.key...)
+		}
+		switch x := a.add(f.offset); f.plan.op { // The most common types save another call.
+		case opInt:
+			b = codec.AppendInt(b, loadInt(x, f.plan.size))
+		case opBool:
+			b = codec.AppendBool(b, *at[bool](x))
+		case opFloat:
+			b = codec.AppendFloat(b, loadFloat(x, f.plan.size))
+		default:
+			b = e.value(b, f.plan, x, depth)
+		}
 	}
 	return b
 }
@@ -189,14 +204,20 @@ func (e *encoder) elements(b []byte, p *plan, where, data address, n, depth int)
 	}
 	e.enter(b, where, n, depth)
 	b = codec.AppendArray(b, n)
+	if p.elem.op == opInt {
+		for i := range n {
+			b = codec.AppendInt(b, loadInt(data.element(p.elem, i), p.elem.size))
+		}
+		return b
+	}
 	for i := range n {
 		b = e.value(b, p.elem, data.element(p.elem, i), depth+1)
 	}
 	return b
 }
 
-// special appends the values that are not stored according to their kind.
-func (e *encoder) special(b []byte, p *plan, a address, depth int) []byte {
+// opaque appends the values that are not stored according to their kind.
+func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 	var err error
 	switch start := len(b); p.op {
 	case opAtomic:
@@ -243,7 +264,7 @@ func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 		return append(b, codec.Nil)
 	case !isNode && p.external && e.externalName(p.typ, target) != "":
 		return e.appendExternal(b, e.externalName(p.typ, target))
-	case isNode && (e.anyID || depth >= detachDepth || k.len == mapNode):
+	case isNode && (e.notable.mayHave(k.start) || depth >= detachDepth || k.len == mapNode):
 	case p.op == opSlice:
 		return e.elements(b, p, a, target, k.len, depth)
 	default:

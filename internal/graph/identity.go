@@ -90,15 +90,16 @@ func (e *encoder) recall() {
 	}
 }
 
-// assignIDs gives an ID to each node that needs one, and reports whether any node has one.
-func (e *encoder) assignIDs() (some bool) {
+// assignIDs gives an ID to each node that needs one.
+func (e *encoder) assignIDs() {
 	for _, n := range e.queue {
 		if n.shared || n.detached || n.isResource() {
 			e.assignID(n)
 		}
-		some = some || n.id != 0 || n.shared
+		if n.id != 0 || n.shared {
+			e.notable.add(n.start)
+		}
 	}
-	return some
 }
 
 func (e *encoder) assignID(n *node) {

@@ -41,12 +41,15 @@ type nodeSet struct {
 	chunks [][]node
 }
 
-const chunkSize = 256
+const (
+	chunkSize  = 256
+	hashFactor = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
+)
 
 // find returns the node with key k, or nil and the slot for it.
 func (s *nodeSet) find(k nodeKey) (*node, int) {
 	mask := len(s.slots) - 1
-	i := int((uint64(k.start) + uint64(k.len)<<40) * 0x9e3779b97f4a7c15 >> bits.LeadingZeros64(uint64(mask)))
+	i := int((uint64(k.start) + uint64(k.len)<<40) * hashFactor >> bits.LeadingZeros64(uint64(mask)))
 	for ; s.slots[i] != 0; i = (i + 1) & mask {
 		if n := s.list[s.slots[i]-1]; n.nodeKey == k {
 			return n, i

@@ -56,10 +56,11 @@ type plan struct {
 	identity  *plan // of a map: the same for all map types that can refer to one map
 	leaf      *codec.Opaque
 
-	fields  []field // of a struct, in the order of their stored names
-	byName  map[string]int
-	skipped []field
-	name    string // of a struct, as Options.Skip has it
+	fields    []field  // of a struct, in the order of their stored names
+	refFields []*field // those that may contain references
+	byName    map[string]int
+	skipped   []field
+	name      string // of a struct, as Options.Skip has it
 
 	problem  string // why no value can be stored, as the predicate of a sentence
 	packed   bool   // a slice or array of bytes, which is stored as one value
@@ -73,13 +74,14 @@ type plan struct {
 
 // A field is a field of a struct.
 type field struct {
-	name   string // as stored
-	goName string
-	key    []byte // name, encoded
-	offset uintptr
-	typ    reflect.Type
-	plan   *plan  // nil if it is skipped
-	reason string // why it is skipped
+	name     string // as stored
+	goName   string
+	key      []byte   // name, encoded
+	shortKey [16]byte // the start of key
+	offset   uintptr
+	typ      reflect.Type
+	plan     *plan  // nil if it is skipped
+	reason   string // why it is skipped
 }
 
 type op uint8
@@ -256,6 +258,7 @@ func (c *Codec) planStruct(p *plan, where string) {
 			p.problem = fmt.Sprintf("stores two fields under the name %s: change the keep tag", f.name)
 		}
 		f.key, f.plan, p.byName[f.name] = codec.AppendString(nil, f.name), c.plan(f.typ, p.name+"."+f.goName), i
+		copy(f.shortKey[:], f.key)
 	}
 	if p.fields = stored; p.problem != "" {
 		p.op = opInvalid
@@ -271,6 +274,11 @@ func (c *Codec) derive() {
 	for _, p := range c.plans {
 		p.external = external[p.typ]
 		p.deriveInline()
+		for i, f := range p.fields {
+			if f.plan.deriveInline(); f.plan.refs {
+				p.refFields = append(p.refFields, &p.fields[i])
+			}
+		}
 		if p.op != opSlice && p.op != opArray && p.op != opMap {
 			continue
 		}

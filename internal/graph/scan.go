@@ -85,10 +85,8 @@ func (e *encoder) scanElements(p *plan, a address, n, depth int) {
 func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 	switch p.op {
 	case opStruct:
-		for i := range p.fields {
-			if f := &p.fields[i]; f.plan.refs {
-				e.scanValue(f.plan, a.add(f.offset), p, depth)
-			}
+		for _, f := range p.refFields {
+			e.scanValue(f.plan, a.add(f.offset), p, depth)
 		}
 	case opArray:
 		e.scanElements(p.elem, a, p.len, depth)

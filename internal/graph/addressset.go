@@ -1,0 +1,84 @@
+package graph
+
+import "math/bits"
+
+// An occupancy is a set of address ranges, as a bitmap with one bit for each 8 bytes. So it may take
+// ranges for overlapping that only come close. The zero value is empty.
+type occupancy struct {
+	index  map[uintptr]int32 // of a page's bitmap, by the number of the page
+	pages  []pageBitmap
+	recent [256]struct { // a cache of index, because consecutive nodes are seldom on one page
+		number uintptr // plus 1
+		index  int32
+	}
+}
+
+const (
+	granule  = 8
+	pageSize = 8192
+)
+
+type pageBitmap [pageSize / granule / 64]uint64
+
+// page returns the bitmap of the page that contains an address.
+func (o *occupancy) page(address uintptr) *pageBitmap {
+	number := address / pageSize
+	r := &o.recent[number%uintptr(len(o.recent))]
+	if r.number != number+1 {
+		i, ok := o.index[number]
+		if !ok {
+			if o.index == nil {
+				o.index = map[uintptr]int32{}
+			}
+			i = int32(len(o.pages))
+			o.index[number], o.pages = i, append(o.pages, pageBitmap{})
+		}
+		r.number, r.index = number+1, i
+	}
+	return &o.pages[r.index]
+}
+
+// mark adds a range, and reports whether it overlaps the set.
+func (o *occupancy) mark(start, end uintptr) bool { return o.visit(start, end, ^uint64(0)) }
+
+// any reports whether a range overlaps the set.
+func (o *occupancy) any(start, end uintptr) bool { return o.visit(start, end, 0) }
+
+func (o *occupancy) visit(start, end uintptr, set uint64) (overlaps bool) {
+	for first, last := start/granule, (end-1)/granule; first <= last; first = first | 63 + 1 {
+		mask := ^uint64(0) << (first % 64)
+		if last < first|63 {
+			mask &= ^uint64(0) >> (63 - last%64)
+		}
+		page := o.page(first * granule)
+		word := &page[first/64%uintptr(len(page))]
+		overlaps = overlaps || *word&mask != 0
+		*word |= mask & set
+	}
+	return overlaps
+}
+
+func (o *occupancy) reset() {
+	clear(o.index)
+	clear(o.recent[:])
+	o.pages = o.pages[:0]
+}
+
+// An addressFilter is a Bloom filter of addresses that is small enough to stay in the CPU's cache.
+type addressFilter [1 << 8]uint64
+
+func (f *addressFilter) bit(address uintptr) (word *uint64, mask uint64) {
+	h := uint64(address) * hashFactor >> bits.LeadingZeros64(uint64(64*len(f)-1))
+	return &f[h/64], 1 << (h % 64)
+}
+
+func (f *addressFilter) add(address uintptr) {
+	word, mask := f.bit(address)
+	*word |= mask
+}
+
+// mayHave returns true for each address that was added, and for some others.
+func (f *addressFilter) mayHave(address uintptr) bool {
+	word, mask := f.bit(address)
+	return *word&mask != 0
+}
