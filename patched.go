@@ -26,7 +26,7 @@ func init() {
 	carry.LogStart = func(ctx context.Context, db any, kind, id string) ([]byte, uint64, uint64, error) {
 		return db.(*DB).logStart(ctx, db.(*DB).kinds.any(kind), id)
 	}
-	carry.MaxEvent = func(db any) int { return db.(*DB).opt.MaxEvent }
+	carry.Limits = func(db any) (int, int) { return db.(*DB).opt.MaxEvent, db.(*DB).opt.MaxState }
 	carry.RunTimers = func(ctx context.Context, db any, kind string, expire func(context.Context, string) error) error {
 		return db.(*DB).runTimers(ctx, db.(*DB).kinds.any(kind), expire)
 	}

@@ -37,12 +37,14 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	if err != nil {
 		return nil, err
 	}
+	maxEvent, maxState := carry.Limits(db)
+	g.codec.SetMaxBytes(maxState)
 	machines, err := savepoint.Register(db, g.machines())
 	if err != nil {
 		return nil, err
 	}
 	return &Store[T]{
-		typ: g, machines: machines, maxPatch: carry.MaxEvent(db),
+		typ: g, machines: machines, maxPatch: maxEvent,
 		watcher:    view.New(machines, func(d *Document, _ string) Document { return *d }),
 		buffers:    sync.Pool{New: func() any { return new([]byte) }},
 		identities: new(sync.Map),

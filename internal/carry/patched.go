@@ -48,6 +48,6 @@ var (
 	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does for
 	// a kind without a log.
 	LogStart func(ctx context.Context, db any, kind, id string) (state []byte, base, latest uint64, err error)
-	// MaxEvent returns Options.MaxEvent.
-	MaxEvent func(db any) int
+	// Limits returns Options.MaxEvent and Options.MaxState.
+	Limits func(db any) (maxEvent, maxState int)
 )

@@ -89,7 +89,7 @@ func (e *encoder) merge(group []*node, end uintptr) {
 }
 
 func (e *encoder) failOverlap(n, other *node) {
-	e.fail(n.home, fmt.Errorf("shares memory with %s in a way that cannot be restored, such as with a skipped field or as a different type: store a copy, or list the field in Kind.Skip", e.pathTo(other.at)))
+	e.fail(n.home, fmt.Errorf("shares memory with %s in a way that cannot be restored, such as with a skipped field or as a different type: store a copy, or list the field in Kind.Skip", e.pathTo(other.home)))
 }
 
 // checkContainers fails if a node lies within one that the second scan did not reach.

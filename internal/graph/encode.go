@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"sync"
@@ -36,8 +37,11 @@ type encoder struct {
 
 var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}} }}
 
-// MaxBytes is the size beyond which Encode stops, whatever the database would accept.
-const MaxBytes = 1 << 30
+// defaultMaxBytes is the size of a document beyond which Encode stops, unless SetMaxBytes is called.
+const defaultMaxBytes = 1 << 30
+
+// SetMaxBytes sets the size beyond which Encode stops. It must be called before the Codec is in use.
+func (c *Codec) SetMaxBytes(n int) { c.maxBytes = n }
 
 // Encode appends the document of the graph at root, a pointer to the Codec's type. meta is an
 // encoded value that is stored under MetaKey. The graph is only read. The error is an *Error.
@@ -52,7 +56,7 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 		e.release()
 	}()
 	a := addressOf(reflect.ValueOf(root))
-	e.Codec, e.ids, e.limit = c, ids, len(dst)+MaxBytes
+	e.Codec, e.ids, e.limit = c, ids, len(dst)+min(c.maxBytes, math.MaxInt-len(dst))
 	e.root = e.nodes.get(nodeKey{a.number(), c.root, pointerNode})
 	e.root.at = a
 	e.recall()
@@ -122,7 +126,7 @@ func (e *encoder) enter(b []byte, a address, n, depth int) {
 
 func (e *encoder) failLimit(b []byte, a address, depth int) {
 	if len(b) > e.limit {
-		e.fail(a, fmt.Errorf("%w: the game has more than %d bytes; split it, or list the field in Kind.Skip", ErrTooLarge, MaxBytes))
+		e.fail(a, fmt.Errorf("%w: the game has more than %d bytes; raise Options.MaxState, split the game, or list the field in Kind.Skip", ErrTooLarge, e.maxBytes))
 	}
 	if depth >= maxDepth {
 		e.failTooDeep(a)

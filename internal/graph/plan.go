@@ -20,7 +20,7 @@ type Options struct {
 }
 
 // A Codec encodes and decodes the graphs that start at one struct type. Its methods, except
-// AcceptLoss, may be called concurrently.
+// AcceptLoss and SetMaxBytes, may be called concurrently.
 type Codec struct {
 	root      *plan
 	plans     map[reflect.Type]*plan
@@ -29,6 +29,7 @@ type Codec struct {
 	externals map[externalID]string
 	external  map[string]reflect.Value
 	rules     rules
+	maxBytes  int
 	dropped   map[string]bool // stored fields, types and external values that may be lost
 	matched   map[string]bool // the entries of Options.Skip that name a field
 }
@@ -111,7 +112,7 @@ func New(t reflect.Type, o Options) *Codec {
 	c := &Codec{
 		plans: map[reflect.Type]*plan{}, concrete: map[reflect.Type]*concreteType{}, byName: map[string]*concreteType{},
 		externals: map[externalID]string{}, external: map[string]reflect.Value{},
-		rules: newRules(t, o), dropped: map[string]bool{}, matched: map[string]bool{},
+		rules: newRules(t, o), maxBytes: defaultMaxBytes, dropped: map[string]bool{}, matched: map[string]bool{},
 	}
 	for _, name := range slices.Concat(o.Skip, o.Without) {
 		c.dropped[name] = true

@@ -65,7 +65,7 @@ func (c *Codec) Problems() (problems []string) {
 		case p.op == opInvalid:
 			report("%s %s; to omit the field, list %q in Kind.Skip", name, p.problem, name)
 		case p.op == opInterface && len(c.implementations(p)) == 0 && !c.hasExternal(p.typ):
-			report("%s is a %v, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list %q in Kind.Skip", name, p.typ, name)
+			report("%s has the interface type %v, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list %q in Kind.Skip", name, p.typ, name)
 		case p.op == opPointer && p.elem != c.root && c.gamesIn(p.elem) != "":
 			report("%s leads to %s, which holds other games that would be stored with this one: name the value in Kind.External, or list %q in Kind.Skip and set it in Kind.Attach", name, c.gamesIn(p.elem), name)
 		default:

@@ -166,7 +166,7 @@ func (d *decoder) create(p *plan, id uint32, i int) *object {
 	case mapNode:
 		o.at = addressOf(reflect.MakeMap(p.typ))
 	default:
-		if uint64(o.len)*uint64(p.elem.size) > 4*MaxBytes {
+		if uint64(o.len)*uint64(p.elem.size) > 4*defaultMaxBytes {
 			d.failf("%w: its %d elements need too much memory", ErrTooLarge, o.len)
 		}
 		o.at = allocateArray(p.elem, o.len)

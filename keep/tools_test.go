@@ -1,0 +1,134 @@
+package keep_test
+
+import (
+	"bytes"
+	"fmt"
+	"math/big"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"testing"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/keep"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+type room struct {
+	players []*Player
+	pot     *big.Int
+	from    map[netip.Addr]int
+	chat    string
+}
+
+var rooms = keep.Kind[room]{Name: "room", Labels: func(r *room) (names []string) {
+	for _, p := range r.players {
+		names = append(names, p.name)
+	}
+	return names
+}}
+
+// playedRoom returns a closed file with a game of 12 records. zebulon joins in the second.
+func playedRoom(t *testing.T) (path string, last *room) {
+	path = tempFile(t)
+	db := open(t, path, &savepoint.Options{NoCompression: true, Snapshot: savepoint.SnapshotPolicy{Events: 5}})
+	s := register(t, db, rooms)
+	r := &room{players: []*Player{{name: "ann"}}, pot: big.NewInt(987654321), from: map[netip.Addr]int{netip.MustParseAddr("192.0.2.7"): 1},
+		chat: "welcome to the room, and please be nice to each other\n"}
+	save(t, s, "r", r)
+	r.players = append(r.players, &Player{name: "zebulon"})
+	save(t, s, "r", r, savepoint.By("zebulon"))
+	for i := range 10 {
+		r.players[1].score += 10
+		r.chat += fmt.Sprintf("zebulon: %d\n", i)
+		save(t, s, "r", r)
+	}
+	require.NoError(t, db.Close())
+	return path, r
+}
+
+func TestCommand_NeedsNoTypes(t *testing.T) {
+	path, want := playedRoom(t)
+	state := command(t, "show", "-at", "4", path, "r")
+	for _, field := range []string{`"score": 20`, `"pot": "987654321"`, `"192.0.2.7": 1`} {
+		assert.Contains(t, state, field)
+	}
+	t.Log(state, command(t, "log", path, "r"), command(t, "diff", path, "r", "3", "4"), command(t, "verify", path))
+
+	s := register(t, open(t, reimport(t, path), nil), rooms)
+	require.Equal(t, want, load(t, s, "r"))
+	require.EqualValues(t, 12, save(t, s, "r", load(t, s, "r")).Seq)
+	require.Equal(t, 20, must(s.At(t.Context(), "r", savepoint.AtSeq(4))).Value.players[1].score)
+	require.Equal(t, []string{"r"}, listed(t, s, savepoint.ListOptions{Label: "zebulon"}))
+}
+
+func TestCommand_RejectsACorruptPatch(t *testing.T) {
+	path, _ := playedRoom(t)
+	lines := bytes.Replace([]byte(command(t, "export", path)), []byte(`{"1":{"score":20}}`), []byte(`{"7":{"score":20}}`), 1)
+	var errs bytes.Buffer
+	require.NotZero(t, cli.Run(t.Context(), []string{"import", tempFile(t)}, bytes.NewReader(lines), &errs, &errs))
+	require.Contains(t, errs.String(), "invalid patch at players[7]")
+}
+
+func TestInspector(t *testing.T) {
+	path, _ := playedRoom(t)
+	db := open(t, path, nil)
+	register(t, db, rooms)
+	answer := httptest.NewRecorder()
+	inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }}).
+		ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/machine?kind=room&id=r&at=4", nil))
+	assert.Contains(t, answer.Body.String(), `"name":"zebulon","score":20`)
+	assert.Contains(t, answer.Body.String(), `"players":{"1":{"score":20}}`)
+}
+
+func TestBackup(t *testing.T) {
+	path, want := playedRoom(t)
+	copied := tempFile(t)
+	command(t, "backup", path, copied)
+	require.Equal(t, want, load(t, register(t, open(t, copied, nil), rooms), "r"))
+}
+
+func forgetZebulon(r *room, meta *savepoint.Meta) error {
+	for _, p := range r.players {
+		if p.name == "zebulon" {
+			p.name = "gone"
+		}
+	}
+	r.chat, meta.Actor = string(bytes.ReplaceAll([]byte(r.chat), []byte("zebulon"), []byte("gone"))), ""
+	return nil
+}
+
+func TestRedact_RemovesANameFromTheFile(t *testing.T) {
+	path, want := playedRoom(t)
+	require.Contains(t, string(must(os.ReadFile(path))), "zebulon")
+	db := open(t, path, &savepoint.Options{NoCompression: true, VacuumAtPurge: true})
+	s := register(t, db, rooms)
+	require.NoError(t, s.Redact(t.Context(), "r", forgetZebulon))
+
+	require.NoError(t, forgetZebulon(want, new(savepoint.Meta)))
+	require.Equal(t, want, load(t, s, "r"))
+	require.Equal(t, 20, must(s.At(t.Context(), "r", savepoint.AtSeq(4))).Value.players[1].score)
+	require.Empty(t, must(s.Machines().Verify(t.Context(), "r")).Divergences)
+	require.NoError(t, db.Close())
+	require.NotContains(t, command(t, "export", path), "zebulon")
+	require.False(t, bytes.Contains(must(os.ReadFile(path)), []byte("zebulon")))
+}
+
+func TestRedact_ReportsWhatItCannotReach(t *testing.T) {
+	path, _ := playedRoom(t)
+	s := register(t, open(t, path, nil), rooms)
+	must(s.Machines().Fork(t.Context(), "r", savepoint.AtSeq(3), "fork"))
+	require.ErrorIs(t, s.Redact(t.Context(), "fork", forgetZebulon), savepoint.ErrCompacted)
+	require.ErrorIs(t, s.Redact(t.Context(), "none", forgetZebulon), savepoint.ErrNotFound)
+
+	// The way out that the error names.
+	r := load(t, s, "fork")
+	require.NoError(t, forgetZebulon(r, new(savepoint.Meta)))
+	save(t, s, "fork", r)
+	must(s.Machines().Compact(t.Context(), "fork", savepoint.Latest()))
+	require.NoError(t, s.Redact(t.Context(), "fork", forgetZebulon))
+}

@@ -1,0 +1,316 @@
+package keep_test
+
+import (
+	"bytes"
+	"container/list"
+	"container/ring"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"image"
+	"io"
+	"log/slog"
+	"math"
+	"math/big"
+	"math/rand"
+	randv2 "math/rand/v2"
+	"net"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"text/tabwriter"
+	"time"
+	_ "time/tzdata"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+type holder[V any] struct{ v V }
+
+// same checks that a value comes back deeply equal.
+func same[V any](t *testing.T, v V) {
+	t.Helper()
+	t.Run(fmt.Sprintf("%T", v), func(t *testing.T) {
+		assert.Equal(t, v, roundTrip(t, keep.Kind[holder[V]]{}, &holder[V]{v}).v)
+	})
+}
+
+type effect interface{ power() int }
+
+type bolt struct{ damage int }
+
+type heal struct{ target *Player }
+
+type sum struct{ left, right effect }
+
+func (b bolt) power() int { return b.damage }
+func (*heal) power() int  { return 1 }
+func (s sum) power() int  { return s.left.power() + s.right.power() }
+
+func init() {
+	savepoint.RegisterType("bolt", bolt{})
+	savepoint.RegisterType("heal", &heal{})
+	savepoint.RegisterType("sum", sum{})
+}
+
+// hiddenCard has text methods for clients, which must not see the rank of a card that is face down.
+type hiddenCard struct{ rank int }
+
+func (hiddenCard) MarshalText() ([]byte, error) { return []byte("?"), nil }
+func (*hiddenCard) UnmarshalText([]byte) error  { return nil }
+
+func TestTypes_ComeBackEqual(t *testing.T) {
+	type point struct{ x, y int }
+	type suit uint8
+	type stamp time.Time
+	type embedded struct {
+		*point
+		image.Rectangle
+	}
+	berlin := must(time.LoadLocation("Europe/Berlin"))
+	same(t, []int64{0, -33, 200, math.MinInt64, math.MaxInt64})
+	same(t, []uint64{math.MaxUint64})
+	same(t, []float32{0.1, math.MaxFloat32, float32(math.Inf(-1))})
+	same(t, [][]string{nil, {}, {"", "\xff", "$ref"}})
+	same(t, [][]byte{nil, {}, {1}})
+	same(t, [2][3]suit{{1, 2, 255}})
+	same(t, []map[string]int{nil, {}, {"$id": 1, "$$": 2, "$set": 3, "": 4}})
+	same(t, map[int8]bool{-1: true, 1: false})
+	same(t, map[uint64]struct{}{0: {}, math.MaxUint64: {}})
+	same(t, map[point]string{{1, 2}: "a", {-1, 2}: "b"})
+	same(t, map[[2]int]int{{1, 2}: 3})
+	same(t, map[float64]bool{0.5: true})
+	same(t, map[netip.Addr]int{netip.MustParseAddr("192.0.2.1"): 1, netip.MustParseAddr("2001:db8::1"): 2})
+	same(t, map[any]int{1: 1, "1": 2, bolt{1}: 3, nil: 4, int8(1): 5})
+	same(t, []**int{nil, new(*int), new(new(3))})
+	same(t, []*[]int{new([]int), {1}})
+	same(t, []embedded{{}, {&point{1, 2}, image.Rect(1, 2, 3, 4)}})
+	same(t, []effect{nil, bolt{3}, &heal{}, (*heal)(nil), sum{bolt{1}, bolt{2}}})
+	same(t, map[string]any{"hp": 10, "f": 1.0, "n": int64(3), "l": []any{true, "x"}, "d": time.Second, "m": map[string]any{"$type": "bolt"}})
+	same(t, hiddenCard{7})
+	same(t, stamp(time.Unix(5, 6).UTC()))
+	same(t, []time.Time{{}, time.Unix(1<<40, 1).UTC(), time.Unix(1e9, 5), time.Unix(1e9, 0).In(berlin), time.Unix(-4e9, 0).In(berlin),
+		time.Unix(1e9, 0).In(time.FixedZone("", -3600)), time.Unix(1e9, 0).In(time.FixedZone("CET", 1))})
+	same(t, big.NewInt(math.MinInt64))
+	same(t, json.RawMessage(`{"a": 1}`))
+	same(t, []net.IP{nil, net.ParseIP("192.0.2.1")})
+	same(t, must(url.Parse("https://ann:pw@example.com/a%2Fb?x=1")))
+	same(t, bytes.NewBufferString("text"))
+	same(t, &struct{}{})
+}
+
+func TestTypes_OfTheStandardLibrary(t *testing.T) {
+	type game struct {
+		dice    *rand.Rand
+		dice2   *randv2.Rand
+		queue   list.List
+		current *list.Element
+		seats   *ring.Ring
+		count   atomic.Int64
+		over    atomic.Bool
+		leader  atomic.Pointer[Player]
+		note    atomic.Value
+		players sync.Map
+		word    *regexp.Regexp
+		odds    *big.Rat
+		nan     float64
+	}
+	g := &game{dice: rand.New(rand.NewSource(1)), dice2: randv2.New(randv2.NewPCG(1, 2)), seats: ring.New(3),
+		word: regexp.MustCompile("a+"), odds: big.NewRat(1, 3), nan: math.NaN()}
+	for i := range 500 {
+		g.current = g.queue.PushBack(i)
+	}
+	g.dice.Int()
+	g.seats.Next().Value = "bob"
+	g.count.Store(-5)
+	g.over.Store(true)
+	g.leader.Store(&Player{name: "ann"})
+	g.note.Store("hello")
+	g.players.Store("ann", 1)
+
+	got := roundTrip(t, keep.Kind[game]{}, g)
+	assert.Equal(t, g.dice.Perm(9), got.dice.Perm(9))
+	assert.Equal(t, g.dice2.Perm(9), got.dice2.Perm(9))
+	assert.Equal(t, 499, got.queue.Remove(got.current))
+	assert.Equal(t, 498, got.queue.Back().Value)
+	assert.Equal(t, "bob", got.seats.Move(4).Value)
+	ann, _ := got.players.Load("ann")
+	assert.Equal(t, []any{int64(-5), true, "ann", "hello", 1}, []any{got.count.Load(), got.over.Load(), got.leader.Load().name, got.note.Load(), ann})
+	assert.Equal(t, "a+ 1/3 NaN", fmt.Sprint(got.word, got.odds, got.nan))
+}
+
+func TestTypes_SharedMemory(t *testing.T) {
+	type game struct {
+		black, white  Player
+		current       *Player
+		deck, hand    []int
+		score         *int
+		rules, ruleOf map[string]int
+	}
+	g := &game{deck: []int{1, 2, 3, 4}, rules: map[string]int{}}
+	g.current, g.score, g.hand, g.ruleOf = &g.white, &g.black.score, g.deck[1:3], g.rules
+	got := roundTrip(t, keep.Kind[game]{}, g)
+	assert.Same(t, &got.white, got.current)
+	assert.Same(t, &got.black.score, got.score)
+	assert.Same(t, &got.deck[1], &got.hand[0])
+	got.rules["ante"] = 5
+	assert.Equal(t, 5, got.ruleOf["ante"])
+}
+
+func TestTypes_Skipped(t *testing.T) {
+	type game struct {
+		sync.RWMutex
+		lock    *sync.Mutex
+		done    chan struct{}
+		onEnd   func()
+		timer   *time.Timer
+		ctx     context.Context
+		log     *slog.Logger
+		conn    *net.TCPConn
+		out     io.Writer
+		conns   map[string]net.Conn
+		viewers map[net.Conn]bool
+		cache   map[int]int `keep:"-"`
+		token   string
+		kept    int
+	}
+	k := keep.Kind[game]{Skip: []string{"game.token"}, Attach: func(id string, g *game) { g.done, g.token = make(chan struct{}), id }}
+	assert.Equal(t, []string{
+		"game.RWMutex (lock)", `game.cache (tagged keep:"-")`, "game.conn (connection)", "game.conns (connection)", "game.ctx (context)",
+		"game.done (channel)", "game.lock (lock)", "game.log (logger)", "game.onEnd (function)", "game.out (connection)",
+		"game.timer (timer)", "game.token (listed in Skip)", "game.viewers (connection)",
+	}, inMemory(t, k).Skipped())
+
+	g := &game{ctx: t.Context(), log: slog.Default(), cache: map[int]int{1: 1}, token: "secret", kept: 1, onEnd: func() {}, timer: new(time.Timer), conn: new(net.TCPConn), out: io.Discard}
+	g.Lock()
+	got := roundTrip(t, k, g)
+	assert.Equal(t, &game{lock: new(sync.Mutex), done: got.done, conns: map[string]net.Conn{}, viewers: map[net.Conn]bool{}, cache: map[int]int{}, token: "g", kept: 1}, got)
+	assert.NotNil(t, got.done)
+}
+
+type hall struct {
+	tables map[string]*seated
+	out    *tabwriter.Writer
+}
+
+type seated struct {
+	hall   *hall
+	effect effect
+	prices map[string]int
+}
+
+func TestTypes_External(t *testing.T) {
+	h, spell, prices := new(hall), new(heal), map[string]int{"tea": 1}
+	k := keep.Kind[seated]{External: map[string]any{"hall": h, "spell": spell, "prices": prices}}
+	got := roundTrip(t, k, &seated{h, spell, prices})
+	assert.Same(t, h, got.hall)
+	assert.Same(t, spell, got.effect)
+	prices["tea"] = 2
+	assert.Equal(t, 2, got.prices["tea"])
+
+	_, err := inMemory(t, k).Save(t.Context(), "g", &seated{hall: &hall{out: new(tabwriter.Writer), tables: map[string]*seated{}}})
+	assert.ErrorContains(t, err, "seated.hall.out is a tabwriter.Writer, whose unexported fields belong to another module")
+}
+
+// problems returns the problems for which Register rejects a kind.
+func problems[T any](t *testing.T, db *savepoint.DB, k keep.Kind[T]) []string {
+	t.Helper()
+	k.Name = "game"
+	_, err := keep.Register(db, k)
+	kindErr, ok := errors.AsType[*savepoint.KindError](err)
+	require.True(t, ok, "Register returned %v", err)
+	return kindErr.Problems
+}
+
+func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
+	type game struct {
+		out    *tabwriter.Writer
+		z      complex128
+		err    error
+		byConn map[net.Conn]*Player
+	}
+	db := open(t, savepoint.Memory, nil)
+	assert.Equal(t, []string{
+		`Skip lists "game.tokn", which is not a field that the game leads to: write it as "Type.field", or move it to Without if the field was removed`,
+		`game.byConn is a map with a connection as its key, so its values cannot be restored: list "game.byConn" in Kind.Skip and refill it in Kind.Attach, or use a different key`,
+		`game.err has the interface type error, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list "game.err" in Kind.Skip`,
+		`game.out is a tabwriter.Writer, whose unexported fields belong to another module; if they are plain data, list "text/tabwriter" in Kind.Packages; to omit the field, list "game.out" in Kind.Skip`,
+		`game.z is a complex128, which cannot be stored; to omit the field, list "game.z" in Kind.Skip`,
+	}, problems(t, db, keep.Kind[game]{Skip: []string{"game.tokn"}}))
+	got := roundTrip(t, keep.Kind[game]{Skip: []string{"game.byConn", "game.err", "game.z"}, Packages: []string{"text/tabwriter"}},
+		&game{out: new(tabwriter.Writer), z: 1i, err: io.EOF, byConn: nil})
+	assert.NotNil(t, got.out)
+
+	assert.Contains(t, problems(t, db, keep.Kind[seated]{})[0], "seated.hall leads to hall.tables, which holds other games")
+	assert.Contains(t, problems(t, db, keep.Kind[*Table]{})[0], "use the struct type itself")
+	assert.Contains(t, problems(t, db, keep.Kind[Table]{External: map[string]any{"n": 1}})[0], `External["n"] must be a pointer or a map`)
+	assert.Contains(t, problems(t, db, keep.Kind[Table]{Final: []string{"over"}})[0], "Phase is nil")
+	assert.Contains(t, problems(t, db, keep.Kind[Table]{Migrations: []keep.Migration{{Up: func(int) int { return 0 }}}})[0], "use a func(*Old) (*New, error)")
+}
+
+// rejected checks that a save of v fails with an error that contains want, and stores nothing.
+func rejected[V any](t *testing.T, v V, class error, want string) {
+	t.Helper()
+	s := inMemory(t, keep.Kind[holder[V]]{})
+	_, err := s.Save(t.Context(), "g", &holder[V]{v})
+	require.ErrorIs(t, err, class)
+	require.ErrorContains(t, err, `savepoint: save game "g": `+want)
+	require.Less(t, len(err.Error()), 600)
+	require.Equal(t, err.Error(), s.Go(t.Context(), "g", &holder[V]{v}).Err().Error())
+	_, err = s.Load(t.Context(), "g")
+	require.ErrorIs(t, err, savepoint.ErrNotFound)
+}
+
+func TestSave_RejectsWhatWouldComeBackDifferent(t *testing.T) {
+	type line struct{ x int }
+	type buffered struct {
+		buf  [8]byte `keep:"-"`
+		view []byte
+	}
+	type celsius int
+	type converted struct {
+		n int
+		c *celsius
+	}
+	bad := savepoint.ErrBadEvent
+	rejected(t, map[string][]any{"art": {1, &line{}}}, bad, `holder.v["art"][1] holds a *keep_test.line, which is not registered: call savepoint.RegisterType`)
+	rejected(t, []*big.Float{big.NewFloat(0.1)}, bad, "holder.v[0] is a big.Float that would not come back")
+	rejected(t, []time.Time{time.Unix(1<<40, 0)}, bad, "holder.v[0] is a time outside the years")
+	now := time.Now()
+	rejected(t, map[time.Time]int{now: 1, now.Round(0): 2}, bad, "holder.v has two keys that are stored alike")
+	b, c := new(buffered), new(converted)
+	b.view, c.c = b.buf[:2], (*celsius)(&c.n)
+	rejected(t, b, bad, "holder.v.view shares memory with holder.v")
+	rejected(t, c, bad, "holder.v.c shares memory with holder.v in a way that cannot be restored")
+}
+
+func TestSave_Limits(t *testing.T) {
+	var deep effect = bolt{}
+	for range 100_000 {
+		deep = sum{deep, nil}
+	}
+	tooLarge := savepoint.ErrTooLarge
+	rejected(t, deep, tooLarge, "holder.v.left.left")
+	rejected(t, [][]int8{nil, make([]int8, 5_000_000)}, tooLarge, "holder.v[1] exceeds a limit: the game has more than 4000000 values")
+	rejected(t, make([]struct{}, math.MaxInt32), tooLarge, "holder.v exceeds a limit")
+	rejected(t, []string{"", string(make([]byte, 65<<20))}, tooLarge, "holder.v[1] exceeds a limit: the game has more than 67108864 bytes")
+
+	// Chains of pointers have no limit of their own.
+	type link struct{ next []*link }
+	chain := new(link)
+	for range 5000 {
+		chain = &link{[]*link{chain}}
+	}
+	length := 0
+	for l := roundTrip(t, keep.Kind[link]{}, chain); l.next != nil; l = l.next[0] {
+		length++
+	}
+	require.Equal(t, 5000, length)
+}
