@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // jsonList prints an array, an element a line.
@@ -86,7 +88,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error) {
 	}
 	data := ""
 	if r.Event != nil {
-		data = string(jsonform.Form{}.Append(nil, p.shown(r.Event)))
+		data = string(jsonform.Form{}.Append(nil, p.shown(r)))
 	}
 	if r.Error != "" {
 		data = fmt.Sprintf("record %d: %s", r.Marked, r.Error)
@@ -98,15 +100,17 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error) {
 	p.table.row(append(cells, r.Actor, data)...)
 }
 
-// shown returns what is printed of an event. Lines that are cut have no room for fields that say nothing.
-func (p *recordPrinter) shown(event any) any {
-	fields, ok := event.(map[string]any)
+// shown returns what is printed of an event. Lines that are cut have no room for empty fields,
+// except in a patch of package keep, where such a field has just been cleared. Nor do they show what
+// that package derives from a game's fields.
+func (p *recordPrinter) shown(r *savepoint.AnyRecord) any {
+	fields, ok := r.Event.(map[string]any)
 	if !ok || p.wide || p.table.fold {
-		return event
+		return r.Event
 	}
 	said := make(map[string]any, len(fields))
 	for name, v := range fields {
-		if v != nil && v != "" {
+		if name != graph.MetaKey && (v != nil && v != "" || r.Name == record.Changed) {
 			said[name] = v
 		}
 	}

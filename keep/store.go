@@ -133,9 +133,6 @@ func (s *Store[T]) identitiesOf(game *T) (ids *graph.Identities, known bool) {
 }
 
 func (s *Store[T]) remember(game *T, ids *graph.Identities) {
-	if ids.Empty() {
-		return
-	}
 	key, all := weak.Make(game), s.identities
 	if _, known := all.LoadOrStore(key, ids); !known {
 		runtime.AddCleanup(game, func(key weak.Pointer[T]) { all.Delete(key) }, key)

@@ -26,11 +26,14 @@ import (
 type soldier struct {
 	name   string
 	hp     int
+	notes  [200]byte
 	target *soldier
 	war    *war
 }
 
 type war struct {
+	alive    []*soldier
+	ready    map[*soldier]bool
 	selected *soldier
 	soldiers []*soldier
 	byName   map[string]*soldier
@@ -49,13 +52,17 @@ func TestSave_StoresOnlyTheChange(t *testing.T) {
 		w := &war{byName: map[string]*soldier{}, pieces: make([]struct{ hp, x int }, n), terrain: make([]byte, 20*n), chat: string(bytes.Repeat([]byte("hi "), n))}
 		for i := range n {
 			u := &soldier{name: fmt.Sprint("s", i), war: w}
-			w.soldiers, w.byName[u.name], w.log = append(w.soldiers, u), u, append(w.log, u.name)
+			if w.soldiers, w.log = append(w.soldiers, u), append(w.log, u.name); i < 15 || i > 40 {
+				w.byName[u.name] = u
+			}
 		}
 		seq := save(t, s, "w", w).Seq
 		for round := range 2 {
 			for i, change := range []func(){
 				func() { w.soldiers[n/2].hp++ },
 				func() { w.selected = w.soldiers[7+round] },
+				func() { w.alive = append(w.alive, w.soldiers[20+round]) },
+				func() { w.ready = map[*soldier]bool{w.soldiers[30+round]: true} },
 				func() { w.soldiers[9].target = w.soldiers[n/3+round] },
 				func() { delete(w.byName, w.soldiers[0].name); w.soldiers = w.soldiers[1:] },
 				func() { w.soldiers[3], w.soldiers[n-9] = w.soldiers[n-9], w.soldiers[3] },
@@ -75,6 +82,16 @@ func TestSave_StoresOnlyTheChange(t *testing.T) {
 			w = load(t, s, "w")
 			require.Equal(t, seq, save(t, s, "w", w).Seq)
 		}
+	}
+}
+
+// A struct that is built anew for each save is unchanged too, if it has the same players.
+func TestSave_OfANewRoot(t *testing.T) {
+	s, table := inMemory(t, keep.Kind[holder[*Table]]{}), connected("ann", "bob")
+	for range 2 {
+		save(t, s, "t", &holder[*Table]{table})
+		require.EqualValues(t, 1, save(t, s, "t", &holder[*Table]{table}).Seq)
+		table = load(t, s, "t").v
 	}
 }
 

@@ -57,13 +57,26 @@ func TestCommand_NeedsNoTypes(t *testing.T) {
 	for _, field := range []string{`"score": 20`, `"pot": "987654321"`, `"192.0.2.7": 1`} {
 		assert.Contains(t, state, field)
 	}
-	t.Log(state, command(t, "log", path, "r"), command(t, "diff", path, "r", "3", "4"), command(t, "verify", path))
+	assert.Contains(t, command(t, "log", "-wide", path, "r"), `{"chat":{"65":{"$insert":"zebulon: 1\n"}},"players":{"1":{"score":20}}}`)
+	assert.Contains(t, command(t, "show", "-at", "4", "-diff", "3", path, "r"), "players[1].score")
+	command(t, "verify", path)
 
 	s := register(t, open(t, reimport(t, path), nil), rooms)
 	require.Equal(t, want, load(t, s, "r"))
 	require.EqualValues(t, 12, save(t, s, "r", load(t, s, "r")).Seq)
 	require.Equal(t, 20, must(s.At(t.Context(), "r", savepoint.AtSeq(4))).Value.players[1].score)
 	require.Equal(t, []string{"r"}, listed(t, s, savepoint.ListOptions{Label: "zebulon"}))
+}
+
+func TestCommand_ShowsAClearedField(t *testing.T) {
+	path, r := playedRoom(t)
+	db := open(t, path, nil)
+	r.pot = nil
+	save(t, register(t, db, rooms), "r", r)
+	require.NoError(t, db.Close())
+	log := command(t, "log", path, "r")
+	assert.Contains(t, log, `{"pot":null}`)
+	assert.NotContains(t, log, "$keep")
 }
 
 func TestCommand_RejectsACorruptPatch(t *testing.T) {

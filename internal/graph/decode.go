@@ -24,6 +24,8 @@ type decoder struct {
 	pass    int                 // 1 or 2
 	forward bool                // a reference in the first pass came before its target
 	path    []pathStep
+	place   place  // of the value that is being decoded
+	hosts   []bool // see Identities
 }
 
 // A pathStep is a field, an index, or the position of a map key in the document.
@@ -67,7 +69,7 @@ func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (err error) {
 	a := addressOf(reflect.ValueOf(root))
 	ids.seed(b)
-	d := &decoder{Codec: c, b: b, reuse: reuse}
+	d := &decoder{Codec: c, b: b, reuse: reuse, hosts: make([]bool, 2*c.fieldCount)}
 	d.objects = map[uint32]*object{0: {nodeKey: nodeKey{plan: c.root, len: pointerNode}, at: a}}
 	defer func() {
 		if x := recover(); x != nil {
@@ -78,13 +80,14 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	// If references come before their targets, the first pass allocates the targets, and the second
 	// fills the same memory again.
 	for d.pass = 1; d.pass == 1 || d.pass == 2 && d.forward; d.pass++ {
-		d.objects[0].pass = d.pass
+		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
 		d.fields(c.root, a, 0)
 		d.fillPending()
 	}
+	ids.codec, ids.hosts = c, d.hosts
 	for id, o := range d.objects {
 		if o.start = o.at.number(); id != 0 {
-			ids.remember(o.nodeKey, o.at, id)
+			ids.remember(identity{nodeKey: o.nodeKey, id: id, home: o.home, detached: o.detached}, o.at)
 		}
 	}
 	return nil
@@ -168,6 +171,7 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 	case opSyncMap:
 		m := at[sync.Map](a)
 		m.Clear()
+		defer d.leave(d.enter(p, a))
 		return d.entries(p, i, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
 	case opInterface:
 		return d.dynamic(p, a, i)
@@ -233,7 +237,7 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 	if !ok {
 		d.mismatch(p, start)
 	}
-	found := 0
+	found, outer := 0, d.place
 	for range n {
 		name, value, ok := codec.ReadString(d.b, i)
 		if !ok {
@@ -246,6 +250,7 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 		switch {
 		case ok:
 			f := &p.fields[index]
+			d.place.field, d.place.local = f, true
 			i, found = d.part(pathStep{field: f}, f.plan, a.add(f.offset), value), found+1
 		case string(name) == idKey, start == 0 && (string(name) == MetaKey || string(name) == objectsKey):
 			i = codec.Skip(d.b, value, 1)
@@ -261,6 +266,7 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 		}
 	}
 	reviveAll(p, a)
+	d.place = outer
 	return i
 }
 

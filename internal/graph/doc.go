@@ -7,9 +7,8 @@
 // written; later ones become references by ID. Next, nodes whose memory lies within another node
 // are found. Then the document is written, with all map keys in ascending order.
 //
-// A small change of the graph must be a small change of the document. So IDs are remembered from
-// one encoding to the next (see Identities), and the elements of a collection have their home in it
-// rather than in a field that points to the current one.
+// A small change of the graph must be a small change of the document. So IDs and homes are
+// remembered from one encoding to the next; see Identities.
 package graph
 
 import "github.com/liap-tui/savepoint/internal/patch"

@@ -23,8 +23,10 @@ type encoder struct {
 	boxes map[address]box
 	used  map[uint32]bool // IDs; nil until a random one is needed
 
-	queue    []*node // the visited nodes, in order
-	later    []claim // fields that point to values which a collection may hold too
+	queue    []*node           // the visited nodes, in order
+	deferred [last + 1][]claim // by priority
+	place    place             // of the value that is being scanned
+	hosts    []bool            // see Identities
 	occupied occupancy
 	notable  addressFilter // the nodes that have an ID or lie within another; only they are looked up
 	detached []*node       // nodes to be written to the table of objects
@@ -77,8 +79,10 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 func (e *encoder) release() {
 	e.nodes.reset()
 	clear(e.boxes)
-	clear(e.later[:cap(e.later)])
-	*e = encoder{nodes: e.nodes, boxes: e.boxes, queue: e.queue, later: e.later, occupied: e.occupied, scratch: e.scratch}
+	for _, claims := range e.deferred {
+		clear(claims[:cap(claims)])
+	}
+	*e = encoder{nodes: e.nodes, boxes: e.boxes, queue: e.queue, deferred: e.deferred, occupied: e.occupied, scratch: e.scratch}
 	encoders.Put(e)
 }
 
@@ -284,7 +288,7 @@ func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 		return e.appendRef(b, n.id)
 	case n.detached || depth >= detachDepth && p.op != opSyncMap:
 		e.assignID(n)
-		e.detached = append(e.detached, n)
+		n.detached, e.detached = true, append(e.detached, n)
 		return e.appendRef(b, n.id)
 	}
 	return e.body(b, n, n.id, depth)
@@ -401,6 +405,8 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	switch {
 	case isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
 		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
+	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
+		e.fail(a, errors.New("holds a game, so the path probably leads through a server that has all games: name the pointer to it in Kind.External, or list that field in Kind.Skip"))
 	case ct == nil:
 		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
 	case ct.builtin && ct.name == "bool":

@@ -3,10 +3,11 @@ package graph
 import (
 	"hash/fnv"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 )
 
-// Identities remembers the IDs of the nodes of one graph in memory, so that the next encoding uses
+// Identities remembers the IDs and homes of the nodes of one graph in memory, so that the next encoding uses
 // them again and Restore can find the objects. It does not keep the graph alive. The zero value is
 // ready to use.
 //
@@ -20,15 +21,19 @@ type Identities struct {
 	Deterministic bool
 
 	mu     sync.Mutex
+	codec  *Codec // that the fields in known and hosts belong to
 	known  []identity
+	hosts  []bool   // by hostIndex: whether a field led to the home of a node
 	last   uint32   // the largest small ID so far
 	seeded rand.PCG // draws the IDs of resources if Deterministic is set
 }
 
 type identity struct {
 	nodeKey
-	id     uint32
-	object weakAddress // of a resource with a random ID
+	id       uint32
+	object   weakAddress // of a resource with a random ID
+	home     place
+	detached bool
 }
 
 // Random IDs are from minRandomID to maxID.
@@ -39,12 +44,9 @@ const (
 
 func (k nodeKey) isResource() bool { return k.len == pointerNode && k.plan.resource }
 
-// Empty reports whether there is nothing to remember.
-func (ids *Identities) Empty() bool {
-	ids.mu.Lock()
-	defer ids.mu.Unlock()
-	return len(ids.known) == 0
-}
+// resourceIDs holds the ID of each resource in memory by its weakAddress, so that it keeps the ID when
+// it is saved as part of a different root.
+var resourceIDs sync.Map
 
 // seed makes the IDs that a Deterministic encoding draws depend on a document.
 func (ids *Identities) seed(doc []byte) {
@@ -64,12 +66,14 @@ func (ids *Identities) randomID() uint32 {
 }
 
 // remember adds a node whose memory is at a.
-func (ids *Identities) remember(k nodeKey, a address, id uint32) {
-	i := identity{nodeKey: k, id: id}
-	if id < minRandomID {
-		ids.last = max(ids.last, id)
-	} else if k.isResource() {
+func (ids *Identities) remember(i identity, a address) {
+	if i.id < minRandomID {
+		ids.last = max(ids.last, i.id)
+	} else if i.isResource() && i.object == (weakAddress{}) {
 		i.object = a.weak()
+		if _, known := resourceIDs.Swap(i.object, i.id); !known {
+			runtime.AddCleanup(at[byte](a), func(w weakAddress) { resourceIDs.Delete(w) }, i.object)
+		}
 	}
 	ids.known = append(ids.known, i)
 }
@@ -77,15 +81,21 @@ func (ids *Identities) remember(k nodeKey, a address, id uint32) {
 // recall creates a node for each remembered ID. If other data has taken a node's place in memory, it
 // inherits the ID, which is harmless except for a resource.
 func (e *encoder) recall() {
-	for _, i := range e.ids.known {
-		if i.isResource() && !e.ids.Deterministic && i.object.strong().isNil() {
+	if e.ids.codec != e.Codec { // A migration changes it.
+		e.ids.codec, e.ids.hosts = e.Codec, nil
+		for j := range e.ids.known {
+			if i := &e.ids.known[j]; i.plan != nil {
+				i.plan, i.home = e.plans[i.plan.sliceType.Elem()], place{}
+			}
+		}
+	}
+	for j := range e.ids.known {
+		i := &e.ids.known[j]
+		if i.plan == nil || i.isResource() && !e.ids.Deterministic && i.object.strong().isNil() {
 			continue
 		}
-		k := i.nodeKey
-		if k.plan = e.plans[k.plan.sliceType.Elem()]; k.plan != nil { // A migration changes the Codec.
-			if n := e.nodes.get(k); n != e.root {
-				n.id, n.object = i.id, i.object
-			}
+		if n := e.nodes.get(i.nodeKey); n != e.root {
+			n.id, n.known = i.id, i
 		}
 	}
 }
@@ -115,6 +125,10 @@ func (e *encoder) assignID(n *node) {
 				e.used[other.id] = true
 			}
 		}
+		if n.isResource() {
+			id, _ := resourceIDs.Load(n.at.weak())
+			n.id, _ = id.(uint32)
+		}
 		for n.id == 0 || e.used[n.id] {
 			n.id = e.ids.randomID()
 		}
@@ -125,14 +139,17 @@ func (e *encoder) assignID(n *node) {
 // rememberAll replaces the remembered IDs with those of this encoding. A resource that has left the
 // graph stays known, because a failed save or an undo may bring it back.
 func (e *encoder) rememberAll() {
-	e.ids.known = e.ids.known[:0]
+	e.ids.known, e.ids.hosts = make([]identity, 0, len(e.ids.known)), e.hosts
 	for _, n := range e.nodes.list {
-		switch {
-		case n.id == 0:
-		case n.object != weakAddress{}:
-			e.ids.known = append(e.ids.known, identity{n.nodeKey, n.id, n.object})
-		case n.visited:
-			e.ids.remember(n.nodeKey, n.at, n.id)
+		if n.id == 0 {
+			continue
+		}
+		i := identity{nodeKey: n.nodeKey, id: n.id, home: n.place, detached: n.detached}
+		if n.known != nil {
+			i.object = n.known.object
+		}
+		if n.visited || i.object != (weakAddress{}) {
+			e.ids.remember(i, n.at)
 		}
 	}
 }

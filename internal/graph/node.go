@@ -7,12 +7,13 @@ import "math/bits"
 type node struct {
 	nodeKey
 	at     address
-	home   address     // the reference at which the node is written; nil for the root and for a union
-	via    *plan       // the type of that reference
-	table  *table      // the entries of a map
-	within *node       // the node whose memory contains this one
-	id     uint32      // 0 if it has none
-	object weakAddress // see identity
+	home   address   // the reference at which the node is written; nil for the root and for a union
+	place  place     // of home
+	via    *plan     // the type of that reference
+	table  *table    // the entries of a map
+	within *node     // the node whose memory contains this one
+	id     uint32    // 0 if it has none
+	known  *identity // from the previous encoding; nil if it had no ID
 
 	visited  bool
 	shared   bool // there is a reference other than home

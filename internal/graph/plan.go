@@ -22,16 +22,17 @@ type Options struct {
 // A Codec encodes and decodes the graphs that start at one struct type. Its methods, except
 // AcceptLoss and SetMaxBytes, may be called concurrently.
 type Codec struct {
-	root      *plan
-	plans     map[reflect.Type]*plan
-	concrete  map[reflect.Type]*concreteType // what interfaces may hold
-	byName    map[string]*concreteType
-	externals map[externalID]string
-	external  map[string]reflect.Value
-	rules     rules
-	maxBytes  int
-	dropped   map[string]bool // stored fields, types and external values that may be lost
-	matched   map[string]bool // the entries of Options.Skip that name a field
+	root       *plan
+	plans      map[reflect.Type]*plan
+	concrete   map[reflect.Type]*concreteType // what interfaces may hold
+	byName     map[string]*concreteType
+	externals  map[externalID]string
+	external   map[string]reflect.Value
+	rules      rules
+	fieldCount int
+	maxBytes   int
+	dropped    map[string]bool // stored fields, types and external values that may be lost
+	matched    map[string]bool // the entries of Options.Skip that name a field
 }
 
 // A concreteType is a type that an interface may hold.
@@ -79,6 +80,7 @@ type field struct {
 	goName   string
 	key      []byte   // name, encoded
 	shortKey [16]byte // the start of key
+	number   int      // among all fields of the Codec
 	offset   uintptr
 	typ      reflect.Type
 	plan     *plan  // nil if it is skipped
@@ -260,6 +262,8 @@ func (c *Codec) planStruct(p *plan, where string) {
 		}
 		f.key, f.plan, p.byName[f.name] = codec.AppendString(nil, f.name), c.plan(f.typ, p.name+"."+f.goName), i
 		copy(f.shortKey[:], f.key)
+		f.number = c.fieldCount
+		c.fieldCount++
 	}
 	if p.fields = stored; p.problem != "" {
 		p.op = opInvalid

@@ -98,6 +98,9 @@ func (c *Codec) gamesIn(p *plan) string {
 		if (f.plan.op == opMap || f.plan.op == opSlice) && (isRoot(f.plan.key) || isRoot(f.plan.elem)) {
 			return p.name + "." + f.goName
 		}
+		if inner := c.gamesIn(f.plan); inner != "" {
+			return inner
+		}
 	}
 	return ""
 }

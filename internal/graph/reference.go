@@ -11,14 +11,17 @@ import (
 // An object is the memory of a node that has an ID.
 type object struct {
 	nodeKey
-	at   address
-	pass int // in which it was last filled or queued
+	at       address
+	home     place
+	detached bool
+	pass     int // in which it was last filled or queued
 }
 
-// A pendingObject is an object of the table, and the type of a reference to it.
+// A pendingObject is an object of the table, and the type and place of a reference to it.
 type pendingObject struct {
-	id  uint32
-	via *plan
+	id    uint32
+	via   *plan
+	place place
 }
 
 // indexObjects finds the values in the table of objects.
@@ -174,7 +177,19 @@ func (d *decoder) create(p *plan, id uint32, i int) *object {
 	return o
 }
 
+// enter moves d.place from a home into its node, which starts at a. It returns the home.
+func (d *decoder) enter(via *plan, a address) (home place) {
+	home, d.place = d.place, place{container: a.number(), field: d.place.field}
+	d.hosts[hostIndex(home, via)] = true
+	return home
+}
+
+func (d *decoder) leave(home place) { d.place = home }
+
+// fill decodes the value of an object whose home is d.place.
 func (d *decoder) fill(p *plan, o *object, i int) int {
+	o.home = d.enter(p, o.at)
+	defer d.leave(o.home)
 	switch o.len {
 	case pointerNode:
 		if p.elem.op == opPointer { // A pointer type that contains only itself would never end.
@@ -222,7 +237,7 @@ func (d *decoder) resolve(p *plan, id uint32) *object {
 		d.failf("refers to object %d, which the stored game does not contain", id)
 	}
 	if inTable && p != nil && o.pass != d.pass && o.nodeKey == d.keyFor(p, i) {
-		o.pass, d.pending = d.pass, append(d.pending, pendingObject{id, p})
+		o.pass, o.detached, d.pending = d.pass, true, append(d.pending, pendingObject{id, p, d.place})
 	}
 	return o
 }
@@ -236,7 +251,7 @@ func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 	}
 	id := d.id(ref)
 	if _, inTable := d.stored[id]; inTable && count == 1 && codec.ClassOf(d.b[steps]) == codec.Integer {
-		d.unions = append(d.unions, pendingObject{id, p})
+		d.unions = append(d.unions, pendingObject{id, p, d.place})
 	}
 	outer := d.resolve(nil, id)
 	if outer == nil {
@@ -275,14 +290,14 @@ func (d *decoder) fillPending() {
 	for len(d.pending) > 0 || len(d.unions) > 0 {
 		if len(d.pending) == 0 { // An object that only slices of it refer to is an array of their elements.
 			u := d.unions[0]
-			d.unions = d.unions[1:]
+			d.unions, d.place = d.unions[1:], u.place
 			if o := d.objects[u.id]; o == nil || o.pass != d.pass {
 				d.resolve(&plan{op: opSlice, typ: u.via.elem.sliceType, elem: u.via.elem}, u.id)
 			}
 			continue
 		}
 		next := d.pending[0]
-		d.pending = d.pending[1:]
+		d.pending, d.place = d.pending[1:], next.place
 		d.path = append(d.path[:0], pathStep{field: &field{goName: objectsKey}}, pathStep{index: int(next.id)})
 		d.fill(next.via, d.objects[next.id], d.stored[next.id])
 	}

@@ -7,14 +7,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A claim is a reference to a node, which becomes its home if it is the first.
-type claim struct {
-	node *node
-	slot address
-	via  *plan
-	link bool // the reference is a field of a struct of the node's own type
-}
-
 // A box is a copy of the value in an interface. Several interfaces may share one immutable value,
 // but the references in it need an address of their own for each of them.
 type box struct {
@@ -28,19 +20,30 @@ func (e *encoder) scan() {
 		n.visited, n.shared, n.detached = false, false, n.via == nil && n.detached
 	}
 	e.root.visited, e.values = true, 0
-	e.queue, e.later = append(e.queue[:0], e.root), e.later[:0]
-	for next, late := 0, 0; next < len(e.queue) || late < len(e.later); {
-		if next == len(e.queue) {
-			e.claim(e.later[late])
-			late++
-			continue
+	e.queue, e.hosts = append(e.queue[:0], e.root), make([]bool, 2*e.fieldCount)
+	var handled [last + 1]int // of each priority
+	for i := range e.deferred {
+		e.deferred[i] = e.deferred[i][:0]
+	}
+	for {
+		switch {
+		case handled[now] < len(e.queue):
+			e.scanNode(e.queue[handled[now]])
+			handled[now]++
+		case handled[soon] < len(e.deferred[soon]):
+			e.claim(&e.deferred[soon][handled[soon]])
+			handled[soon]++
+		case handled[last] < len(e.deferred[last]):
+			e.claim(&e.deferred[last][handled[last]])
+			handled[last]++
+		default:
+			return
 		}
-		e.scanNode(e.queue[next])
-		next++
 	}
 }
 
 func (e *encoder) scanNode(n *node) {
+	e.place = place{container: n.start, field: n.place.field}
 	switch n.len {
 	case pointerNode:
 		e.count(1, n.home)
@@ -85,9 +88,12 @@ func (e *encoder) scanElements(p *plan, a address, n, depth int) {
 func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 	switch p.op {
 	case opStruct:
+		outer := e.place
 		for _, f := range p.refFields {
+			e.place.field, e.place.local = f, true
 			e.scanValue(f.plan, a.add(f.offset), p, depth)
 		}
+		e.place = outer
 	case opArray:
 		e.scanElements(p.elem, a, p.len, depth)
 	case opInterface:
@@ -103,12 +109,12 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 		if !ok {
 			return
 		}
-		n := e.nodes.get(k)
-		n.at = target
-		if c := (claim{n, a, p, p.op == opPointer && owner == p.elem}); p.op == opPointer && owner != nil && p.elem.listed {
-			e.later = append(e.later, c)
+		c := claim{e.nodes.get(k), a, p, e.place, p.op == opPointer && owner == p.elem}
+		c.node.at = target
+		if priority := e.priority(&c, owner != nil); priority == now || c.node.visited {
+			e.claim(&c)
 		} else {
-			e.claim(c)
+			e.deferred[priority] = append(e.deferred[priority], c)
 		}
 	}
 }
@@ -134,23 +140,6 @@ func (e *encoder) keyOf(p *plan, a address) (k nodeKey, target address, ok bool)
 
 func (c *Codec) externalName(t reflect.Type, target address) string {
 	return c.externals[externalID{t, target}]
-}
-
-func (e *encoder) claim(c claim) {
-	n := c.node
-	if outer := n.within; outer != nil {
-		if outer.shared = true; outer.via == nil && !outer.visited { // A union has no home.
-			outer.visited, e.queue = true, append(e.queue, outer)
-		}
-		return
-	}
-	if n.visited {
-		n.shared = true
-		return
-	}
-	// A linked list is stored in the table, where an insertion does not move the other elements.
-	n.visited, n.home, n.via, n.detached = true, c.slot, c.via, c.link
-	e.queue = append(e.queue, n)
 }
 
 // boxOf returns the box of the interface at a, if it holds a value that contains references.

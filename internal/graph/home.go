@@ -1,0 +1,75 @@
+package graph
+
+// This file chooses the home of a node among the references to it. Moving a home moves the whole
+// value in the document, so a node stays where it was for as long as it is referred to from there.
+
+// A place is where a reference is.
+type place struct {
+	container uintptr // the start of the node whose memory has the reference
+	field     *field  // the innermost field that leads to it
+	local     bool    // that field is part of the container, and not of a node further out
+}
+
+// hostIndex returns the index in Identities.hosts for a reference of type via. A field can be the
+// home of its slice or map without being the home of what the pointers in it refer to.
+func hostIndex(p place, via *plan) int {
+	if via.op == opPointer {
+		return 2*p.field.number + 1
+	}
+	return 2 * p.field.number
+}
+
+// A claim is a reference to a node, which becomes its home if it is the first.
+type claim struct {
+	node  *node
+	slot  address
+	via   *plan
+	place place
+	link  bool // the reference is a field of a struct of the node's own type
+}
+
+// The priorities of claims. Those of one priority are handled in the order in which they were found.
+const (
+	now = iota
+	soon
+	last
+)
+
+// priority returns when a claim is handled. direct says that the reference is a field of a struct.
+func (e *encoder) priority(c *claim, direct bool) int {
+	if known := c.node.known; known != nil && known.home.container != 0 {
+		was, is := &known.home, &c.place
+		switch {
+		case was.container == is.container && was.local == is.local && (!is.local || was.field == is.field):
+			return now
+		case was.field == is.field: // A slice has grown, for example.
+			return soon
+		}
+		return last
+	}
+	// A node without an ID had one reference at most, in a field that had homes. And the elements of a
+	// collection belong in it, rather than in a field that points to the current one.
+	if e.ids.hosts != nil && !e.ids.hosts[hostIndex(c.place, c.via)] || direct && c.via.op == opPointer && c.via.elem.listed {
+		return last
+	}
+	return now
+}
+
+func (e *encoder) claim(c *claim) {
+	n := c.node
+	if outer := n.within; outer != nil {
+		if outer.shared = true; outer.via == nil && !outer.visited { // A union has no home.
+			outer.visited, outer.place, e.queue = true, c.place, append(e.queue, outer)
+		}
+		return
+	}
+	if n.visited {
+		n.shared = true
+		return
+	}
+	n.visited, n.home, n.via, n.place = true, c.slot, c.via, c.place
+	// A linked list is stored in the table, where an insertion does not move the other elements.
+	n.detached = c.link || n.known != nil && n.known.detached
+	e.hosts[hostIndex(c.place, c.via)] = true
+	e.queue = append(e.queue, n)
+}
