@@ -32,25 +32,28 @@ type claim struct {
 const (
 	now = iota
 	soon
+	later
 	last
 )
 
 // priority returns when a claim is handled. direct says that the reference is a field of a struct.
 func (e *encoder) priority(c *claim, direct bool) int {
-	if known := c.node.known; known != nil && known.home.container != 0 {
+	known := c.node.known
+	remembered := known != nil && known.home.container != 0
+	if remembered {
 		was, is := &known.home, &c.place
-		switch {
-		case was.container == is.container && was.local == is.local && (!is.local || was.field == is.field):
+		if was.container == is.container && was.local == is.local && (!is.local || was.field == is.field) {
 			return now
-		case was.field == is.field: // A slice has grown, for example.
+		}
+		if was.field == is.field { // A slice has grown, for example.
 			return soon
 		}
-		return last
 	}
-	// A node without an ID had one reference at most, in a field that had homes. And the elements of a
-	// collection belong in it, rather than in a field that points to the current one.
-	if e.ids.hosts != nil && !e.ids.hosts[hostIndex(c.place, c.via)] || direct && c.via.op == opPointer && c.via.elem.listed {
-		return last
+	switch {
+	case direct && c.via.op == opPointer && c.via.elem.listed:
+		return last // The elements of a collection belong in it, not in a field that points to the current one.
+	case remembered, e.ids.hosts != nil && !e.ids.hosts[hostIndex(c.place, c.via)]:
+		return later // A node without an ID had its only reference in a field that had homes.
 	}
 	return now
 }

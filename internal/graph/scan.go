@@ -25,19 +25,17 @@ func (e *encoder) scan() {
 	for i := range e.deferred {
 		e.deferred[i] = e.deferred[i][:0]
 	}
-	for {
-		switch {
-		case handled[now] < len(e.queue):
-			e.scanNode(e.queue[handled[now]])
+	for priority := now; priority <= last; {
+		switch next := handled[priority]; {
+		case priority == now && next < len(e.queue):
 			handled[now]++
-		case handled[soon] < len(e.deferred[soon]):
-			e.claim(&e.deferred[soon][handled[soon]])
-			handled[soon]++
-		case handled[last] < len(e.deferred[last]):
-			e.claim(&e.deferred[last][handled[last]])
-			handled[last]++
+			e.scanNode(e.queue[next])
+		case priority != now && next < len(e.deferred[priority]):
+			handled[priority]++
+			e.claim(&e.deferred[priority][next])
+			priority = now
 		default:
-			return
+			priority++
 		}
 	}
 }
