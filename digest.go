@@ -55,7 +55,7 @@ func sumRecord(d *draft, env *record.Envelope) (err error) {
 			d.state.setEncoded(len(d.made.records)+1, enc)
 		}
 	}
-	if env.State, err = sumState(k, enc); err == nil {
+	if env.State, err = sumState(k, enc); err == nil && !k.untyped() { // see headNeedsSum
 		d.h.State, d.h.StateSeq = env.State, seq
 	}
 	return err

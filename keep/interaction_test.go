@@ -293,7 +293,13 @@ func TestRunTimers_UndoBringsTheDeadlineBack(t *testing.T) {
 }
 
 func TestStockImport_RolledBackGame(t *testing.T) {
-	exported := rolledBackClub(t).mustRun("", nil, "export")
+	s := rolledBackClub(t)
+	t.Run("first in the export", func(t *testing.T) { importRolledBack(t, s.mustRun("", nil, "export")) })
+	s.start(clubKind(1)).save("a", newClub("bob"))
+	t.Run("after an older game", func(t *testing.T) { importRolledBack(t, s.mustRun("", nil, "export")) })
+}
+
+func importRolledBack(t *testing.T, exported string) {
 	s := newClubServer(t)
 	s.mustRun(exported, nil, "import")
 	assert.Contains(t, s.mustRun("", nil, "show", "g", "-at", "2"), "ann")
@@ -304,7 +310,7 @@ func TestStockImport_RolledBackGame(t *testing.T) {
 		require.NoError(t, err)
 		phases = append(phases, head.Phase)
 	}
-	assert.Equal(t, []string{"open"}, phases)
+	assert.Equal(t, []string{"open"}, slices.Compact(phases))
 }
 
 func TestStockImport_SeveralVersions(t *testing.T) {
