@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -273,22 +274,24 @@ func TestRunTimers_UndoBringsTheDeadlineBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, k := newClubServer(t), clubKind(1)
 		s.path, k.Deadline = savepoint.Memory, func(c *club) time.Time { return c.due }
+		var log bytes.Buffer
+		s.options.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
 		c := &club{due: time.Now().Add(time.Second).UTC()}
 		s.start(k).save("g", c)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // A failed call waits a minute.
 		defer cancel()
-		calls := make(chan struct{}, 1) // holds a value after the first call
+		var undone atomic.Bool
 		err := s.RunTimers(ctx, func(ctx context.Context, id string) error {
+			time.Sleep(time.Second) // The next call comes after this one has been judged.
 			_, err := s.Save(ctx, id, &club{round: 1})
-			select {
-			case calls <- struct{}{}:
+			if err == nil && !undone.Swap(true) {
 				_, err = s.Revert(ctx, id, c, savepoint.BeforeLast())
-			default:
 			}
 			return err
 		})
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.Equal(t, 1, s.load("g").Value.round)
+		assert.Empty(t, log.String())
 	})
 }
 
