@@ -55,8 +55,8 @@ func (k *kind) adopt(enc []byte) ([]byte, error) {
 	return enc, nil
 }
 
-// savedBy reports whether a version has computed the phase and the labels in the document of a game.
-// It has not if a rollback wrote the document.
+// savedBy reports whether a version has computed the phase and the labels in a game's document. It
+// has not if a rollback wrote the document.
 func savedBy(doc []byte, v Version) bool {
 	i, ok := codec.Lookup(doc, 0, patch.MetaKey)
 	if !ok {
@@ -69,7 +69,7 @@ func savedBy(doc []byte, v Version) bool {
 	return string(text) == v.String()
 }
 
-// checkUntypedWrite rejects a record for a game whose phase the kind cannot compute without its types.
+// checkUntypedWrite rejects a record for a game whose phase cannot be computed without its types.
 func (d *draft) checkUntypedWrite() error {
 	k := d.m.kind
 	if !k.untyped() || d.h.Deleted {
@@ -82,8 +82,8 @@ func (d *draft) checkUntypedWrite() error {
 	return err
 }
 
-// checkSaved rejects the state that a game of package keep has before its first save. No game can be
-// loaded from it, so a fork or a revert must not lead there.
+// checkSaved rejects the state that a game of package keep has before its first save. No game can
+// be loaded from it, so a fork or a revert must not lead there.
 func (k *kind) checkSaved(st any) error {
 	if k.patched == nil {
 		return nil

@@ -39,7 +39,7 @@ type member struct {
 func newClub(names ...string) *club {
 	c := &club{}
 	for _, name := range names {
-		c.members = append(c.members, &member{name: name})
+		c.members = append(c.members, &member{name: name, conn: io.NopCloser(nil)})
 	}
 	return c
 }

@@ -132,7 +132,7 @@ func (s keepStore[M]) saveStep(id string, r *room[M], st step, opts ...sp.WriteO
 	return head, errors.Join(err, failed)
 }
 
-// update makes the only step of a callback; see world.keptStep.
+// update makes the only step of a callback; see keptStep.
 func (s keepStore[M]) update(id string, cb *callback, opts ...sp.WriteOption) (head sp.Head, err error) {
 	err = s.withTable(id, func(r *room[M]) (err error) {
 		st, seen := cb.steps[0], s.program.game(r.table)
