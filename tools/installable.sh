@@ -41,7 +41,7 @@ use() {
 	sed -n '/^mkdir cards/,/^```$/p' "$readme" | sed '$d; s/^mkdir cards && cd cards && //' >commands
 	grep -q "^go get $root " commands || { echo "the README does not begin with the commands that install the library" >&2; exit 1; }
 	bash -e commands 2>&1 | grep -v '^go: \(creating\|downloading\)' || true
-	sed -n '/^```go$/,/^```$/p' "$readme" | sed '1d; /^```$/,$d' >main.go
+	sed -n '/^<!-- from: examples.quickstart/,/^```$/p' "$readme" | sed '1,2d; $d' >main.go
 	"$go" run . && "$go" run .
 	"$go" run "$root/examples/liaptui" -tables 1 -games 1 | tail -n 2
 	for folder; do [ "$folder" = . ] || uses+=("$root/$folder"); done
