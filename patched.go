@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -26,7 +27,9 @@ func init() {
 	carry.LogStart = func(ctx context.Context, db any, kind, id string) ([]byte, uint64, uint64, error) {
 		return db.(*DB).logStart(ctx, db.(*DB).kinds.any(kind), id)
 	}
-	carry.Limits = func(db any) (int, int) { return db.(*DB).opt.MaxEvent, db.(*DB).opt.MaxState }
+	carry.Options = func(db any) any { return &db.(*DB).opt }
+	carry.Logger = func(db any) *slog.Logger { return db.(*DB).log }
+	carry.Closing = func(db any) <-chan struct{} { return db.(*DB).background.Done() }
 	carry.RunTimers = func(ctx context.Context, db any, kind string, expire func(context.Context, string) error) error {
 		return db.(*DB).runTimers(ctx, db.(*DB).kinds.any(kind), expire)
 	}

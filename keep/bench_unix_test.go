@@ -16,12 +16,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An army holds its units in one of three ways. Its fields are exported for encoding/json.
+// An army holds its units in one of four ways. Its fields are exported for encoding/json.
 type army struct {
 	Tick     int
 	Values   []unit           `json:",omitempty"`
 	Pointers []*unit          `json:",omitempty"`
 	ByName   map[string]*unit `json:",omitempty"`
+	Any      []any            `json:",omitempty"`
 	Selected *unit            `json:"-"`
 }
 
@@ -33,6 +34,8 @@ type unit struct {
 	Items  []int
 	Army   *army `json:"-"`
 }
+
+func init() { savepoint.RegisterType("unit", &unit{}) }
 
 // unitSize is about the size of a unit in JSON.
 const unitSize = 88
@@ -52,6 +55,10 @@ func newArmy(shape string, size int) (*army, []*unit) {
 		a.Values = values
 	case "pointers":
 		a.Pointers, a.Selected = units, units[0]
+	case "any":
+		for _, u := range units {
+			a.Any = append(a.Any, u)
+		}
 	case "map":
 		a.ByName = map[string]*unit{}
 		for _, u := range units {
@@ -79,7 +86,7 @@ func cpuTime(b *testing.B) time.Duration {
 func BenchmarkSave(b *testing.B) {
 	const batch = 100
 	for _, size := range []int{10_000, 1_000_000} {
-		for _, shape := range []string{"values", "pointers", "map"} {
+		for _, shape := range []string{"values", "pointers", "any", "map"} {
 			b.Run(fmt.Sprintf("%dKB/%s", size/1000, shape), func(b *testing.B) {
 				armies := register(b, open(b, filepath.Join(b.TempDir(), "keep.db"), nil), keep.Kind[army]{Name: "army"})
 				counters, err := savepoint.Register(open(b, filepath.Join(b.TempDir(), "events.db"), nil),

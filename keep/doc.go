@@ -11,7 +11,9 @@
 //	}
 //	t.broadcast()
 //
-// At startup, [Store.Active] loads the games that are in play. docs/ADOPTING.md is a guide.
+// If your rules send messages in the middle of a move, wrap the sends in [Store.Send] instead. At
+// startup, [Store.Active] loads the games that are in play; [Open] does all of the startup in one call.
+// docs/ADOPTING.md is a guide.
 //
 // Each save stores a patch with the fields that changed, and nothing if none did. Loading applies
 // patches and runs none of your rules, so they may use clocks and random numbers, and may change

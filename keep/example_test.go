@@ -215,3 +215,26 @@ func ExampleStore_Redact() {
 	fmt.Println(t.players[1].name)
 	// Output: a former player
 }
+
+// Send holds a message back until the move that caused it is complete and on disk.
+func ExampleStore_Send() {
+	tables, _, err := keep.Open(savepoint.Memory, keep.Kind[Table]{Name: "table"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer tables.Machines().DB().Close()
+	t, sent := newTable("ann", "bob"), make(chan string, 1)
+
+	t.mu.Lock()
+	t.turn.score++
+	message := t.turn.name + " has scored"
+	tables.Send("t1", t, &t.mu, func() { sent <- message })
+	t.turn = t.players[1] // The move is not over yet.
+	t.mu.Unlock()
+
+	fmt.Println(<-sent)
+	fmt.Println("stored turn:", must(tables.Load(context.Background(), "t1")).Value.turn.name)
+	// Output:
+	// ann has scored
+	// stored turn: bob
+}

@@ -120,7 +120,12 @@ func (k Kind[T]) compile() (*gameType[T], error) {
 		g.migrations = append(g.migrations, compiled)
 	}
 	for _, name := range k.Skip {
-		if !slices.ContainsFunc(slices.Collect(maps.Values(codecs)), func(c *graph.Codec) bool { return c.Matches(name) }) {
+		if slices.ContainsFunc(slices.Collect(maps.Values(codecs)), func(c *graph.Codec) bool { return c.Matches(name) }) {
+			continue
+		}
+		if like := g.codec.FieldLike(name); like != "" {
+			problems = append(problems, fmt.Sprintf("Skip lists %q: write %q", name, like))
+		} else {
 			problems = append(problems, fmt.Sprintf(`Skip lists %q, which is not a field that the game leads to: write it as "Type.field", or move it to Without if the field was removed`, name))
 		}
 	}

@@ -80,18 +80,20 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 	if err != nil {
 		return savepoint.Head{}, err
 	}
-	ids, _ := s.identitiesOf(game)
-	if err := s.typ.codec.Restore(state.Value.current(), game, ids); err != nil {
+	t := s.track(game)
+	if err := s.typ.codec.Restore(state.Value.current(), game, &t.ids); err != nil {
 		return savepoint.Head{}, s.misfit(id, err)
 	}
-	s.attach(id, game, ids)
+	s.attach(id, game, t)
+	s.settle(id, &t.outbox)
 	return state.Head, nil
 }
 
 // Revert sets a game back to the state that it had at a point, both on disk and, as Reload does, in
 // memory. Pass [savepoint.BeforeLast] to undo the latest save, and [savepoint.BeforeUndo] to redo it.
 // Hold the game's lock during the call. The history stays; see [savepoint.Machine.RevertTo]. The
-// first save cannot be undone.
+// first save cannot be undone. Going back within a version that a migration has since converted may
+// create new objects for all players, which Kind.Attach then has to reconnect.
 func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.Point, opts ...savepoint.WriteOption) (savepoint.Head, error) {
 	if game == nil {
 		return savepoint.Head{}, s.errorf("revert", id, errNilGame)
@@ -126,11 +128,14 @@ func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.S
 	if state.Value.empty() {
 		return result, s.errorf("load", state.ID, classified{errNoGame, savepoint.ErrNoPoint})
 	}
-	ids := new(graph.Identities)
-	if result.Value, err = s.decode(state.ID, &state.Value, ids); err == nil {
-		s.attach(state.ID, result.Value, ids)
+	game := new(T)
+	t := s.track(game)
+	if err := s.typ.codec.Decode(state.Value.current(), game, &t.ids); err != nil {
+		return result, s.misfit(state.ID, err)
 	}
-	return result, err
+	s.attach(state.ID, game, t)
+	result.Value = game
+	return result, nil
 }
 
 func (s *Store[T]) decode(id string, d *Document, ids *graph.Identities) (*T, error) {
@@ -146,8 +151,8 @@ func (s *Store[T]) misfit(id string, err error) error {
 	return s.errorf("load", id, classified{classified{err, savepoint.ErrShape}, savepoint.ErrProgram})
 }
 
-func (s *Store[T]) attach(id string, game *T, ids *graph.Identities) {
-	if s.remember(game, ids); s.typ.Attach != nil {
+func (s *Store[T]) attach(id string, game *T, t *tracked) {
+	if t.stored.Store(true); s.typ.Attach != nil {
 		s.typ.Attach(id, game)
 	}
 }

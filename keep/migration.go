@@ -46,11 +46,11 @@ type docFunc = func(savepoint.Doc) (savepoint.Doc, error)
 func (m Migration) compile(codecOf func(reflect.Type) *graph.Codec) (compiled migration, err error) {
 	compiled.From, compiled.To = m.From, m.To
 	if compiled.Up, compiled.input, err = converter(m.Up, codecOf); err != nil {
-		return compiled, fmt.Errorf("Up %w", err)
+		return compiled, fmt.Errorf("its Up %w", err)
 	}
 	if m.Down != nil {
 		if compiled.Down, _, err = converter(m.Down, codecOf); err != nil {
-			return compiled, fmt.Errorf("Down %w", err)
+			return compiled, fmt.Errorf("its Down %w", err)
 		}
 	}
 	return compiled, nil
@@ -124,7 +124,7 @@ func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 	}
 	defer func() {
 		if x := recover(); x != nil {
-			err = fmt.Errorf("Phase, Labels or Deadline panicked: %v", x)
+			err = fmt.Errorf("a panic in Phase, Labels or Deadline: %v", x)
 		}
 	}()
 	ids := &graph.Identities{Deterministic: true}

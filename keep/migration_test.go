@@ -1,3 +1,5 @@
+//lint:file-ignore U1000 The fields of the test types are used through reflection.
+
 package keep_test
 
 import (

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"runtime"
 	"sync"
-	"weak"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
@@ -18,13 +16,14 @@ import (
 
 // A Store saves and loads the games of one Kind. It is safe for concurrent use.
 type Store[T any] struct {
-	typ      *gameType[T]
-	machines *savepoint.Store[Document]
-	watcher  *view.View[Document, Document]
-	maxPatch int
+	typ          *gameType[T]
+	machines     *savepoint.Store[Document]
+	watcher      *view.View[Document, Document]
+	maxPatch     int
+	snapshotOnly bool
 
-	buffers    sync.Pool // of *[]byte
-	identities *sync.Map // *graph.Identities by weak.Pointer[T], for as long as the game is in memory
+	buffers sync.Pool // of *[]byte
+	tracked *sync.Map // *tracked by weak.Pointer[T]
 }
 
 // Register makes a kind known to the database and returns its Store.
@@ -37,17 +36,17 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	if err != nil {
 		return nil, err
 	}
-	maxEvent, maxState := carry.Limits(db)
-	g.codec.SetMaxBytes(maxState)
+	options := carry.Options(db).(*savepoint.Options)
+	g.codec.SetMaxBytes(options.MaxState)
 	machines, err := savepoint.Register(db, g.machines())
 	if err != nil {
 		return nil, err
 	}
 	return &Store[T]{
-		typ: g, machines: machines, maxPatch: maxEvent,
-		watcher:    view.New(machines, func(d *Document, _ string) Document { return *d }),
-		buffers:    sync.Pool{New: func() any { return new([]byte) }},
-		identities: new(sync.Map),
+		typ: g, machines: machines, maxPatch: options.MaxEvent, snapshotOnly: options.Strategy == savepoint.SnapshotOnly,
+		watcher: view.New(machines, func(d *Document, _ string) Document { return *d }),
+		buffers: sync.Pool{New: func() any { return new([]byte) }},
+		tracked: new(sync.Map),
 	}, nil
 }
 
@@ -71,21 +70,33 @@ func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 // the game in memory is ahead of the stored one. Either call Reload, or carry on: the next save that
 // succeeds includes the changes.
 func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
-	buf := s.buffers.Get().(*[]byte)
+	if game == nil {
+		return savepoint.Head{}, s.errorf("save", id, errNilGame)
+	}
+	buf, t := s.buffers.Get().(*[]byte), s.track(game)
 	defer s.buffers.Put(buf)
-	if err := s.encode(buf, game); err != nil {
+	sends := t.outbox.end()
+	if err := s.encode(buf, game, t); err != nil {
 		return savepoint.Head{}, s.errorf("save", id, err)
 	}
-	return s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error { return s.write(m, *buf) }, opts...)
+	head, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error { return s.write(m, *buf) }, opts...)
+	if err == nil && !head.Repeated {
+		t.stored.Store(true)
+		s.deliver(id, &t.outbox, sends)
+	}
+	return head, err
 }
 
 // Go is like Save, but returns before the changes are on disk. It has finished reading the game by
 // then, so you can release the lock and wait for the Ack afterwards. The Acks of one game resolve in
 // order. If one fails, those that are queued behind it fail too.
 func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
+	if game == nil {
+		return carry.FailedAck(s.errorf("save", id, errNilGame)).(*savepoint.Ack)
+	}
 	buf := s.buffers.Get().(*[]byte)
 	defer s.buffers.Put(buf)
-	if err := s.encode(buf, game); err != nil {
+	if err := s.encode(buf, game, s.track(game)); err != nil {
 		return carry.FailedAck(s.errorf("save", id, err)).(*savepoint.Ack)
 	}
 	return s.machines.GoUpdate(ctx, id, func(m *savepoint.Machine[Document]) error { return s.write(m, *buf) }, opts...)
@@ -95,22 +106,16 @@ func (s *Store[T]) errorf(operation, id string, err error) error {
 	return carry.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
 }
 
-var errNilGame = errors.New("the game is nil")
+var errNilGame = classified{errors.New("the game is nil"), savepoint.ErrBadEvent}
 
 // encode sets *buf to the document of a game.
-func (s *Store[T]) encode(buf *[]byte, game *T) error {
-	if game == nil {
-		return classified{errNilGame, savepoint.ErrBadEvent}
-	}
-	ids, known := s.identitiesOf(game)
-	b, err := s.typ.encode((*buf)[:0], game, ids)
+func (s *Store[T]) encode(buf *[]byte, game *T, t *tracked) error {
+	b, err := s.typ.encode((*buf)[:0], game, &t.ids)
 	switch {
 	case errors.Is(err, graph.ErrTooLarge):
 		return classified{err, savepoint.ErrTooLarge}
 	case err != nil:
 		return classified{err, savepoint.ErrBadEvent}
-	case !known:
-		s.remember(game, ids)
 	}
 	*buf = b
 	return nil
@@ -124,24 +129,6 @@ type classified struct {
 
 func (c classified) Unwrap() []error { return []error{c.error, c.class} }
 
-// identitiesOf returns the IDs that the objects of a game had in its latest save or load.
-func (s *Store[T]) identitiesOf(game *T) (ids *graph.Identities, known bool) {
-	if ids, ok := s.identities.Load(weak.Make(game)); ok {
-		return ids.(*graph.Identities), true
-	}
-	return new(graph.Identities), false
-}
-
-func (s *Store[T]) remember(game *T, ids *graph.Identities) {
-	key, all := weak.Make(game), s.identities
-	if _, known := all.LoadOrStore(key, ids); !known {
-		runtime.AddCleanup(game, func(key weak.Pointer[T]) { all.Delete(key) }, key)
-	}
-}
-
-// smallPatch is the size up to which a change is always stored as a patch, which shows what changed.
-const smallPatch = 1024
-
 // write makes doc the state of a machine.
 func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 	if old := m.State(); !old.empty() {
@@ -149,7 +136,7 @@ func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 		if p == nil || onlyMeta(p) && old.storedMeta().Version != s.typ.version {
 			return nil
 		}
-		if len(p) <= min(max(len(doc)/2, smallPatch), s.maxPatch) {
+		if len(p) <= s.maxPatch {
 			// The patch has been applied as a load would apply it, so the comparison covers both.
 			if err := m.Append(Patch{b: p}); err != nil || bytes.Equal(m.State().b, doc) {
 				return err

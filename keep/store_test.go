@@ -1,3 +1,5 @@
+//lint:file-ignore U1000 The fields of the test types are used through reflection.
+
 package keep_test
 
 import (
@@ -338,6 +340,7 @@ func TestRunTimers(t *testing.T) {
 		})
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.Equal(t, map[string][]int{"moves": {10, 50, 90}, "fails": {10, 70}, "forgets": {10, 70}, "panics": {10, 70}}, calls)
+		require.NoError(t, s.Machines().DB().Close()) // It waits for the log.
 		assert.Contains(t, log.String(), "it must save the game with a later deadline")
 	})
 }

@@ -1,3 +1,5 @@
+//lint:file-ignore U1000 The fields of the test types are used through reflection.
+
 package keep_test
 
 import (
@@ -216,7 +218,7 @@ func TestTypes_External(t *testing.T) {
 	assert.Equal(t, 2, got.prices["tea"])
 
 	_, err := inMemory(t, k).Save(t.Context(), "g", &seated{hall: &hall{out: new(tabwriter.Writer), tables: map[string]*seated{}}})
-	assert.ErrorContains(t, err, "seated.hall.out is a tabwriter.Writer, whose unexported fields belong to another module")
+	assert.ErrorContains(t, err, "seated.hall leads to hall.tables, which holds other games that would be stored with this one: name this value in Kind.External too")
 }
 
 // problems returns the problems for which Register rejects a kind.
@@ -249,6 +251,8 @@ func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
 	assert.NotNil(t, got.out)
 
 	assert.Contains(t, problems(t, db, keep.Kind[seated]{})[0], "seated.hall leads to hall.tables, which holds other games")
+	assert.Equal(t, `Skip lists "keep_test.Player.Name": write "Player.name"`, problems(t, db, keep.Kind[Table]{Skip: []string{"keep_test.Player.Name"}})[0])
+	assert.Regexp(t, `^Error.Err, through holder.v, has the interface type error, .* or list "holder.v" in Kind.Skip$`, problems(t, db, keep.Kind[holder[url.Error]]{})[0])
 	assert.Contains(t, problems(t, db, keep.Kind[*Table]{})[0], "use the struct type itself")
 	assert.Contains(t, problems(t, db, keep.Kind[Table]{External: map[string]any{"n": 1}})[0], `External["n"] must be a pointer or a map`)
 	assert.Contains(t, problems(t, db, keep.Kind[Table]{Final: []string{"over"}})[0], "Phase is nil")

@@ -2,13 +2,14 @@ package main_test
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -21,8 +22,7 @@ import (
 // This file contains the code of docs/ADOPTING.md. Its types stand for the reader's server.
 
 type Hub struct {
-	rooms  map[string]*Room
-	nextID int
+	rooms map[string]*Room
 }
 
 type Room struct {
@@ -40,7 +40,6 @@ type Room struct {
 }
 
 type Player struct {
-	id        int
 	token     string
 	connected bool
 	conn      net.Conn
@@ -61,49 +60,18 @@ var hub = &Hub{}
 
 var rooms *keep.Store[Room]
 
-func openRooms(path string) error {
-	db, err := savepoint.Open(path, &savepoint.Options{Admin: true})
-	if err != nil {
-		return err
-	}
+func openRooms(path string) (err error) {
 	savepoint.RegisterType("joker", &Joker{})
-	rooms, err = keep.Register(db, keep.Kind[Room]{
+	rooms, hub.rooms, err = keep.Open(path, keep.Kind[Room]{
 		Name:     "room",
 		External: map[string]any{"hub": hub, "classic": classicRules},
 		Skip:     []string{"Player.connected", "Room.cache"},
-		Attach: func(_ string, r *Room) {
-			if r.inbox == nil {
-				r.inbox = make(chan string, 16)
-			}
-		},
 	})
-	return err
-}
-
-// save reports whether the room is on disk. The caller must hold the room's lock.
-func save(r *Room) bool {
-	_, err := rooms.Save(context.Background(), r.id, r)
-	if errors.Is(err, savepoint.ErrInDoubt) || errors.Is(err, savepoint.ErrStopped) {
-		log.Fatal(err)
-	} else if err != nil {
-		log.Print(err)
-	}
-	return err == nil
-}
-
-func loadRooms() error {
-	for state, err := range rooms.Active(context.Background()) {
-		if err != nil {
-			return err
-		}
-		r := state.Value
-		hub.rooms[r.id] = r
-		for _, p := range r.players {
-			hub.nextID = max(hub.nextID, p.id+1)
-		}
+	for _, r := range hub.rooms {
+		r.inbox = make(chan string, 16)
 		go r.run()
 	}
-	return nil
+	return err
 }
 
 func (r *Room) run() {
@@ -112,48 +80,34 @@ func (r *Room) run() {
 	}
 }
 
+// handle sends in the middle of a move.
 func (r *Room) handle(message string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.apply(message)
-	if save(r) {
-		r.broadcast(message)
+	for _, p := range r.players {
+		r.sendTo(p, message)
 	}
+	r.round++
 }
 
-func (r *Room) apply(string) { r.round++ }
-
-// broadcast prints what a crash at this point would leave on disk.
-func (r *Room) broadcast(message string) {
-	fmt.Printf("%s: round %d is on disk\n", message, must(rooms.Load(context.Background(), r.id)).Value.round)
-}
-
-func (r *Room) sendToAll(message string) {
-	if !save(r) {
-		return
-	}
-	r.broadcast(message)
-}
-
-// outbox maps each *Room to its queued sends.
-var outbox sync.Map
-
-// later queues a send until the next flush. The caller must hold the room's lock.
-func later(r *Room, send func()) {
-	queue, _ := outbox.LoadOrStore(r, []func(){})
-	outbox.Store(r, append(queue.([]func()), send))
-}
-
-// flush saves the room and then runs the queued sends. The caller must hold the room's lock.
-func flush(r *Room) {
-	if !save(r) {
-		return
-	}
-	if queue, ok := outbox.LoadAndDelete(r); ok {
-		for _, send := range queue.([]func()) {
-			send()
+func (r *Room) sendTo(p *Player, message any) {
+	data, _ := json.Marshal(message)
+	rooms.Send(r.id, r, &r.mu, func() {
+		if p.connected {
+			p.send <- data
 		}
+	})
+}
+
+func (r *Room) join(w http.ResponseWriter, token string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.players = append(r.players, &Player{token: token})
+	if _, err := rooms.Save(context.Background(), r.id, r); err != nil {
+		http.Error(w, "try again later", http.StatusServiceUnavailable)
+		return
 	}
+	w.WriteHeader(http.StatusCreated)
 }
 
 func (r *Room) rejoin(token string, conn net.Conn) *Player {
@@ -180,25 +134,31 @@ func check(err error) {
 // setUp opens an empty database and returns a room that has not been saved.
 func setUp() (r *Room, tearDown func() error) {
 	check(openRooms(savepoint.Memory))
-	r = &Room{
+	return newRoom(), rooms.Machines().DB().Close
+}
+
+func newRoom() *Room {
+	return &Room{
 		id: "r1", hub: hub, rules: classicRules, pile: []Card{&Joker{}}, cache: map[string]string{"a": "b"},
-		players: []*Player{{id: 7, token: "secret", connected: true}},
+		players: []*Player{{token: "secret", connected: true, send: make(chan []byte, 1)}},
 	}
-	return r, rooms.Machines().DB().Close
 }
 
 func Example_restart() {
-	r, tearDown := setUp()
-	defer tearDown()
+	dir := must(os.MkdirTemp("", "rooms"))
+	defer os.RemoveAll(dir)
+	check(openRooms(dir + "/games.db"))
 	fmt.Println(strings.Join(rooms.Skipped(), "\n"))
+	r := newRoom()
 	r.handle("move")
+	fmt.Println(string(<-r.players[0].send))
+	check(rooms.Machines().DB().Close())
 
-	hub.rooms, hub.nextID = map[string]*Room{}, 0
-	check(loadRooms())
+	check(openRooms(dir + "/games.db"))
+	defer rooms.Machines().DB().Close()
 	r = hub.rooms["r1"]
 	defer close(r.inbox)
-	fmt.Println(r.hub == hub, r.rules == classicRules, r.pile[0].Points(), len(r.cache), hub.nextID)
-	fmt.Println(r.players[0].connected)
+	fmt.Println(r.round, r.hub == hub, r.rules == classicRules, r.pile[0].Points(), len(r.cache), r.players[0].connected)
 	fmt.Println(r.rejoin("wrong", nil) == nil, r.rejoin("secret", nil).connected)
 	// Output:
 	// Player.conn (connection)
@@ -207,50 +167,18 @@ func Example_restart() {
 	// Room.cache (listed in Skip)
 	// Room.inbox (channel)
 	// Room.mu (lock)
-	// move: round 1 is on disk
-	// true true 50 0 8
-	// false
+	// "move"
+	// 1 true true 50 0 false
 	// true true
 }
 
-func Example_saveOnSend() {
+func Example_save() {
 	r, tearDown := setUp()
 	defer tearDown()
-	r.round++
-	r.sendToAll("first")
-	r.round++
-	r.sendToAll("second")
-	// Output:
-	// first: round 1 is on disk
-	// second: round 2 is on disk
-}
-
-func Example_outbox() {
-	r, tearDown := setUp()
-	defer tearDown()
-	r.round++
-	later(r, func() { r.broadcast("first") })
-	r.round++
-	later(r, func() { r.broadcast("second") })
-	flush(r)
-	// Output:
-	// first: round 2 is on disk
-	// second: round 2 is on disk
-}
-
-func Example_withoutLock() {
-	r, tearDown := setUp()
-	defer tearDown()
-	message := "move"
-
-	r.mu.Lock()
-	r.apply(message)
-	ack := rooms.Go(context.Background(), r.id, r)
-	r.mu.Unlock()
-	if _, err := ack.Wait(context.Background()); err == nil {
-		r.broadcast(message)
-	}
-	// Output: move: round 1 is on disk
+	w := httptest.NewRecorder()
+	r.join(w, "another secret")
+	fmt.Println(w.Code, len(must(rooms.Load(context.Background(), r.id)).Value.players))
+	// Output: 201 2
 }
 
 func Example_ending() {
@@ -280,7 +208,7 @@ func Example_ending() {
 func Example_inspector() {
 	r, tearDown := setUp()
 	defer tearDown()
-	save(r)
+	must(rooms.Save(context.Background(), r.id, r))
 	mux := http.NewServeMux()
 	mux.Handle("/debug/savepoint/", inspect.Handler(rooms.Machines().DB(), inspect.Options{}))
 

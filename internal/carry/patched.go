@@ -1,6 +1,9 @@
 package carry
 
-import "context"
+import (
+	"context"
+	"log/slog"
+)
 
 // Patched is what the root package must know about a kind of package keep, whose states are
 // documents of package graph and whose events are patches.
@@ -48,6 +51,10 @@ var (
 	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does for
 	// a kind without a log.
 	LogStart func(ctx context.Context, db any, kind, id string) (state []byte, base, latest uint64, err error)
-	// Limits returns Options.MaxEvent and Options.MaxState.
-	Limits func(db any) (maxEvent, maxState int)
+	// Options returns the *savepoint.Options with their defaults, which must not be modified.
+	Options func(db any) any
+	// Logger returns the logger of the database.
+	Logger func(db any) *slog.Logger
+	// Closing returns a channel that is closed when the database begins to close.
+	Closing func(db any) <-chan struct{}
 )

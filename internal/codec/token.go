@@ -106,11 +106,18 @@ func ReadTime(b []byte, i int) (t time.Time, next int, ok bool) {
 	return t, i, false
 }
 
-// ReadArray reads the header of an array.
-func ReadArray(b []byte, i int) (n, next int, ok bool) { return readCount(b, i, array) }
+// ReadArray reads the header of an array. For any other value, n is 0.
+func ReadArray(b []byte, i int) (n, next int, ok bool) { return readHeader(b, i, array) }
 
-// ReadMap reads the header of a map.
-func ReadMap(b []byte, i int) (n, next int, ok bool) { return readCount(b, i, mapping) }
+// ReadMap reads the header of a map. For any other value, n is 0.
+func ReadMap(b []byte, i int) (n, next int, ok bool) { return readHeader(b, i, mapping) }
+
+func readHeader(b []byte, i int, class uint8) (n, next int, ok bool) {
+	if n, next, ok = readCount(b, i, class); !ok {
+		return 0, i, false
+	}
+	return n, next, true
+}
 
 // Lookup returns the index of the value that the map at b[i] has under a string key.
 func Lookup(b []byte, i int, key string) (at int, ok bool) {

@@ -387,6 +387,6 @@ func (d *decoder) dynamic(p *plan, a address, i int) int {
 	}
 	inner := allocate(ct.plan)
 	d.value(ct.plan, inner, i)
-	a.value(p.typ).Set(inner.value(ct.plan.sliceType.Elem()))
+	a.value(p.typ).Set(inner.value(ct.typ))
 	return next
 }

@@ -32,9 +32,10 @@ type encoder struct {
 	detached []*node       // nodes to be written to the table of objects
 	scratch  []byte
 
-	values  int     // in the graph, so far
-	limit   int     // of the length of the output
-	current address // the latest value whose methods were called
+	values  int           // in the graph, so far
+	limit   int           // of the length of the output
+	recent  *concreteType // the latest result of concreteOf
+	current address       // the latest value whose methods were called
 }
 
 var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}} }}
@@ -397,13 +398,11 @@ func (e *encoder) entries(b []byte, n *node, depth int) []byte {
 
 // dynamic appends the interface at a.
 func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
-	v := a.value(p.typ).Elem()
-	if !v.IsValid() {
-		return append(b, codec.Nil)
-	}
-	ct := e.concrete[v.Type()]
+	v, ct := e.concreteOf(p, a)
 	switch {
-	case isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
+	case !v.IsValid():
+		return append(b, codec.Nil)
+	case (ct == nil || ct.plan.external) && isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
 		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
 		e.fail(a, errors.New("holds a game, so the path probably leads through a server that has all games: name the pointer to it in Kind.External, or list that field in Kind.Skip"))
@@ -420,13 +419,6 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	}
 	e.enter(b, a, 4, depth)
 	b = codec.AppendString(codec.AppendString(codec.AppendMap(b, 2), codec.TypeKey), ct.name)
-	inner, ok := e.boxes[a]
-	if !ok { // The value has no references, so its copy is needed only now, and for errors.
-		inner = box{ct.plan, allocate(ct.plan)}
-		inner.at.value(v.Type()).Set(v)
-		if ct.plan.fallible {
-			e.boxes[a] = inner
-		}
-	}
+	inner := e.box(v, ct, a)
 	return e.value(codec.AppendString(b, valueKey), inner.plan, inner.at, depth+1)
 }

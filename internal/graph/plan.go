@@ -38,6 +38,7 @@ type Codec struct {
 // A concreteType is a type that an interface may hold.
 type concreteType struct {
 	name    string
+	typ     reflect.Type
 	plan    *plan
 	builtin bool
 }
@@ -64,6 +65,7 @@ type plan struct {
 	skipped   []field
 	name      string // of a struct, as Options.Skip has it
 
+	games    string // of a struct: its field that holds other games, or ""
 	problem  string // why no value can be stored, as the predicate of a sentence
 	packed   bool   // a slice or array of bytes, which is stored as one value
 	refs     bool   // a value may contain pointers, slices, maps or interfaces
@@ -144,7 +146,7 @@ func isReference(v reflect.Value) bool {
 
 func (c *Codec) addConcrete(name string, t reflect.Type, builtin bool) {
 	if c.byName[name] == nil && c.concrete[t] == nil {
-		ct := &concreteType{name, c.plan(t, ""), builtin}
+		ct := &concreteType{name, t, c.plan(t, ""), builtin}
 		c.concrete[t], c.byName[name] = ct, ct
 	}
 }
@@ -277,7 +279,9 @@ func (c *Codec) derive() {
 		external[id.typ] = true
 	}
 	for _, p := range c.plans {
-		p.external = external[p.typ]
+		if p.external = external[p.typ]; p != c.root {
+			p.games = c.gamesIn(p)
+		}
 		p.deriveInline()
 		for i, f := range p.fields {
 			if f.plan.deriveInline(); f.plan.refs {

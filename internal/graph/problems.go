@@ -5,26 +5,33 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 )
 
 // walk calls visit for each field of each struct type that a graph may contain, and for each plan
 // that the field leads to before the next struct. If visit returns false, the plan is not entered.
-func (c *Codec) walk(visit func(owner *plan, f *field, p *plan) bool) {
-	structs, queued := []*plan{c.root}, map[*plan]bool{c.root: true}
+// name is the field as Options.Skip has it. own is that name too, unless the struct belongs to another
+// module: then it is the field of your own that leads there.
+func (c *Codec) walk(visit func(name, own string, p *plan) bool) {
+	structs, from := []*plan{c.root}, map[*plan]string{c.root: ""}
 	for i := 0; i < len(structs); i++ {
 		owner := structs[i]
 		for j := range owner.fields {
-			seen := map[*plan]bool{}
+			name := owner.name + "." + owner.fields[j].goName
+			own, seen := name, map[*plan]bool{}
+			if i > 0 && c.rules.foreign(owner.typ.PkgPath()) {
+				own = from[owner]
+			}
 			var enter func(*plan)
 			enter = func(p *plan) {
 				if p == nil || seen[p] {
 					return
 				}
-				if seen[p] = true; !visit(owner, &owner.fields[j], p) {
+				if seen[p] = true; !visit(name, own, p) {
 					return
 				}
-				if p.op == opStruct && !queued[p] {
-					structs, queued[p] = append(structs, p), true
+				if _, queued := from[p]; p.op == opStruct && !queued {
+					structs, from[p] = append(structs, p), own
 				}
 				if p.op == opInterface {
 					for _, ct := range c.implementations(p) {
@@ -53,21 +60,23 @@ func (c *Codec) Problems() (problems []string) {
 			report("External[%q] must be a pointer or a map, and not nil", name)
 		}
 	}
-	c.walk(func(owner *plan, f *field, p *plan) bool {
-		name := owner.name + "." + f.goName
+	c.walk(func(name, own string, p *plan) bool {
+		if name != own {
+			name = fmt.Sprintf("%s, through %s,", name, own)
+		}
 		switch {
 		case p.external, p.op == opInterface && p.typ.NumMethod() == 0:
 			return false // Whether the values of these can be stored shows only when they are saved.
 		case p.problem == protobufProblem || p.op == opInvalid && isProtobuf(p.typ):
 			report("%s %s", name, protobufProblem)
 		case p.op == opMap && c.rules.transient(p.typ.Key()) != "":
-			report("%s is a map with a %s as its key, so its values cannot be restored: list %q in Kind.Skip and refill it in Kind.Attach, or use a different key", name, c.rules.transient(p.typ.Key()), name)
+			report("%s is a map with a %s as its key, so its values cannot be restored: list %q in Kind.Skip and refill it in Kind.Attach, or use a different key", name, c.rules.transient(p.typ.Key()), own)
 		case p.op == opInvalid:
-			report("%s %s; to omit the field, list %q in Kind.Skip", name, p.problem, name)
+			report("%s %s; to omit the field, list %q in Kind.Skip", name, p.problem, own)
 		case p.op == opInterface && len(c.implementations(p)) == 0 && !c.hasExternal(p.typ):
-			report("%s has the interface type %v, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list %q in Kind.Skip", name, p.typ, name)
-		case p.op == opPointer && p.elem != c.root && c.gamesIn(p.elem) != "":
-			report("%s leads to %s, which holds other games that would be stored with this one: name the value in Kind.External, or list %q in Kind.Skip and set it in Kind.Attach", name, c.gamesIn(p.elem), name)
+			report("%s has the interface type %v, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list %q in Kind.Skip", name, p.typ, own)
+		case p.op == opPointer && p.elem.games != "":
+			report("%s leads to %s, which holds other games that would be stored with this one: name the value in Kind.External, or list %q in Kind.Skip and set it in Kind.Attach", name, p.elem.games, own)
 		default:
 			return true
 		}
@@ -108,6 +117,17 @@ func (c *Codec) gamesIn(p *plan) string {
 // Matches reports whether an entry of Options.Skip names a field.
 func (c *Codec) Matches(skip string) bool { return c.matched[skip] }
 
+// FieldLike returns a field whose name differs from skip only in case or by a package name, or "".
+func (c *Codec) FieldLike(skip string) (like string) {
+	c.walk(func(name, _ string, _ *plan) bool {
+		if strings.HasSuffix("."+strings.ToLower(skip), "."+strings.ToLower(name)) {
+			like = name
+		}
+		return true
+	})
+	return like
+}
+
 // Skipped returns the fields that are not stored, as "Player.conn (connection)", in order.
 func (c *Codec) Skipped() (skipped []string) {
 	add := func(p *plan) {
@@ -116,7 +136,7 @@ func (c *Codec) Skipped() (skipped []string) {
 		}
 	}
 	add(c.root)
-	c.walk(func(_ *plan, _ *field, p *plan) bool {
+	c.walk(func(_, _ string, p *plan) bool {
 		if p.op == opStruct {
 			add(p)
 		}

@@ -27,10 +27,16 @@ type pendingObject struct {
 // indexObjects finds the values in the table of objects.
 func (d *decoder) indexObjects() {
 	d.stored = map[uint32]int{}
-	n, i, _ := codec.ReadMap(d.b, 0)
+	n, i, ok := codec.ReadMap(d.b, 0)
+	if !ok {
+		d.mismatch(d.root, 0)
+	}
 	for range min(n, 2) { // It can only follow MetaKey.
 		if key, value, _ := codec.ReadString(d.b, i); string(key) == objectsKey {
-			count, i, _ := codec.ReadMap(d.b, value)
+			count, i, ok := codec.ReadMap(d.b, value)
+			if !ok {
+				d.failf("has an invalid table of objects")
+			}
 			for range count {
 				d.stored[d.id(i)] = codec.Skip(d.b, i, 1)
 				i = codec.Skip(d.b, i, 2)

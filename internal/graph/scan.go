@@ -7,8 +7,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A box is a copy of the value in an interface. Several interfaces may share one immutable value,
-// but the references in it need an address of their own for each of them.
+// A box is the value in an interface. Unless it is a pointer or a map, it is a copy: several interfaces
+// may share one immutable value, but the references in it need an address for each of them.
 type box struct {
 	plan *plan
 	at   address
@@ -44,6 +44,9 @@ func (e *encoder) scanNode(n *node) {
 	e.place = place{container: n.start, field: n.place.field}
 	switch n.len {
 	case pointerNode:
+		if n.plan.games != "" { // Register has let it pass because other values of the type are external.
+			e.fail(n.home, fmt.Errorf("leads to %s, which holds other games that would be stored with this one: name this value in Kind.External too", n.plan.games))
+		}
 		e.count(1, n.home)
 		e.scanValue(n.plan, n.at, nil, 0)
 	case mapNode:
@@ -140,21 +143,39 @@ func (c *Codec) externalName(t reflect.Type, target address) string {
 	return c.externals[externalID{t, target}]
 }
 
-// boxOf returns the box of the interface at a, if it holds a value that contains references.
-func (e *encoder) boxOf(p *plan, a address) (box, bool) {
-	if b, ok := e.boxes[a]; ok {
-		return b, true
-	}
+// concreteOf returns the value in the interface at a, and its type if that is registered.
+func (e *encoder) concreteOf(p *plan, a address) (reflect.Value, *concreteType) {
 	v := a.value(p.typ).Elem()
 	if !v.IsValid() {
+		return v, nil
+	}
+	if e.recent == nil || e.recent.typ != v.Type() {
+		e.recent = e.concrete[v.Type()]
+	}
+	return v, e.recent
+}
+
+// boxOf returns the box of the interface at a, if it holds a value that contains references.
+func (e *encoder) boxOf(p *plan, a address) (box, bool) {
+	v, ct := e.concreteOf(p, a)
+	if ct == nil || !ct.plan.refs {
 		return box{}, false
 	}
-	ct := e.concrete[v.Type()]
-	if ct == nil || !ct.plan.refs || isReference(v) && e.externalName(v.Type(), addressOf(v)) != "" {
-		return box{}, false
+	return e.box(v, ct, a), true
+}
+
+// box returns the box of v, the value in the interface at a.
+func (e *encoder) box(v reflect.Value, ct *concreteType, a address) box {
+	if k := v.Kind(); k == reflect.Pointer || k == reflect.Map {
+		return box{ct.plan, a.interfaceData()}
 	}
-	b := box{ct.plan, allocate(ct.plan)}
-	b.at.value(v.Type()).Set(v)
-	e.boxes[a] = b
-	return b, true
+	b, ok := e.boxes[a]
+	if !ok {
+		b = box{ct.plan, allocate(ct.plan)}
+		b.at.value(ct.typ).Set(v)
+		if ct.plan.refs || ct.plan.fallible { // Others are needed neither again nor for an error's path.
+			e.boxes[a] = b
+		}
+	}
+	return b
 }

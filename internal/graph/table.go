@@ -140,12 +140,12 @@ func (e *encoder) appendOrder(b []byte, p *plan, a address, assignIDs, follow bo
 			b = e.appendOrder(b, p.elem, a.element(p.elem, i), assignIDs, follow)
 		}
 	case opInterface:
-		v := a.value(p.typ).Elem()
+		v, ct := e.concreteOf(p, a)
 		if !follow || !v.IsValid() {
 			return append(b, 0)
 		}
 		if inner, ok := e.boxOf(p, a); ok {
-			return e.appendOrder(append(b, e.concrete[v.Type()].name...), inner.plan, inner.at, assignIDs, follow)
+			return e.appendOrder(append(b, ct.name...), inner.plan, inner.at, assignIDs, follow)
 		}
 		return e.value(b, p, a, 0)
 	case opPointer:

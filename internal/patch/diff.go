@@ -274,7 +274,10 @@ func (d *differ) bytes(class codec.Class, i, j int) (endA, endB int, ok bool) {
 			break
 		}
 	}
-	d.end(m)
+	if d.end(m); len(d.out)-m.start > len(b)*3/4 { // The new value itself is easier to read.
+		d.out = d.out[:m.start]
+		return 0, 0, false
+	}
 	return endA, endB, true
 }
 

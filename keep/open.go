@@ -1,0 +1,46 @@
+package keep
+
+import (
+	"context"
+	"errors"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+)
+
+// Open is the shortest way to start a server that has one kind of game. It opens or creates the
+// database at path, registers the kind, and returns the games that [Store.Active] loads, by ID.
+//
+// The database has Options.Admin set, so that the savepoint command can read it while the server
+// runs, and takes its other settings from the environment; see [savepoint.FromEnv]. Every save is
+// durable, so it need not be closed; Machines().DB() returns it. For other options or several kinds,
+// use [savepoint.Open] and [Register].
+//
+// A game whose stored data is corrupt, or whose key is missing, is logged and omitted. Open fails if
+// the cause lies in your code, as with a failing migration.
+func Open[T any](path string, k Kind[T]) (_ *Store[T], games map[string]*T, err error) {
+	options, err := savepoint.FromEnv(&savepoint.Options{Admin: path != savepoint.Memory})
+	if err != nil {
+		return nil, nil, err
+	}
+	db, err := savepoint.Open(path, options)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := Register(db, k)
+	if err != nil {
+		return nil, nil, errors.Join(err, db.Close())
+	}
+	games = map[string]*T{}
+	for state, err := range s.Active(context.Background()) {
+		switch {
+		case err == nil:
+			games[state.ID] = state.Value
+		case state.ID == "" || errors.Is(err, savepoint.ErrProgram) || errors.Is(err, savepoint.ErrNewer):
+			return nil, nil, errors.Join(err, db.Close())
+		default:
+			carry.Logger(db).Error("a game cannot be loaded, so the server starts without it", "kind", k.Name, "id", state.ID, "error", err)
+		}
+	}
+	return s, games, nil
+}

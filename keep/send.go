@@ -1,0 +1,204 @@
+package keep
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+)
+
+// Send saves a game as soon as lock is free, and calls send once that is durable. It returns
+// immediately. Put it into the function that writes to your players: then no player sees a move that
+// a crash could lose, and no move is saved half done, even if your rules send in the middle of it.
+//
+// lock is the one that guards the game. You may hold it or not when you call Send. It is taken to
+// read the game and to call send, so send must not take it; it is not held while the disk is busy.
+// The sends of one game are called in order, and those of several moves may share one save. Encode
+// the message before you call Send, because the game may have changed when send runs. If send is nil,
+// the game is only saved.
+//
+// If lock is nil, as for a game that one goroutine owns, the next [Store.Save] of the game calls
+// send. Save always calls the sends that were waiting for it before it returns.
+//
+// If a save fails, the error is logged, the sends keep waiting, and the save is retried. They are
+// discarded by Reload and Revert, when the database has stopped or is closed, and beyond 65,536 for
+// one game. A game that has been deleted is not saved again, but its sends are still called.
+//
+// On a nil Store, Send calls send immediately, so that the tests of your rules need no database.
+func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
+	if s == nil {
+		if send != nil {
+			send()
+		}
+		return
+	}
+	o := &s.track(game).outbox
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.waiting) >= maxWaiting {
+		if o.overflow++; o.overflow == 1 {
+			s.logError("too many messages wait for a save, so further ones are discarded", id, nil)
+		}
+		return
+	}
+	if o.waiting = append(o.waiting, send); lock != nil && !o.flushing {
+		o.flushing = true
+		go s.flush(id, game, lock)
+	}
+}
+
+const maxWaiting = 1 << 16
+
+// An outbox holds the sends of one game. They are numbered from 0, and are called only by a goroutine
+// that holds the game's lock, which keeps them in order.
+type outbox struct {
+	mu       sync.Mutex
+	waiting  []func()
+	done     uint64 // the number of waiting[0]
+	overflow int    // sends that were discarded since waiting was last empty
+	flushing bool   // a goroutine runs flush
+
+	ack     *savepoint.Ack // of the latest save by flush
+	covered uint64         // the sends before this number wait for ack only
+}
+
+// end returns the number of the next send.
+func (o *outbox) end() uint64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.done + uint64(len(o.waiting))
+}
+
+// next removes the first send if its number is below end.
+func (o *outbox) next(end uint64) (send func(), ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.done >= end {
+		return nil, false
+	}
+	send, o.waiting[0] = o.waiting[0], nil
+	if o.done, o.waiting = o.done+1, o.waiting[1:]; len(o.waiting) == 0 {
+		o.waiting, o.overflow = nil, 0
+	}
+	return send, true
+}
+
+func (o *outbox) discard() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.done, o.waiting, o.overflow = o.done+uint64(len(o.waiting)), nil, 0
+}
+
+// stopFlushing ends the flush unless there is more to do, and reports whether it has.
+func (o *outbox) stopFlushing() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.flushing = len(o.waiting) > 0
+	return !o.flushing
+}
+
+// deliver calls the sends before end. The caller holds the game's lock. A panic in one of them, such
+// as for a connection that has gone in the meantime, must not cost the other players their messages.
+func (s *Store[T]) deliver(id string, o *outbox, end uint64) {
+	for send, ok := o.next(end); ok; send, ok = o.next(end) {
+		if send == nil {
+			continue
+		}
+		if err := recovered(send); err != nil {
+			s.logError("a function that was passed to Send panicked", id, err)
+		}
+	}
+}
+
+func recovered(fn func()) (err error) {
+	defer func() {
+		if x := recover(); x != nil {
+			err = fmt.Errorf("panic: %v\n%s", x, debug.Stack())
+		}
+	}()
+	fn()
+	return nil
+}
+
+// settle calls the sends whose save has succeeded, and discards those whose changes are being taken
+// back. The caller holds the game's lock, and has waited for the game's writes.
+func (s *Store[T]) settle(id string, o *outbox) {
+	o.mu.Lock()
+	ack, covered := o.ack, o.covered
+	o.mu.Unlock()
+	if ack != nil && ack.Err() == nil {
+		s.deliver(id, o, covered)
+	}
+	o.discard()
+}
+
+// The pauses between the attempts to save a game.
+const (
+	firstRetry = 100 * time.Millisecond
+	lastRetry  = 10 * time.Second
+)
+
+// flush saves a game and calls its sends until none is left.
+func (s *Store[T]) flush(id string, game *T, lock sync.Locker) {
+	t := s.track(game)
+	for pause := firstRetry; !t.outbox.stopFlushing(); {
+		switch err := s.flushOnce(id, game, lock, t); {
+		case err == nil:
+			pause = firstRetry
+		case errors.Is(err, savepoint.ErrClosed):
+			t.outbox.discard()
+		case errors.Is(err, savepoint.ErrStopped) || errors.Is(err, savepoint.ErrReadOnly):
+			s.logError("a game cannot be saved, so its messages are discarded: restart the server", id, err)
+			t.outbox.discard()
+		default:
+			s.logError("a game cannot be saved, so its messages wait", id, err)
+			select {
+			case <-time.After(pause):
+				pause = min(2*pause, lastRetry)
+			case <-carry.Closing(s.machines.DB()):
+				t.outbox.discard()
+			}
+		}
+	}
+}
+
+func (s *Store[T]) flushOnce(id string, game *T, lock sync.Locker, t *tracked) error {
+	ctx, o := context.Background(), &t.outbox
+	var opts []savepoint.WriteOption
+	var ack *savepoint.Ack
+	var end uint64
+	if err := recovered(func() { // Kind.Phase may panic, for example.
+		lock.Lock()
+		defer lock.Unlock()
+		if end = o.end(); t.stored.Load() {
+			opts = append(opts, savepoint.MustExist())
+		}
+		ack = s.Go(ctx, id, game, opts...)
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.ack, o.covered = ack, end
+	}); err != nil {
+		return err
+	}
+	if s.snapshotOnly { // Go would wait for the next snapshot.
+		_ = s.machines.DB().Flush(ctx) // The Ack has the result for this game.
+	}
+	if err := ack.Err(); err == nil {
+		t.stored.Store(true)
+	} else if opts == nil || !errors.Is(err, savepoint.ErrNotFound) {
+		return err
+	}
+	lock.Lock()
+	defer lock.Unlock()
+	s.deliver(id, o, end)
+	return nil
+}
+
+func (s *Store[T]) logError(message, id string, err error) {
+	carry.Logger(s.machines.DB()).Error(message, "kind", s.typ.Name, "id", id, "error", err)
+}

@@ -1,0 +1,198 @@
+package keep_test
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
+	"github.com/liap-tui/savepoint/savepointtest"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// A stage is a table on a disk that can fail, with the messages that its players have received.
+type stage struct {
+	*Table
+	store    *keep.Store[Table]
+	faults   *savepointtest.Faults
+	log      bytes.Buffer
+	received []int
+}
+
+// chanLock is a lock that package synctest can wait for.
+type chanLock chan struct{}
+
+func (l chanLock) Lock()   { l <- struct{}{} }
+func (l chanLock) Unlock() { <-l }
+
+func newStage(t *testing.T, strategy savepoint.Strategy) (*stage, sync.Locker) {
+	s := &stage{Table: newTable("ann", "bob"), faults: savepointtest.NewFaults(nil)}
+	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Engine: s.faults, Strategy: strategy, Logger: slog.New(slog.NewTextHandler(&s.log, nil))}))
+	t.Cleanup(func() { _ = db.Close() }) // It repeats the injected errors.
+	s.store = register(t, db, keep.Kind[Table]{Name: "table"})
+	save(t, s.store, "t", s.Table)
+	return s, make(chanLock, 1)
+}
+
+// move sends in the middle of a move, as many servers do.
+func (s *stage) move(lock sync.Locker) {
+	s.players[0].score++
+	score := s.players[0].score
+	s.store.Send("t", s.Table, lock, func() { s.received = append(s.received, score) })
+	s.players[1].score++
+}
+
+func (s *stage) lockedMove(lock sync.Locker) {
+	lock.Lock()
+	defer lock.Unlock()
+	s.move(lock)
+}
+
+func TestSend_WaitsForTheDiskWithoutTheLock(t *testing.T) {
+	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
+		synctest.Test(t, func(t *testing.T) {
+			s, lock := newStage(t, strategy)
+			s.faults.Inject(savepointtest.Slow(time.Second))
+			start := time.Now()
+			for range 3 {
+				s.lockedMove(lock)
+				synctest.Wait()
+			}
+			require.Zero(t, time.Since(start))
+			require.Empty(t, s.received)
+			for _, want := range [][]int{{1}, {1, 2, 3}} { // The later moves share a save.
+				time.Sleep(time.Second)
+				synctest.Wait()
+				require.Equal(t, want, s.received)
+			}
+			require.Equal(t, 3, load(t, s.store, "t").players[1].score)
+		})
+	}
+}
+
+// Under concurrent moves and saves, messages arrive in order, each after its move is durable, and no
+// state in the history has half a move.
+func TestSend_Concurrently(t *testing.T) {
+	s, _ := newStage(t, 0)
+	var players, delivered sync.WaitGroup
+	for range 4 {
+		players.Go(func() {
+			for i := range 100 {
+				s.mu.Lock()
+				s.move(&s.mu)
+				score := s.players[1].score
+				delivered.Add(1)
+				s.store.Send("t", s.Table, &s.mu, func() {
+					defer delivered.Done()
+					assert.False(t, s.mu.TryLock())
+					assert.GreaterOrEqual(t, load(t, s.store, "t").players[1].score, score)
+				})
+				if i%30 == 0 {
+					save(t, s.store, "t", s.Table)
+				}
+				s.mu.Unlock()
+			}
+		})
+	}
+	players.Wait()
+	delivered.Wait()
+	require.Len(t, s.received, 400)
+	require.IsIncreasing(t, s.received)
+	for seq := range must(s.store.Load(t.Context(), "t")).Seq {
+		table := must(s.store.At(t.Context(), "t", savepoint.AtSeq(seq+1))).Value
+		require.Equal(t, table.players[0].score, table.players[1].score)
+	}
+}
+
+func TestSend_AfterAFailedSave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lock := newStage(t, 0)
+		s.faults.Inject(savepointtest.FailOnce(1))
+		s.lockedMove(lock)
+		synctest.Wait()
+		require.Empty(t, s.received)
+		time.Sleep(time.Second)
+		synctest.Wait()
+		require.Equal(t, []int{1}, s.received)
+
+		// A move that is taken back is never sent, and one that was saved still is.
+		s.faults.Inject(savepointtest.Slow(time.Second))
+		s.lockedMove(lock)
+		synctest.Wait()
+		lock.Lock()
+		s.move(lock)
+		must(s.store.Reload(t.Context(), "t", s.Table))
+		lock.Unlock()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Equal(t, []int{1, 2}, s.received)
+
+		s.faults.Inject(savepointtest.Fail(1))
+		s.lockedMove(lock)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Equal(t, []int{1, 2}, s.received)
+		require.NoError(t, s.store.Machines().DB().Close()) // It waits for the log.
+		assert.Contains(t, s.log.String(), "its messages wait")
+		assert.Contains(t, s.log.String(), "its messages are discarded: restart the server")
+	})
+}
+
+func TestSend_DoesNotReviveADeletedGame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lock := newStage(t, 0)
+		must(s.store.Machines().Delete(t.Context(), "t"))
+		s.store.Send("t", s.Table, lock, func() { panic("the connection is gone") })
+		s.lockedMove(lock)
+		synctest.Wait()
+		require.Equal(t, []int{1}, s.received)
+		_, err := s.store.Load(t.Context(), "t")
+		require.ErrorIs(t, err, savepoint.ErrDeleted)
+
+		s.store.Send("t", newTable("eve"), lock, nil) // A new game may take the ID.
+		synctest.Wait()
+		require.Equal(t, "eve", load(t, s.store, "t").turn.name)
+	})
+}
+
+func TestSend_WithoutALockOrAStore(t *testing.T) {
+	s, _ := newStage(t, 0)
+	for range 70_000 {
+		s.move(nil)
+	}
+	require.Empty(t, s.received)
+	save(t, s.store, "t", s.Table)
+	require.Len(t, s.received, 1<<16)
+
+	s.store, s.received = nil, nil
+	s.move(&s.mu)
+	require.Len(t, s.received, 1)
+}
+
+func TestOpen(t *testing.T) {
+	path := tempFile(t)
+	s, games, err := keep.Open(path, matches)
+	require.NoError(t, err)
+	require.Empty(t, games)
+	for i, phase := range []string{"lobby", "over"} {
+		save(t, s, fmt.Sprint(i), &match{phase: phase})
+	}
+	require.Contains(t, command(t, "ls", path), "lobby") // while it is open
+	require.NoError(t, s.Machines().DB().Close())
+
+	faulty := matches
+	faulty.Version, faulty.Migrations = v2, []keep.Migration{{From: v1, To: v2, Up: func(*match) (*match, error) { return nil, nil }}}
+	_, _, err = keep.Open(path, faulty)
+	require.ErrorIs(t, err, savepoint.ErrProgram)
+
+	s, games, err = keep.Open(path, matches)
+	require.NoError(t, err)
+	require.Equal(t, map[string]*match{"0": {phase: "lobby"}}, games)
+	require.NoError(t, s.Machines().DB().Close())
+}

@@ -1,0 +1,28 @@
+package keep
+
+import (
+	"runtime"
+	"sync/atomic"
+	"weak"
+
+	"github.com/liap-tui/savepoint/internal/graph"
+)
+
+// tracked is what a Store knows about a game in memory. It is released together with the game.
+type tracked struct {
+	ids    graph.Identities // from the latest save or load
+	outbox outbox
+	stored atomic.Bool // the game has been loaded, or a save of it has succeeded
+}
+
+// track returns the tracked of a game, which it creates if necessary.
+func (s *Store[T]) track(game *T) *tracked {
+	key, all := weak.Make(game), s.tracked
+	t, known := all.Load(key)
+	if !known {
+		if t, known = all.LoadOrStore(key, new(tracked)); !known {
+			runtime.AddCleanup(game, func(key weak.Pointer[T]) { all.Delete(key) }, key)
+		}
+	}
+	return t.(*tracked)
+}
