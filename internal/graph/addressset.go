@@ -2,8 +2,7 @@ package graph
 
 import "math/bits"
 
-// An occupancy is a set of address ranges, as a bitmap with one bit for each 8 bytes. So it may take
-// ranges for overlapping that only come close. The zero value is empty.
+// An occupancy is a set of address ranges, as a bitmap with one bit for each byte. The zero value is empty.
 type occupancy struct {
 	index  map[uintptr]int32 // of a page's bitmap, by the number of the page
 	pages  []pageBitmap
@@ -13,12 +12,9 @@ type occupancy struct {
 	}
 }
 
-const (
-	granule  = 8
-	pageSize = 8192
-)
+const pageSize = 4096
 
-type pageBitmap [pageSize / granule / 64]uint64
+type pageBitmap [pageSize / 64]uint64
 
 // page returns the bitmap of the page that contains an address.
 func (o *occupancy) page(address uintptr) *pageBitmap {
@@ -45,12 +41,12 @@ func (o *occupancy) mark(start, end uintptr) bool { return o.visit(start, end, ^
 func (o *occupancy) any(start, end uintptr) bool { return o.visit(start, end, 0) }
 
 func (o *occupancy) visit(start, end uintptr, set uint64) (overlaps bool) {
-	for first, last := start/granule, (end-1)/granule; first <= last; first = first | 63 + 1 {
+	for first, last := start, end-1; first <= last; first = first | 63 + 1 {
 		mask := ^uint64(0) << (first % 64)
 		if last < first|63 {
 			mask &= ^uint64(0) >> (63 - last%64)
 		}
-		page := o.page(first * granule)
+		page := o.page(first)
 		word := &page[first/64%uintptr(len(page))]
 		overlaps = overlaps || *word&mask != 0
 		*word |= mask & set

@@ -25,7 +25,7 @@ func (e *encoder) findAliases() (found bool) {
 	return found
 }
 
-// overlapping returns, by address, all nodes that overlap another, and possibly some more. Sorting
+// overlapping returns, by address, the nodes that overlap another. Sorting
 // all nodes would be the slowest part of encoding, and most graphs have few overlaps or none.
 func (e *encoder) overlapping() (nodes []*node) {
 	var contested [][2]uintptr

@@ -84,7 +84,7 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 		d.fields(c.root, a, 0)
 		d.fillPending()
 	}
-	ids.codec, ids.hosts = c, d.hosts
+	ids.codec, ids.hosts, ids.inner = c, d.hosts, nil
 	for id, o := range d.objects {
 		if o.start = o.at.number(); id != 0 {
 			ids.remember(identity{nodeKey: o.nodeKey, id: id, home: o.home, detached: o.detached}, o.at)

@@ -7,6 +7,8 @@
 // written; later ones become references by ID. Next, nodes whose memory lies within another node
 // are found. Then the document is written, with all map keys in ascending order.
 //
+// Usually the first two steps can be skipped; see onePass.
+//
 // A small change of the graph must be a small change of the document. So IDs and homes are
 // remembered from one encoding to the next; see Identities.
 package graph

@@ -32,10 +32,13 @@ type encoder struct {
 	detached []*node       // nodes to be written to the table of objects
 	scratch  []byte
 
-	values  int           // in the graph, so far
-	limit   int           // of the length of the output
-	recent  *concreteType // the latest result of concreteOf
-	current address       // the latest value whose methods were called
+	assuming      bool          // there has been no scan; see onePass
+	values        int           // in the graph, so far
+	limit         int           // of the length of the output
+	recent        *concreteType // the latest result of concreteOf
+	recentPointer *concreteType // the latest pointer type that dynamic has written
+	recentWord    address       // the first word of that interface, which identifies the type
+	current       address       // the latest value whose methods were called
 }
 
 var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}} }}
@@ -56,13 +59,24 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 		if x := recover(); x != nil {
 			err = asError(x, func() string { return e.pathTo(e.current) })
 		}
-		e.release()
+		e.reset()
+		encoders.Put(e)
 	}()
-	a := addressOf(reflect.ValueOf(root))
-	e.Codec, e.ids, e.limit = c, ids, len(dst)+min(c.maxBytes, math.MaxInt-len(dst))
-	e.root = e.nodes.get(nodeKey{a.number(), c.root, pointerNode})
-	e.root.at = a
-	e.recall()
+	start := func() {
+		a := addressOf(reflect.ValueOf(root))
+		e.Codec, e.ids, e.limit = c, ids, len(dst)+min(c.maxBytes, math.MaxInt-len(dst))
+		e.root = e.nodes.get(nodeKey{a.number(), c.root, pointerNode})
+		e.root.at = a
+		e.recall()
+	}
+	start()
+	if b, ok := e.onePass(dst, meta); ok {
+		return b, nil
+	}
+	if e.assuming {
+		e.reset()
+		start()
+	}
 	e.scan()
 	if e.findAliases() {
 		if e.root.within != nil {
@@ -77,19 +91,20 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 	return b, nil
 }
 
-func (e *encoder) release() {
+// reset makes e forget the graph, and keeps its memory.
+func (e *encoder) reset() {
 	e.nodes.reset()
 	clear(e.boxes)
-	for _, claims := range e.deferred {
-		clear(claims[:cap(claims)])
+	for i, claims := range e.deferred {
+		clear(claims)
+		e.deferred[i] = claims[:0]
 	}
 	*e = encoder{nodes: e.nodes, boxes: e.boxes, queue: e.queue, deferred: e.deferred, occupied: e.occupied, scratch: e.scratch}
-	encoders.Put(e)
 }
 
 func (e *encoder) document(b, meta []byte) []byte {
 	p, start := e.Codec.root, len(b)
-	e.values = 2 * (len(p.fields) + 2)
+	e.values, e.place = 2*(len(p.fields)+2), place{container: e.root.start}
 	b = codec.AppendMap(b, len(p.fields)+1)
 	first := len(b)
 	b = append(codec.AppendString(b, MetaKey), meta...)
@@ -106,6 +121,7 @@ func (e *encoder) document(b, meta []byte) []byte {
 	for i := 0; i < len(e.detached); i++ { // Writing one may detach others.
 		n, from := e.detached[i], len(b)
 		e.count(2, n.home)
+		e.place = place{container: n.start, field: n.place.field}
 		if n.len == pointerNode {
 			b = e.value(b, n.plan, n.at, 2)
 		} else {
@@ -159,10 +175,7 @@ func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 	case opFloat:
 		return codec.AppendFloat(b, loadFloat(a, p.size))
 	case opString:
-		if b = codec.AppendString(b, *at[string](a)); len(b) > e.limit {
-			e.failLimit(b, a, depth)
-		}
-		return b
+		return e.string(b, a)
 	case opStruct:
 		e.enter(b, a, 2*len(p.fields), depth)
 		return e.fields(codec.AppendMap(b, len(p.fields)), p, a, depth+1)
@@ -176,7 +189,15 @@ func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 	return e.opaque(b, p, a, depth)
 }
 
+func (e *encoder) string(b []byte, a address) []byte {
+	if b = codec.AppendString(b, *at[string](a)); len(b) > e.limit {
+		e.failLimit(b, a, 0)
+	}
+	return b
+}
+
 func (e *encoder) fields(b []byte, p *plan, a address, depth int) []byte {
+	field, local := e.place.field, e.place.local
 	for i := range p.fields {
 		f := &p.fields[i]
 		if n := len(b); len(f.key) <= len(f.shortKey) && cap(b)-n >= len(f.shortKey) { // This avoids a call.
@@ -192,10 +213,14 @@ func (e *encoder) fields(b []byte, p *plan, a address, depth int) []byte {
 			b = codec.AppendBool(b, *at[bool](x))
 		case opFloat:
 			b = codec.AppendFloat(b, loadFloat(x, f.plan.size))
+		case opString:
+			b = e.string(b, x)
 		default:
+			e.place.field, e.place.local = f, true
 			b = e.value(b, f.plan, x, depth)
 		}
 	}
+	e.place.field, e.place.local = field, local
 	return b
 }
 
@@ -273,6 +298,8 @@ func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 		return append(b, codec.Nil)
 	case !isNode && p.external && e.externalName(p.typ, target) != "":
 		return e.appendExternal(b, e.externalName(p.typ, target))
+	case isNode && e.assuming:
+		return e.assumedReference(b, p, a, k, target, depth)
 	case isNode && (e.notable.mayHave(k.start) || depth >= detachDepth || k.len == mapNode):
 	case p.op == opSlice:
 		return e.elements(b, p, a, target, k.len, depth)
@@ -373,6 +400,10 @@ func (e *encoder) appendInnerRef(b []byte, n *node) []byte {
 
 // entries appends a map.
 func (e *encoder) entries(b []byte, n *node, depth int) []byte {
+	if e.assuming {
+		e.copyEntries(n)
+		e.sort(n, false)
+	}
 	t, p := n.table, n.via
 	if !p.plainKeys() {
 		e.enter(b, n.home, 3*len(t.order), depth+1)
@@ -398,6 +429,9 @@ func (e *encoder) entries(b []byte, n *node, depth int) []byte {
 
 // dynamic appends the interface at a.
 func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
+	if ct := e.recentPointer; ct != nil && *at[address](a) == e.recentWord { // This avoids reflection.
+		return e.typed(b, ct, box{ct.plan, a.interfaceData()}, a, depth)
+	}
 	v, ct := e.concreteOf(p, a)
 	switch {
 	case !v.IsValid():
@@ -417,8 +451,14 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case ct.builtin && ct.name == "string":
 		return codec.AppendString(b, v.String())
 	}
+	if v.Kind() == reflect.Pointer && !ct.plan.external {
+		e.recentPointer, e.recentWord = ct, *at[address](a)
+	}
+	return e.typed(b, ct, e.box(v, ct, a), a, depth)
+}
+
+// typed appends the value of the interface at a with the name of its type.
+func (e *encoder) typed(b []byte, ct *concreteType, v box, a address, depth int) []byte {
 	e.enter(b, a, 4, depth)
-	b = codec.AppendString(codec.AppendString(codec.AppendMap(b, 2), codec.TypeKey), ct.name)
-	inner := e.box(v, ct, a)
-	return e.value(codec.AppendString(b, valueKey), inner.plan, inner.at, depth+1)
+	return e.value(append(b, ct.prefix...), v.plan, v.at, depth+1)
 }

@@ -10,6 +10,17 @@ type place struct {
 	local     bool    // that field is part of the container, and not of a node further out
 }
 
+// is reports whether two places are the same, or differ only by an index or a key.
+func (p place) is(other place) bool {
+	return p.container == other.container && p.local == other.local && (!p.local || p.field == other.field)
+}
+
+// enterNode moves e.place from a home into its node, and returns the home.
+func (e *encoder) enterNode(start uintptr) (home place) {
+	home, e.place = e.place, place{container: start, field: e.place.field}
+	return home
+}
+
 // hostIndex returns the index in Identities.hosts for a reference of type via. A field can be the
 // home of its slice or map without being the home of what the pointers in it refer to.
 func hostIndex(p place, via *plan) int {
@@ -41,11 +52,10 @@ func (e *encoder) priority(c *claim, direct bool) int {
 	known := c.node.known
 	remembered := known != nil && known.home.container != 0
 	if remembered {
-		was, is := &known.home, &c.place
-		if was.container == is.container && was.local == is.local && (!is.local || was.field == is.field) {
+		if known.home.is(c.place) {
 			return now
 		}
-		if was.field == is.field { // A slice has grown, for example.
+		if known.home.field == c.place.field { // A slice has grown, for example.
 			return soon
 		}
 	}

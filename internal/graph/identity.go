@@ -23,7 +23,9 @@ type Identities struct {
 	mu     sync.Mutex
 	codec  *Codec // that the fields in known and hosts belong to
 	known  []identity
-	hosts  []bool   // by hostIndex: whether a field led to the home of a node
+	hosts  []bool // by hostIndex: whether a field led to the home of a node
+	inner  []innerNode
+	misses int      // encodings in a row that needed a scan
 	last   uint32   // the largest small ID so far
 	seeded rand.PCG // draws the IDs of resources if Deterministic is set
 }
@@ -35,6 +37,9 @@ type identity struct {
 	home     place
 	detached bool
 }
+
+// An innerNode is a node that lies within another.
+type innerNode struct{ key, outer nodeKey }
 
 // Random IDs are from minRandomID to maxID.
 const (
@@ -82,7 +87,7 @@ func (ids *Identities) remember(i identity, a address) {
 // inherits the ID, which is harmless except for a resource.
 func (e *encoder) recall() {
 	if e.ids.codec != e.Codec { // A migration changes it.
-		e.ids.codec, e.ids.hosts = e.Codec, nil
+		e.ids.codec, e.ids.hosts, e.ids.inner = e.Codec, nil, nil
 		for j := range e.ids.known {
 			if i := &e.ids.known[j]; i.plan != nil {
 				i.plan, i.home = e.plans[i.plan.sliceType.Elem()], place{}
@@ -140,7 +145,11 @@ func (e *encoder) assignID(n *node) {
 // graph stays known, because a failed save or an undo may bring it back.
 func (e *encoder) rememberAll() {
 	e.ids.known, e.ids.hosts = make([]identity, 0, len(e.ids.known)), e.hosts
+	e.ids.inner = e.ids.inner[:0]
 	for _, n := range e.nodes.list {
+		if n.within != nil {
+			e.ids.inner = append(e.ids.inner, innerNode{n.nodeKey, n.within.nodeKey})
+		}
 		if n.id == 0 {
 			continue
 		}

@@ -45,7 +45,12 @@ func (s step) String() string {
 }
 
 // fail ends the encoding with an error about the value at a.
-func (e *encoder) fail(a address, err error) { panic(&Error{e.pathTo(a), err}) }
+func (e *encoder) fail(a address, err error) {
+	if e.assuming { // Only a scan finds the path.
+		panic(giveUp{})
+	}
+	panic(&Error{e.pathTo(a), err})
+}
 
 // A span is an array of values whose place in the graph is known.
 type span struct {

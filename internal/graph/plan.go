@@ -41,6 +41,7 @@ type concreteType struct {
 	typ     reflect.Type
 	plan    *plan
 	builtin bool
+	prefix  []byte // what is written before a value
 }
 
 type externalID struct {
@@ -83,6 +84,7 @@ type field struct {
 	key      []byte   // name, encoded
 	shortKey [16]byte // the start of key
 	number   int      // among all fields of the Codec
+	link     bool     // it points to a struct of the type that has it
 	offset   uintptr
 	typ      reflect.Type
 	plan     *plan  // nil if it is skipped
@@ -146,7 +148,8 @@ func isReference(v reflect.Value) bool {
 
 func (c *Codec) addConcrete(name string, t reflect.Type, builtin bool) {
 	if c.byName[name] == nil && c.concrete[t] == nil {
-		ct := &concreteType{name, t, c.plan(t, ""), builtin}
+		prefix := codec.AppendString(codec.AppendString(codec.AppendMap(nil, 2), codec.TypeKey), name)
+		ct := &concreteType{name, t, c.plan(t, ""), builtin, codec.AppendString(prefix, valueKey)}
 		c.concrete[t], c.byName[name] = ct, ct
 	}
 }
@@ -264,7 +267,7 @@ func (c *Codec) planStruct(p *plan, where string) {
 		}
 		f.key, f.plan, p.byName[f.name] = codec.AppendString(nil, f.name), c.plan(f.typ, p.name+"."+f.goName), i
 		copy(f.shortKey[:], f.key)
-		f.number = c.fieldCount
+		f.number, f.link = c.fieldCount, f.typ == reflect.PointerTo(p.typ)
 		c.fieldCount++
 	}
 	if p.fields = stored; p.problem != "" {

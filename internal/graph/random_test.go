@@ -261,22 +261,26 @@ var noMeta = []byte{0x80}
 func TestRandomGraphs(t *testing.T) {
 	c := New(reflect.TypeFor[world](), Options{})
 	require.Empty(t, c.Problems())
-	features, steps, rejected := map[string]int{}, 0, 0
+	features, steps, rejected := map[string]int{"written in one pass": 0}, 0, 0
 	for seed := range long.Seeds(t, long.N(t, 20, 1000)) {
 		m, ids := newMutator(seed), new(Identities)
 		var previous []byte
 		var earlier *world
 		for step := range 40 {
-			for range 1 + m.IntN(12) {
+			for range 1 + m.IntN(2)*m.IntN(24) { // Single changes often need no scan.
 				m.mutate()
 			}
 			where := fmt.Sprintf("seed %d, step %d", seed, step)
+			ids.misses = 0
 			doc, err := c.Encode(nil, m.w, noMeta, ids)
 			if steps++; err != nil && strings.Contains(err.Error(), "reaches only through such inner pointers") {
 				rejected++
 				continue
 			}
 			require.NoError(t, err, where)
+			if ids.misses == 0 {
+				features["written in one pass"]++
+			}
 			plain, err := codec.Document(doc)
 			require.NoError(t, err, where)
 			canonical, err := codec.Marshal(plain)
@@ -288,9 +292,11 @@ func TestRandomGraphs(t *testing.T) {
 			require.NoError(t, sameGraph(m.w, got), where)
 
 			for g, ids := range map[*world]*Identities{m.w: ids, got: gotIDs} {
-				again, err := c.Encode(nil, g, noMeta, ids)
-				require.NoError(t, err, where)
-				require.Equal(t, "<nil>", describePatch(doc, again), "%s, decoded: %t", where, g == got)
+				for _, ids.misses = range []int{0, maxMisses + 1, 0} { // in one pass, and with a scan
+					again, err := c.Encode(nil, g, noMeta, ids)
+					require.NoError(t, err, where)
+					require.Equal(t, "<nil>", describePatch(doc, again), "%s, decoded: %t", where, g == got)
+				}
 			}
 			if previous != nil && !bytes.Equal(previous, doc) {
 				patched, err := patch.Apply(previous, patch.Diff(previous, doc))
@@ -308,7 +314,7 @@ func TestRandomGraphs(t *testing.T) {
 	}
 	require.Less(t, rejected, steps/20)
 	for key, n := range features {
-		require.Positive(t, n, "no document had the key %s", key)
+		require.Positive(t, n, "no document was, or had the key, %s", key)
 	}
 }
 

@@ -23,6 +23,7 @@ func (e *encoder) scan() {
 	e.queue, e.hosts = append(e.queue[:0], e.root), make([]bool, 2*e.fieldCount)
 	var handled [last + 1]int // of each priority
 	for i := range e.deferred {
+		clear(e.deferred[i])
 		e.deferred[i] = e.deferred[i][:0]
 	}
 	for priority := now; priority <= last; {

@@ -171,6 +171,9 @@ func (e *encoder) appendPointerOrder(b []byte, p *plan, a address, assignIDs boo
 		e.assignID(owner)
 	}
 	if owner.id == 0 && owner != e.root {
+		if e.assuming {
+			panic(giveUp{})
+		}
 		return e.appendOrder(append(b, 2), p.elem, target, false, false)
 	}
 	return codec.AppendUint(codec.AppendUint(append(b, 1), uint64(owner.id)), uint64(n.start-owner.start))
