@@ -53,7 +53,7 @@ func newArmy(shape string, size int) (*army, []*unit) {
 	switch shape {
 	case "values":
 		a.Values = values
-	case "pointers":
+	case "pointers", "selecting":
 		a.Pointers, a.Selected = units, units[0]
 	case "any":
 		for _, u := range units {
@@ -86,7 +86,7 @@ func cpuTime(b *testing.B) time.Duration {
 func BenchmarkSave(b *testing.B) {
 	const batch = 100
 	for _, size := range []int{10_000, 1_000_000} {
-		for _, shape := range []string{"values", "pointers", "any", "map"} {
+		for _, shape := range []string{"values", "pointers", "any", "map", "selecting"} {
 			b.Run(fmt.Sprintf("%dKB/%s", size/1000, shape), func(b *testing.B) {
 				armies := register(b, open(b, filepath.Join(b.TempDir(), "keep.db"), nil), keep.Kind[army]{Name: "army"})
 				counters, err := savepoint.Register(open(b, filepath.Join(b.TempDir(), "events.db"), nil),
@@ -106,6 +106,9 @@ func BenchmarkSave(b *testing.B) {
 					return cpuTime(b) - start
 				}
 				save := func() error {
+					if shape == "selecting" { // Each save changes which values are shared.
+						a.Selected = units[a.Tick%len(units)]
+					}
 					_, err := armies.Save(b.Context(), "a", a)
 					return err
 				}

@@ -92,9 +92,10 @@ func (r *Room) handle(message string) {
 
 func (r *Room) sendTo(p *Player, message any) {
 	data, _ := json.Marshal(message)
+	send := p.send
 	rooms.Send(r.id, r, &r.mu, func() {
-		if p.connected {
-			p.send <- data
+		if p.connected && p.send == send { // The player has neither left nor rejoined since.
+			send <- data
 		}
 	})
 }
