@@ -95,8 +95,9 @@ func (d *Document) storedMeta() (m meta) {
 // of the fields that changed, such as {"players": {1: {"score": 12}}, "turn": 2}.
 // [savepoint.DB.Events] and [savepoint.DB.Feed] return that document.
 type Patch struct {
-	b    []byte
-	kind *carry.Patched // set only in the prototype, which takes it to savepoint.Register
+	b       []byte
+	outline patch.Outline  // of the document that b was just computed from
+	kind    *carry.Patched // set only in the prototype, which takes it to savepoint.Register
 }
 
 // MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not modify it.
@@ -109,14 +110,14 @@ func (p Patch) MarshalMsgpack() ([]byte, error) {
 
 // UnmarshalMsgpack sets p to a result of MarshalMsgpack.
 func (p *Patch) UnmarshalMsgpack(b []byte) error {
-	p.b = bytes.Clone(b)
+	*p = Patch{b: bytes.Clone(b)}
 	return nil
 }
 
 // Apply implements [savepoint.Event].
 func (p Patch) Apply(d *Document, _ savepoint.Meta) error {
 	edits, _ := p.MarshalMsgpack()
-	b, err := patch.Apply(d.bytes(), edits)
+	b, err := p.outline.Apply(d.bytes(), edits)
 	if err != nil {
 		return err
 	}

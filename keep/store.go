@@ -132,13 +132,13 @@ func (c classified) Unwrap() []error { return []error{c.error, c.class} }
 // write makes doc the state of a machine.
 func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 	if old := m.State(); !old.empty() {
-		p := patch.Diff(old.current(), doc)
+		p, outline := patch.DiffOutlined(old.current(), doc)
 		if p == nil || onlyMeta(p) && old.storedMeta().Version != s.typ.version {
 			return nil
 		}
 		if len(p) <= s.maxPatch {
 			// The patch has been applied as a load would apply it, so the comparison covers both.
-			if err := m.Append(Patch{b: p}); err != nil || bytes.Equal(m.State().b, doc) {
+			if err := m.Append(Patch{b: p, outline: outline}); err != nil || bytes.Equal(m.State().b, doc) {
 				return err
 			}
 		}

@@ -36,18 +36,27 @@ func (e *Error) under(b []byte, i int) *Error {
 
 // Apply returns the document that results from applying patch to doc, in new memory. codec.Scan
 // must have accepted doc; patch may be any bytes.
-func Apply(doc, patch []byte) ([]byte, error) {
+func Apply(doc, patch []byte) ([]byte, error) { return Outline{}.Apply(doc, patch) }
+
+// Apply is like the function Apply. It is faster if o and patch are the results of DiffOutlined for doc.
+func (o Outline) Apply(doc, patch []byte) ([]byte, error) {
+	if o.doc != &doc[0] {
+		o = Outline{}
+	}
 	if err := codec.Scan(patch, codec.Limits{}); err != nil {
 		return nil, &Error{Problem: err.Error()}
 	}
-	a := applier{doc: doc, patch: patch, out: make([]byte, 0, len(doc)+len(patch)+16)}
+	a := applier{outline: o, doc: doc, patch: patch, out: make([]byte, 0, len(doc)+len(patch)+16)}
 	if _, err := a.edit(0, 0, len(doc)); err != nil {
 		return nil, err
 	}
 	return a.out, nil
 }
 
-type applier struct{ doc, patch, out []byte }
+type applier struct {
+	doc, patch, out []byte
+	outline         Outline
+}
 
 // unknownEnd stands for the end of a value that has not been determined. Finding an end means
 // parsing the value, which is avoided for the last value of the document.
@@ -57,6 +66,9 @@ const unknownEnd = -1
 func (a *applier) skip(i, n, end int) int {
 	if end != unknownEnd {
 		return end
+	}
+	if r, ok := a.outline.take(i); ok && r.values <= n {
+		i, n = r.end, n-r.values
 	}
 	return codec.Skip(a.doc, i, n)
 }
@@ -151,13 +163,18 @@ func (a *applier) entries(i, p, end int) (int, *Error) {
 			}
 		}
 		from, found := i, false
-		for ; left > 0; left, i = left-1, codec.Skip(a.doc, i, 2) {
+		for left > 0 {
 			order, ok := compareKeys(a.doc, i, a.patch, p)
 			if !ok {
 				return 0, errorf("the stored map has keys of a different type").under(a.patch, p)
 			}
 			if found = order == 0; order >= 0 {
 				break
+			}
+			if r, ok := a.outline.take(i); ok && r.values <= 2*left { // No edit lies within it.
+				i, left = r.end, left-r.values/2
+			} else {
+				i, left = codec.Skip(a.doc, i, 2), left-1
 			}
 		}
 		a.out = append(a.out, a.doc[from:i]...)
@@ -210,7 +227,7 @@ func (a *applier) elements(i, p, end int) (int, *Error) {
 			return 0, err
 		}
 		from := i
-		i = codec.Skip(a.doc, i, index-done)
+		i = a.skip(i, index-done, unknownEnd)
 		a.out = append(a.out, a.doc[from:i]...)
 		s, isSplice, err := a.splice(edit, codec.Array, n-index)
 		switch {

@@ -12,18 +12,25 @@ import (
 // Diff returns the patch that turns the document a into b, or nil if they are equal. codec.Scan
 // must have accepted both.
 func Diff(a, b []byte) []byte {
+	patch, _ := DiffOutlined(a, b)
+	return patch
+}
+
+// DiffOutlined is like Diff, and also returns an Outline of a that is valid for this patch.
+func DiffOutlined(a, b []byte) ([]byte, Outline) {
 	if bytes.Equal(a, b) {
-		return nil
+		return nil, Outline{}
 	}
 	d := differ{a: a, b: b, searches: maxFailedSearches}
 	d.value(0, 0)
-	return d.out
+	return d.out, Outline{&a[0], d.runs}
 }
 
 // A differ compares two documents in one pass. Its methods take the indexes of an old value in a
 // and a new one in b, append an edit unless the values are equal, and return the ends of both.
 type differ struct {
 	a, b, out []byte
+	runs      []run
 	searches  int // how many more searches may fail; see align
 }
 
@@ -122,7 +129,7 @@ func (d *differ) under(m *editMap, key, i, j int) (endA, endB int) {
 // skipEqual skips up to n items that are equal in both documents, and returns their number. An item
 // consists of width values.
 func (d *differ) skipEqual(i, j, n, width int) (nextA, nextB, skipped int) {
-	shift, equal := j-i, i // a[i:equal] is known to be in b too
+	start, shift, equal := i, j-i, i // a[i:equal] is known to be in b too
 	for ; skipped < n; skipped++ {
 		next := codec.Skip(d.a, i, width)
 		if next > equal { // Compare ahead, but not much further than the container can reach.
@@ -132,6 +139,9 @@ func (d *differ) skipEqual(i, j, n, width int) (nextA, nextB, skipped int) {
 			}
 		}
 		i = next
+	}
+	if i-start >= minRun {
+		d.runs = append(d.runs, run{start, skipped * width, i})
 	}
 	return i, i + shift, skipped
 }

@@ -40,6 +40,10 @@ func diff(t testing.TB, a, b any) []byte {
 	got, err := Apply(from, p)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(to, got), "from %v\nto %v\npatch %x", a, b, p)
+	p, outline := DiffOutlined(from, to)
+	got, err = outline.Apply(from, p)
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(to, got), "with an outline: from %v\nto %v\npatch %x", a, b, p)
 	return p
 }
 
@@ -102,6 +106,20 @@ func TestDiff_StaysSmall(t *testing.T) {
 	changed := bytes.Clone(grid)
 	changed[5], changed[900_000] = 1, 2
 	require.Less(t, len(diff(t, grid, changed)), 100)
+}
+
+func TestDiff_LargeMaps(t *testing.T) {
+	old := indexed{}
+	for key := range int64(1000) {
+		old[2*key] = "some value"
+	}
+	for _, key := range []int64{-1, 0, 1, 999, 1000, 1998, 1999} {
+		set, deleted := maps.Clone(old), maps.Clone(old)
+		set[key], set[1500] = "new", "new"
+		delete(deleted, key)
+		require.Less(t, len(diff(t, old, set)), 100)
+		require.Less(t, len(diff(t, old, deleted)), 100)
+	}
 }
 
 func randomValue(r *rand.Rand, depth int) any {
