@@ -42,6 +42,7 @@ type Kind[T any] struct {
 	Phase func(*T) string
 	// Legal lists the phases that may follow each phase. A save that makes any other change of
 	// phase fails with savepoint.ErrIllegal. A game may start in any phase. Nil allows every change.
+	// Store.Send may save several moves at once, so call Store.Save after each change of phase.
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string

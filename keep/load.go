@@ -94,6 +94,9 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 // Hold the game's lock during the call. The history stays; see [savepoint.Machine.RevertTo]. The
 // first save cannot be undone. Going back within a version that a migration has since converted may
 // create new objects for all players, which Kind.Attach then has to reconnect.
+//
+// A step of undo is a save, and [Store.Send] may save several moves at once, or may not have saved
+// the latest yet. To undo single moves, call Save after each.
 func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.Point, opts ...savepoint.WriteOption) (savepoint.Head, error) {
 	if game == nil {
 		return savepoint.Head{}, s.errorf("revert", id, errNilGame)
@@ -152,7 +155,7 @@ func (s *Store[T]) misfit(id string, err error) error {
 }
 
 func (s *Store[T]) attach(id string, game *T, t *tracked) {
-	if t.stored.Store(true); s.typ.Attach != nil {
+	if t.join(s.lives.of(id, false), nil); s.typ.Attach != nil {
 		s.typ.Attach(id, game)
 	}
 }

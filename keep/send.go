@@ -23,11 +23,13 @@ import (
 // the game is only saved.
 //
 // If lock is nil, as for a game that one goroutine owns, the next [Store.Save] of the game calls
-// send. Save always calls the sends that were waiting for it before it returns.
+// send, so do not end the game with sends still waiting. With or without a lock, Save calls the sends
+// that were waiting for it before it returns, unless an earlier send is still running.
 //
 // If a save fails, the error is logged, the sends keep waiting, and the save is retried. They are
 // discarded by Reload and Revert, when the database has stopped or is closed, and beyond 65,536 for
-// one game. A game that has been deleted is not saved again, but its sends are still called.
+// one game. Send does not save a game that has been deleted, even if a new game has taken its ID, but
+// its sends are still called.
 //
 // On a nil Store, Send calls send immediately, so that the tests of your rules need no database.
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
@@ -35,6 +37,10 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		if send != nil {
 			send()
 		}
+		return
+	}
+	if game == nil {
+		s.logError("a game cannot be saved, so its message is discarded", id, errNilGame)
 		return
 	}
 	o := &s.track(game).outbox
@@ -46,39 +52,62 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		}
 		return
 	}
+	o.id = id
 	if o.waiting = append(o.waiting, send); lock != nil && !o.flushing {
 		o.flushing = true
-		go s.flush(id, game, lock)
+		go s.flush(game, lock)
 	}
 }
 
 const maxWaiting = 1 << 16
 
-// An outbox holds the sends of one game. They are numbered from 0, and are called only by a goroutine
-// that holds the game's lock, which keeps them in order.
+// An outbox holds the sends of one game. They are numbered from 0, and are called in order, by one
+// goroutine at a time that holds the game's lock. That may be a read lock.
 type outbox struct {
 	mu       sync.Mutex
+	id       string // of the latest Send
 	waiting  []func()
 	done     uint64 // the number of waiting[0]
+	due      uint64 // the sends before this number are saved
 	overflow int    // sends that were discarded since waiting was last empty
 	flushing bool   // a goroutine runs flush
+	calling  bool   // a goroutine runs deliver
 
 	ack     *savepoint.Ack // of the latest save by flush
 	covered uint64         // the sends before this number wait for ack only
 }
 
-// end returns the number of the next send.
-func (o *outbox) end() uint64 {
+// latest returns the ID of the latest send, and the number of the next.
+func (o *outbox) latest() (id string, end uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.done + uint64(len(o.waiting))
+	return o.id, o.done + uint64(len(o.waiting))
 }
 
-// next removes the first send if its number is below end.
-func (o *outbox) next(end uint64) (send func(), ok bool) {
+// idle reports whether no send is waiting.
+func (o *outbox) idle() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.done >= end {
+	return len(o.waiting) == 0
+}
+
+// release makes the sends before end due, and reports whether the caller is the one to call them.
+func (o *outbox) release(end uint64) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.due = max(o.due, end); o.calling || o.done >= o.due {
+		return false
+	}
+	o.calling = true
+	return true
+}
+
+// next removes the first send if it is due. If not, the caller must stop calling.
+func (o *outbox) next() (send func(), ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.done >= o.due {
+		o.calling = false
 		return nil, false
 	}
 	send, o.waiting[0] = o.waiting[0], nil
@@ -88,9 +117,15 @@ func (o *outbox) next(end uint64) (send func(), ok bool) {
 	return send, true
 }
 
+// discard removes the sends that are not due.
 func (o *outbox) discard() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.done < o.due { // They are being called. The others keep their numbers.
+		clear(o.waiting[o.due-o.done:])
+		o.due = o.done + uint64(len(o.waiting))
+		return
+	}
 	o.done, o.waiting, o.overflow = o.done+uint64(len(o.waiting)), nil, 0
 }
 
@@ -105,7 +140,10 @@ func (o *outbox) stopFlushing() bool {
 // deliver calls the sends before end. The caller holds the game's lock. A panic in one of them, such
 // as for a connection that has gone in the meantime, must not cost the other players their messages.
 func (s *Store[T]) deliver(id string, o *outbox, end uint64) {
-	for send, ok := o.next(end); ok; send, ok = o.next(end) {
+	if !o.release(end) {
+		return
+	}
+	for send, ok := o.next(); ok; send, ok = o.next() {
 		if send == nil {
 			continue
 		}
@@ -144,10 +182,10 @@ const (
 )
 
 // flush saves a game and calls its sends until none is left.
-func (s *Store[T]) flush(id string, game *T, lock sync.Locker) {
+func (s *Store[T]) flush(game *T, lock sync.Locker) {
 	t := s.track(game)
 	for pause := firstRetry; !t.outbox.stopFlushing(); {
-		switch err := s.flushOnce(id, game, lock, t); {
+		switch id, err := s.flushOnce(game, lock, t); {
 		case err == nil:
 			pause = firstRetry
 		case errors.Is(err, savepoint.ErrClosed):
@@ -167,36 +205,34 @@ func (s *Store[T]) flush(id string, game *T, lock sync.Locker) {
 	}
 }
 
-func (s *Store[T]) flushOnce(id string, game *T, lock sync.Locker, t *tracked) error {
+// flushOnce saves a game under the ID of its latest send, which it returns.
+func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, err error) {
 	ctx, o := context.Background(), &t.outbox
-	var opts []savepoint.WriteOption
 	var ack *savepoint.Ack
 	var end uint64
 	if err := recovered(func() { // Kind.Phase may panic, for example.
 		lock.Lock()
 		defer lock.Unlock()
-		if end = o.end(); t.stored.Load() {
-			opts = append(opts, savepoint.MustExist())
+		if id, end = o.latest(); o.idle() { // Save or Reload came first.
+			return
 		}
-		ack = s.Go(ctx, id, game, opts...)
+		ack = s.start(ctx, id, game, false)
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.ack, o.covered = ack, end
-	}); err != nil {
-		return err
+	}); err != nil || ack == nil {
+		return id, err
 	}
 	if s.snapshotOnly { // Go would wait for the next snapshot.
 		_ = s.machines.DB().Flush(ctx) // The Ack has the result for this game.
 	}
-	if err := ack.Err(); err == nil {
-		t.stored.Store(true)
-	} else if opts == nil || !errors.Is(err, savepoint.ErrNotFound) {
-		return err
+	if err := ack.Err(); err != nil {
+		return id, err
 	}
 	lock.Lock()
 	defer lock.Unlock()
 	s.deliver(id, o, end)
-	return nil
+	return id, nil
 }
 
 func (s *Store[T]) logError(message, id string, err error) {

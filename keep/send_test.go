@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -161,6 +162,88 @@ func TestSend_DoesNotReviveADeletedGame(t *testing.T) {
 	})
 }
 
+func TestSend_DoesNotReviveAGameThatGoCreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lock := newStage(t, 0)
+		table := newTable("eve")
+		require.NoError(t, s.store.Go(t.Context(), "u", table).Err())
+		must(s.store.Machines().Delete(t.Context(), "u"))
+		s.store.Send("u", table, lock, nil)
+		synctest.Wait()
+		_, err := s.store.Load(t.Context(), "u")
+		require.ErrorIs(t, err, savepoint.ErrDeleted)
+	})
+}
+
+// A player leaves a deleted room after a new room has taken its name.
+func TestSend_DoesNotOverwriteTheSuccessorOfADeletedGame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lock := newStage(t, 0)
+		must(s.store.Machines().Delete(t.Context(), "t"))
+		save(t, s.store, "t", newTable("eve"))
+		runtime.GC() // The successor need not stay in memory.
+		s.lockedMove(lock)
+		synctest.Wait()
+		require.Equal(t, []int{1}, s.received)
+		require.Equal(t, "eve", load(t, s.store, "t").turn.name)
+
+		save(t, s.store, "t", s.Table) // Save does replace it, and Send then continues.
+		s.lockedMove(lock)
+		synctest.Wait()
+		require.Equal(t, 2, load(t, s.store, "t").players[1].score)
+	})
+}
+
+// A rematch uses the same struct under a new ID.
+func TestSend_UnderANewID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lock := newStage(t, 0)
+		s.store.Send("second", s.Table, lock, nil)
+		synctest.Wait()
+		require.Equal(t, "ann", load(t, s.store, "second").turn.name)
+
+		s.faults.Inject(savepointtest.Slow(time.Second))
+		s.store.Send("second", s.Table, lock, nil)
+		s.store.Send("third", s.Table, lock, nil)
+		time.Sleep(time.Minute)
+		require.Equal(t, "ann", load(t, s.store, "third").turn.name)
+	})
+}
+
+func TestSend_NilGame(t *testing.T) {
+	s, lock := newStage(t, 0)
+	s.store.Send("t", nil, lock, func() { t.Error("a message was sent without a save") })
+	require.NoError(t, s.store.Machines().DB().Close()) // It waits for the log.
+	assert.Contains(t, s.log.String(), "the game is nil")
+}
+
+func TestSend_StaysInOrderUnderAReadLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := newStage(t, 0)
+		got := make(chan int, 2)
+		s.store.Send("t", s.Table, nil, func() { time.Sleep(time.Second); got <- 1 })
+		s.store.Send("t", s.Table, nil, func() { got <- 2 })
+		var readers sync.WaitGroup
+		for range 2 {
+			readers.Go(func() { save(t, s.store, "t", s.Table) })
+		}
+		readers.Wait()
+		require.Equal(t, []int{1, 2}, []int{<-got, <-got})
+	})
+}
+
+func TestSend_ReloadInASend(t *testing.T) {
+	s, _ := newStage(t, 0)
+	s.store.Send("t", s.Table, nil, func() {
+		s.move(nil)
+		must(s.store.Reload(t.Context(), "t", s.Table))
+	})
+	s.move(nil)
+	save(t, s.store, "t", s.Table)
+	save(t, s.store, "t", s.Table)
+	require.Equal(t, []int{1}, s.received, "only the move that was saved is sent")
+}
+
 func TestSend_WithoutALockOrAStore(t *testing.T) {
 	s, _ := newStage(t, 0)
 	for range 70_000 {
@@ -195,4 +278,46 @@ func TestOpen(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[string]*match{"0": {phase: "lobby"}}, games)
 	require.NoError(t, s.Machines().DB().Close())
+}
+
+// Whatever happens between the sends, those that are called are in order, and none is left waiting.
+func TestSend_AmongOtherCalls(t *testing.T) {
+	s, _ := newStage(t, 0)
+	var sent int
+	var players sync.WaitGroup
+	for p := range 4 {
+		players.Go(func() {
+			for i := range 150 {
+				s.mu.Lock()
+				sent++
+				n := sent
+				s.players[0].score = n
+				s.store.Send("t", s.Table, &s.mu, func() { s.received = append(s.received, n) })
+				var err error
+				switch (i + 7*p) % 25 {
+				case 0:
+					_, err = s.store.Reload(t.Context(), "t", s.Table)
+				case 5:
+					save(t, s.store, "t", s.Table)
+					_, err = s.store.Revert(t.Context(), "t", s.Table, savepoint.AtSeq(1))
+				case 10:
+					must(s.store.Machines().Delete(t.Context(), "t"))
+					err = s.store.Go(t.Context(), "t", s.Table).Err()
+				}
+				assert.NoError(t, err)
+				s.mu.Unlock()
+				runtime.Gosched()
+			}
+		})
+	}
+	players.Wait()
+	done := make(chan struct{})
+	s.mu.Lock()
+	s.players[0].score = -1
+	s.store.Send("t", s.Table, &s.mu, func() { close(done) })
+	s.mu.Unlock()
+	<-done
+	require.NotEmpty(t, s.received)
+	require.IsIncreasing(t, s.received)
+	require.Equal(t, -1, load(t, s.store, "t").players[0].score)
 }

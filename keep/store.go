@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"weak"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
@@ -24,6 +25,7 @@ type Store[T any] struct {
 
 	buffers sync.Pool // of *[]byte
 	tracked *sync.Map // *tracked by weak.Pointer[T]
+	lives   *lives
 }
 
 // Register makes a kind known to the database and returns its Store.
@@ -47,6 +49,7 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 		watcher: view.New(machines, func(d *Document, _ string) Document { return *d }),
 		buffers: sync.Pool{New: func() any { return new([]byte) }},
 		tracked: new(sync.Map),
+		lives:   &lives{byID: map[string]weak.Pointer[life]{}},
 	}, nil
 }
 
@@ -59,7 +62,7 @@ func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 
 // Save stores the changes to a game since its last save, and creates the game if it does not
 // exist. They are durable when it returns. If nothing has changed, nothing is stored. Save only reads
-// the game; hold its lock during the call.
+// the game; hold its lock during the call. A read lock is enough.
 //
 // The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq] the save fails if
 // another one came first. With a [savepoint.Key] that an earlier save had, nothing is stored and
@@ -73,15 +76,16 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 	if game == nil {
 		return savepoint.Head{}, s.errorf("save", id, errNilGame)
 	}
-	buf, t := s.buffers.Get().(*[]byte), s.track(game)
-	defer s.buffers.Put(buf)
-	sends := t.outbox.end()
-	if err := s.encode(buf, game, t); err != nil {
-		return savepoint.Head{}, s.errorf("save", id, err)
+	t := s.track(game)
+	_, sends := t.outbox.latest()
+	v, err := s.read(id, game, t)
+	if err != nil {
+		return savepoint.Head{}, err
 	}
-	head, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error { return s.write(m, *buf) }, opts...)
+	defer s.buffers.Put(v.buf)
+	head, err := s.machines.Update(ctx, id, v.write, opts...)
 	if err == nil && !head.Repeated {
-		t.stored.Store(true)
+		t.join(v.life, nil)
 		s.deliver(id, &t.outbox, sends)
 	}
 	return head, err
@@ -94,12 +98,57 @@ func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint
 	if game == nil {
 		return carry.FailedAck(s.errorf("save", id, errNilGame)).(*savepoint.Ack)
 	}
-	buf := s.buffers.Get().(*[]byte)
-	defer s.buffers.Put(buf)
-	if err := s.encode(buf, game, s.track(game)); err != nil {
-		return carry.FailedAck(s.errorf("save", id, err)).(*savepoint.Ack)
+	return s.start(ctx, id, game, true, opts...)
+}
+
+// start implements Go. Unless revive is set, it stores nothing for a game that has been deleted.
+func (s *Store[T]) start(ctx context.Context, id string, game *T, revive bool, opts ...savepoint.WriteOption) *savepoint.Ack {
+	t := s.track(game)
+	v, err := s.read(id, game, t)
+	if err != nil {
+		return carry.FailedAck(err).(*savepoint.Ack)
 	}
-	return s.machines.GoUpdate(ctx, id, func(m *savepoint.Machine[Document]) error { return s.write(m, *buf) }, opts...)
+	defer s.buffers.Put(v.buf)
+	ack := s.machines.GoUpdate(ctx, id, func(m *savepoint.Machine[Document]) error {
+		if !revive && t.deleted(id, m.Head()) {
+			return nil
+		}
+		return v.write(m)
+	}, opts...)
+	t.join(v.life, ack)
+	return ack
+}
+
+// A saving is a save in progress.
+type saving[T any] struct {
+	store   *Store[T]
+	id      string
+	game    *T
+	tracked *tracked
+	number  uint64  // see tracked.reads
+	buf     *[]byte // the document, from Store.buffers
+	life    *life   // set by write
+}
+
+// read begins a save.
+func (s *Store[T]) read(id string, game *T, t *tracked) (saving[T], error) {
+	v := saving[T]{store: s, id: id, game: game, tracked: t, number: t.reads.Add(1), buf: s.buffers.Get().(*[]byte)}
+	if err := s.encode(v.buf, game, t); err != nil {
+		s.buffers.Put(v.buf)
+		return v, s.errorf("save", id, err)
+	}
+	return v, nil
+}
+
+func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
+	// Under a read lock, a later save may have come first, with newer values of atomic fields.
+	if v.tracked.reads.Load() != v.number {
+		if err := v.store.encode(v.buf, v.game, v.tracked); err != nil {
+			return err
+		}
+	}
+	v.life = v.store.lives.of(v.id, absent(m.Head()))
+	return v.store.write(m, *v.buf)
 }
 
 func (s *Store[T]) errorf(operation, id string, err error) error {

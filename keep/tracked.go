@@ -12,7 +12,8 @@ import (
 type tracked struct {
 	ids    graph.Identities // from the latest save or load
 	outbox outbox
-	stored atomic.Bool // the game has been loaded, or a save of it has succeeded
+	link   atomic.Pointer[link] // nil until the game is loaded or saved
+	reads  atomic.Uint64        // counts the saves that have begun to read the game
 }
 
 // track returns the tracked of a game, which it creates if necessary.
