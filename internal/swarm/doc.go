@@ -15,7 +15,8 @@
 //
 // With the feature "keep", one of the kinds saves a struct with package keep in place of appending
 // events. A small server (keepstore.go) offers it through the same interface as the other kinds, so
-// every operation applies to it. keepmodel.go holds what the model predicts differently.
+// every operation applies to it. keepmodel.go holds what the model predicts differently. The
+// feature "send" (keepsend.go) also saves moves with Send, and checks when its messages arrive.
 //
 // # Running
 //

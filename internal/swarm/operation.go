@@ -32,6 +32,7 @@ func init() {
 		{"look", "", 4, true, (*world).opLook},
 		{"check", "", 1, true, func(w *world, _ name) { w.checkAll() }},
 		{"save", "save", 5, true, (*world).opSave},
+		{"send", "send", 8, true, (*world).opSend},
 		{"spoil", "undecodable", 5, true, (*world).opSpoil},
 		{"undo", "undo", 9, true, (*world).opUndo},
 		{"redo", "undo", 4, true, (*world).opRedo},
