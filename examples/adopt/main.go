@@ -1,15 +1,15 @@
 // Adopt is a WebSocket server for the dice game Pig that survives kill -9. It shows how to add
 // savepoint to a server that was not written for it; docs/ADOPTING.md is the guide.
 //
-// The rules (table.go) and the transport (server.go) do not import savepoint. This file opens the
-// database, and persist.go contains the rest.
+// The rules (table.go) know nothing of savepoint. This file opens the database, persist.go resumes
+// the games, and server.go passes each message to Store.Send, which holds it back until the table is
+// on disk.
 //
 // Start it with "go run .", and open the address that it prints in two browser tabs. Kill it in the
 // middle of a game and start it again: both tabs reconnect, and the game continues.
 package main
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"log"
@@ -17,7 +17,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
 )
 
 func main() {
@@ -27,14 +27,11 @@ func main() {
 	flag.Parse()
 
 	// Every save is durable, so the server can stop at any time without closing the database.
-	db, err := savepoint.Open(*path, &savepoint.Options{Admin: true})
+	store, tables, err := keep.Open(*path, tableKind)
 	if err != nil {
 		log.Fatal(err)
 	}
-	s := &Server{turnTime: *turnTime}
-	if err := persist(context.Background(), db, s); err != nil {
-		log.Fatal(err)
-	}
+	s := newServer(store, tables, *turnTime)
 
 	listener, err := net.Listen("tcp", *addr)
 	if err != nil {

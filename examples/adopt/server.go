@@ -4,33 +4,30 @@ import (
 	"context"
 	"crypto/rand"
 	_ "embed"
+	"encoding/json"
 	"errors"
 	"io"
+	"log"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/coder/websocket"
 	"github.com/coder/websocket/wsjson"
+
+	"github.com/liap-tui/savepoint/keep"
 )
 
 //go:embed page.html
 var page string
 
-var (
-	errNoTable  = errors.New("there is no such table")
-	errNotSaved = errors.New("the server could not save that; try again")
-)
+var errNoTable = errors.New("there is no such table")
 
 // A Server connects players to their tables.
 type Server struct {
 	turnTime time.Duration
 	tables   sync.Map // of *Table by ID, until the game is over
-
-	// save makes a table durable, or undoes its changes. The caller must hold the table's lock.
-	save func(*Table) error
-	// load returns a table whose game is over.
-	load func(id string) (*Table, error)
+	store    *keep.Store[Table]
 }
 
 // A request is a message from a client. The first has a name and a token, the others an action.
@@ -72,9 +69,10 @@ func (s *Server) create(w http.ResponseWriter, _ *http.Request) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.tables.Store(t.id, t) // The deadline may fire as soon as the table is saved.
-	if err := s.save(t); err != nil {
+	if _, err := s.store.Save(context.Background(), t.id, t); err != nil {
+		log.Print(err)
 		s.tables.Delete(t.id)
-		http.Error(w, errNotSaved.Error(), http.StatusServiceUnavailable)
+		http.Error(w, "try again later", http.StatusServiceUnavailable)
 		return
 	}
 	io.WriteString(w, t.id)
@@ -124,48 +122,48 @@ func (s *Server) connect(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if err := s.update(t, func() error { return p.play(req.Action) }); err != nil {
-			send(conn, view{Error: err.Error()})
+			s.send(t, conn, view{Error: err.Error()})
 		}
 	}
 }
 
-// expire handles a table's deadline.
-func (s *Server) expire(_ context.Context, id string) error {
+// expire handles a table's deadline. RunTimers expects the next one to be saved when it returns.
+func (s *Server) expire(ctx context.Context, id string) error {
 	t, err := s.find(id)
 	if err != nil {
 		return err
 	}
-	return s.update(t, func() error { t.expire(); return nil })
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.expire()
+	s.broadcast(t)
+	_, err = s.store.Save(ctx, id, t)
+	return err
 }
 
+// find returns a table that is in play, or loads one whose game is over.
 func (s *Server) find(id string) (*Table, error) {
 	if t, ok := s.tables.Load(id); ok {
 		return t.(*Table), nil
 	}
-	if t, err := s.load(id); err == nil && t.over() {
-		return t, nil
+	if state, err := s.store.Load(context.Background(), id); err == nil && state.Value.over() {
+		return state.Value, nil
 	}
 	return nil, errNoTable
 }
 
-// update changes a table under its lock, saves it, and only then tells the players.
+// update changes a table under its lock, and tells the players.
 func (s *Server) update(t *Table, change func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := change(); err != nil {
 		return err
 	}
-	if err := s.save(t); err != nil {
-		return errNotSaved
-	}
-	t.broadcast()
-	if t.over() {
-		s.tables.Delete(t.id)
-	}
+	s.broadcast(t)
 	return nil
 }
 
-func (t *Table) broadcast() {
+func (s *Server) broadcast(t *Table) {
 	for _, to := range t.players {
 		if to.conn == nil {
 			continue
@@ -175,15 +173,22 @@ func (t *Table) broadcast() {
 		for _, p := range t.players {
 			v.Seats = append(v.Seats, seat{p.name, p.score, p == to, p == t.turn, p.conn != nil})
 		}
-		send(to.conn, v)
+		s.send(t, to.conn, v)
+	}
+	if t.over() { // Once that is saved, find can load the table.
+		s.store.Send(t.id, t, &t.mu, func() { s.tables.Delete(t.id) })
 	}
 }
 
-// send writes a message. If that fails, it closes the connection, and the player can rejoin.
-func send(conn *websocket.Conn, v view) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	if wsjson.Write(ctx, conn, v) != nil {
-		conn.CloseNow()
-	}
+// send writes a message once the table is on disk. If the write fails, it closes the connection, and
+// the player can rejoin.
+func (s *Server) send(t *Table, conn *websocket.Conn, v view) {
+	data, _ := json.Marshal(v)
+	s.store.Send(t.id, t, &t.mu, func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		if conn.Write(ctx, websocket.MessageText, data) != nil {
+			conn.CloseNow()
+		}
+	})
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/keep"
 )
 
 // A process is the built server, which can be killed and started again on the same file.
@@ -257,11 +258,13 @@ func TestKill_Commands(t *testing.T) {
 // A fillingDisk is an engine that rejects writes while full is set.
 type fillingDisk struct {
 	engine.Engine
-	full atomic.Bool
+	full     atomic.Bool
+	rejected atomic.Int32 // commits
 }
 
 func (d *fillingDisk) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	if d.full.Load() {
+		d.rejected.Add(1)
 		for i := range out {
 			out[i] = engine.Result{Err: engine.ErrDiskFull}
 		}
@@ -270,63 +273,62 @@ func (d *fillingDisk) Commit(ctx context.Context, steps []engine.Step, out []eng
 	return d.Engine.Commit(ctx, steps, out)
 }
 
-func serve(t *testing.T, turnTime time.Duration) (url string, disk *fillingDisk) {
+func serve(t *testing.T, turnTime time.Duration) (url string, s *Server, disk *fillingDisk) {
 	disk = &fillingDisk{Engine: memory.New()}
 	db, err := savepoint.Open("test", &savepoint.Options{Engine: disk})
 	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	s := &Server{turnTime: turnTime}
-	require.NoError(t, persist(t.Context(), db, s))
-
-	// Close of the test server does not wait for WebSockets, whose handlers save as they end.
-	var handlers sync.WaitGroup
-	handler := s.handler()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		handlers.Add(1)
-		defer handlers.Done()
-		handler.ServeHTTP(w, r)
-	}))
-	t.Cleanup(func() { server.Close(); handlers.Wait() })
-	return server.URL, disk
+	t.Cleanup(func() {
+		if err := db.Close(); disk.rejected.Load() == 0 { // It repeats the error of a failed save.
+			assert.NoError(t, err)
+		}
+	})
+	store, err := keep.Register(db, tableKind)
+	require.NoError(t, err)
+	s = newServer(store, nil, turnTime)
+	server := httptest.NewServer(s.handler())
+	t.Cleanup(server.Close)
+	return server.URL, s, disk
 }
 
-func TestFailedSave(t *testing.T) {
-	url, disk := serve(t, time.Hour)
+func TestFullDisk(t *testing.T) {
+	url, s, disk := serve(t, time.Hour)
 	pair := newClients(t, url)
 	require.NoError(t, pair[0].join(t, url))
+	require.NoError(t, pair[1].join(t, url))
+	require.NoError(t, pair[0].read())
+	mover := pair[0]
+	if !mover.hasTurn() {
+		mover = pair[1]
+	}
 
+	// Neither player sees the roll while its save fails and is retried.
 	disk.full.Store(true)
+	require.NoError(t, mover.send(request{Action: "roll"}))
+	reads := make(chan error, len(pair))
+	for _, c := range pair {
+		go func() { reads <- c.read() }()
+	}
+	require.Eventually(t, func() bool { return disk.rejected.Load() >= 2 }, time.Minute, time.Millisecond)
 	resp, err := http.Post(url+"/tables", "", nil)
 	require.NoError(t, err)
 	resp.Body.Close()
 	assert.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
-	carol := &client{table: pair[0].table, name: "carol"}
-	require.ErrorContains(t, carol.join(t, url), errNotSaved.Error())
+	require.Empty(t, reads)
 
+	// Both keep their connections, and see it once it is stored.
 	disk.full.Store(false)
-	require.NoError(t, pair[1].join(t, url), "carol's seat is free again")
-	require.NoError(t, pair[0].read())
-	mover, other := pair[0], pair[1]
-	if other.hasTurn() {
-		mover, other = other, mover
+	require.NoError(t, <-reads)
+	require.NoError(t, <-reads)
+	stored, err := s.store.Load(t.Context(), mover.table)
+	require.NoError(t, err)
+	require.Len(t, stored.Value.moves, 1)
+	for _, c := range pair {
+		assert.Equal(t, stored.Value.moves, c.seen.Moves)
 	}
-
-	disk.full.Store(true)
-	require.NoError(t, mover.send(request{Action: "roll"}))
-	require.NoError(t, mover.read())
-	require.Equal(t, errNotSaved.Error(), mover.seen.Error)
-
-	// Both players keep their connections, and neither ever sees the first roll.
-	disk.full.Store(false)
-	require.NoError(t, mover.send(request{Action: "roll"}))
-	require.NoError(t, mover.read())
-	require.NoError(t, other.read())
-	assert.Len(t, mover.seen.Moves, 1)
-	assert.Equal(t, mover.seen.Moves, other.seen.Moves)
 }
 
 func TestRejected(t *testing.T) {
-	url, _ := serve(t, time.Hour)
+	url, _, _ := serve(t, time.Hour)
 	pair := newClients(t, url)
 	join := func(table, name string) error { return (&client{table: table, name: name}).join(t, url) }
 	assert.ErrorContains(t, join("unknown", "ann"), errNoTable.Error())
@@ -349,7 +351,7 @@ func TestRejected(t *testing.T) {
 }
 
 func TestAbandoned(t *testing.T) {
-	url, _ := serve(t, time.Millisecond)
+	url, s, _ := serve(t, time.Millisecond)
 	pair := newClients(t, url)
 	require.NoError(t, pair[0].join(t, url))
 	require.NoError(t, pair[1].join(t, url))
@@ -357,4 +359,12 @@ func TestAbandoned(t *testing.T) {
 		require.NoError(t, pair[1].read())
 	}
 	assert.Len(t, pair[1].seen.Moves, maxTimeouts)
+
+	// The table leaves memory, and its players can still look at it.
+	require.Eventually(t, func() bool {
+		_, ok := s.tables.Load(pair[0].table)
+		return !ok
+	}, time.Minute, time.Millisecond)
+	require.NoError(t, pair[0].join(t, url))
+	assert.Equal(t, pair[1].seen.Moves, pair[0].seen.Moves)
 }
