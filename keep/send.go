@@ -67,11 +67,12 @@ type outbox struct {
 	mu       sync.Mutex
 	id       string // of the latest Send
 	waiting  []func()
-	done     uint64 // the number of waiting[0]
-	due      uint64 // the sends before this number are saved
-	overflow int    // sends that were discarded since waiting was last empty
-	flushing bool   // a goroutine runs flush
-	calling  bool   // a goroutine runs deliver
+	done     uint64        // the number of waiting[0]
+	due      uint64        // the sends before this number are saved
+	overflow int           // sends that were discarded since waiting was last empty
+	flushing bool          // a goroutine runs flush
+	calling  bool          // a goroutine runs deliver
+	emptied  chan struct{} // see whenEmpty
 
 	ack     *savepoint.Ack // of the latest save by flush
 	covered uint64         // the sends before this number wait for ack only
@@ -112,7 +113,7 @@ func (o *outbox) next() (send func(), ok bool) {
 	}
 	send, o.waiting[0] = o.waiting[0], nil
 	if o.done, o.waiting = o.done+1, o.waiting[1:]; len(o.waiting) == 0 {
-		o.waiting, o.overflow = nil, 0
+		o.reset()
 	}
 	return send, true
 }
@@ -126,7 +127,27 @@ func (o *outbox) discard() {
 		o.due = o.done + uint64(len(o.waiting))
 		return
 	}
-	o.done, o.waiting, o.overflow = o.done+uint64(len(o.waiting)), nil, 0
+	o.done += uint64(len(o.waiting))
+	o.reset()
+}
+
+// reset empties the outbox. The caller holds o.mu.
+func (o *outbox) reset() {
+	if o.emptied != nil {
+		close(o.emptied)
+	}
+	o.waiting, o.overflow, o.emptied = nil, 0, nil
+}
+
+// whenEmpty returns a channel that is closed once no send is waiting.
+func (o *outbox) whenEmpty() <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	c := make(chan struct{})
+	if o.emptied = c; len(o.waiting) == 0 {
+		o.reset()
+	}
+	return c
 }
 
 // stopFlushing ends the flush unless there is more to do, and reports whether it has.
@@ -198,6 +219,8 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 			select {
 			case <-time.After(pause):
 				pause = min(2*pause, lastRetry)
+			case <-t.outbox.whenEmpty(): // by Save or Reload
+				pause = firstRetry
 			case <-carry.Closing(s.machines.DB()):
 				t.outbox.discard()
 			}

@@ -321,3 +321,30 @@ func TestSend_AmongOtherCalls(t *testing.T) {
 	require.IsIncreasing(t, s.received)
 	require.Equal(t, -1, load(t, s.store, "t").players[0].score)
 }
+
+// Once Reload or Save has dealt with a game that could not be saved, later moves need not wait for
+// the next retry.
+func TestSend_ResumesAfterALongFailure(t *testing.T) {
+	type game struct{ effect any }
+	for _, reload := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			s, g, lock := inMemory(t, keep.Kind[game]{}), new(game), make(chanLock, 1)
+			save(t, s, "g", g)
+			g.effect = game{} // It is not registered.
+			s.Send("g", g, lock, nil)
+			time.Sleep(time.Minute)
+
+			sent := make(chan time.Time, 1)
+			lock.Lock()
+			if g.effect = nil; reload {
+				must(s.Reload(t.Context(), "g", g))
+			} else {
+				save(t, s, "g", g)
+			}
+			s.Send("g", g, lock, func() { sent <- time.Now() })
+			lock.Unlock()
+			start := time.Now()
+			require.Zero(t, (<-sent).Sub(start))
+		})
+	}
+}
