@@ -55,6 +55,13 @@ func (s *stage) lockedMove(lock sync.Locker) {
 	s.move(lock)
 }
 
+// seen returns the messages that have been received so far.
+func (s *stage) seen(lock sync.Locker) []int {
+	lock.Lock()
+	defer lock.Unlock()
+	return s.received
+}
+
 func TestSend_WaitsForTheDiskWithoutTheLock(t *testing.T) {
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
 		synctest.Test(t, func(t *testing.T) {
@@ -66,11 +73,11 @@ func TestSend_WaitsForTheDiskWithoutTheLock(t *testing.T) {
 				synctest.Wait()
 			}
 			require.Zero(t, time.Since(start))
-			require.Empty(t, s.received)
+			require.Empty(t, s.seen(lock))
 			for _, want := range [][]int{{1}, {1, 2, 3}} { // The later moves share a save.
 				time.Sleep(time.Second)
 				synctest.Wait()
-				require.Equal(t, want, s.received)
+				require.Equal(t, want, s.seen(lock))
 			}
 			require.Equal(t, 3, load(t, s.store, "t").players[1].score)
 		})
@@ -117,10 +124,10 @@ func TestSend_AfterAFailedSave(t *testing.T) {
 		s.faults.Inject(savepointtest.FailOnce(1))
 		s.lockedMove(lock)
 		synctest.Wait()
-		require.Empty(t, s.received)
+		require.Empty(t, s.seen(lock))
 		time.Sleep(time.Second)
 		synctest.Wait()
-		require.Equal(t, []int{1}, s.received)
+		require.Equal(t, []int{1}, s.seen(lock))
 
 		// A move that is taken back is never sent, and one that was saved still is.
 		s.faults.Inject(savepointtest.Slow(time.Second))
@@ -132,13 +139,13 @@ func TestSend_AfterAFailedSave(t *testing.T) {
 		lock.Unlock()
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		require.Equal(t, []int{1, 2}, s.received)
+		require.Equal(t, []int{1, 2}, s.seen(lock))
 
 		s.faults.Inject(savepointtest.Fail(1))
 		s.lockedMove(lock)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		require.Equal(t, []int{1, 2}, s.received)
+		require.Equal(t, []int{1, 2}, s.seen(lock))
 		require.NoError(t, s.store.Machines().DB().Close()) // It waits for the log.
 		assert.Contains(t, s.log.String(), "its messages wait")
 		assert.Contains(t, s.log.String(), "its messages are discarded: restart the server")
