@@ -28,9 +28,6 @@ func (s *setup) initial(n name) game {
 // afterKept returns the state of a kept game after a move. The server does not know the seq, and
 // applies the rules itself.
 func (g game) afterKept(mv move, at int64) (game, error) {
-	if mv.Name == "pad" {
-		mv.N += 4000 // so large that the model knows that the save is no patch
-	}
 	after, err := g.after(mv, 0, at)
 	if err == nil && (mv.check(&g.Core) != nil || after.Gold < 0) {
 		err = errRule
@@ -70,7 +67,7 @@ func (d *draft) keep(g game) error {
 	if err := allowed(before, g); err != nil && !creates {
 		return err
 	}
-	if creates || g.Core.Padding != "" && g.Core.Padding != before.Core.Padding {
+	if creates {
 		d.addSaved(g)
 		return nil
 	}
