@@ -62,7 +62,7 @@ func (d carrier) carry(ctx context.Context) error {
 		return d.startAt(r.Seq, r.Snapshot)
 	}
 	version := cmp.Or(r.Version, k.packed)
-	if r.First != nil || d.seq == 0 && k.upcasts(version) {
+	if r.First != nil || d.seq == 0 && (k.upcasts(version) || k.patched != nil && d.verbatim(version)) {
 		if err := d.startFrom(version); err != nil {
 			return err
 		}

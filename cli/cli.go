@@ -1,7 +1,7 @@
 // Package cli is the command line for the databases of a program: it shows machines as they were at any moment, checks files, backs them up and
 // mends them.
 //
-// Command savepoint is this package alone. It knows the states of package document; of other kinds it shows what is stored. A program adds its
+// Command savepoint is this package alone. It knows the states of packages document and keep; of other kinds it shows what is stored. A program adds its
 // kinds, and gets every verb for them:
 //
 //	func main() {

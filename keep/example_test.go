@@ -39,7 +39,7 @@ func newTable(names ...string) *Table {
 
 func must[T any](v T, err error) T {
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	return v
 }

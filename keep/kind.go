@@ -42,7 +42,8 @@ type Kind[T any] struct {
 	Phase func(*T) string
 	// Legal lists the phases that may follow each phase. A save that makes any other change of
 	// phase fails with savepoint.ErrIllegal. A game may start in any phase. Nil allows every change.
-	// Store.Send may save several moves at once, so call Store.Save after each change of phase.
+	// A save for which Store.Send has messages waiting may cover several moves, so it may pass
+	// through several phases.
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string
@@ -167,13 +168,40 @@ func (g *gameType[T]) machines() savepoint.Kind[Document] {
 			return g.metaOf(&s.Value).Deadline, nil
 		}
 	}
-	if k.Legal = maps.Clone(g.Legal); k.Legal != nil && k.Legal[""] == nil { // "" is the phase before the first save.
-		for from, next := range g.Legal {
-			k.Legal[""] = append(append(k.Legal[""], from), next...)
-		}
-		slices.Sort(k.Legal[""])
-	}
+	k.Legal = reachable(g.Legal)
 	return k
+}
+
+// reachable returns for each phase the phases that any number of legal changes lead to.
+func reachable(legal map[string][]string) map[string][]string {
+	if legal = maps.Clone(legal); legal != nil && legal[""] == nil { // "" is the phase before the first save.
+		legal[""] = slices.Sorted(maps.Keys(legal))
+	}
+	all := maps.Clone(legal)
+	for from, next := range legal {
+		next = slices.Clone(next)
+		for i := 0; i < len(next); i++ {
+			for _, to := range legal[next[i]] {
+				if !slices.Contains(next, to) {
+					next = append(next, to)
+				}
+			}
+		}
+		all[from] = next
+	}
+	return all
+}
+
+// checkMove returns an error unless one move may lead from a machine's state to a document.
+func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte) error {
+	if g.Legal == nil || m.State().empty() {
+		return nil
+	}
+	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
+	if from != to && !slices.Contains(g.Legal[from], to) {
+		return fmt.Errorf("%w: the save leads from phase %q to %q, which Legal does not list", savepoint.ErrIllegal, from, to)
+	}
+	return nil
 }
 
 // encode appends the document of a game.

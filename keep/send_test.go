@@ -355,3 +355,17 @@ func TestSend_ResumesAfterALongFailure(t *testing.T) {
 		})
 	}
 }
+
+// Moves that share a save may pass through phases, but not reach one that no legal moves lead to.
+func TestSend_ThroughSeveralPhases(t *testing.T) {
+	s, m := inMemory(t, matches), &match{phase: "lobby"}
+	save(t, s, "m", m)
+	for _, m.phase = range []string{"playing", "over"} {
+		s.Send("m", m, nil, nil)
+	}
+	require.Equal(t, "over", save(t, s, "m", m).Phase)
+	m.phase = "lobby"
+	s.Send("m", m, nil, nil)
+	_, err := s.Save(t.Context(), "m", m)
+	require.ErrorIs(t, err, savepoint.ErrIllegal)
+}

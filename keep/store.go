@@ -147,6 +147,11 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
 			return err
 		}
 	}
+	if v.tracked.outbox.idle() {
+		if err := v.store.typ.checkMove(m, *v.buf); err != nil {
+			return err
+		}
+	}
 	v.life = v.store.lives.of(v.id, absent(m.Head()))
 	return v.store.write(m, *v.buf)
 }

@@ -99,10 +99,11 @@ func TestTypes_ComeBackEqual(t *testing.T) {
 	same(t, hiddenCard{7})
 	same(t, stamp(time.Unix(5, 6).UTC()))
 	same(t, []time.Time{{}, time.Unix(1<<40, 1).UTC(), time.Unix(1e9, 5), time.Unix(1e9, 0).In(berlin), time.Unix(-4e9, 0).In(berlin),
-		time.Unix(1e9, 0).In(time.FixedZone("", -3600)), time.Unix(1e9, 0).In(time.FixedZone("CET", 1))})
+		time.Unix(1e9, 0).In(time.FixedZone("", -3600)), time.Unix(1e9, 0).In(time.FixedZone("CET", 1)),
+		time.Unix(0, 0).In(time.FixedZone("CET", 3600)), time.Unix(0, 0).In(time.FixedZone("Local", 3600)), time.Unix(0, 0).In(must(time.LoadLocation("CET")))})
 	same(t, big.NewInt(math.MinInt64))
 	same(t, json.RawMessage(`{"a": 1}`))
-	same(t, []net.IP{nil, net.ParseIP("192.0.2.1")})
+	same(t, []net.IP{nil, net.ParseIP("192.0.2.1"), net.ParseIP("192.0.2.1").To4()})
 	same(t, must(url.Parse("https://ann:pw@example.com/a%2Fb?x=1")))
 	same(t, bytes.NewBufferString("text"))
 	same(t, &struct{}{})
@@ -289,6 +290,9 @@ func TestSave_RejectsWhatWouldComeBackDifferent(t *testing.T) {
 	rejected(t, []time.Time{time.Unix(1<<40, 0)}, bad, "holder.v[0] is a time outside the years")
 	now := time.Now()
 	rejected(t, map[time.Time]int{now: 1, now.Round(0): 2}, bad, "holder.v has two keys that are stored alike")
+	type keyed struct{ c chan int }
+	rejected(t, map[keyed]int{{make(chan int)}: 1, {}: 2}, bad, "holder.v has two keys that are stored alike")
+	rejected(t, time.Unix(0, 0).In(time.FixedZone("", -30)), bad, "holder.v is a time outside")
 	hub := new(sync.Map)
 	hub.Store("other", new(holder[*sync.Map]))
 	rejected(t, hub, bad, `holder.v[...] holds a game, so the path probably leads through a server`)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"strings"
 )
@@ -16,6 +17,7 @@ type Opaque struct {
 	typ          reflect.Type
 	document     bool // Marshal and Unmarshal do the work
 	text, binary bool
+	ip           bool // a net.IP, whose own text does not tell 4 bytes from 16
 	trusted      bool // its values need no round trip
 }
 
@@ -31,6 +33,7 @@ func OpaqueOf(t reflect.Type) *Opaque {
 	has := func(m method) bool { return ptr.Implements(encodings[m].encode) && ptr.Implements(encodings[m].decode) }
 	adapted := AdapterOf(t) != nil
 	o := &Opaque{typ: t, document: adapted || has(byCodec) || has(byMsgpack), text: has(byText), binary: has(byBinary)}
+	o.ip = t.PkgPath() == "net" && t.Name() == "IP"
 	o.trusted = adapted || exactTypes[t.String()]
 	if !o.document && !o.text && !o.binary {
 		return nil
@@ -70,7 +73,13 @@ func (o *Opaque) Append(dst []byte, ptr reflect.Value) (b []byte, err error) {
 
 // AppendText appends *ptr as a string.
 func (o *Opaque) AppendText(dst []byte, ptr reflect.Value) ([]byte, error) {
-	text, err := ptr.Interface().(textMarshaler).MarshalText()
+	marshaler := ptr.Interface().(textMarshaler)
+	if o.ip {
+		if addr, ok := netip.AddrFromSlice(ptr.Elem().Bytes()); ok {
+			marshaler = addr
+		}
+	}
+	text, err := marshaler.MarshalText()
 	if err != nil {
 		return nil, err
 	}
@@ -104,6 +113,12 @@ func (o *Opaque) Read(b []byte, ptr reflect.Value) error {
 	}
 	ptr.Elem().SetZero()
 	raw, _, ok := ReadBytes(b, 0)
+	if o.ip {
+		if addr, err := netip.ParseAddr(string(raw)); err == nil {
+			ptr.Elem().SetBytes(addr.AsSlice())
+			return nil
+		}
+	}
 	switch {
 	case !ok:
 		return errors.New("the stored value is neither text nor bytes")

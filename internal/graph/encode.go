@@ -33,7 +33,7 @@ type encoder struct {
 	scratch  []byte
 
 	assuming      bool          // there has been no scan; see onePass
-	values        int           // in the graph, so far
+	values        int64         // in the graph, so far
 	limit         int           // of the length of the output
 	recent        *concreteType // the latest result of concreteOf
 	recentPointer *concreteType // the latest pointer type that dynamic has written
@@ -104,7 +104,7 @@ func (e *encoder) reset() {
 
 func (e *encoder) document(b, meta []byte) []byte {
 	p, start := e.Codec.root, len(b)
-	e.values, e.place = 2*(len(p.fields)+2), place{container: e.root.start}
+	e.values, e.place = 2*int64(len(p.fields)+2), place{container: e.root.start}
 	b = codec.AppendMap(b, len(p.fields)+1)
 	first := len(b)
 	b = append(codec.AppendString(b, MetaKey), meta...)
@@ -140,7 +140,7 @@ func (e *encoder) document(b, meta []byte) []byte {
 
 // enter accounts for a map or array of n values that is nested in depth others.
 func (e *encoder) enter(b []byte, a address, n, depth int) {
-	if e.values += n; e.values > codec.MaxElements || depth >= maxDepth || len(b) > e.limit {
+	if e.values += int64(n); e.values > codec.MaxElements || depth >= maxDepth || len(b) > e.limit {
 		e.failLimit(b, a, depth)
 	}
 }
@@ -227,7 +227,7 @@ func (e *encoder) fields(b []byte, p *plan, a address, depth int) []byte {
 // elements appends the n elements at data of the slice or array p. where is its place, for errors.
 func (e *encoder) elements(b []byte, p *plan, where, data address, n, depth int) []byte {
 	if p.packed {
-		if len(b)+n > e.limit {
+		if n > e.limit-len(b) {
 			e.limit = 0
 			e.failLimit(b, where, depth)
 		}
@@ -379,7 +379,7 @@ func (e *encoder) appendInnerRef(b []byte, n *node) []byte {
 		outer.detached, e.detached = false, append(e.detached, outer)
 	}
 	steps, _ := locate(outer, n.nodeKey)
-	e.values += 6 + len(steps)
+	e.values += int64(6 + len(steps))
 	keys := 3
 	if n.len == pointerNode {
 		keys = 2

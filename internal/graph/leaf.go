@@ -95,22 +95,28 @@ const (
 )
 
 // appendTime appends a time in UTC as package codec does, and any other as text with its zone, in
-// the form of RFC 9557: "2030-05-01T12:00:00+02:00[Europe/Berlin]".
+// the form of RFC 9557: "2030-05-01T12:00:00+02:00[Europe/Berlin]". The name of a fixed zone
+// starts with "=".
 func appendTime(b []byte, t time.Time) ([]byte, error) {
 	if t.Location() == time.UTC {
 		return codec.AppendTime(b, t), nil
 	}
-	_, offset := t.Zone()
-	if year := t.Year(); year < 0 || year > 9999 || max(offset, -offset) >= 24*3600 {
-		return nil, errors.New("is a time outside the years 0 to 9999, or with an offset of a day or more: convert it to UTC")
+	abbreviation, offset := t.Zone()
+	if year := t.Year(); year < 0 || year > 9999 || max(offset, -offset) >= 24*3600 || -60 < offset && offset < 0 {
+		return nil, errors.New("is a time outside the years 0 to 9999, or with an offset that RFC 3339 cannot express: convert it to UTC")
 	}
 	layout := timeLayout
 	if offset%60 != 0 {
 		layout = timeLayoutSeconds
 	}
 	var buf [80]byte
-	text := append(append(t.AppendFormat(buf[:0], layout), '['), t.Location().String()...)
-	return codec.AppendString(b, string(append(text, ']'))), nil
+	text, zone := append(t.AppendFormat(buf[:0], layout), '['), t.Location().String()
+	if zone == abbreviation {
+		if start, end := t.ZoneBounds(); start.IsZero() && end.IsZero() {
+			text = append(text, '=')
+		}
+	}
+	return codec.AppendString(b, string(append(append(text, zone...), ']'))), nil
 }
 
 // parseTime parses the text that appendTime produces. A zone that this host does not know, or that
@@ -123,10 +129,13 @@ func parseTime(text string) (time.Time, error) {
 			return t, fmt.Errorf("%.60q is not a time", text)
 		}
 	}
+	_, offset := t.Zone()
+	if name, fixed := strings.CutPrefix(zone, "="); fixed {
+		return t.In(time.FixedZone(name, offset)), nil
+	}
 	if zone == "Local" {
 		return t.Local(), nil
 	}
-	_, offset := t.Zone()
 	if loc := location(zone); loc != nil {
 		if _, there := t.In(loc).Zone(); there == offset {
 			return t.In(loc), nil

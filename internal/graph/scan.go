@@ -68,7 +68,7 @@ func (e *encoder) scanNode(n *node) {
 
 // count fails as soon as the graph is known to have too many values.
 func (e *encoder) count(n int, where address) {
-	if e.values += n; e.values > codec.MaxElements {
+	if e.values += int64(n); e.values > codec.MaxElements {
 		e.failTooMany(where)
 	}
 }

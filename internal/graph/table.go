@@ -104,10 +104,10 @@ func (e *encoder) sort(n *node, assignIDs bool) {
 		}
 		return strings.Compare(a.text, b.text)
 	})
-	if p.key.op == opLeaf || p.key.op == opTime {
+	if exact := p.key.op == opInt || p.key.op == opUint || p.key.op == opString; !exact && (!p.key.refs || assignIDs || e.assuming) {
 		for i := 1; i < len(t.order); i++ {
 			if t.order[i-1].text == t.order[i].text {
-				e.fail(n.home, fmt.Errorf("has two keys that are stored alike, so one would be lost: normalize the keys (%v) before you use them", p.key.typ))
+				e.fail(n.home, fmt.Errorf("has two keys that are stored alike, so one would be lost: keys of type %v must differ in what is stored of them", p.key.typ))
 			}
 		}
 	}
