@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20261225042858-4ced2077792e
+	github.com/liap-tui/savepoint v0.0.0-20261226122048-45c7049f1cc6
 	github.com/stretchr/testify v1.12.1
 )
 

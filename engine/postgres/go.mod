@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20261225042858-4ced2077792e
-	github.com/liap-tui/savepoint/servertest v0.0.0-20261225042858-4ced2077792e
+	github.com/liap-tui/savepoint v0.0.0-20261226122048-45c7049f1cc6
+	github.com/liap-tui/savepoint/servertest v0.0.0-20261226122048-45c7049f1cc6
 	github.com/stretchr/testify v1.12.1
 )
 
