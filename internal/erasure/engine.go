@@ -324,8 +324,7 @@ func (e *Engine) secret(ctx context.Context, machine string) (*record.Secret, er
 	if id, encrypted := record.SecretOfHead(head.Bytes); encrypted {
 		return e.keys.get(ctx, machine, id)
 	}
-	e.keys.set(machine, nil)
-	return nil, nil
+	return e.keys.setPlain(machine), nil
 }
 
 // secretToRead is like secret, but also finds the secret of a machine that is being purged.

@@ -76,3 +76,34 @@ func TestCommit_MissingKeys(t *testing.T) {
 		})
 	}
 }
+
+// overtaken is an engine with one unencrypted machine. It calls during in the middle of its next Load.
+type overtaken struct {
+	engine.Engine
+	during func()
+}
+
+func (e *overtaken) Load(context.Context, string, engine.LoadRange, func(engine.Item) error) (engine.Head, error) {
+	if during := e.during; during != nil {
+		e.during = nil
+		during()
+	}
+	return engine.Head{Number: 1, Seq: 1}, nil
+}
+
+// A reader that finds a machine unencrypted must not discard the key that a write has just created.
+func TestMakeKey_DuringARead(t *testing.T) {
+	below, machine := new(overtaken), record.MachineKey("game", "g")
+	e := New(below, keystore.Dir(t.TempDir()), false)
+	var first *record.Secret
+	below.during = func() {
+		require.NoError(t, e.MakeKey(t.Context(), machine, false))
+		first, _ = e.keys.known(machine)
+	}
+	_, err := e.Load(t.Context(), machine, engine.LoadRange{}, nil)
+	require.NoError(t, err)
+
+	require.NoError(t, e.MakeKey(t.Context(), machine, false))
+	second, _ := e.keys.known(machine)
+	require.Equal(t, first.ID(), second.ID())
+}

@@ -76,6 +76,19 @@ func (r *Keyring) set(machine string, s *record.Secret) {
 	r.mu.Unlock()
 }
 
+// setPlain records that a machine was found unencrypted, and returns nil. If a write has created its
+// secret in the meantime, it returns that instead: the next write would otherwise create a second one.
+func (r *Keyring) setPlain(machine string) *record.Secret {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, ok := r.young[machine]
+	if !ok {
+		s = r.old[machine]
+	}
+	r.keep(machine, s)
+	return s
+}
+
 func (r *Keyring) forget(machine string) {
 	r.mu.Lock()
 	delete(r.young, machine)
