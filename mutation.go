@@ -407,7 +407,7 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 }
 
 // findUnsteady looks for the event that makes the replays of a machine differ, by applying each
-// record twice to the same state. d and next are those of encodeProven.
+// record twice to the same state. d and next are as in encodeProven.
 func findUnsteady(db *DB, m *machine, d *draft, next *record.Envelope) {
 	k := m.kind
 	var records [][]byte

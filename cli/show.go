@@ -18,9 +18,9 @@ Show the state of a machine: the newest one, or that right after a record, or at
 a time. A machine is named by its id, or as kind/id.
 
 A program that passes its kinds to package cli shows every moment. Without the
-kind's types the state is the newest one that is stored up to the moment, and
-the events from there on follow. If there are any, the exit code is 3, for the
-state is not that of the moment. Games of package keep need no types.`,
+kind's types the state is the latest one that is stored up to the moment, and
+the events from there on follow. If there are any, the exit code is 3, because
+the state is older than the moment. Games of package keep need no types.`,
 		flags: func(f *flag.FlagSet) {
 			f.Var(&at, "at", "the `moment`: "+momentHelp)
 			f.Var(&from, "diff", "print what has changed since this `moment`")

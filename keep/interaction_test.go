@@ -147,7 +147,7 @@ func (s *clubServer) mustRun(stdin string, options []cli.Option, subcommand stri
 }
 
 // rolledBackClub returns a server whose game "g" has the records of version 2 up to seq 2, and
-// then that of a rollback, which has the newer name of the phase.
+// then a rollback record, which has the newer name of the phase.
 func rolledBackClub(t *testing.T) *clubServer {
 	s := newClubServer(t).start(clubKind(2))
 	s.save("g", newClub("ann"))

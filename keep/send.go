@@ -18,7 +18,7 @@ import (
 //
 // lock is the one that guards the game. You may hold it or not when you call Send. It is taken to
 // read the game and to call send, so send must not take it; it is not held while the disk is busy.
-// The sends of one game are called in order, and those of several moves may share one save. Encode
+// The sends of one game are called in order, and sends from several moves may share one save. Encode
 // the message before you call Send, because the game may have changed when send runs. If send is nil,
 // the game is only saved.
 //

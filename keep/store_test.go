@@ -87,7 +87,7 @@ func TestSave_StoresOnlyTheChange(t *testing.T) {
 	}
 }
 
-// A struct that is built anew for each save is unchanged too, if it has the same players.
+// A struct that is rebuilt for each save is unchanged too, if it has the same players.
 func TestSave_OfANewRoot(t *testing.T) {
 	s, table := inMemory(t, keep.Kind[holder[*Table]]{}), connected("ann", "bob")
 	for range 2 {

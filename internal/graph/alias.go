@@ -50,7 +50,7 @@ func (e *encoder) overlapping() (nodes []*node) {
 	return nodes
 }
 
-// rank orders nodes of the same memory: one can contain only those of lower rank.
+// rank orders nodes of the same memory: one can contain only nodes of lower rank.
 func (n *node) rank() int {
 	if n.len == pointerNode {
 		return 2 * n.plan.height

@@ -44,8 +44,8 @@ func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
 }
 
 // Restore is like Decode for a graph that is in use, with the Identities of its latest encoding or
-// decoding. The skipped fields of *root keep their values. So do those of the resources that the
-// document also has, which remain the same objects. After an error the graph is unchanged.
+// decoding. The skipped fields of *root keep their values. Resources that the document also has
+// keep theirs too, and remain the same objects. After an error the graph is unchanged.
 func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 	if err := c.Decode(b, reflect.New(c.root.typ).Interface(), new(Identities)); err != nil {
 		return err

@@ -15,7 +15,7 @@ package graph
 
 import "github.com/liap-tui/savepoint/internal/patch"
 
-// The keys that the format adds to those of the graph. A map key of the graph that starts with "$"
+// The keys that the format adds to the graph's own. A map key of the graph that starts with "$"
 // gets a second "$".
 const (
 	// MetaKey holds a value that the caller of Encode supplies. It is the first key of a document.

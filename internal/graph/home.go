@@ -39,7 +39,7 @@ type claim struct {
 	link  bool // the reference is a field of a struct of the node's own type
 }
 
-// The priorities of claims. Those of one priority are handled in the order in which they were found.
+// The priorities of claims. Claims of equal priority are handled in the order they were found.
 const (
 	now = iota
 	soon

@@ -141,7 +141,7 @@ func (e *encoder) assignID(n *node) {
 	}
 }
 
-// rememberAll replaces the remembered IDs with those of this encoding. A resource that has left the
+// rememberAll replaces the remembered IDs with this encoding's IDs. A resource that has left the
 // graph stays known, because a failed save or an undo may bring it back.
 func (e *encoder) rememberAll() {
 	e.ids.known, e.ids.hosts = make([]identity, 0, len(e.ids.known)), e.hosts

@@ -10,7 +10,7 @@
 //	{"$delete": true}          deletes the map entry under whose key it stands
 //	{"$insert": x, "$remove": n}
 //	                           removes n elements at the index under which it stands, and inserts
-//	                           those of x. It also applies to the bytes of strings and binary
+//	                           x's elements. It also applies to the bytes of strings and binary
 //	                           values. Either key may be omitted.
 //	{"$wrap": [id, edit]}      edits the old value and puts it into {"$id": id, "$value": ...}
 //	{"$unwrap": [edit]}        takes the value out of such a wrapper and edits it

@@ -72,7 +72,7 @@ const (
 )
 
 // decimalText decodes a shopspring decimal: a big-endian int32 exponent, followed by the
-// coefficient as big.Int.GobEncode writes it. The text is the same as that of its String method.
+// coefficient as big.Int.GobEncode writes it. The text is what its String method returns.
 func decimalText(b []byte) any {
 	var coefficient big.Int
 	if len(b) < 4 || len(b) > maxCoefficient || coefficient.GobDecode(b[4:]) != nil {

@@ -21,7 +21,7 @@ type table[M any] struct {
 
 	stage    int64
 	seats    []*seat[M]
-	newest   *seat[M] // the last of seats
+	latest   *seat[M] // the last of seats
 	counts   map[string]int64
 	trail    int64
 	effect   any // nil or a *rolled
@@ -124,8 +124,8 @@ func (t *table[M]) core() core {
 			c.Players = append(c.Players, "(at another table)")
 		}
 	}
-	if t.newest != last {
-		c.Players = append(c.Players, "(not the newest)")
+	if t.latest != last {
+		c.Players = append(c.Players, "(not the latest)")
 	}
 	if r, ok := t.effect.(*rolled); ok {
 		c.Roll, c.Die = r.roll, r.die
@@ -140,14 +140,14 @@ func (t *table[M]) core() core {
 func (t *table[M]) setCore(c core) {
 	t.stage, t.trail, t.padding = c.Stage, c.Trail, c.Padding
 	free := slices.Clone(t.seats)
-	t.seats, t.newest, t.effect, t.deadline = nil, nil, nil, time.Time{}
+	t.seats, t.latest, t.effect, t.deadline = nil, nil, nil, time.Time{}
 	for _, name := range c.Players {
-		t.newest = &seat[M]{name: name, table: t}
+		t.latest = &seat[M]{name: name, table: t}
 		if i := slices.IndexFunc(free, func(s *seat[M]) bool { return s.name == name }); i >= 0 {
-			t.newest = free[i]
+			t.latest = free[i]
 			free = slices.Delete(free, i, i+1)
 		}
-		t.seats = append(t.seats, t.newest)
+		t.seats = append(t.seats, t.latest)
 	}
 	if t.counts == nil {
 		t.counts = map[string]int64{}
