@@ -1,0 +1,160 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// waitForCommit waits until the subscription is notified. It returns an error if
+// no notification can come any more: stopped is what ended all writing. waited is
+// whether the reader has waited before, and is set.
+func (db *DB) waitForCommit(ctx context.Context, sub *subscription, stopped *error, waited *bool) error {
+	if stopped != nil {
+		return fmt.Errorf("%w: %w", ErrStopped, *stopped)
+	}
+	if !*waited { // a callback would keep a machine's lock until somebody writes
+		if err := db.callbacks.Check(); err != nil {
+			return err
+		}
+		*waited = true
+	}
+	select {
+	case <-sub.signal:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-db.background.Done():
+		return ErrClosed
+	}
+}
+
+// notifier wakes the goroutines that wait for records. They subscribe first, then read
+// the engine, and wait for the signal if they found nothing: so they miss no record. The
+// committer never waits for any of them.
+type notifier struct {
+	waiting atomic.Bool // there is a subscription
+
+	mu            sync.Mutex
+	subscriptions map[string]*subscription // by machine key; "" is for any machine
+}
+
+// subscription is shared by all that wait for one machine.
+type subscription struct {
+	signal  chan struct{} // closed by the next group that writes to the machine
+	waiters int
+}
+
+// subscribe returns the subscription to a machine. The caller ends it with
+// unsubscribe, whether it was signalled or not.
+func (n *notifier) subscribe(machine string) *subscription {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := n.subscriptions[machine]
+	if s == nil {
+		s = &subscription{signal: make(chan struct{})}
+		if n.subscriptions == nil {
+			n.subscriptions = map[string]*subscription{}
+		}
+		n.subscriptions[machine] = s
+		n.waiting.Store(true)
+	}
+	s.waiters++
+	return s
+}
+
+func (n *notifier) unsubscribe(machine string, s *subscription) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if s.waiters--; s.waiters == 0 && n.subscriptions[machine] == s {
+		n.drop(machine)
+	}
+}
+
+func (n *notifier) drop(machine string) {
+	delete(n.subscriptions, machine)
+	n.waiting.Store(len(n.subscriptions) > 0)
+}
+
+// notify signals the subscriptions to the machines that a group wrote, or all of them
+// when writing has stopped.
+func (n *notifier) notify(steps []engine.Step, stopped bool) {
+	if !n.waiting.Load() {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if stopped {
+		for machine := range n.subscriptions {
+			n.signal(machine)
+		}
+		return
+	}
+	n.signal("")
+	for i := range steps {
+		for j := range steps[i].Writes {
+			n.signal(steps[i].Writes[j].Machine)
+		}
+	}
+}
+
+// listen wakes those who wait for records of other processes, until the database is closed.
+func (db *DB) listen(l engine.Listener) {
+	for {
+		err := l.Listen(db.background, db.notifier.heard)
+		if db.background.Err() != nil || errors.Is(err, ErrClosed) {
+			return
+		}
+		db.log.Warn("news of other processes have ended: listening again", "path", db.path, "error", err)
+		select {
+		case <-time.After(time.Second):
+		case <-db.background.Done():
+			return
+		}
+	}
+}
+
+// lookForOthers wakes those who wait for records every second, until the database is closed: the engine
+// does not report what other processes write.
+func (db *DB) lookForOthers() {
+	each := time.NewTicker(time.Second)
+	defer each.Stop()
+	for {
+		select {
+		case <-each.C:
+			db.notifier.heard("")
+		case <-db.background.Done():
+			return
+		}
+	}
+}
+
+// heard signals the subscriptions to a machine that another process wrote, all of them if it
+// may be any machine.
+func (n *notifier) heard(machine string) {
+	if !n.waiting.Load() {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if machine == "" {
+		for machine := range n.subscriptions {
+			n.signal(machine)
+		}
+		return
+	}
+	n.signal("")
+	n.signal(machine)
+}
+
+func (n *notifier) signal(machine string) {
+	if s := n.subscriptions[machine]; s != nil {
+		close(s.signal)
+		n.drop(machine)
+	}
+}

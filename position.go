@@ -1,0 +1,188 @@
+package savepoint
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/contract"
+)
+
+// PositionText returns a text for a position of a record, for readers that keep it
+// outside of this file, such as in the database of a read model. The text names the
+// history that has given the position, so that [DB.ParsePosition] finds out when the
+// file is another one by then.
+func (db *DB) PositionText(pos uint64) string {
+	return base64.RawURLEncoding.EncodeToString(db.appendPosition(nil, pos))
+}
+
+// ParsePosition returns the position in a text of [DB.PositionText], from which
+// [DB.Feed] continues. The error is a [*HistoryError] if this file has other records up
+// to there, because a backup was restored since, or the text is of another file; it
+// matches ErrBadCursor if it is no such text.
+func (db *DB) ParsePosition(ctx context.Context, text string) (uint64, error) {
+	if db.closed.Load() {
+		return 0, ErrClosed
+	}
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	var pos uint64
+	if err == nil {
+		pos, b, err = db.cutPosition(ctx, b)
+	}
+	if he, ok := errors.AsType[*HistoryError](err); ok {
+		return 0, he
+	}
+	if err != nil || len(b) > 0 {
+		return 0, fmt.Errorf("%w: %.40q is not a text of PositionText", ErrBadCursor, text)
+	}
+	return pos, nil
+}
+
+// HistoryError says that a reader has got further than the file: the position that it
+// kept was given by another history of the same file, as when a backup was restored
+// since. What the reader has seen after Common did not happen in this file, and other
+// records have those positions.
+type HistoryError struct {
+	// At is the position that the reader has kept.
+	At uint64
+	// Common is the last position up to which both histories are the same: undo what
+	// was built from later records, and read on from there. 0 means that it is not
+	// known: build again from the start.
+	Common uint64
+}
+
+func (e *HistoryError) Error() string {
+	if e.Common == 0 {
+		return fmt.Sprintf("savepoint: %d was reached in another history of the database, as before a backup was restored: start again from 0", e.At)
+	}
+	return fmt.Sprintf("savepoint: %d was reached in another history of the database, as before a backup was restored: it is the same up to %d, go on from there", e.At, e.Common)
+}
+
+// positionEras is how many eras are stored with a position at most: of those that gave
+// positions up to it, the newest, the 2nd, 4th, 8th and so on up to the 512th newest, and
+// the oldest. So also an old backup is found to have the same beginning.
+const positionEras = 11
+
+// appendPosition appends a position and its eras, newest first: uv position, uv count, and
+// for each era its id 8 and uv the last position that the next one in the list gave; for
+// the last one, the last position given before it.
+func (db *DB) appendPosition(b []byte, pos uint64) []byte {
+	var eras []engine.Era
+	list := func(era engine.Era, end uint64) {
+		if n := len(eras); n > 0 {
+			eras[n-1].After = end
+		}
+		eras = append(eras, era)
+	}
+	var oldest engine.Era
+	end, oldestEnd, gave := pos, pos, 0 // end is the last position of the next era that gave any
+	for i := len(db.eras) - 1; i >= 0; i-- {
+		era := db.eras[i]
+		if era.After >= end {
+			continue
+		}
+		if gave++; gave&(gave-1) == 0 {
+			list(era, end)
+		}
+		oldest, oldestEnd, end = era, end, era.After
+	}
+	if gave&(gave-1) != 0 {
+		list(oldest, oldestEnd)
+	}
+	b = binary.AppendUvarint(b, pos)
+	b = binary.AppendUvarint(b, uint64(len(eras)))
+	for _, era := range eras {
+		b = binary.BigEndian.AppendUint64(b, era.ID)
+		b = binary.AppendUvarint(b, era.After)
+	}
+	return b
+}
+
+var errPosition = errors.New("it is not a position")
+
+// cutPosition reads what appendPosition has written from the front of b. The error is a
+// *HistoryError if the position was given by another history.
+func (db *DB) cutPosition(ctx context.Context, b []byte) (pos uint64, rest []byte, err error) {
+	pos, n := binary.Uvarint(b)
+	if n <= 0 {
+		return 0, nil, errPosition
+	}
+	b = b[n:]
+	count, n := binary.Uvarint(b)
+	if n <= 0 || count > positionEras {
+		return 0, nil, errPosition
+	}
+	b = b[n:]
+	eras := make([]engine.Era, count)
+	for i := range eras {
+		if len(b) < 8 {
+			return 0, nil, errPosition
+		}
+		after, n := binary.Uvarint(b[8:])
+		if n <= 0 {
+			return 0, nil, errPosition
+		}
+		eras[i] = engine.Era{ID: binary.BigEndian.Uint64(b), After: after}
+		b = b[8+n:]
+	}
+	return pos, b, db.checkPosition(ctx, pos, eras)
+}
+
+// checkPosition returns a *HistoryError if a position that was given in the first of the
+// eras, newest first, is not one of this file. Without eras it only knows whether the
+// file has come that far.
+func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) error {
+	f, ok := contract.As[engine.Feeder](db.eng)
+	if !ok || pos == 0 {
+		return nil
+	}
+	have, err := f.History(ctx)
+	if err != nil {
+		return err
+	}
+	if common := commonPosition(have, pos, eras); common < pos {
+		return &HistoryError{At: pos, Common: common}
+	}
+	return nil
+}
+
+// commonPosition returns up to where the history that gave pos is known to be the same as
+// have, 0 if nothing is known. The eras are those that appendPosition lists.
+func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
+	if len(eras) == 0 && pos <= have.Last {
+		return pos
+	}
+	upTo := pos
+	for _, era := range eras {
+		i := slices.IndexFunc(have.Eras, func(e engine.Era) bool { return e.ID == era.ID })
+		if i < 0 {
+			upTo = era.After
+			continue
+		}
+		end := have.Last
+		if i+1 < len(have.Eras) {
+			end = have.Eras[i+1].After
+		}
+		return min(upTo, end)
+	}
+	return 0
+}
+
+// readEras reads the eras of the file, which stay the same while it is open.
+func (db *DB) readEras() error {
+	f, ok := contract.As[engine.Feeder](db.eng)
+	if !ok {
+		return nil
+	}
+	h, err := f.History(context.Background())
+	db.eras = h.Eras
+	db.metrics.recorded.Store(h.Last)
+	if c, ok := db.eng.(*contract.Checked); ok {
+		c.Begin(h.Last)
+	}
+	return err
+}
