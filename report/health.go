@@ -71,4 +71,6 @@ type HealthLimits struct {
 	Queue float64
 	// Backup is how old the newest backup may be. Default 0: backups are not judged.
 	Backup time.Duration
+	// ProjectionLag is the limit for FeedStats.Lag. Default 1 minute.
+	ProjectionLag time.Duration
 }

@@ -80,7 +80,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	if grown := c.Queue.Steps - before.counts.Queue.Steps; grown > 0 && v.Window > 0 {
 		v.QueueFull = duration(float64(c.Queue.Limit-c.Queue.Steps) / float64(grown) * float64(v.Window))
 	}
-	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.data} {
+	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data} {
 		judge()
 	}
 	for _, r := range c.Reasons {

@@ -1,0 +1,32 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/report"
+)
+
+// feeds judges the projections. None of its reasons is Failing, because writes still succeed.
+func (v *verdict) feeds() {
+	limit := cmp.Or(v.limits.ProjectionLag, time.Minute)
+	for _, name := range slices.Sorted(maps.Keys(v.now.Feeds)) {
+		now, before := v.now.Feeds[name], v.before.Feeds[name]
+		switch {
+		case now.Stopped:
+			v.add(report.Degraded, "projection_stopped", "projection %q has stopped: %s; fix the cause and run it again", name, now.Error)
+		case now.Error != "":
+			v.add(report.Degraded, "projection_stuck", "projection %q is stuck and keeps retrying: %s", name, now.Error)
+		case limit > 0 && now.Lag > limit:
+			v.add(report.Degraded, "projection_lag", "projection %q has not caught up for %v (the limit is %v): its handler is slow or blocked", name, now.Lag.Round(time.Second), limit)
+		}
+		if aside, losses := now.SetAside-before.SetAside, now.Losses-before.Losses; aside+losses > 0 {
+			v.add(report.Degraded, "projection_skipped", "projection %q may be incomplete (records set aside: %d, losses to compaction or purge: %d); see the log", name, aside, losses)
+		}
+		if now.Eventless != "" {
+			v.add(report.Degraded, "projection_eventless", "projection %q cannot see kind %q, which keeps no events: use another strategy, or list the kinds it needs in project.Options.Kinds", name, now.Eventless)
+		}
+	}
+}
