@@ -85,6 +85,9 @@ func (db *DB) purgeHeld(ctx context.Context, m *machine, start time.Time) (*Ack,
 		err = notFoundError(m)
 	}
 	if err == nil {
+		err = db.logPurge(ctx, m)
+	}
+	if err == nil {
 		err = db.forgetInMirrors(ctx, m.key)
 	}
 	if err == nil && db.erasure != nil {

@@ -1,7 +1,10 @@
-// Package project keeps what a program builds from all its machines up to date, such as a table of the best players or the messages of a chat bot:
-// Run gives a function each record of the database, and goes on after a crash where it was.
+// Package project keeps a projection up to date: something that is built from the records of many
+// machines, such as a leaderboard, prize payouts or the messages of a chat bot. [Run] passes each
+// record of the database to a handler, and resumes where it left off after a restart.
 //
-//	err := project.Run(ctx, db, "best-players", func(ctx context.Context, records []savepoint.AnyRecord) error { ... }, nil)
+//	err := project.Run(ctx, db, "leaderboard", handle, &project.Options{Kinds: []string{"game"}})
+//
+// docs/PROJECTIONS.md shows how to get exactly-once results and how to handle an undo.
 package project
 
 import (
@@ -10,227 +13,118 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
+	"slices"
 	"sync"
-	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/projection"
 )
 
-// Options say how records are given to the function of Run. 0 means the default.
+// Options configure [Run]. The zero value of a field selects its default.
 type Options struct {
-	// Batch is how many records fn gets at most in one call. Default 256, at most 100,000.
+	// Kinds lists the kinds that the projection reads. Records and losses of other kinds are ignored.
+	// Run waits for the listed kinds to be registered, and returns an error if that takes more than
+	// 30 seconds. Default: all kinds.
+	Kinds []string
+	// Batch is the maximum number of records in one call of the handler. Default 256, at most 100,000.
 	Batch int
-	// Tries is how often fn is called with a record that fails, before Aside gets it. Default 10, which takes about a minute.
+	// Tries is how many times the handler is called with a failing record before the record goes to
+	// Aside. Transient failures do not count. Default 10, which takes about a minute.
 	Tries int
-	// Aside gets a record that has failed, and the error: to store it somewhere, or to tell somebody. When it returns nil, Run goes on after the record; its error ends Run. It also
-	// gets what cannot be given to fn: a damaged record, and the first one of those that a compaction has removed before they were read. Default nil: Run
-	// ends with the error, and no record is skipped.
+	// Aside is the dead-letter handler. If it returns nil, Run continues after the record. If it
+	// returns a transient error, it is called again; any other error ends Run. It receives:
+	//
+	//   - a record that failed all its tries, with the handler's last error;
+	//   - a record that is corrupt, cannot be decoded or migrated, or belongs to a kind that is still
+	//     not registered after 30 seconds. Event is the stored document, if that is readable;
+	//   - the first unread record of each machine that was compacted or archived, without its
+	//     content. The error matches [savepoint.ErrCompacted];
+	//   - the last record of each machine that was purged with unread records, with only Kind, Seq
+	//     and Pos. The error matches both ErrCompacted and [savepoint.ErrNotFound];
+	//   - once per Run, each kind that keeps no events ([savepoint.SnapshotOnly]), as a record with
+	//     only Kind. The error matches [savepoint.ErrUnsupported].
+	//
+	// If Aside is nil, Run returns the error instead and skips nothing. There are two exceptions,
+	// which it reports in the log and in DB.Health before it continues: a purge, and a kind that
+	// keeps no events and is not listed in Kinds.
 	Aside func(savepoint.AnyRecord, error) error
-	// Logger receives a warning for each call of fn that has failed. Default: slog.Default().
+	// Resume returns the position that the handler last stored with its results, as a string from
+	// [savepoint.DB.PositionText], or "" to start with the oldest record. Run calls it when it starts
+	// or takes over from another process, and continues after that position.
+	//
+	// If the position belongs to another timeline, because a backup was restored or the records were
+	// exported and imported, Run returns a [*savepoint.HistoryError]. Undo the results after its
+	// Common position, store that position, and call Run again. Default: Run uses the position
+	// saved in the database, which cannot reveal a restore or an import.
+	Resume func(context.Context) (position string, err error)
+	// Logger receives warnings about failures, waits and skipped records. Default slog.Default().
 	Logger *slog.Logger
 }
 
-const (
-	firstPause = 100 * time.Millisecond // after a call that has failed; each next one is twice as long
-	maxPause   = time.Minute
-	maxBatch   = 100_000
-	lastSave   = 10 * time.Second // for storing a position
-)
+const maxBatch = 100_000
 
-// Run calls fn with the records of all machines, in the order in which they were stored, and then with each new one. It returns only when it cannot go on: with the
-// cause of ctx when that ends, with the error of a record that has failed again and again, or with one of [savepoint.DB.Feed]. So start it in a goroutine, and look at what it returns.
+// Run calls the handler fn with batches of records in the order in which they were stored, and then
+// with new records as they arrive. It always returns an error: the cause of ctx, ErrClosed, or the
+// reason why it cannot continue. Start it in a goroutine and check the result. The error matches
+// [savepoint.ErrBusy] if the name is already running on db.
 //
-// After each batch the position is stored in the database, under name. Another name begins with the oldest record: so a projection is built anew. After a crash the last batch
-// may come again: store the position of its newest record with its results, in one transaction, and skip records up to it. Who wants to tell of new records only skips those of an old Time.
-// Positions hold in one database, and its backups. After an export and an import they are others, and Run begins with the oldest record: delete the results first.
+// After each batch, Run saves its position in the database under name. A new name starts with the
+// oldest record. Delivery is at least once: the last batch may come again after a crash. For
+// exactly-once results, store [savepoint.DB.PositionText] of the last record in the same
+// transaction as the results, skip records up to that position, and set [Options.Resume]. Do not
+// store a bare Pos: after a restore or an import, the same numbers belong to other records.
 //
-// When fn returns an error or panics, the records come again after a pause, now one by one. The pauses grow from a tenth of a second to a minute. An error that matches
-// [savepoint.ErrUnavailable] says that no record is to blame, as when another database is away: Run then tries for as long as that takes. fn may call the database. It must not keep the slice.
+// fn may modify the records, and may call the database. If it returns an error or panics, the
+// records are read again and retried one at a time, with pauses that grow from 100 ms to a minute.
+// Transient errors are retried indefinitely and never count against a record: a full disk, a
+// timeout, a network error, or an error that matches ErrUnavailable, ErrInDoubt, ErrBusy or
+// ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. An error that
+// matches ErrClosed or ErrStopped ends Run without skipping the record.
 //
-// [savepoint.DB.Stats] has under Feeds how far each name is behind. The error matches [savepoint.ErrBusy] if this program runs the name already.
+// Events have the types of their registered kinds; Run waits for a kind that is not registered yet.
+// Only a program that registers no kind at all receives documents, after a wait of 5 seconds. An
+// undo arrives as a [*savepoint.Replaced] event with the restored state.
+//
+// With Options.Shared, one process at a time runs a name and the others wait. One of them takes over
+// as soon as Run returns, or 10 seconds after a crash. The context of fn is canceled if its process
+// loses that right.
+//
+// Retention waits for the saved position (see savepoint.Options.RetainUnread). DB.Stats and
+// DB.Health report a projection that lags, is stuck or has stopped.
 func Run(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
-	r := run{db: db, name: name, fn: fn}
-	if o != nil {
-		r.Options = *o
-	}
-	if r.Batch < 0 || r.Batch > maxBatch || r.Tries < 0 {
-		return r.wrap(fmt.Errorf("Options.Batch is %d and Tries %d: neither may be below zero, and a batch has %d records at most", r.Batch, r.Tries, maxBatch))
-	}
-	r.Batch, r.Tries = cmp.Or(r.Batch, 256), cmp.Or(r.Tries, 10)
-	if r.Logger == nil {
-		r.Logger = slog.Default()
-	}
-	key := running{db, name}
-	if _, busy := runs.LoadOrStore(key, true); busy {
-		return r.wrap(fmt.Errorf("%w: it is run already", savepoint.ErrBusy))
-	}
-	defer runs.Delete(key)
-	err := r.patiently(ctx, 1, func() (err error) {
-		if r.at, err = db.FeedPos(ctx, name); err == nil {
-			err = db.SaveFeedPos(ctx, name, r.at) // before the first record: where that fails, fn would run in vain
-		}
-		return err
-	})
-	for err == nil {
-		err = r.patiently(ctx, 1, func() error { return r.follow(ctx) })
-	}
-	return r.wrap(err)
+	return fmt.Errorf("project %.60q: %w", name, start(ctx, db, name, fn, o))
 }
 
+// running identifies a Run in progress.
 type running struct {
 	db   *savepoint.DB
 	name string
 }
 
-var runs sync.Map // whose keys are the running
+var runs sync.Map // of running keys
 
-type run struct {
-	Options
-	db   *savepoint.DB
-	name string
-	fn   func(context.Context, []savepoint.AnyRecord) error
-	at   uint64 // the position up to which everything is done
-}
-
-func (r *run) wrap(err error) error { return fmt.Errorf("project %.60q: %w", r.name, err) }
-
-// patiently calls fn until it succeeds, or has failed so many times. While something is away, that does not count.
-func (r *run) patiently(ctx context.Context, times int, fn func() error) error {
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
-		err := fn()
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if !errors.Is(err, savepoint.ErrUnavailable) {
-			if times--; times <= 0 {
-				return err
-			}
-		}
-		r.Logger.Warn("a projection has failed, and is tried again", "name", r.name, "pause", pause, "error", err)
-		if err := pace.Rest(ctx, pause); err != nil {
-			return err
-		}
+func start(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
+	r := run{db: db, name: name, fn: fn, compacted: map[machine]removal{}, eventless: map[string]bool{}, absent: map[string]bool{}}
+	if o != nil {
+		r.Options = *o
 	}
-}
-
-// item is what the feed returns.
-type item struct {
-	record savepoint.AnyRecord
-	err    error
-}
-
-// follow reads the feed from r.at on until it ends. It reads on while fn works: a batch has what has come meanwhile.
-func (r *run) follow(ctx context.Context) error {
-	reading, stop := context.WithCancel(ctx)
-	items := make(chan item, r.Batch)
-	go func() {
-		defer close(items)
-		for record, err := range r.db.Feed(reading, r.at) {
-			select {
-			case items <- item{record, err}:
-			case <-reading.Done():
-				return
-			}
-		}
-	}()
-	defer func() {
-		stop()
-		for range items { // until the feed has ended: the database may be closed then
-		}
-	}()
-	batch := make([]savepoint.AnyRecord, 0, r.Batch)
-	for next := range items {
-		batch = batch[:0]
-		for more := true; more && next.err == nil; {
-			batch, more = append(batch, next.record), false
-			if len(batch) < r.Batch {
-				select {
-				case next, more = <-items:
-				default:
-				}
-			}
-		}
-		if err := r.give(ctx, batch); err != nil {
-			return err
-		}
-		if next.err == nil {
-			continue
-		}
-		if next.record.Pos == 0 {
-			return next.err
-		}
-		if err := r.setAside(ctx, next.record, next.err); err != nil {
-			return err
-		}
+	if r.Batch < 0 || r.Batch > maxBatch || r.Tries < 0 {
+		return fmt.Errorf("Options.Batch is %d and Tries is %d: neither may be negative, and Batch may be at most %d", r.Batch, r.Tries, maxBatch)
 	}
-	return context.Cause(ctx)
-}
-
-// give calls fn with records until they have passed.
-func (r *run) give(ctx context.Context, records []savepoint.AnyRecord) error {
-	if len(records) == 0 {
-		return nil
+	if fn == nil {
+		return errors.New("the handler is nil")
 	}
-	tries := r.Tries
-	if len(records) > 1 {
-		tries = 1 // then they come one by one
+	r.Kinds, r.Batch, r.Tries = slices.Clone(r.Kinds), cmp.Or(r.Batch, 256), cmp.Or(r.Tries, 10)
+	r.Logger = cmp.Or(r.Logger, slog.Default()).With("name", name)
+	key := running{db, name}
+	if _, busy := runs.LoadOrStore(key, true); busy {
+		return fmt.Errorf("%w: it is already running", savepoint.ErrBusy)
 	}
-	err := r.patiently(ctx, tries, func() error { return r.call(ctx, records) })
-	switch {
-	case err == nil:
-		return r.save(ctx, &records[len(records)-1])
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case len(records) == 1:
-		return r.setAside(ctx, records[0], err)
-	}
-	r.Logger.Warn("a projection has failed with a batch, and gets its records one by one", "name", r.name, "records", len(records), "error", err)
-	for i := range records {
-		if err := r.give(ctx, records[i:i+1]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r *run) call(ctx context.Context, records []savepoint.AnyRecord) (err error) {
-	defer guard("the function of project.Run", &err)
-	return r.fn(ctx, records)
-}
-
-func guard(in string, err *error) {
-	if v := recover(); v != nil {
-		*err = &savepoint.PanicError{In: in, Value: v, Stack: debug.Stack()}
-	}
-}
-
-// setAside gives a record that cannot be used to the program.
-func (r *run) setAside(ctx context.Context, record savepoint.AnyRecord, why error) error {
-	if r.Aside == nil {
-		return fmt.Errorf("record %d of %s %q, at position %d: %w", record.Seq, record.Kind, record.ID, record.Pos, why)
-	}
-	if err := r.aside(record, why); err != nil {
+	defer runs.Delete(key)
+	source, err := projection.Open(db, name)
+	if err != nil {
 		return err
 	}
-	return r.save(ctx, &record)
-}
-
-func (r *run) aside(record savepoint.AnyRecord, why error) (err error) {
-	defer guard("Options.Aside", &err)
-	return r.Aside(record, why)
-}
-
-// save stores that everything up to a record is done, also when ctx has just ended: otherwise the next Run would begin with records that fn has had.
-func (r *run) save(ctx context.Context, last *savepoint.AnyRecord) error {
-	r.at = last.Pos
-	return r.patiently(ctx, 1, func() error {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSave)
-		defer cancel()
-		return r.db.SaveFeedPos(ctx, r.name, r.at)
-	})
+	r.source = source.(projection.Source[savepoint.AnyRecord])
+	return r.untilStopped(ctx)
 }

@@ -74,6 +74,8 @@ var rules = []rule{
 	{"internal/patch", []string{root + "/internal/codec"}},
 	{"internal/graph", []string{root + "/internal/codec", root + "/internal/patch"}},
 	{"internal/settings", []string{root + "/internal/textfile"}},
+	{"internal/lease", []string{root + "/internal/pace"}},
+	{"internal/projection", []string{root + "/report"}},
 	{"internal/*", nil},
 	{"anomaly", []string{root, root + "/report"}},
 	{"invariant", []string{root, root + "/report", root + "/internal/codec", root + "/internal/pace", root + "/internal/parallel", root + "/internal/textfile", root + "/internal/record"}},
@@ -88,7 +90,7 @@ var rules = []rule{
 	{"document", []string{root, root + "/internal/codec", root + "/internal/record"}},
 	{"keep", []string{root, root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/graph", root + "/internal/patch", root + "/internal/record"}},
 	{"view", []string{root, root + "/internal/carry", root + "/internal/changes"}},
-	{"project", []string{root, root + "/internal/pace"}},
+	{"project", []string{root, root + "/internal/carry", root + "/internal/lease", root + "/internal/pace", root + "/internal/projection"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},
 	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record"}},
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
@@ -110,6 +112,7 @@ var testRules = []rule{
 	{"api", []string{root, root + "/*"}},
 	{"examples/*", []string{root + "/savepointtest", root + "/document"}},
 	{"admin", []string{root + "/engine/memory"}},
+	{"project", []string{root + "/archive", root + "/cli", root + "/document", root + "/engine", root + "/engine/memory", root + "/keep", root + "/keystore", root + "/report"}},
 	{"invariant", []string{root + "/cli", root + "/document", root + "/examples/*", root + "/internal/pgn"}},
 	{"monitor", []string{root}},
 	{"keep", []string{root + "/backup", root + "/cli", root + "/inspect", root + "/savepointtest"}},
@@ -136,6 +139,7 @@ var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
 		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
+		root + "/internal/lease", root + "/internal/projection",
 		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/testhook", root + "/internal/timers",
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/internal/crashload", root+"/internal/format", root+"/salvage")

@@ -1,0 +1,136 @@
+// Package lease lets one process at a time hold a name in a shared store.
+//
+// A lease is a value that its holder keeps changing. Another process may take it after watching the
+// same value for Expiry, and the holder gives up earlier than that. Each process measures only
+// durations on its own monotonic clock, so their wall clocks need not agree.
+package lease
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/pace"
+)
+
+const (
+	// Expiry is how long a lease must stay unchanged before another process takes it.
+	Expiry = 10 * time.Second
+
+	validFor   = 8 * time.Second // how long the holder relies on a renewal
+	renewEvery = 2 * time.Second
+	pollEvery  = 250 * time.Millisecond
+)
+
+// ErrLost means that the lease has expired or that another process has taken it.
+var ErrLost = errors.New("the lease has expired, and another process may have taken over")
+
+// A Cell is the stored value of a lease. A nil value means that the lease is free.
+type Cell struct {
+	Read func(ctx context.Context) ([]byte, error)
+	Swap func(ctx context.Context, old, value []byte) (swapped bool, err error)
+}
+
+// A Lease is one contender for a Cell. It can be acquired again after it is lost.
+type Lease struct {
+	cell    Cell
+	holder  []byte                    // the prefix of every value that this contender writes
+	renewed atomic.Pointer[time.Time] // when the last successful write began
+}
+
+// New returns a contender that does not hold the lease yet.
+func New(cell Cell) *Lease { return &Lease{cell: cell, holder: []byte(rand.Text())} }
+
+// Acquire waits until it holds the lease. It calls waiting each time it sees that another process
+// has acquired or renewed it.
+func (l *Lease) Acquire(ctx context.Context, waiting func()) error {
+	var seen []byte
+	var since time.Time
+	for {
+		value, err := l.cell.Read(ctx)
+		switch {
+		case err != nil:
+			return err
+		case value == nil, l.owns(value), bytes.Equal(value, seen) && time.Since(since) >= Expiry:
+			if taken, err := l.write(ctx, value); taken || err != nil {
+				return err
+			}
+		case !bytes.Equal(value, seen):
+			seen, since = value, time.Now()
+			waiting()
+		}
+		if err := pace.Rest(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+}
+
+// Keep renews an acquired lease until ctx is done. If the lease is lost, Keep calls lost without
+// waiting for a store that hangs, and returns. lost may be called more than once.
+func (l *Lease) Keep(ctx context.Context, lost func()) {
+	expiry := time.AfterFunc(l.left(), lost)
+	defer expiry.Stop()
+	for pause := renewEvery; pace.Rest(ctx, pause) == nil; {
+		value, err := l.read(ctx)
+		if errors.Is(err, ErrLost) || !l.Valid() {
+			lost()
+			return
+		}
+		pause = pollEvery
+		if err != nil {
+			continue
+		}
+		if renewed, _ := l.write(ctx, value); renewed {
+			expiry.Reset(l.left())
+			pause = renewEvery
+		}
+	}
+}
+
+// Valid reports whether the last renewal is so recent that no other process can hold the lease.
+func (l *Lease) Valid() bool { return l.left() > 0 }
+
+// Verify reads the store, and returns ErrLost if this contender is not the holder.
+func (l *Lease) Verify(ctx context.Context) error {
+	_, err := l.read(ctx)
+	return err
+}
+
+// Release frees the lease if this contender holds it. If the store fails, the lease just expires.
+func (l *Lease) Release(ctx context.Context) {
+	l.renewed.Store(nil)
+	if value, err := l.read(ctx); err == nil {
+		_, _ = l.cell.Swap(ctx, value, nil)
+	}
+}
+
+func (l *Lease) owns(value []byte) bool { return bytes.HasPrefix(value, l.holder) }
+
+func (l *Lease) left() time.Duration {
+	if at := l.renewed.Load(); at != nil {
+		return validFor - time.Since(*at)
+	}
+	return 0
+}
+
+// read returns the stored value, or ErrLost if this contender did not write it.
+func (l *Lease) read(ctx context.Context) ([]byte, error) {
+	value, err := l.cell.Read(ctx)
+	if err == nil && !l.owns(value) {
+		err = ErrLost
+	}
+	return value, err
+}
+
+// write replaces old with a value that has never been stored before.
+func (l *Lease) write(ctx context.Context, old []byte) (bool, error) {
+	began := time.Now()
+	swapped, err := l.cell.Swap(ctx, old, append(bytes.Clone(l.holder), rand.Text()...))
+	if swapped = swapped && err == nil; swapped {
+		l.renewed.Store(&began)
+	}
+	return swapped, err
+}

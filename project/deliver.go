@@ -1,0 +1,163 @@
+package project
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/projection"
+)
+
+// failure is what Run remembers of failed calls of the handler.
+type failure struct {
+	batchEnd uint64 // a batch that ended here failed transiently, and is retried as it was
+	singly   uint64 // records up to here are delivered one at a time
+	pos      uint64 // of the last record that failed on its own
+	tries    int    // how often that record failed
+	err      error  // its last error
+}
+
+// handle passes the items of a page to the handler and to Aside.
+func (r *run) handle(ctx context.Context, p page) error {
+	if len(p.Items) > 0 {
+		r.busy()
+	}
+	for items := p.Items; len(items) > 0; {
+		n, records := r.nextBatch(items)
+		var err error
+		switch {
+		case n == 0:
+			n, err = 1, r.reject(ctx, &items[0])
+		case len(records) > 0:
+			err = r.deliver(ctx, records)
+		}
+		if err == nil {
+			err = r.advance(ctx, items[:n])
+		}
+		if err != nil {
+			return err
+		}
+		items = items[n:]
+	}
+	r.read = p.UpTo
+	r.progressed()
+	if !p.More {
+		r.source.Report(func(s *projection.Status) { s.BusySince = time.Time{} })
+	}
+	return nil
+}
+
+// nextBatch returns the records for the next call of the handler, and how many items they cover,
+// including ignored ones. n is 0 if the first item cannot be delivered.
+func (r *run) nextBatch(items []item) (n int, records []savepoint.AnyRecord) {
+	f := &r.failure
+	for ; n < len(items); n++ {
+		it := &items[n]
+		if !r.reads(it.Record.Kind) || r.alreadyReported(it) {
+			continue
+		}
+		pos := it.Record.Pos
+		usable := it.State == projection.Decoded || it.State == projection.Unregistered && r.takesDocuments()
+		if !usable || pos == f.pos && f.tries >= r.Tries {
+			break
+		}
+		if records = append(records, it.Record); pos <= f.singly || pos == f.batchEnd {
+			return n + 1, records
+		}
+	}
+	return n, records
+}
+
+// reads reports whether the projection wants a kind. The kind of a corrupt record may be unknown.
+func (r *run) reads(kind string) bool {
+	return len(r.Kinds) == 0 || kind == "" || slices.Contains(r.Kinds, kind)
+}
+
+// deliver calls the handler once. After a failure, it decides how the records are retried.
+func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error {
+	if err := r.mayDeliver(ctx); err != nil {
+		return err
+	}
+	f, n, last := &r.failure, len(records), records[len(records)-1].Meta // fn may change records
+	err := r.call(ctx, records)
+	switch {
+	case err == nil, ctx.Err() != nil, fatal(err):
+		return err
+	case transient(err):
+		if f.batchEnd = last.Pos; errors.Is(err, context.DeadlineExceeded) { // the batch may be too large
+			f.singly = max(f.singly, last.Pos)
+		}
+		return err
+	case n > 1:
+		r.Logger.Warn("a projection has failed on a batch, and retries its records one at a time", "records", n, "error", err)
+		f.singly = last.Pos
+		return errReread
+	}
+	if f.pos != last.Pos {
+		f.pos, f.tries = last.Pos, 0
+	}
+	f.singly, f.err = max(f.singly, last.Pos), err
+	if f.tries++; f.tries >= r.Tries {
+		return errReread
+	}
+	return retryable{describe(&last, err)}
+}
+
+func (r *run) call(ctx context.Context, records []savepoint.AnyRecord) (err error) {
+	defer guard("the function of project.Run", &err)
+	return r.fn(ctx, records)
+}
+
+// reject deals with an item that cannot go to the handler. If it returns nil, the item is skipped.
+func (r *run) reject(ctx context.Context, it *item) error {
+	why := it.Err
+	switch it.State {
+	case projection.Compacted:
+		return r.reportCompacted(ctx, it.Record)
+	case projection.Purged:
+		return r.reportPurged(ctx, it)
+	case projection.Unreadable:
+		if transient(why) || fatal(why) { // such as a key store that is unreachable
+			return why
+		}
+	case projection.Unregistered:
+		if !r.takesDocuments() {
+			if why = r.awaitKind(ctx, it.Record.Kind); !errors.Is(why, errUnregistered) {
+				return why
+			}
+			break
+		}
+		fallthrough
+	case projection.Decoded:
+		why = r.failure.err
+	}
+	if err := r.setAside(ctx, it.Record, why); err != nil {
+		return err
+	}
+	r.Logger.Warn("a projection has set a record aside", "error", describe(&it.Record.Meta, why))
+	r.source.Report(func(s *projection.Status) { s.SetAside++ })
+	return nil
+}
+
+// setAside passes a record to Aside. Without one, it returns why.
+func (r *run) setAside(ctx context.Context, record savepoint.AnyRecord, why error) (err error) {
+	if r.Aside == nil {
+		return describe(&record.Meta, why)
+	}
+	if err := r.mayDeliver(ctx); err != nil {
+		return err
+	}
+	defer guard("Options.Aside", &err)
+	return r.Aside(record, why)
+}
+
+// describe adds to err which record it is about, if any.
+func describe(m *savepoint.Meta, err error) error {
+	if m.Pos == 0 {
+		return err
+	}
+	return fmt.Errorf("record %d of %s %q, at position %d: %w", m.Seq, m.Kind, m.ID, m.Pos, err)
+}

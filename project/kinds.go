@@ -1,0 +1,101 @@
+package project
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/projection"
+)
+
+const (
+	registerWait = 30 * time.Second // for a kind to be registered
+	documentWait = 5 * time.Second  // for the first Register, before records are delivered as documents
+	registerPoll = 20 * time.Millisecond
+)
+
+var errUnregistered = errors.New("not registered")
+
+// takesDocuments reports whether the program has turned out to work without registered kinds.
+func (r *run) takesDocuments() bool {
+	r.documents = r.documents && len(r.source.Kinds()) == 0
+	return r.documents
+}
+
+// awaitListed waits until all of Options.Kinds are registered. Before that, the records of a renamed
+// kind still carry its former name and would be ignored.
+func (r *run) awaitListed(ctx context.Context) error {
+	for _, kind := range r.Kinds {
+		registered, err := r.await(ctx, kind, func(time.Duration) bool {
+			_, ok := r.source.Kinds()[kind]
+			return ok
+		})
+		if !registered {
+			return cmp.Or(err, fmt.Errorf("Options.Kinds lists %q, which is not registered after %v: register it, or correct the name", kind, registerWait))
+		}
+	}
+	return nil
+}
+
+// awaitKind waits for the kind of a record to be registered. It returns errReread if the record can
+// be delivered now, and errUnregistered if it cannot. Each kind is waited for only once.
+func (r *run) awaitKind(ctx context.Context, kind string) error {
+	if !r.absent[kind] {
+		ready, err := r.await(ctx, kind, func(waited time.Duration) bool {
+			r.documents = waited >= documentWait
+			return r.takesDocuments() || r.source.Registered(kind)
+		})
+		if err != nil {
+			return err
+		}
+		r.absent[kind] = !ready
+	}
+	if r.documents {
+		r.Logger.Warn("no kind is registered, so a projection receives documents instead of typed events")
+	}
+	if r.documents || r.source.Registered(kind) {
+		return errReread
+	}
+	return fmt.Errorf("kind %q is %w: register it, or skip its records with Options.Kinds or Options.Aside", kind, errUnregistered)
+}
+
+// await polls ready for up to registerWait, and shows the wait in the log and in Health.
+func (r *run) await(ctx context.Context, kind string, ready func(waited time.Duration) bool) (bool, error) {
+	if ready(0) {
+		return true, nil
+	}
+	r.Logger.Warn("a projection is waiting for a kind to be registered", "kind", kind, "limit", registerWait)
+	r.stalled(fmt.Errorf("waiting for kind %q to be registered", kind))
+	defer r.progressed()
+	for began := time.Now(); time.Since(began) < registerWait; {
+		if err := pace.Rest(ctx, registerPoll); err != nil {
+			return false, err
+		}
+		if ready(time.Since(began)) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// reportEventless reports each registered kind that keeps no events, once.
+func (r *run) reportEventless(ctx context.Context) error {
+	for kind, keepsEvents := range r.source.Kinds() {
+		if keepsEvents || r.eventless[kind] || !r.reads(kind) {
+			continue
+		}
+		why := fmt.Errorf("%w: kind %q keeps no events under SnapshotOnly, so a projection cannot see its writes: use another strategy, or omit the kind from Options.Kinds", savepoint.ErrUnsupported, kind)
+		if r.Aside == nil && len(r.Kinds) == 0 { // the projection may well be about other kinds
+			r.source.Report(func(s *projection.Status) { s.Eventless = kind })
+		} else if err := r.setAside(ctx, savepoint.AnyRecord{Meta: savepoint.Meta{Kind: kind}}, why); err != nil {
+			return err
+		}
+		r.Logger.Warn("a projection cannot see a kind", "error", why)
+		r.eventless[kind] = true
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package project
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/projection"
+)
+
+type machine struct{ kind, id string }
+
+// removal is the extent of a reported compaction. Some engines return an item for every removed
+// record, and one report covers them all.
+type removal struct {
+	lastSeq uint64
+	headPos uint64 // later positions may belong to a new machine with the same ID
+}
+
+// alreadyReported reports whether an item is a removed record that an earlier report has covered.
+func (r *run) alreadyReported(it *item) bool {
+	if it.State != projection.Compacted {
+		return false
+	}
+	removed := r.compacted[machine{it.Record.Kind, it.Record.ID}]
+	return it.Record.Seq <= removed.lastSeq && it.Record.Pos <= removed.headPos
+}
+
+// forgetPassed drops the removals that end within items.
+func (r *run) forgetPassed(items []item) {
+	for i := range items {
+		m := &items[i].Record.Meta
+		if key := (machine{m.Kind, m.ID}); m.Seq >= r.compacted[key].lastSeq {
+			delete(r.compacted, key)
+		}
+	}
+}
+
+// reportCompacted reports that first was removed, along with any removed records that follow it in
+// the same machine.
+func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) error {
+	head, base, err := carry.DurableHead(ctx, r.db, first.Kind, first.ID)
+	if err != nil && (ctx.Err() != nil || transient(err) || fatal(err)) { // otherwise base is 0, and each record is reported
+		return err
+	}
+	removed := removal{max(base, first.Seq), head.(savepoint.Head).Pos}
+	why := fmt.Errorf("%w: the machine's records up to %d were removed before the projection had read them all; "+
+		"bring them back with Store.Unarchive, or accept the loss in Options.Aside", savepoint.ErrCompacted, removed.lastSeq)
+	if err := r.setAside(ctx, first, why); err != nil {
+		return err
+	}
+	r.compacted[machine{first.Kind, first.ID}] = removed
+	r.countLoss(describe(&first.Meta, why))
+	return nil
+}
+
+// reportPurged reports the loss of a purged machine. Without Aside it does not end Run, because a
+// purge is deliberate and nothing can bring the records back.
+func (r *run) reportPurged(ctx context.Context, it *item) error {
+	if r.Aside != nil {
+		if err := r.setAside(ctx, it.Record, it.Err); err != nil {
+			return err
+		}
+	}
+	r.countLoss(it.Err)
+	return nil
+}
+
+func (r *run) countLoss(why error) {
+	r.Logger.Warn("a projection has lost records", "error", why)
+	r.source.Report(func(s *projection.Status) { s.Losses++ })
+}

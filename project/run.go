@@ -1,0 +1,221 @@
+package project
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/lease"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/projection"
+)
+
+const (
+	firstPause  = 100 * time.Millisecond // after a failure; it doubles with each further one
+	maxPause    = time.Minute
+	saveTimeout = 10 * time.Second
+)
+
+type (
+	page = projection.Page[savepoint.AnyRecord]
+	item = projection.Item[savepoint.AnyRecord]
+)
+
+// run is the state of one call of Run.
+//
+// Every attempt reads and decodes its records again. A retry therefore never sees what the handler
+// did to an earlier batch, and never delivers what was purged or redacted in the meantime.
+type run struct {
+	Options
+	db     *savepoint.DB
+	name   string
+	fn     func(context.Context, []savepoint.AnyRecord) error
+	source projection.Source[savepoint.AnyRecord]
+
+	saved uint64 // the position in the database
+	done  uint64 // the position of the last finished record; ahead of saved until a save succeeds
+	read  uint64 // where the next read starts: done, or later if no records lie in between
+	pause time.Duration
+
+	failure   failure
+	compacted map[machine]removal // reported losses whose records are still ahead
+	eventless map[string]bool     // kinds without events that have been reported
+	absent    map[string]bool     // kinds for which Register did not come in time
+	documents bool                // the wait for a first Register is over
+}
+
+// errReread ends the work on a page that is out of date.
+var errReread = errors.New("read the records again")
+
+// retryable marks an error after which Run pauses and tries again, although it is not transient.
+type retryable struct{ error }
+
+// untilStopped runs the projection whenever this process may, and publishes why it ends.
+func (r *run) untilStopped(ctx context.Context) error {
+	r.source.Report(func(s *projection.Status) { s.Stopped, s.Error, s.Eventless, s.BusySince = false, "", "", time.Time{} })
+	err := r.retry(ctx, func() error {
+		for {
+			if err := r.source.Lead(ctx, r.lead); !errors.Is(err, lease.ErrLost) {
+				return err
+			}
+			r.Logger.Warn("a projection has lost its lease, and waits to acquire it again")
+		}
+	})
+	if ctx.Err() != nil || errors.Is(err, savepoint.ErrClosed) && r.source.Closed() {
+		r.source.Report(func(s *projection.Status) { s.Error, s.BusySince = "", time.Time{} })
+		return err
+	}
+	r.Logger.Error("a projection has stopped", "error", err)
+	r.stalled(err)
+	r.source.Report(func(s *projection.Status) { s.Stopped = true })
+	return err
+}
+
+// lead delivers records for as long as this process is the one that runs the name.
+func (r *run) lead(ctx context.Context) error {
+	if err := r.retry(ctx, func() error { return r.begin(ctx) }); err != nil {
+		return err
+	}
+	for {
+		if err := r.retry(ctx, func() error { return r.step(ctx) }); err != nil {
+			_ = r.save(ctx) // a last attempt, in case an earlier save failed
+			return err
+		}
+	}
+}
+
+// begin finds the position to start from. It saves that position before the first record, so that
+// the handler does not run if its progress cannot be saved.
+func (r *run) begin(ctx context.Context) error {
+	saved, err := r.db.FeedPos(ctx, r.name)
+	if err == nil {
+		err = r.source.Enroll(ctx)
+	}
+	if err == nil {
+		err = r.awaitListed(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	from := saved
+	if r.Resume != nil {
+		if from, err = r.resume(ctx); err != nil {
+			return fmt.Errorf("Options.Resume: %w", err)
+		}
+	} else if saved == r.saved {
+		from = r.done // keep the progress that could not be saved before the lease expired
+	}
+	if err := r.source.Save(ctx, from); err != nil {
+		return err
+	}
+	r.saved, r.done, r.read = from, from, from
+	r.failure = failure{}
+	clear(r.compacted)
+	return nil
+}
+
+func (r *run) resume(ctx context.Context) (pos uint64, err error) {
+	defer guard("Options.Resume", &err)
+	text, err := r.Resume(ctx)
+	if err != nil || text == "" {
+		return 0, err
+	}
+	return r.db.ParsePosition(ctx, text)
+}
+
+// step handles one page of the feed, or waits for a write.
+func (r *run) step(ctx context.Context) error {
+	if err := r.save(ctx); err != nil {
+		return err
+	}
+	if err := r.reportEventless(ctx); err != nil {
+		return err
+	}
+	err := r.source.Next(ctx, r.read, r.Batch, func(p page) error { return r.handle(ctx, p) })
+	if errors.Is(err, errReread) {
+		return nil
+	}
+	return err
+}
+
+// retry calls try until it succeeds or fails permanently, or until ctx is done.
+func (r *run) retry(ctx context.Context, try func() error) error {
+	for ctx.Err() == nil {
+		err := try()
+		if _, again := err.(retryable); err == nil || ctx.Err() == nil && !again && !transient(err) {
+			return err
+		}
+		if ctx.Err() == nil {
+			r.pause = min(max(2*r.pause, firstPause), maxPause)
+			r.Logger.Warn("a projection has failed and will retry", "pause", r.pause, "error", err)
+			r.stalled(err)
+			_ = pace.Rest(ctx, r.pause)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// advance records and saves that everything up to the last of items is finished.
+func (r *run) advance(ctx context.Context, items []item) error {
+	r.forgetPassed(items)
+	r.done = items[len(items)-1].Record.Pos
+	r.read = r.done
+	if err := r.save(ctx); err != nil {
+		return err
+	}
+	r.progressed()
+	return nil
+}
+
+// save stores the position even if ctx is canceled, so that a clean stop repeats nothing.
+func (r *run) save(ctx context.Context) error {
+	if r.done == r.saved {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
+	defer cancel()
+	err := r.source.Save(ctx, r.done)
+	if err == nil {
+		r.saved = r.done
+	}
+	return err
+}
+
+// mayDeliver returns an error if the program's functions must not be called anymore.
+func (r *run) mayDeliver(ctx context.Context) error {
+	if !r.source.Leading() {
+		return lease.ErrLost
+	}
+	return context.Cause(ctx)
+}
+
+// stalled publishes why the projection is not making progress.
+func (r *run) stalled(why error) {
+	text := why.Error()
+	r.busy()
+	r.source.Report(func(s *projection.Status) { s.Error = text })
+}
+
+// progressed ends a series of failures.
+func (r *run) progressed() {
+	r.pause = 0
+	r.source.Report(func(s *projection.Status) { s.Error = "" })
+}
+
+// busy starts to measure the lag, unless that is already under way.
+func (r *run) busy() {
+	r.source.Report(func(s *projection.Status) {
+		if s.BusySince.IsZero() {
+			s.BusySince = time.Now()
+		}
+	})
+}
+
+func guard(in string, err *error) {
+	if v := recover(); v != nil {
+		*err = &savepoint.PanicError{In: in, Value: v, Stack: debug.Stack()}
+	}
+}

@@ -1,0 +1,60 @@
+package project
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"io"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/liap-tui/savepoint"
+)
+
+var transientErrors = []error{
+	savepoint.ErrUnavailable, savepoint.ErrDiskFull, savepoint.ErrInDoubt, savepoint.ErrBusy, savepoint.ErrAborted,
+	context.DeadlineExceeded, driver.ErrBadConn, sql.ErrConnDone,
+	syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.EPIPE, syscall.ETIMEDOUT,
+	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN,
+}
+
+// transientSQLStates are prefixes of SQLSTATE codes: connection failure, read-only server (as during
+// a failover), serialization failure, deadlock, lack of resources, lock timeout, and cancellation or
+// shutdown.
+var transientSQLStates = []string{"08", "25006", "40001", "40P01", "53", "55P03", "57"}
+
+// sqlError is implemented by the errors of PostgreSQL drivers.
+type sqlError interface {
+	error
+	SQLState() string
+}
+
+// fatal reports whether err means that a database is unusable until it is opened again.
+func fatal(err error) bool {
+	return errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrStopped)
+}
+
+// transient reports whether err is likely to go away by itself, and is not the fault of a record.
+func transient(err error) bool {
+	if fatal(err) {
+		return false
+	}
+	if slices.ContainsFunc(transientErrors, func(target error) bool { return errors.Is(err, target) }) {
+		return true
+	}
+	if e, ok := errors.AsType[sqlError](err); ok {
+		return slices.ContainsFunc(transientSQLStates, func(prefix string) bool { return strings.HasPrefix(e.SQLState(), prefix) })
+	}
+	// Two types implement net.Error whatever their cause, such as a missing file or an invalid URL.
+	switch e, _ := errors.AsType[net.Error](err); e := e.(type) {
+	case nil, syscall.Errno:
+		return false
+	case *url.Error:
+		return errors.Is(e, io.EOF) || errors.Is(e, io.ErrUnexpectedEOF) || transient(e.Err)
+	}
+	return true
+}
