@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/conceal"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -46,7 +47,7 @@ type Transition struct {
 // Check refuses a transition that starts from another phase.
 func (t Transition) Check(d *savepoint.Doc, _ savepoint.Meta) error {
 	if have := phase(d); t.From != "" && t.From != have {
-		return fmt.Errorf("transition %q is from phase %q, the machine is in %q", t.Action, t.From, have)
+		return conceal.Error{Err: fmt.Errorf("transition %q is from phase %q, the machine is in %q", t.Action, t.From, have)}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/conceal"
 )
 
 // Violation is a state that breaks a rule.
@@ -166,11 +167,16 @@ func (c *checking) machine(ctx context.Context, id string) bool {
 	return true
 }
 
-// Validator returns a function for k.Validate. It calls the one that k has, and then refuses a state that breaks a rule. It sees one state:
-// rules that need the event or the state before it do not apply.
+// Validator returns a function for k.Validate. It calls the existing k.Validate, and then rejects a
+// state that breaks a rule. It sees a single state, so rules about the event or the previous state
+// do not apply.
 //
-// Validate judges rebuilt states, too, so a stored machine that breaks a rule cannot be loaded any more: run [Rules.Check] first.
-// Rules of another kind or version, and those about fields that a new state lacks, are an error.
+// The write's error names the rule and the values that break it, and is meant for the log. Its
+// [savepoint.RefusedError].Why contains neither, and is safe to send to a player.
+//
+// Validate also checks rebuilt states, so a stored machine that breaks a rule can no longer be
+// loaded: run [Rules.Check] first. Validator returns an error for rules of another kind or version,
+// and for rules about fields that a new state lacks.
 func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 	c, err := r.compile()
 	if err != nil {
@@ -198,15 +204,18 @@ func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 			}
 		}
 		doc, err := document(s, names)
-		if err != nil || same(doc, first) { // replays begin with it, and no record leads to it
-			return err
+		if err != nil {
+			return conceal.Error{Err: err}
+		}
+		if same(doc, first) { // Replays start from it, and no record produces it.
+			return nil
 		}
 		var at cell
 		if k.Phase != nil {
 			at.phase = k.Phase(s)
 		}
 		for rule, found := range c.violations(new(frame).set(c.terms, doc, at)) {
-			return fmt.Errorf("invariant: %s, but %s", rule, found())
+			return conceal.Error{Err: fmt.Errorf("invariant: %s, but %s", rule, found())}
 		}
 		return nil
 	}, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/conceal"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -199,7 +200,7 @@ func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte) erro
 	}
 	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
 	if from != to && !slices.Contains(g.Legal[from], to) {
-		return fmt.Errorf("%w: the save leads from phase %q to %q, which Legal does not list", savepoint.ErrIllegal, from, to)
+		return conceal.Error{Err: fmt.Errorf("%w: the save leads from phase %q to %q, which Legal does not list", savepoint.ErrIllegal, from, to)}
 	}
 	return nil
 }

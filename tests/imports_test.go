@@ -78,7 +78,7 @@ var rules = []rule{
 	{"internal/projection", []string{root + "/report"}},
 	{"internal/*", nil},
 	{"anomaly", []string{root, root + "/report"}},
-	{"invariant", []string{root, root + "/report", root + "/internal/codec", root + "/internal/pace", root + "/internal/parallel", root + "/internal/textfile", root + "/internal/record"}},
+	{"invariant", []string{root, root + "/report", root + "/internal/codec", root + "/internal/conceal", root + "/internal/pace", root + "/internal/parallel", root + "/internal/textfile", root + "/internal/record"}},
 	{"metrics", []string{root + "/report", root + "/internal/histogram"}},
 	{"monitor", []string{root + "/metrics", root + "/report"}},
 	{"report", nil},
@@ -87,9 +87,9 @@ var rules = []rule{
 	{"mirror", []string{root + "/internal/atomicfile"}},
 	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/report"}},
 	{"encryption", []string{root + "/internal/textfile"}},
-	{"document", []string{root, root + "/internal/codec", root + "/internal/record"}},
-	{"keep", []string{root, root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/graph", root + "/internal/patch", root + "/internal/record"}},
-	{"view", []string{root, root + "/internal/carry", root + "/internal/changes"}},
+	{"document", []string{root, root + "/internal/codec", root + "/internal/conceal", root + "/internal/record"}},
+	{"keep", []string{root, root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/conceal", root + "/internal/graph", root + "/internal/patch", root + "/internal/record"}},
+	{"view", []string{root, root + "/internal/carry", root + "/internal/changes", root + "/internal/sse"}},
 	{"project", []string{root, root + "/internal/carry", root + "/internal/lease", root + "/internal/pace", root + "/internal/projection"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},
 	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record"}},
@@ -98,7 +98,7 @@ var rules = []rule{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keep", root + "/keystore", root + "/report", root + "/salvage",
 		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
 	}},
-	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/when", root + "/internal/record"}},
+	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/sse", root + "/internal/when", root + "/internal/record"}},
 	{"examples/*", []string{root, root + "/cli", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
 	{"cmd/*", []string{root + "/cli"}},
 }
@@ -116,7 +116,7 @@ var testRules = []rule{
 	{"invariant", []string{root + "/cli", root + "/document", root + "/examples/*", root + "/internal/pgn"}},
 	{"monitor", []string{root}},
 	{"keep", []string{root + "/backup", root + "/cli", root + "/inspect", root + "/savepointtest"}},
-	{"view", []string{root + "/engine", root + "/engine/memory"}},
+	{"view", []string{root + "/archive", root + "/document", root + "/engine", root + "/engine/memory", root + "/savepointtest"}},
 	{"inspect", []string{root + "/document", root + "/encryption"}},
 	{"salvage", []string{root}},
 	{"archive", []string{root, root + "/document"}},
@@ -138,7 +138,7 @@ var testRules = []rule{
 var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
-		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
+		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
 		root + "/internal/lease", root + "/internal/projection",
 		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/testhook", root + "/internal/timers",
 	}

@@ -299,6 +299,6 @@ func TestFSM_Refused(t *testing.T) {
 	assert.ErrorAs(t, err, new(fsm.CanceledError))
 	no, ok := errors.AsType[*savepoint.RefusedError](err)
 	require.True(t, ok)
-	assert.Equal(t, `door d-1 fired: that is not possible now, in phase "closed"`, no.Kind+" "+no.ID+" "+no.Event+": "+no.Why.Error())
+	assert.Equal(t, "door d-1 fired: that is not possible now", no.Kind+" "+no.ID+" "+no.Event+": "+no.Why.Error())
 	assert.Equal(t, fsm.InvalidEventError{Event: "close", State: "closed"}, d.Event(t.Context(), "close"))
 }
