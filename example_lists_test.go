@@ -31,7 +31,12 @@ func ExampleStore_List() {
 		Name:   "room",
 		Events: savepoint.Events[Room]{"enter": Enter{}},
 		Phase:  func(r *Room) string { return r.Phase },
-		Labels: func(r *Room) []string { return r.Players },
+		Labels: func(r *Room) (labels []string) {
+			for _, name := range r.Players {
+				labels = append(labels, "player:"+name)
+			}
+			return labels
+		},
 	})
 	defer db.Close()
 	rooms.Append(ctx, "red", Enter{"ann"})
@@ -44,7 +49,7 @@ func ExampleStore_List() {
 		}
 	}
 	show("open:", savepoint.ListOptions{Phase: "open", Limit: 20})
-	show("ann plays in", savepoint.ListOptions{Label: "ann", Phase: "playing"})
+	show("ann plays in", savepoint.ListOptions{Label: "player:ann", Phase: "playing"})
 	show("idle:", savepoint.ListOptions{Until: time.Now().Add(-time.Hour)})
 	// Output:
 	// open: blue

@@ -36,6 +36,7 @@ const (
 	comparedFirst = 16   // calls of each sort
 	comparedWrite = 1024 // of so many later writes one
 	comparedView  = 256  // of so many later Views that are measured one
+	comparedSee   = 64   // one in this many later calls of a view's see function
 	provenState   = 16   // of so many later states that are encoded to be stored one
 	confirmations = 8    // replays that have to agree before they count more than the live state
 	encodedAgain  = 16   // times that each of the first two states that differ is encoded again
@@ -179,19 +180,13 @@ func changed(k *kind, a, b []byte) bool {
 	return o.Load() == orderFixed
 }
 
-// mutated notes that a function has changed a field of the state of a machine, which is undone. The
-// other machines of the kind are made again from their records at their next use.
+// mutated reports that a function has changed a field of a machine's state, and that the change was
+// undone. The other machines of the kind are rebuilt from their records at their next use.
 func (db *DB) mutated(k *kind, id, by, field string) {
 	if !k.mutations.found.Swap(true) {
 		k.mutations.epoch.Add(1)
 	}
-	l := &db.metrics.mutations
-	l.mu.Lock()
-	l.stats.Count++
-	function, source, _ := strings.Cut(by, " (") // see inSource
-	l.stats.Kind, l.stats.ID, l.stats.Function, l.stats.Source, l.stats.Field = k.name, id, function, strings.TrimSuffix(source, ")"), field
-	l.mu.Unlock()
-	if l.first(k.name + "/" + by) {
+	if db.metrics.mutations.add(k, id, by, field) {
 		db.log.Error(fmt.Sprintf("%s changes %s of a %s, which only events may change: the change was undone; append an event whose Apply makes it", by, cmp.Or(field, "the state"), k.name),
 			"kind", k.name, "id", id)
 	}
@@ -203,6 +198,16 @@ type mutationLog struct {
 	stats report.Mutations
 	again report.Nondeterminism
 	told  map[string]bool // by kind and function
+}
+
+// add counts a mutation and reports whether it is the first one by that function.
+func (l *mutationLog) add(k *kind, id, by, field string) (first bool) {
+	l.mu.Lock()
+	l.stats.Count++
+	function, source, _ := strings.Cut(by, " (") // see inSource
+	l.stats.Kind, l.stats.ID, l.stats.Function, l.stats.Source, l.stats.Field = k.name, id, function, strings.TrimSuffix(source, ")"), field
+	l.mu.Unlock()
+	return l.first(k.name + "/" + by)
 }
 
 // first reports whether what is not in the log yet, and notes that it will be.

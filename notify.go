@@ -152,6 +152,13 @@ func (n *notifier) heard(machine string) {
 	n.signal(machine)
 }
 
+// wake signals the subscription to one machine, but not the readers of all records.
+func (n *notifier) wake(machine string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.signal(machine)
+}
+
 func (n *notifier) signal(machine string) {
 	if s := n.subscriptions[machine]; s != nil {
 		close(s.signal)

@@ -54,17 +54,16 @@ func Handler(db *savepoint.DB, opts Options) http.Handler {
 }
 
 type handler struct {
-	db       *savepoint.DB
-	allow    func(*http.Request) bool
-	actor    func(*http.Request) (string, bool) // nil without actions
-	backups  string
-	players  map[string]View // by kind
-	pulse    pulse
-	views    map[string]address
-	streams  chan struct{} // places for open streams
-	shutdown shutdowns
-	phases   phaseOrders
-	newest   newestHeads
+	db      *savepoint.DB
+	allow   func(*http.Request) bool
+	actor   func(*http.Request) (string, bool) // nil without actions
+	backups string
+	players map[string]View // by kind
+	pulse   pulse
+	views   map[string]address
+	streams chan struct{} // places for open streams
+	phases  phaseOrders
+	newest  newestHeads
 }
 
 // address is one address of the page.

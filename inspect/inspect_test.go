@@ -259,8 +259,9 @@ func TestHandler_Mounted(t *testing.T) {
 		response, err := server.Client().Do(r)
 		require.NoError(t, err)
 		lines := bufio.NewScanner(response.Body)
-		require.True(t, lines.Scan())
-		assert.Equal(t, want, lines.Text())
+		for lines.Text() != want {
+			require.True(t, lines.Scan(), want)
+		}
 		cancel()
 		response.Body.Close()
 	}
@@ -306,31 +307,6 @@ func TestHandler_Closed(t *testing.T) {
 	for _, view := range []string{"", "live", "follow"} {
 		assert.Equal(t, http.StatusServiceUnavailable, get(inspect.Handler(db, inspect.Options{}), view, "kind", "tables", "id", "a", "after", "1").Code, view)
 	}
-}
-
-// patient is a client that goes once something is sent to it, and notes the last deadline for that.
-type patient struct {
-	*httptest.ResponseRecorder
-	deadline time.Time
-	leave    context.CancelFunc
-}
-
-func (p *patient) SetWriteDeadline(t time.Time) error {
-	p.deadline = t
-	p.leave()
-	return nil
-}
-
-// TestHandler_NextRequest ends a stream: its connection may serve the next request, so it keeps no deadline.
-func TestHandler_NextRequest(t *testing.T) {
-	db, _ := tables(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	r := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/live", nil)
-	r.RemoteAddr = "127.0.0.1:9"
-	w := &patient{httptest.NewRecorder(), time.Now(), cancel}
-	inspect.Handler(db, inspect.Options{}).ServeHTTP(w, r)
-	require.Contains(t, w.Body.String(), "event: overview")
-	assert.Zero(t, w.deadline)
 }
 
 // TestPage_Closed reads the files of the page: nothing in them names another host, or makes markup of a text.

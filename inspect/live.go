@@ -2,101 +2,14 @@ package inspect
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/histogram"
+	"github.com/liap-tui/savepoint/internal/sse"
 	"github.com/liap-tui/savepoint/report"
 )
-
-// mostStreams is how many streams may be open at once.
-const mostStreams = 256
-
-var errStreams = errors.New("too many pages are open")
-
-// stream sends server-sent events.
-type stream struct {
-	w      http.ResponseWriter
-	ctrl   *http.ResponseController
-	client <-chan struct{} // closed when it has gone
-	server <-chan struct{} // closed when it shuts down
-}
-
-// open begins a stream. The caller calls end.
-func (h *handler) open(w http.ResponseWriter, r *http.Request) (s *stream, end func(), err error) {
-	if r.Method != http.MethodGet {
-		return nil, nil, wrongf("use GET: this is a stream")
-	}
-	select {
-	case h.streams <- struct{}{}:
-	default:
-		return nil, nil, errStreams
-	}
-	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no")
-	s = &stream{w, http.NewResponseController(w), r.Context().Done(), h.shutdown.of(r)}
-	return s, func() {
-		_ = s.ctrl.SetWriteDeadline(time.Time{}) // the connection may serve the next request
-		<-h.streams
-	}, nil
-}
-
-// wait waits until the clock is at a multiple of every, so that all streams wake together. It reports whether the stream goes on.
-func (s *stream) wait(every time.Duration) bool {
-	now := time.Now()
-	select {
-	case <-s.client:
-	case <-s.server:
-	case <-time.After(now.Truncate(every).Add(every).Sub(now)):
-		return true
-	}
-	return false
-}
-
-// shutdowns has a channel for each server that the handler is mounted in. Server.Shutdown waits for all requests, and does not tell them: without the
-// channel an open page would hold it up for ever.
-type shutdowns struct {
-	mu      sync.Mutex
-	servers map[*http.Server]chan struct{}
-}
-
-// of returns a channel that is closed when the server of a request shuts down.
-func (s *shutdowns) of(r *http.Request) <-chan struct{} {
-	server, ok := r.Context().Value(http.ServerContextKey).(*http.Server)
-	if !ok {
-		return nil
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	begun := s.servers[server]
-	if begun == nil {
-		begun = make(chan struct{})
-		if s.servers == nil {
-			s.servers = map[*http.Server]chan struct{}{}
-		}
-		s.servers[server] = begun
-		server.RegisterOnShutdown(sync.OnceFunc(func() { close(begun) })) // Shutdown may be called twice
-	}
-	return begun
-}
-
-func appendEvent(b []byte, event string, v any) []byte {
-	data, _ := json.Marshal(v) // of the package's own types
-	return fmt.Appendf(b, "event: %s\ndata: %s\n\n", event, data)
-}
-
-// write sends events. The error means that the client has gone, or does not read.
-func (s *stream) write(events []byte) error {
-	_ = s.ctrl.SetWriteDeadline(time.Now().Add(10 * time.Second)) // a writer without deadlines does not need one
-	if _, err := s.w.Write(events); err != nil {
-		return err
-	}
-	return s.ctrl.Flush()
-}
 
 // sample is what the database did in one second.
 type sample struct {
@@ -110,19 +23,15 @@ type sample struct {
 
 // live sends a sample each second, and the overview with the latest machines every other second.
 func (h *handler) live(w http.ResponseWriter, r *http.Request) error {
-	s, end, err := h.open(w, r)
-	if err != nil {
-		return err
-	}
-	defer end()
 	b, err := h.appendOverview(r.Context(), nil, new(time.Time))
 	if err != nil {
 		return err
 	}
-	for err == nil && s.write(b) == nil && s.wait(time.Second) { // until the database is closed, or the client has gone
-		b, err = h.beat(r.Context())
-	}
-	return nil
+	return h.stream(w, r, func(s *sse.Stream) {
+		for err == nil && s.Send(b) == nil && wait(s, time.Second) {
+			b, err = h.beat(s.Context()) // fails once the database is closed
+		}
+	})
 }
 
 // pulse is what all streams of live send in one second. The first of them makes it, so that nothing runs while no page is open.

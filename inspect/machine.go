@@ -48,7 +48,7 @@ func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.
 				}
 			}
 			if err == nil {
-				err = h.players[st.Kind].show(&one, stored.Typed, q.Get("as"))
+				err = h.players[st.Kind].show(&one, &stored, q.Get("as"))
 			}
 			if !yield(one, err) || err != nil {
 				return

@@ -16,7 +16,7 @@ import (
 type View struct {
 	kind    string
 	viewers func(state any) map[string]string
-	see     func(state any, viewer string) any
+	see     carry.See
 }
 
 // ViewOf returns the View for [Options.Views] that shows what v shows to players, as encoding/json writes it. viewers returns who can be chosen at a state:
@@ -28,7 +28,7 @@ func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]stri
 	return View{
 		kind:    kind,
 		viewers: func(state any) map[string]string { return viewers(state.(*S)) },
-		see:     func(state any, viewer string) any { return see.(func(*S, string) V)(state.(*S), viewer) },
+		see:     see,
 	}
 }
 
@@ -43,16 +43,16 @@ func byKind(views []View) map[string]View {
 	return all
 }
 
-// show adds the viewers to a state. With the name of one, it replaces the state by what that player sees.
-func (v View) show(st *state, typed any, name string) (err error) {
+// show adds the viewers to a state. If name is one of them, it replaces the state with their view.
+func (v View) show(st *state, stored *carry.Stored, name string) (err error) {
 	defer func() {
 		if p := recover(); p != nil && name != "" { // the whole state can be shown without the list
 			err = fmt.Errorf("the view of %.60q panics: %v", name, p)
 		}
 	}()
 	var viewers map[string]string
-	if v.viewers != nil && typed != nil {
-		viewers = v.viewers(typed)
+	if v.viewers != nil && stored.Typed != nil {
+		viewers = v.viewers(stored.Typed)
 	}
 	if st.viewers = slices.Sorted(maps.Keys(viewers)); name == "" {
 		return nil
@@ -61,7 +61,11 @@ func (v View) show(st *state, typed any, name string) (err error) {
 	if !ok {
 		return refusef(http.StatusNotFound, "%.60q has no view of move %d: choose another move or player", name, st.Seq)
 	}
-	if st.seen, err = json.Marshal(v.see(typed, viewer)); err != nil {
+	seen, err := v.see(st.ID, stored.State, viewer)
+	if err == nil {
+		st.seen, err = json.Marshal(seen)
+	}
+	if err != nil {
 		return fmt.Errorf("the view of %.60q: %w", name, err)
 	}
 	if st.seen[0] != '{' {

@@ -186,7 +186,9 @@ func TestLongGame(t *testing.T) {
 		defer r.Body.Close()
 		lines := bufio.NewReader(r.Body)
 		line := func() string { return must(lines.ReadString('\n')) }
-		require.Equal(t, "event: reset\n", line())
+		for line() != "event: reset\n" {
+			continue
+		}
 		assert.Equal(t, fmt.Sprintln("data:", 10_400+i), line())
 		bet(t, s, "a", 1)
 		for line() != "event: records\n" {

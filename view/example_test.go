@@ -2,12 +2,13 @@ package view_test
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/view"
@@ -96,36 +97,77 @@ func ExampleView_Watch() {
 	// 2 {[3] map[ann:2]}
 }
 
-// A page follows a game with an EventSource. When its connection breaks it connects again, and gets the newest state.
-func ExampleView_Watch_eventSource() {
+// To keep hidden moves secret over another transport, such as a WebSocket, send only the encoded
+// view, and only when it has changed.
+func ExampleView_Watch_changesOnly() {
+	db, rounds := dealt()
+	defer db.Close()
+	ctx := context.Background()
+	moves := []Dealt{{"ann", []int{8, 9}}, {"bob", []int{3}}} // Bob cannot see the first one.
+	var last []byte
+	for now, err := range view.New(rounds, seen).Watch(ctx, "r-1", "bob") {
+		if err != nil {
+			return
+		}
+		if data, err := json.Marshal(now.Value); err == nil && !bytes.Equal(data, last) {
+			fmt.Printf("%s\n", data)
+			last = data
+		}
+		if len(moves) == 0 {
+			return
+		}
+		rounds.Append(ctx, "r-1", moves[0])
+		moves = moves[1:]
+	}
+	// Output:
+	// {"Hand":null,"Others":{"ann":2}}
+	// {"Hand":[3],"Others":{"ann":2}}
+}
+
+// A browser follows a game through server-sent events.
+func ExampleView_Serve() {
 	db, rounds := dealt()
 	defer db.Close()
 	server := httptest.NewServer(live(view.New(rounds, seen)))
 	defer server.Close()
-	page, err := http.Get(server.URL + "?round=r-1")
+	fmt.Println(firstMessage(server.URL + "/live/r-1"))
+	// Output: {"Hand":[7,9],"Others":{}}
+}
+
+func live(tables *view.View[Round, Seen]) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /live/{round}", func(w http.ResponseWriter, r *http.Request) {
+		tables.Serve(w, r, r.PathValue("round"), "ann") // the name comes from your login
+	})
+	return mux
+}
+
+// A game without hidden moves can add parts of the head to its messages.
+func ExampleView_ServeFunc() {
+	db, rounds := dealt()
+	defer db.Close()
+	tables := view.New(rounds, seen)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		tables.ServeFunc(w, r, "r-1", "bob", func(now savepoint.State[Seen]) any {
+			return map[string]any{"Move": now.Seq, "Table": now.Value}
+		})
+	}))
+	defer server.Close()
+	fmt.Println(firstMessage(server.URL))
+	// Output: {"Move":1,"Table":{"Hand":null,"Others":{"ann":2}}}
+}
+
+// firstMessage returns the data of the first message in a stream.
+func firstMessage(url string) string {
+	r, err := http.Get(url)
 	if err != nil {
 		panic(err)
 	}
-	defer page.Body.Close()
-	for line := bufio.NewScanner(page.Body); line.Scan() && line.Text() != ""; {
-		fmt.Println(line.Text())
-	}
-	// Output:
-	// id: 1
-	// data: {"Hand":[7,9],"Others":{}}
-}
-
-func live(tables *view.View[Round, Seen]) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		for now, err := range tables.Watch(r.Context(), r.FormValue("round"), "ann") { // the name comes from your login
-			if err != nil {
-				fmt.Fprintf(w, "event: ended\ndata: {\"gone\":%t}\n\n", errors.Is(err, savepoint.ErrNotFound))
-				return
-			}
-			b, _ := json.Marshal(now.Value)
-			fmt.Fprintf(w, "id: %d\ndata: %s\n\n", now.Seq, b)
-			http.NewResponseController(w).Flush()
+	defer r.Body.Close()
+	for lines := bufio.NewScanner(r.Body); lines.Scan(); {
+		if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok && data != "" {
+			return data
 		}
 	}
+	return ""
 }

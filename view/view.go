@@ -1,7 +1,13 @@
-// Package view shows machines to players: each sees what the program lets him see, and the code that talks to players can reach nothing else.
+// Package view shows each player only what they may see of a machine. Code that is given a [View]
+// instead of the store cannot reach the rest of the state.
 //
-//	hands := view.New(games, func(g *Game, viewer string) Table { ... })
-//	for seen, err := range hands.Watch(ctx, "game-1", "ann") { send(seen.Value) }
+//	tables := view.New(games, func(g *Game, viewer string) Table { ... })
+//	mux.HandleFunc("GET /live/{id}", func(w http.ResponseWriter, r *http.Request) {
+//		tables.Serve(w, r, r.PathValue("id"), playerOf(r))
+//	})
+//
+// [View.Serve] sends a browser the view and nothing else. Load, At and Watch are for server code:
+// they also return the machine's head and detailed errors, both of which reveal hidden moves.
 package view
 
 import (
@@ -10,49 +16,89 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/changes"
 )
 
-// A View shows the machines of a Store. V is what a player gets: a type of its own, so that a field that the state gets later stays hidden until
-// somebody shows it. All methods may be called from several goroutines.
+// A View shows the machines of a Store. V is what a viewer gets. Make it a separate type, so that a
+// field that you add to the state later stays hidden. A View is safe for concurrent use.
 type View[S, V any] struct {
-	games *savepoint.Store[S]
-	see   func(*S, string) V
+	games  *savepoint.Store[S]
+	see    func(*S, string) V
+	reader changes.Reader // what is known about see
+
+	cannotFlush sync.Once // logs a ResponseWriter that cannot flush
 
 	mu      sync.Mutex
 	watched map[string]*table[S, V] // by id
 }
 
-// New returns a View. see returns what a viewer may see of a state. viewer is what the program passes to the methods, from a login and not from a request: package view knows
-// no players, and a name that nobody has gets what see returns for it. So see shows something hidden only to whom it belongs, as in state.Hands[viewer].
+// New returns a View. see returns what a viewer may see of a state. The viewer is the string that
+// you pass to the methods: take it from a login, not from a request parameter. Package view has no
+// list of players, so see must handle unknown names, as state.Hands[viewer] does.
 //
-// see must not change the state, and runs in several goroutines at once. What it returns may share memory with the state, and nobody may change that: several viewers get the same. If
-// it panics, so does the method that was called, or the loop of Watch, for that viewer and for nobody else.
+// see runs concurrently and must not modify the state. A sample of its calls is checked, and a
+// modification is reported in the log, Stats.Mutations and Health; it never reaches the stored
+// state. The result may share memory with the state and must not be modified either, because
+// several watchers may receive it. If see panics, so does the call or loop of that viewer only.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
-	return &View[S, V]{games: games, see: see, watched: map[string]*table[S, V]{}}
+	return &View[S, V]{games: games, see: see, reader: changes.Reader{Func: see}, watched: map[string]*table[S, V]{}}
 }
 
-// Load returns what a viewer may see of a machine now. The errors are those of Store.Load; their texts are for the server's log, and not for players.
+// Load returns what a viewer may see of a machine now. It returns the same errors as Store.Load.
+// Send players only the Value: the head and the errors are for the server.
 func (v *View[S, V]) Load(ctx context.Context, id, viewer string) (savepoint.State[V], error) {
 	st, err := v.games.Load(ctx, id)
 	return v.show(&st, viewer, err)
 }
 
-// At returns what a viewer may see of the state at a point, by the rules of today. The errors are those of Store.At.
+// At is like Load for the state at a point. It returns the same errors as Store.At.
 func (v *View[S, V]) At(ctx context.Context, id, viewer string, p savepoint.Point) (savepoint.State[V], error) {
 	st, err := v.games.At(ctx, id, p)
 	return v.show(&st, viewer, err)
 }
 
-// Package inspect shows many states in a row as a player sees them, which At would replay one by one.
-func init() {
-	carry.View = func(v any) (string, any) { return v.(interface{ parts() (string, any) }).parts() }
-}
-
-func (v *View[S, V]) parts() (kind string, see any) { return v.games.Kind(), v.see }
-
+// show converts the result of a read, which belongs to this viewer alone.
 func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (savepoint.State[V], error) {
 	if err != nil {
 		return savepoint.State[V]{}, err
 	}
-	return savepoint.State[V]{Head: st.Head, Value: v.see(&st.Value, viewer)}, nil
+	return savepoint.State[V]{Head: st.Head, Value: v.call(st.ID, &st.Value, viewer, changes.CheckDue(&v.reader))}, nil
+}
+
+// call calls see. If check is set, it detects a modification of the state.
+func (v *View[S, V]) call(id string, state *S, viewer string, check bool) (seen V) {
+	if !check {
+		return v.see(state, viewer)
+	}
+	changes.Check(v.games.DB(), v.games.Kind(), id, &v.reader, state, func() { seen = v.see(state, viewer) })
+	return seen
+}
+
+// decode returns a new copy of an encoded state.
+func (v *View[S, V]) decode(encoded []byte) (*S, error) {
+	st, err := changes.Decode(v.games.DB(), v.games.Kind(), encoded)
+	if err != nil {
+		return nil, err
+	}
+	return &st.(*savepoint.State[S]).Value, nil
+}
+
+// Package inspect shows many consecutive states as a player sees them, which At would replay one by
+// one.
+func init() {
+	carry.View = func(v any) (string, carry.See) { return v.(inspectable).forInspector() }
+}
+
+type inspectable interface {
+	forInspector() (kind string, see carry.See)
+}
+
+func (v *View[S, V]) forInspector() (string, carry.See) {
+	return v.games.Kind(), func(id string, encoded []byte, viewer string) (any, error) {
+		state, err := v.decode(encoded)
+		if err != nil {
+			return nil, err
+		}
+		return v.call(id, state, viewer, changes.CheckDue(&v.reader)), nil
+	}
 }

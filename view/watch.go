@@ -10,12 +10,22 @@ import (
 	"github.com/liap-tui/savepoint/internal/changes"
 )
 
-// Watch returns what a viewer may see of a machine now, and again after it has changed, also by a redaction, until the loop ends. A slow loop misses states in between, and never the latest.
-// It works under every strategy, and costs little for each who watches the same machine: its state is read once for all of them.
+// Watch yields what a viewer may see of a machine now, and again after each write or redaction. A
+// slow loop skips states, but never the latest. The state is read once for all who watch the same
+// machine, and see is called once per viewer.
 //
-// The last value is an error: those of [savepoint.Store.Load], as for a machine that does not exist yet or was deleted or purged; the cause of ctx; ErrClosed; ErrStopped when nothing
-// can be written any more; in a callback ErrNested in place of the second value. Who watches again after an error gets what is there then. If a machine is purged and made
-// again at once, the new one may come without an error in between.
+// Watch also yields after a move that did not change the viewer's Value. To keep such moves secret
+// use [View.Serve], or send only the encoded Value, and only if it differs from the previous one.
+//
+// Only durable states are yielded. Under SnapshotOnly, watching a machine therefore stores the
+// writes of Go and GoUpdate without waiting for the snapshot interval, as Load does. With
+// Options.Shared, such writes by another process appear once that process has stored them.
+//
+// The last value is an error: one of [savepoint.Store.Load], such as ErrNotFound for a machine that
+// does not exist yet or was deleted or purged; the cause of ctx; ErrClosed; ErrStopped when writing
+// has stopped; or, inside a callback, ErrNested in place of the second value. A new Watch starts
+// from the current state. If a machine is purged and immediately created again, the new one may
+// follow without an error in between.
 func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[savepoint.State[V], error] {
 	return func(yield func(savepoint.State[V], error) bool) {
 		if nested := changes.MayWait(v.games.DB()); nested != nil { // others could wait for what the callback has locked
@@ -37,8 +47,9 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 				return
 			}
 			seen = r.number
-			if now := (revision{r.state.Pos, r.digest}); last == nil || now != *last {
-				if !yield(savepoint.State[V]{Head: r.state.Head, Value: r.show(v.see, viewer)}, nil) {
+			if now := (revision{r.head.Pos, r.digest}); last == nil || now != *last {
+				value, err := r.audience.show(viewer)
+				if !yield(savepoint.State[V]{Head: r.head, Value: value}, err) || err != nil {
 					return
 				}
 				last = &now
@@ -60,7 +71,7 @@ type revision struct {
 
 // table is a machine that somebody watches. Whoever needs a newer state than the newest one reads it, for all who wait then: there is no goroutine besides those of the watchers.
 type table[S, V any] struct {
-	games    *savepoint.Store[S]
+	view     *View[S, V]
 	id       string
 	watchers int // counted under View.mu
 
@@ -69,18 +80,17 @@ type table[S, V any] struct {
 	sub    changes.Subscription
 }
 
-// read is one read of the state, and what was made of it.
+// A read is one read of the state, shared by the watchers of a machine.
 type read[S, V any] struct {
 	number int
-	done   chan struct{} // closed at the end of the read, which sets the fields below
-	void   bool          // whoever has read did not wait for the end
-	state  savepoint.State[S]
-	digest [16]byte // of the records that lead to state
-	err    error
 	sub    changes.Subscription // from before the read
+	done   chan struct{}        // closed at the end of the read, which sets the fields below
 
-	mu    sync.Mutex
-	shown map[string]func() V // by viewer
+	void     bool // the watcher that was reading has left
+	head     savepoint.Head
+	digest   [16]byte
+	audience *audience[S, V]
+	err      error
 }
 
 func (v *View[S, V]) enter(id string) *table[S, V] {
@@ -88,7 +98,7 @@ func (v *View[S, V]) enter(id string) *table[S, V] {
 	defer v.mu.Unlock()
 	t := v.watched[id]
 	if t == nil {
-		t = &table[S, V]{games: v.games, id: id}
+		t = &table[S, V]{view: v, id: id}
 		v.watched[id] = t
 	}
 	t.watchers++
@@ -153,9 +163,9 @@ func (t *table[S, V]) next(number int) (r *read[S, V], mine bool) {
 		if t.sub.Stop != nil {
 			t.sub.Stop()
 		}
-		t.sub = changes.Subscribe(t.games.DB(), t.games.Kind(), t.id)
+		t.sub = changes.Subscribe(t.view.games.DB(), t.view.games.Kind(), t.id)
 	}
-	t.newest = &read[S, V]{number: begun + 1, done: make(chan struct{}), void: true, sub: t.sub, shown: map[string]func() V{}}
+	t.newest = &read[S, V]{number: begun + 1, done: make(chan struct{}), void: true, sub: t.sub}
 	return t.newest, true
 }
 
@@ -168,14 +178,16 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// read does a read. It is void, and another watcher does it again, if ctx has ended it.
+// read performs r. If ctx interrupts it, r is void and another watcher reads again.
 func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	defer close(r.done)
-	var state any
-	if state, r.digest, r.err = changes.Read(ctx, t.games.DB(), t.games.Kind(), t.id); r.err == nil {
-		r.state = *state.(*savepoint.State[S])
+	latest, err := changes.Read(ctx, t.view.games.DB(), t.view.games.Kind(), t.id)
+	if r.err, r.void = err, err != nil && ctx.Err() != nil; err != nil {
+		return
 	}
-	r.void = r.err != nil && ctx.Err() != nil
+	st := latest.State.(*savepoint.State[S])
+	r.head, r.digest = st.Head, latest.Digest
+	r.audience = &audience[S, V]{view: t.view, id: t.id, first: &st.Value, encoded: latest.Encoded, shown: map[string]func() (V, error){}}
 }
 
 // await waits until there may be a newer state than that of r.
@@ -194,17 +206,5 @@ func (t *table[S, V]) await(ctx context.Context, r *read[S, V]) error {
 }
 
 func (t *table[S, V]) ended(ctx context.Context) error {
-	return fmt.Errorf("savepoint: watch %s %.60q: %w", t.games.Kind(), t.id, context.Cause(ctx))
-}
-
-// show returns what a viewer may see. see runs once for each viewer, however often he watches; if it panics, it does so for each of them.
-func (r *read[S, V]) show(see func(*S, string) V, viewer string) V {
-	r.mu.Lock()
-	show := r.shown[viewer]
-	if show == nil {
-		show = sync.OnceValue(func() V { return see(&r.state.Value, viewer) })
-		r.shown[viewer] = show
-	}
-	r.mu.Unlock()
-	return show()
+	return fmt.Errorf("savepoint: watch %s %.60q: %w", t.view.games.Kind(), t.id, context.Cause(ctx))
 }

@@ -103,7 +103,7 @@ async function hear(to, events, signal) {
 			const messages = (text + value).split('\n\n');
 			text = messages.pop();
 			for (const m of messages) {
-				const [, name, data] = m.match(/^event: (.*)\ndata: (.*)$/s);
+				const [, name, data] = m.match(/^event: (.*)\ndata: (.*)$/s) ?? []; // the first block only sets retry
 				queueMicrotask(() => signal.aborted || events[name]?.(JSON.parse(data))); // an error of the page is none of the stream
 			}
 		}

@@ -39,8 +39,11 @@ var (
 	Store func(db any, kind string) any
 )
 
-// View returns the kind of a *view.View[S, V], and its func(*S, string) V. Package view sets it.
-var View func(v any) (kind string, see any)
+// View returns the kind of a *view.View and a function that applies it. Package view sets it.
+var View func(v any) (kind string, see See)
+
+// See returns what a viewer may see of an encoded state of a machine.
+type See func(id string, encoded []byte, viewer string) (any, error)
 
 // Errors are the errors of the root package that a client of the admin socket can tell apart. Their order is part of the protocol.
 var Errors []error

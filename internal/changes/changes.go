@@ -1,22 +1,52 @@
-// Package changes tells package view when a machine has changed. The root package sets its functions, which take a *savepoint.DB.
+// Package changes gives package view access to the internals of a database: when a machine has
+// changed, and whether a function has modified a state. The root package sets the functions, which
+// take a *savepoint.DB and the name of a registered kind.
 package changes
 
-import "context"
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+)
 
-// Subscription is to one machine.
+// A Subscription reports the next change of one machine.
 type Subscription struct {
-	Changed <-chan struct{} // closed soon after the next write to the machine, and when writing has ended
+	Changed <-chan struct{} // closed soon after the next write to the machine, or when writing stops
 	Closed  <-chan struct{} // closed with the database
-	Ended   error           // why there will be no further write; nil as long as there may be one
+	Ended   error           // why there will be no further write; nil while there may be one
 	Stop    func()
 }
 
+// Latest is the latest durable state of a machine.
+type Latest struct {
+	State   any      // a *savepoint.State that belongs to the caller
+	Encoded []byte   // for Decode
+	Digest  [16]byte // of the records; a redaction changes it although it adds no record
+}
+
+// A Reader is a function of the application that must not modify the states that it reads.
+type Reader struct {
+	Func   any
+	Calls  atomic.Uint32 // counts the first calls, all of which are checked
+	Caught atomic.Bool   // Func has modified a state
+}
+
 var (
-	// Subscribe subscribes to a machine of a registered kind. What is written before is found by a read that begins afterwards.
+	// Subscribe subscribes to a machine. A read that starts afterwards sees all earlier writes.
 	Subscribe func(db any, kind, id string) Subscription
-	// Read is Store.Load. It returns a *savepoint.State and the digest of the records that lead to
-	// it, which a redaction changes although it adds no record.
-	Read func(ctx context.Context, db any, kind, id string) (state any, digest [16]byte, err error)
-	// MayWait returns an error that matches ErrNested in a callback, which would keep its machine's lock until somebody writes.
+	// Read is like Store.Load, but does not fail because a queued write does.
+	Read func(ctx context.Context, db any, kind, id string) (Latest, error)
+	// Decode returns a new *savepoint.State, without its head.
+	Decode func(db any, kind string, encoded []byte) (any, error)
+	// MayWait returns ErrNested inside a callback, where waiting would keep a machine locked.
 	MayWait func(db any) error
+
+	// CheckDue reports whether the next call of r belongs to the sample that is checked.
+	CheckDue func(r *Reader) bool
+	// Check runs call, which passes state, a *S, to r. If that modifies the state, Check sets
+	// r.Caught and reports the mutation in the log, Stats and Health.
+	Check func(db any, kind, id string, r *Reader, state any, call func())
+
+	// Logger returns the logger of the database.
+	Logger func(db any) *slog.Logger
 )

@@ -1,0 +1,74 @@
+package view
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/changes"
+)
+
+// Each viewer gets a private copy of the state, so that a see function that modifies it cannot
+// affect another viewer. Only a crowd that exceeds both of these limits shares one.
+const (
+	privateCopies = 8
+	privateBytes  = 64 << 10 // total encoded size of the copies
+)
+
+// An audience computes the views of one state for the viewers who watch it.
+type audience[S, V any] struct {
+	view    *View[S, V]
+	id      string
+	first   *S // the copy for the first viewer
+	encoded []byte
+	viewers atomic.Int64
+
+	share  sync.Once
+	shared *S // a copy that see was shown to leave intact; nil if it panicked
+
+	mu    sync.Mutex
+	shown map[string]func() (V, error) // by viewer
+}
+
+// show returns what a viewer may see. It calls see once per viewer, however many of their loops
+// ask; a panic is repeated in each of them.
+func (a *audience[S, V]) show(viewer string) (V, error) {
+	a.mu.Lock()
+	show := a.shown[viewer]
+	if show == nil {
+		show = sync.OnceValues(func() (V, error) { return a.compute(viewer) })
+		a.shown[viewer] = show
+	}
+	a.mu.Unlock()
+	return show()
+}
+
+func (a *audience[S, V]) compute(viewer string) (seen V, err error) {
+	v, n, check := a.view, a.viewers.Add(1), changes.CheckDue(&a.view.reader)
+	if n == 1 {
+		return v.call(a.id, a.first, viewer, check), nil
+	}
+	if !check && n > privateCopies && n*int64(len(a.encoded)) > privateBytes {
+		// The crowd waits until see has been checked on this very state.
+		checked := false
+		a.share.Do(func() {
+			checked = true
+			a.shared, seen, err = a.private(viewer, true)
+		})
+		if checked {
+			return seen, err
+		}
+		if a.shared != nil && !v.reader.Caught.Load() {
+			return v.see(a.shared, viewer), nil
+		}
+	}
+	_, seen, err = a.private(viewer, check)
+	return seen, err
+}
+
+// private calls see with a new copy of the state.
+func (a *audience[S, V]) private(viewer string, check bool) (state *S, seen V, err error) {
+	if state, err = a.view.decode(a.encoded); err == nil {
+		seen = a.view.call(a.id, state, viewer, check)
+	}
+	return state, seen, err
+}

@@ -1,0 +1,87 @@
+package view
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/sse"
+)
+
+const heartbeat = 5 * time.Second
+
+// Serve replies to a request with a stream of server-sent events that shows a machine to a viewer.
+// Call it from a handler that has authenticated the viewer. The status is always 200, because an
+// EventSource cannot read it. The events are:
+//
+//	message  the view as JSON: immediately, and again whenever that JSON changes
+//	alive    a heartbeat without data, every five seconds
+//	gone     the machine does not exist or was deleted; the client should not reconnect
+//
+// If the stream ends without "gone", the client should reconnect, and then gets the current view.
+// docs/GAMES.md has browser code that does so.
+//
+// The stream contains no head, sequence number or error text. A move that leaves the viewer's JSON
+// unchanged sends nothing and does not shift the heartbeat. Errors go to the database's log.
+//
+// Serve returns when the client disconnects, the http.Server shuts down or the database is closed.
+// A slow client skips views and delays no one else; one that accepts no data for ten seconds is
+// dropped. Server.WriteTimeout does not apply. Middleware that wraps w should provide an Unwrap
+// method, as described at [http.NewResponseController].
+func (v *View[S, V]) Serve(w http.ResponseWriter, r *http.Request, id, viewer string) {
+	v.ServeFunc(w, r, id, viewer, nil)
+}
+
+// ServeFunc is like [View.Serve], but sends the result of message in place of the view, for example
+// to add the time left on a turn clock. It is still the view that determines when a message is sent.
+// Whatever message takes from the head can reveal hidden moves. A nil message sends the view.
+func (v *View[S, V]) ServeFunc(w http.ResponseWriter, r *http.Request, id, viewer string, message func(savepoint.State[V]) any) {
+	stream := sse.Open(w, r, heartbeat)
+	defer stream.Close()
+	log := changes.Logger(v.games.DB())
+	switch err := v.stream(stream, id, viewer, message); {
+	case errors.Is(err, http.ErrNotSupported):
+		v.cannotFlush.Do(func() {
+			log.Error("cannot stream a view, so clients have to poll: add an Unwrap method to the ResponseWriter",
+				"kind", v.games.Kind(), "writer", fmt.Sprintf("%T", w))
+		})
+	case stream.Context().Err() != nil, errors.Is(err, savepoint.ErrClosed):
+	case errors.Is(err, savepoint.ErrNotFound), errors.Is(err, savepoint.ErrBadID):
+		_ = stream.Send(sse.Append(nil, "gone", nil)) // A client that misses it reconnects.
+	default:
+		log.Error("cannot stream a view", "kind", v.games.Kind(), "id", id, "error", err)
+	}
+}
+
+// stream sends messages until an error occurs. It compares views by their JSON, which is exactly
+// what the client can observe of them.
+func (v *View[S, V]) stream(stream *sse.Stream, id, viewer string, message func(savepoint.State[V]) any) error {
+	var last []byte
+	for seen, err := range v.Watch(stream.Context(), id, viewer) {
+		if err != nil {
+			return err
+		}
+		data, err := json.Marshal(&seen.Value)
+		if err != nil {
+			return fmt.Errorf("encode the view: %w", err)
+		}
+		if bytes.Equal(data, last) {
+			continue
+		}
+		last = data
+		if message != nil {
+			if data, err = json.Marshal(message(seen)); err != nil {
+				return fmt.Errorf("encode the message: %w", err)
+			}
+		}
+		if err := stream.Send(sse.Append(nil, "", data)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

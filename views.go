@@ -1,0 +1,107 @@
+package savepoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/changes"
+)
+
+// This file implements package changes, on which package view is built.
+
+func init() {
+	changes.Subscribe = func(db any, kind, id string) changes.Subscription {
+		return db.(*DB).subscribeView(db.(*DB).kinds.find(kind), id)
+	}
+	changes.Read = func(ctx context.Context, db any, kind, id string) (changes.Latest, error) {
+		return db.(*DB).readForView(ctx, db.(*DB).kinds.find(kind).at(id))
+	}
+	changes.Decode = func(db any, kind string, encoded []byte) (any, error) {
+		st, err := db.(*DB).kinds.find(kind).decode(encoded)
+		return st, outward(err)
+	}
+	changes.MayWait = func(db any) error { return outward(db.(*DB).callbacks.Check()) }
+	changes.CheckDue = func(r *changes.Reader) bool {
+		return r.Calls.Load() < comparedFirst && r.Calls.Add(1) <= comparedFirst ||
+			r.Caught.Load() || rand.Uint32N(comparedSee) == 0
+	}
+	changes.Check = func(db any, kind, id string, r *changes.Reader, state any, call func()) {
+		db.(*DB).checkSee(db.(*DB).kinds.find(kind), id, r, state, call)
+	}
+	changes.Logger = func(db any) *slog.Logger { return db.(*DB).log }
+}
+
+// subscribeView subscribes a view to a machine.
+func (db *DB) subscribeView(k *kind, id string) changes.Subscription {
+	key := k.keyOf(id)
+	k.viewed.Add(1)
+	sub := db.notifier.subscribe(key)
+	s := changes.Subscription{Changed: sub.signal, Closed: db.background.Done(), Stop: func() {
+		db.notifier.unsubscribe(key, sub)
+		k.viewed.Add(-1)
+	}}
+	if stopped := db.committer.stopped.Load(); stopped != nil {
+		s.Ended = outwardf("watch %s %.60q: %w: %w", k.name, id, ErrStopped, *stopped)
+	}
+	return s
+}
+
+// wakeViews wakes the views of a locked machine after a write that stays in memory, which the
+// committer does not see. Their read then stores it, as Load does.
+func (db *DB) wakeViews(m *machine) {
+	if m.kind.viewed.Load() > 0 {
+		db.notifier.wake(m.key)
+	}
+}
+
+// readForView returns the latest durable state. A read sees queued writes, which may still be
+// rolled back. That must not end a watch, so it reads again.
+func (db *DB) readForView(ctx context.Context, at address) (changes.Latest, error) {
+	st, digest, err := db.loadCopy(ctx, at)
+	if errors.Is(err, ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
+		_, _ = db.awaitDurable(ctx, at.kind, at.id) // The next read reports the outcome.
+		st, digest, err = db.loadCopy(ctx, at)
+	}
+	for n := 1; n < maxConflicts && sawFailedWrite(err); n++ {
+		st, digest, err = db.loadCopy(ctx, at)
+	}
+	if err != nil {
+		return changes.Latest{}, err
+	}
+	encoded, err := at.kind.encode(at.kind.value(st))
+	if err != nil {
+		return changes.Latest{}, outwardf("watch %s %.60q: %w", at.kind.name, at.id, err)
+	}
+	return changes.Latest{State: st, Encoded: encoded, Digest: digest}, nil
+}
+
+// sawFailedWrite reports whether a read failed because a write that it waited for was rolled back.
+func sawFailedWrite(err error) bool {
+	return errors.Is(err, engine.ErrNothingStored) || errors.Is(err, ErrDiskFull) ||
+		errors.Is(err, ErrAborted) || errors.Is(err, ErrTooLarge)
+}
+
+// checkSee runs call, which passes state to the see function of a view, and reports a mutation.
+// The state is a copy, so there is nothing to undo and the kind's other functions stay trusted.
+func (db *DB) checkSee(k *kind, id string, see *changes.Reader, state any, call func()) {
+	before, err := k.encode(state)
+	call()
+	if err != nil {
+		return
+	}
+	after, err := k.encode(state)
+	if err == nil && !changed(k, before, after) {
+		return
+	}
+	see.Caught.Store(true)
+	by, field := "the see function of a view"+inSource(see.Func), changedField(k, before, after)
+	if db.metrics.mutations.add(k, id, by, field) {
+		db.log.Error(fmt.Sprintf("%s changes %s of a %s, which can show one viewer the data of another: copy slices and maps before you modify them",
+			by, cmp.Or(field, "the state"), k.name), "kind", k.name, "id", id)
+	}
+}
