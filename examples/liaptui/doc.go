@@ -14,7 +14,7 @@
 //     their move; the loop keeps the acks of the last 32 moves, and before the next move it waits for the oldest.
 //   - web/ is the table for people, with the standard library alone. clock.go is the whole game loop: a Kind.Timer
 //     makes the moves of the server, of bots and of players whose time is up, so that a restart has nothing to resume.
-//     see.go says what each player sees, for package view. move.go writes what players do: a Key and IfSeq make a move
+//     see.go says what each player sees, for package view. move.go writes what players do: a Key makes a move
 //     that is sent twice count once.
 //   - page.go serves the tables, and all games with package inspect.
 //   - resume.go lists the machines after a start. A head contains phase and seq, so no game is replayed to find the

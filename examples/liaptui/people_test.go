@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -83,7 +84,7 @@ func TestPeople_Kill(t *testing.T) {
 		ann.must(what, how)
 		ann.must(what, how) // as if the answer had not come
 		now := ann.watch(func(*seen) bool { return true })
-		assert.Greater(t, now.Seq, m.Seq)
+		assert.NotEqual(t, m.Step, now.Step)
 		assert.Len(t, now.Hand, len(m.Hand)-len(how["Pieces"].([]game.Piece)))
 	})
 	assert.True(t, killed)
@@ -104,33 +105,43 @@ func TestPeople_HiddenHands(t *testing.T) {
 	ann.must("bots", nil)
 
 	var all sync.WaitGroup
+	type moment struct{ round, multiplier, held int } // determines all hands
 	type sent struct {
-		you, seq int
-		text     []byte
+		you  int
+		at   moment
+		text []byte
 	}
 	var texts [3][]sent
 	for i, v := range []*visitor{ann, ben, eve} {
-		v.heard = func(text []byte, m *seen) { texts[i] = append(texts[i], sent{m.You, int(m.Seq), slices.Clone(text)}) }
+		v.heard = func(text []byte, m *seen) {
+			at := moment{round: m.Round, multiplier: m.Multiplier}
+			for _, s := range m.Seats {
+				at.held += s.Pieces
+			}
+			texts[i] = append(texts[i], sent{m.You, at, slices.Clone(text)})
+		}
 		all.Go(func() {
 			v.play(func(m *seen) bool { return m.Round == 2 }, func(_ *seen, what string, how map[string]any) { v.must(what, how) })
 		})
 	}
 	all.Wait()
 
-	var hands [][game.Seats][]game.Piece // after each record
+	hands := map[moment][game.Seats][]game.Piece{}
 	keys := map[string]bool{}
 	g := game.New()
 	for r, err := range games.Events(t.Context(), ann.table, savepoint.EventRange{}) {
 		require.NoError(t, err)
 		require.NoError(t, r.Event.Apply(&g, r.Meta))
 		var now [game.Seats][]game.Piece
+		at := moment{round: g.Round, multiplier: g.Multiplier}
 		for i, p := range g.Players {
-			now[i] = p.Hand
+			now[i] = slices.Clone(p.Hand)
+			at.held += len(p.Hand)
 		}
 		for _, p := range g.People {
 			keys[p.Key] = true
 		}
-		hands = append(hands, now)
+		hands[at] = now
 	}
 	require.Len(t, keys, 2)
 	lists := 0
@@ -138,12 +149,13 @@ func TestPeople_HiddenHands(t *testing.T) {
 		assert.NotEmpty(t, texts[i])
 		for _, s := range texts[i] {
 			require.Equal(t, v, s.you)
+			require.Contains(t, hands, s.at)
 			for key := range keys {
 				require.NotContains(t, string(s.text), key)
 			}
 			eachList(t, s.text, func(list []int) {
 				lists++
-				for seat, hand := range hands[s.seq-1] {
+				for seat, hand := range hands[s.at] {
 					if seat != v && len(hand) > 3 { // fewer may be equal by chance
 						require.NotEqual(t, fmt.Sprint(hand), fmt.Sprint(list), "%s", s.text)
 					}
@@ -218,7 +230,7 @@ func TestPeople_Seats(t *testing.T) {
 			seated++
 		}
 		if own := f.watch(func(*seen) bool { return true }); own.You != m.ToMove {
-			code, text := f.do(what, map[string]any{"Seq": m.Seq, "Piles": 1, "Name": m.Seats[m.ToMove].Name, "Seat": m.ToMove})
+			code, text := f.do(what, map[string]any{"Step": m.Step, "Piles": 1, "Name": m.Seats[m.ToMove].Name, "Seat": m.ToMove})
 			assert.Equal(t, http.StatusConflict, code)
 			if sits {
 				assert.Regexp(t, `^[a-z ]+ by Friend \d: it is the move of (Ann|Friend \d)$`, text)
@@ -228,7 +240,7 @@ func TestPeople_Seats(t *testing.T) {
 		}
 	}
 	assert.Equal(t, 3, seated)
-	assert.Equal(t, m.Seq, ann.watch(func(*seen) bool { return true }).Seq, "somebody has moved for another one")
+	assert.Equal(t, m.Step, ann.watch(func(*seen) bool { return true }).Step, "somebody has moved for another one")
 }
 
 // TestPeople_TimeUp lets a player's time run out: a bot moves for him, and he can go on.
@@ -248,9 +260,56 @@ func TestPeople_TimeUp(t *testing.T) {
 		}
 	}
 	assert.Equal(t, 1, late)
-	code, text := ann.do("play", map[string]any{"Seq": 1, "Pieces": m.Hand[:1]})
+	code, text := ann.do("play", map[string]any{"Step": "1.1.declaration.32.0", "Pieces": m.Hand[:1]})
 	assert.Equal(t, http.StatusConflict, code)
 	assert.Equal(t, "The table has changed meanwhile. Look again.", text)
+}
+
+// A record that changes nothing on the table, such as a mark, does not make a player's move stale.
+func TestPeople_MoveAfterMaintenance(t *testing.T) {
+	t.Parallel()
+	address, games := tables(t, web.Clock{Turn: time.Minute})
+	ann := newVisitor(t, address)
+	ann.must("new", map[string]any{"Name": "Ann", "Bots": true})
+	m := ann.watch(func(m *seen) bool { return m.ToMove == m.You })
+	_, err := games.Mark(t.Context(), ann.table, 1, errors.New("under review"))
+	require.NoError(t, err)
+	ann.must(choose(m))
+}
+
+// A move that was taken back can be made again, although the table then has the same Step.
+func TestPeople_MoveAfterUndo(t *testing.T) {
+	t.Parallel()
+	address, games := tables(t, web.Clock{Turn: time.Minute})
+	ann := newVisitor(t, address)
+	ann.must("new", map[string]any{"Name": "Ann", "Bots": true})
+	m := ann.watch(func(m *seen) bool { return m.ToMove == m.You })
+	before, err := games.Load(t.Context(), ann.table)
+	require.NoError(t, err)
+	for range 2 {
+		ann.must(choose(m))
+		_, err = games.Update(t.Context(), ann.table, func(g *savepoint.Machine[game.Game]) error {
+			assert.NotEqual(t, before.Value, *g.State())
+			return g.RevertTo(savepoint.AtSeq(before.Seq))
+		})
+		require.NoError(t, err)
+	}
+}
+
+// A browser without a cookie has no tables of its own.
+func TestPeople_ListWithoutKey(t *testing.T) {
+	t.Parallel()
+	address, _ := tables(t, web.Clock{Turn: time.Minute})
+	ann := newVisitor(t, address)
+	ann.must("new", map[string]any{"Name": "Ann"})
+	for v, want := range map[*visitor]int{ann: 1, newVisitor(t, address): 0} {
+		r, err := v.browser.Get(address + "tables")
+		require.NoError(t, err)
+		var list struct{ Yours []any }
+		require.NoError(t, json.NewDecoder(r.Body).Decode(&list))
+		r.Body.Close()
+		assert.Len(t, list.Yours, want)
+	}
 }
 
 // TestPeople_Markup uses names and ids that are markup: they are sent as data, and no page makes markup of data.
@@ -266,7 +325,7 @@ func TestPeople_Markup(t *testing.T) {
 		assert.Equal(t, http.StatusConflict, code, "%q: %s", bad, text)
 	}
 	for path, kind := range map[string]string{
-		"": "text/html", "table?id=<script>": "text/html", "tables": "application/json", "watch?id=<script>alert(1)</script>": "text/plain", "watch": "text/plain", "none": "text/plain",
+		"": "text/html", "table?id=<script>": "text/html", "tables": "application/json", "watch?id=<script>alert(1)</script>": "text/event-stream", "watch": "text/event-stream", "none": "text/plain",
 		"page/table.js": "text/javascript", "page/table.css": "text/css", "page/icon.svg": "image/svg+xml",
 	} {
 		r, err := http.Get(address + path)

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -30,7 +31,6 @@ type visitor struct {
 
 // seen is what the page of a table gets.
 type seen struct {
-	Seq uint64
 	web.Table
 	Time, Left int64
 }
@@ -77,7 +77,7 @@ func (v *visitor) must(what string, how map[string]any) {
 
 // watch returns the first table that until wants, however often the connection ends before.
 func (v *visitor) watch(until func(*seen) bool) (found *seen) {
-	newest := uint64(0)
+	round := 0
 	for start := time.Now(); found == nil; time.Sleep(10 * time.Millisecond) {
 		require.Less(v.t, time.Since(start), time.Minute)
 		r, err := v.browser.Get(v.address + "watch?id=" + url.QueryEscape(v.table))
@@ -87,13 +87,13 @@ func (v *visitor) watch(until func(*seen) bool) (found *seen) {
 		require.Equal(v.t, http.StatusOK, r.StatusCode)
 		for lines := bufio.NewScanner(r.Body); found == nil && lines.Scan(); {
 			text, ok := bytes.CutPrefix(lines.Bytes(), []byte("data: "))
-			if !ok {
+			if !ok || len(text) == 0 {
 				continue
 			}
 			m := &seen{}
 			require.NoError(v.t, json.Unmarshal(text, m))
-			assert.GreaterOrEqual(v.t, m.Seq, newest, "the table went back")
-			newest = m.Seq
+			assert.GreaterOrEqual(v.t, m.Round, round, "the table went back")
+			round = m.Round
 			if v.heard != nil {
 				v.heard(text, m)
 			}
@@ -122,7 +122,7 @@ func (v *visitor) play(until func(*seen) bool, move func(m *seen, what string, h
 
 // choose returns a move that the rules allow.
 func choose(m *seen) (what string, how map[string]any) {
-	how = map[string]any{"Seq": m.Seq}
+	how = map[string]any{"Step": m.Step, "Nonce": rand.Text()}
 	switch {
 	case m.Phase == game.Preparation:
 		return "redeal", how

@@ -2,11 +2,11 @@
 // Kill it at any time: the next run goes on with all games. Start it with go run ./examples/tricks, and play from another terminal:
 //
 //	for p in ann bob cat dan; do curl -X POST "localhost:8080/g1/join?as=$p"; done    # the fourth one deals
-//	hand=$(curl -sm1 'localhost:8080/g1?as=ann'); echo "$hand"                       # what ann sees, with her cards
+//	hand=$(curl -sm1 'localhost:8080/g1?as=ann' | grep Hand); echo "$hand"           # what ann sees, with her cards
 //	card=${hand#*Hand\":\[}; card=${card%%,*}                                        # the first one, or choose: card=7
 //	curl -X POST "localhost:8080/g1/play?as=ann&card=$card"                          # the answer is what she sees then
 //	curl 'localhost:8080/?as=ann'                                                    # the games that ann plays
-//	curl -N 'localhost:8080/g1?as=ann'                                               # a line for each change, until Ctrl-C
+//	curl -N 'localhost:8080/g1?as=ann'                                               # an event for each change, until Ctrl-C
 //
 // Whoever says that he is ann is ann: a real server asks for a password.
 package main
@@ -48,6 +48,17 @@ func (g *Game) phase() string {
 	}
 	return "playing"
 }
+
+// labels lists a game under each of its players. Without the prefix an empty name would be an empty
+// label, which matches every game.
+func (g *Game) labels() (all []string) {
+	for _, p := range g.Players {
+		all = append(all, playerLabel+p)
+	}
+	return all
+}
+
+const playerLabel = "player:"
 
 type Joined struct{ Player string } // the fourth one deals
 
@@ -118,7 +129,8 @@ func main() {
 	db, err := savepoint.Open(*file, nil)
 	must(err)
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "tricks", Events: savepoint.Events[Game]{"joined": Joined{}, "played": Played{}},
-		Phase: (*Game).phase, Final: []string{"over"}, Labels: func(g *Game) []string { return g.Players },
+		Version: savepoint.V(1, 1, 0), // 1.0 stored labels without the prefix
+		Phase:   (*Game).phase, Final: []string{"over"}, Labels: (*Game).labels,
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
 			if g := &s.Value; g.phase() == "playing" {
 				return s.Updated.Add(*turn), Played{g.Players[g.turn()], slices.Min(g.Hands[g.turn()])}
@@ -140,14 +152,10 @@ func main() {
 		move(w, r, Played{r.FormValue("as"), card})
 	})
 	http.HandleFunc("GET /{id}", func(w http.ResponseWriter, r *http.Request) {
-		for seen, err := range tables.Watch(r.Context(), r.PathValue("id"), r.FormValue("as")) {
-			if !send(w, seen.Value, err) {
-				return
-			}
-		}
+		tables.Serve(w, r, r.PathValue("id"), r.FormValue("as"))
 	})
 	http.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
-		for h := range games.List(r.Context(), savepoint.ListOptions{Label: r.FormValue("as")}) {
+		for h := range games.List(r.Context(), savepoint.ListOptions{Label: playerLabel + r.FormValue("as")}) {
 			fmt.Fprintln(w, h.ID, h.Phase)
 		}
 	})
@@ -170,12 +178,11 @@ func listen(addr string) (net.Listener, string, error) {
 	return l, fmt.Sprintf("http://%s/", net.JoinHostPort(cmp.Or(host, "localhost"), fmt.Sprint(l.Addr().(*net.TCPAddr).Port))), nil
 }
 
-// send writes the response to a player. What the library says of an error is for the log.
-func send(w http.ResponseWriter, seen any, err error) bool {
+// send answers a move. Apart from a rule's own words, errors go to the log and not to the player.
+func send(w http.ResponseWriter, seen Table, err error) {
 	if err == nil {
-		return json.NewEncoder(w).Encode(seen) == nil && http.NewResponseController(w).Flush() == nil
-	}
-	if no, ok := errors.AsType[*savepoint.RefusedError](err); ok {
+		_ = json.NewEncoder(w).Encode(seen) // fails only if the player has disconnected
+	} else if no, ok := errors.AsType[*savepoint.RefusedError](err); ok {
 		http.Error(w, no.Why.Error(), http.StatusConflict)
 	} else if errors.Is(err, savepoint.ErrNotFound) || errors.Is(err, savepoint.ErrBadID) {
 		http.Error(w, "there is no such game", http.StatusNotFound)
@@ -183,7 +190,6 @@ func send(w http.ResponseWriter, seen any, err error) bool {
 		log.Print(err)
 		http.Error(w, "that did not work", http.StatusInternalServerError)
 	}
-	return false
 }
 
 func must(err error) {

@@ -74,7 +74,8 @@ func TestGame_Killed(t *testing.T) {
 		method, path, want string
 		status             int
 	}{
-		{http.MethodGet, "/g2?as=ann", "there is no such game\n", http.StatusNotFound},
+		{http.MethodGet, "/g2?as=ann", "retry: 1000\n\nevent: gone\ndata: \n\n", http.StatusOK},
+		{http.MethodPost, "/%01/join?as=ann", "there is no such game\n", http.StatusNotFound},
 		{http.MethodPost, "/g1/join?as=eve", "there is no seat for you\n", http.StatusConflict},
 		{http.MethodPost, "/g1/play?as=eve&card=3", "you cannot play that card now\n", http.StatusConflict},
 		{http.MethodPost, "/g1/play?as=ann&card=x", "you cannot play that card now\n", http.StatusConflict},
@@ -93,9 +94,12 @@ func TestGame_Killed(t *testing.T) {
 		r, err := http.Get("http://" + addr + "/g1?as=" + viewer)
 		require.NoError(t, err)
 		defer r.Body.Close()
-		line, err := bufio.NewReader(r.Body).ReadBytes('\n')
-		require.NoError(t, err)
-		require.NoError(t, json.Unmarshal(line, &seen))
+		for lines := bufio.NewScanner(r.Body); seen.Players == nil; {
+			require.True(t, lines.Scan())
+			if data, _ := strings.CutPrefix(lines.Text(), "data: "); strings.HasPrefix(data, "{") {
+				require.NoError(t, json.Unmarshal([]byte(data), &seen))
+			}
+		}
 		return seen
 	}
 	var dealt []int
@@ -137,28 +141,64 @@ func TestGame_Killed(t *testing.T) {
 	assert.Equal(t, 51, timeouts, "each card but ann's is played by the timer, once")
 }
 
+// startServer runs the program on a file and returns its address.
+func startServer(t *testing.T, path string) string {
+	t.Helper()
+	server := exec.Command(os.Args[0])
+	server.Env = append(os.Environ(), serve+"="+path, "TRICKS_ADDR=localhost:0", "TRICKS_TURN=1h")
+	says, err := server.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, server.Start())
+	t.Cleanup(func() { _ = server.Process.Kill(); _ = server.Wait() })
+	line, err := bufio.NewReader(says).ReadString('\n')
+	require.NoError(t, err)
+	address := regexp.MustCompile(`http://(localhost:[1-9]\d*)/ has the games of `).FindStringSubmatch(line)
+	require.NotNil(t, address, line)
+	return address[1]
+}
+
+// A player's list contains only their games, including those stored with the labels of version 1.0.
+func TestList_OwnGamesOnly(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "tricks.db")
+	db, err := savepoint.Open(path, nil)
+	require.NoError(t, err)
+	old, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "tricks", Events: savepoint.Events[Game]{"joined": Joined{}, "played": Played{}},
+		Phase: (*Game).phase, Final: []string{"over"}, Labels: func(g *Game) []string { return g.Players }})
+	require.NoError(t, err)
+	for id, player := range map[string]string{"old": "ann", "odd": "player:bob"} {
+		_, err = old.Append(t.Context(), id, Joined{player})
+		require.NoError(t, err)
+	}
+	require.NoError(t, db.Close())
+
+	url := "http://" + startServer(t, path)
+	body := func(r *http.Response, err error) string {
+		require.NoError(t, err)
+		defer r.Body.Close()
+		b, err := io.ReadAll(r.Body)
+		require.NoError(t, err)
+		return string(b)
+	}
+	body(http.Post(url+"/new/join?as=bob", "", nil))
+	for player, want := range map[string]string{"ann": "old open\n", "bob": "new open\n", "player:bob": "odd open\n", "cat": "", "": ""} {
+		assert.Equal(t, want, body(http.Get(url+"/?as="+player)), "%q", player)
+	}
+}
+
 // TestDoc_Commands pastes the commands above the package into a shell, as its reader would.
 func TestDoc_Commands(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("there is no curl")
 	}
-	server := exec.Command(os.Args[0])
-	server.Env = append(os.Environ(), serve+"="+filepath.Join(t.TempDir(), "tricks.db"), "TRICKS_ADDR=localhost:0", "TRICKS_TURN=1h")
-	says, err := server.StderrPipe()
-	require.NoError(t, err)
-	require.NoError(t, server.Start())
-	defer func() { _ = server.Process.Kill(); _ = server.Wait() }()
-	line, err := bufio.NewReader(says).ReadString('\n')
-	require.NoError(t, err)
-	address := regexp.MustCompile(`http://(localhost:[1-9]\d*)/ has the games of `).FindStringSubmatch(line)
-	require.NotNil(t, address, line)
+	address := startServer(t, filepath.Join(t.TempDir(), "tricks.db"))
 
 	source, err := os.ReadFile("main.go")
 	require.NoError(t, err)
 	var commands []string
 	for _, m := range regexp.MustCompile(`(?m)^//\t(.*)$`).FindAllStringSubmatch(string(source), -1) {
-		commands = append(commands, strings.ReplaceAll(m[1], "localhost:8080", address[1]))
+		commands = append(commands, strings.ReplaceAll(m[1], "localhost:8080", address))
 	}
 	require.Contains(t, commands[len(commands)-1], "curl -N", "the last one does not end by itself")
 	out, err := exec.Command("sh", "-c", strings.Join(commands[:len(commands)-1], "\n")).Output()
@@ -166,7 +206,7 @@ func TestDoc_Commands(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	require.Len(t, lines, 7, "%s", out)
 	var before, after Table
-	require.NoError(t, json.Unmarshal([]byte(lines[4]), &before))
+	require.NoError(t, json.Unmarshal([]byte(strings.TrimPrefix(lines[4], "data: ")), &before))
 	require.NoError(t, json.Unmarshal([]byte(lines[5]), &after), "%s", lines[5])
 	assert.Equal(t, before.Hand[:1], after.Trick)
 	assert.Equal(t, before.Hand[1:], after.Hand)

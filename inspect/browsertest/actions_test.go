@@ -116,12 +116,13 @@ func TestPage_Example(t *testing.T) {
 	player, b, path := newTab(t), newTab(t), newPath(t)
 	address, kill := start(t, "liaptui", "-db", path, "-http", "localhost:0", "-tables", "1", "-games", "1", "-pace", "0", "-turn", "1h")
 	id := player.host(address, "Maple", "Play with three bots")
-	_, before := next([]*tab{player}, 0)
+	_, before := next([]*tab{player})
+	at := player.seq()
 	player.move()
-	_, after := next([]*tab{player}, before.Seq)
+	_, after := next([]*tab{player}, before.Step)
 
-	b.open(fmt.Sprint(address, "debug/savepoint/", gamePath(id), "&at=", before.Seq))
-	b.isAt(before.Seq)
+	b.open(fmt.Sprint(address, "debug/savepoint/", gamePath(id), "&at=", at))
+	b.isAt(at)
 	hand := `[...probe.find('.tree > .pairs > div', 'Hand').querySelectorAll('.list > :not(del)')].map(probe.text)`
 	b.choose("Seen by", "As seen by Maple")
 	assert.Equal(t, before.Pieces, value[[]string](b, hand))
@@ -131,14 +132,13 @@ func TestPage_Example(t *testing.T) {
 
 	b.preview("Take back", "Takes back")
 	b.confirm("slip")
-	_, again := next([]*tab{player}, after.Seq)
-	before.Seq = again.Seq
+	_, again := next([]*tab{player}, after.Step)
 	assert.Equal(t, before, again)
-	b.isAt(again.Seq)
+	b.isAt(player.seq())
 	b.preview("Fork", "Makes the machine")
 	b.confirm("what if")
 	player.move()
-	next([]*tab{player}, again.Seq)
+	next([]*tab{player}, again.Step)
 	kill()
 	verify(t, path)
 }

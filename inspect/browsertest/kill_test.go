@@ -1,6 +1,7 @@
 package browsertest
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/chromedp/chromedp/kb"
@@ -13,7 +14,7 @@ import (
 
 // sight is what a player reads from the table.
 type sight struct {
-	Seq    uint64
+	Step   string
 	Phase  string
 	Mine   bool   // the player is to move
 	Led    int    // how many pieces the turn was begun with
@@ -24,7 +25,7 @@ type sight struct {
 func (b *tab) sight() sight {
 	b.t.Helper()
 	return value[sight](b, `({
-		Seq: +felt.dataset.seq, Phase: felt.dataset.phase, Mine: !!document.querySelector('.south[data-moves]'),
+		Step: felt.dataset.step ?? '', Phase: felt.dataset.phase, Mine: !!document.querySelector('.south[data-moves]'),
 		Led: +document.querySelector('.play[data-n]')?.dataset.n || 0, Piles: document.querySelector('.numbers :enabled')?.textContent ?? '',
 		Pieces: [...document.querySelectorAll('[data-piece]')].map(e => e.dataset.piece),
 	})`)
@@ -43,12 +44,19 @@ func (b *tab) move() {
 	}
 }
 
-// next returns who is the first to move after a record, or somebody who sees that the game is over.
-func next(people []*tab, after uint64) (b *tab, s sight) {
+// seq returns the latest seq of the tab's table. Players are not told it, so it asks the inspector.
+func (b *tab) seq() uint64 {
+	b.t.Helper()
+	return value[uint64](b, `fetch('debug/savepoint/machine' + location.search + '&kind=liaptui').then(r => r.json()).then(m => m.seq)`)
+}
+
+// next returns the player who is to move at a step other than those that are done, or any player
+// who sees that the game is over.
+func next(people []*tab, done ...string) (b *tab, s sight) {
 	people[0].t.Helper()
 	people[0].repeat("to find who is to move", func() bool {
 		for _, b = range people {
-			if s = b.sight(); s.Seq > after && s.Mine || s.Phase == game.GameOver {
+			if s = b.sight(); s.Mine && !slices.Contains(done, s.Step) || s.Phase == game.GameOver {
 				return true
 			}
 		}
@@ -83,10 +91,10 @@ func TestTable_Kill(t *testing.T) {
 		}
 	}
 	made, kills := map[uint64]string{}, 0
-	b, s := next(people, 0)
-	first := s.Seq
-	for ; s.Phase != game.GameOver; b, s = next(people, s.Seq) {
-		made[s.Seq+1] = names[b]
+	b, s := next(people)
+	first := b.seq()
+	for done := []string(nil); s.Phase != game.GameOver; b, s = next(people, done...) {
+		made[b.seq()+1], done = names[b], append(done, s.Step)
 		if s.Led == 0 || kills == 3 {
 			b.move()
 			continue
@@ -106,9 +114,10 @@ func TestTable_Kill(t *testing.T) {
 	assert.Equal(t, 3, kills)
 	host.sees("#status", "the game")
 	guest.reads(".scores tbody td", value[[]string](host, `probe.texts('.scores tbody td')`)...)
+	last := host.seq()
 	host.click("a", "How did this game go?")
 	host.reads("h1", id)
-	host.isAt(s.Seq)
+	host.isAt(last)
 
 	kill()
 	verify(t, path)

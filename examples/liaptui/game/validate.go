@@ -6,6 +6,10 @@ import (
 	"slices"
 )
 
+// ErrInvalid is matched by the errors of Validate. They indicate a bug and can name hidden pieces,
+// so they are not for players.
+var ErrInvalid = errors.New("invalid game")
+
 // Validate returns an error that says what is impossible about g, or nil. It returns nil for New and
 // after every event that Check allowed:
 //
@@ -18,13 +22,10 @@ import (
 //  6. A score is the sum of its player's points, one entry for each scored round.
 //  7. ToMove follows from the rest; so does who wins, and nobody has GoalScore before the end.
 func (g *Game) Validate() error {
-	for _, check := range []func() error{g.validNumbers, g.validNames, g.validPieces, g.validDeclarations, g.validScores} {
+	for _, check := range []func() error{g.validNumbers, g.validNames, g.validPieces, g.validDeclarations, g.validScores, g.validMove} {
 		if err := check(); err != nil {
-			return fmt.Errorf("%s, round %d, turn %d: %w", g.Phase, g.Round, g.Turn, err)
+			return fmt.Errorf("%w: %s, round %d, turn %d: %w", ErrInvalid, g.Phase, g.Round, g.Turn, err)
 		}
-	}
-	if err := g.validMove(); err != nil {
-		return fmt.Errorf("%s, round %d, turn %d: %w", g.Phase, g.Round, g.Turn, err)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -18,7 +17,8 @@ type request struct {
 	ID     string // of the table
 	Name   string
 	Bots   bool         // play with three of them
-	Seq    uint64       // the newest record that the player had seen when he decided
+	Step   string       // of the table on which the player decided
+	Nonce  string       // random; the same only when the page repeats a move
 	Redeal bool         // ask for one, or keep the weak hand
 	Piles  int          // to declare
 	Pieces []game.Piece // to play
@@ -108,15 +108,20 @@ func (h *handler) play(ctx context.Context, me string, q *request) error {
 	return h.move(ctx, me, q, func(seat int) game.Event { return game.Played{Seat: seat, Pieces: q.Pieces} })
 }
 
-// move makes a move of a player, which is on disk when it returns. The page sends a move again if it got no answer, for example because the server was killed: the Key
-// makes it count once, and IfSeq refuses it if the player's time was up meanwhile.
+// move makes a player's move, which is on disk when it returns. The page repeats a move that got no
+// answer, for example because the server was killed: the Key makes it count once, and the Step
+// rejects it if the player's time ran out in between.
 func (h *handler) move(ctx context.Context, me string, q *request, event func(seat int) game.Event) error {
 	table, err := h.seated(ctx, me, q.ID)
 	if err != nil {
 		return err
 	}
-	_, err = h.games.Append(ctx, q.ID, stored.Event(event(table.You)), savepoint.By(table.Seats[table.You].Name), savepoint.MustExist(),
-		savepoint.IfSeq(q.Seq), savepoint.Key(fmt.Sprintf("seat %d after %d", table.You, q.Seq)))
+	_, err = h.games.Update(ctx, q.ID, func(m *savepoint.Machine[game.Game]) error {
+		if stepOf(m.State()) != q.Step {
+			return refused("The table has changed meanwhile. Look again.")
+		}
+		return m.Append(stored.Event(event(table.You)))
+	}, savepoint.By(table.Seats[table.You].Name), savepoint.MustExist(), savepoint.Key(hash(me+q.Step+q.Nonce)))
 	return err
 }
 

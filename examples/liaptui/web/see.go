@@ -1,6 +1,8 @@
 package web
 
 import (
+	"fmt"
+
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/inspect"
@@ -9,6 +11,7 @@ import (
 
 // Table is what somebody sees of a game. It has no field for what is hidden from him.
 type Table struct {
+	Step       string // identifies the point of the game; a move is valid only for the Step it names
 	Phase      string
 	Round      int
 	Multiplier int // of the round's points
@@ -62,10 +65,20 @@ func Views(games *savepoint.Store[game.Game]) inspect.View {
 	})
 }
 
-// see returns what somebody sees of a game: who has the key of a seat sees the hand of that seat, too.
+// stepOf returns a string that is different each time a player is asked to move. Unlike the
+// machine's Seq it follows from what everyone sees, and maintenance does not change it.
+func stepOf(g *game.Game) string {
+	held := 0
+	for i := range g.Players {
+		held += len(g.Players[i].Hand)
+	}
+	return fmt.Sprintf("%d.%d.%s.%d.%d", g.Round, g.Multiplier, g.Phase, held, g.ToMove)
+}
+
+// see returns what a viewer sees of a game. The key of a seat also shows that seat's hand.
 func see(g *game.Game, viewer string) Table {
 	t := Table{
-		Phase: g.Phase, Round: g.Round, Multiplier: g.Multiplier, ToMove: g.ToMove, Starter: g.Starter, Winners: g.Winners,
+		Step: stepOf(g), Phase: g.Phase, Round: g.Round, Multiplier: g.Multiplier, ToMove: g.ToMove, Starter: g.Starter, Winners: g.Winners,
 		Plays: plays(g.Plays), Taker: game.NoSeat, Last: plays(g.Last), LastTaker: g.Leader, You: game.NoSeat,
 	}
 	if taker, err := g.TurnWinner(); err == nil {

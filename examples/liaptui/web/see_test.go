@@ -2,6 +2,8 @@ package web
 
 import (
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -38,6 +40,35 @@ func TestSee_HiddenHands(t *testing.T) {
 		}
 	}
 	assert.Equal(t, 4, g.Round)
+}
+
+// No two decisions of a game have the same Step, and every move shows on a spectator's table.
+func TestSee_Step(t *testing.T) {
+	for seed := range uint64(20) {
+		r, g := rand.New(rand.NewPCG(seed, 3)), game.New()
+		asked := map[string]bool{}
+		for e := game.Next(&g, r); e != nil; e = game.Next(&g, r) {
+			before := g.Clone()
+			require.NoError(t, g.Do(e))
+			table := see(&g, "")
+			require.NotEqual(t, see(&before, ""), table, "%#v", e)
+			if g.ToMove != game.NoSeat {
+				require.False(t, asked[table.Step], table.Step)
+				asked[table.Step] = true
+			}
+		}
+	}
+}
+
+// An error of Validate is logged, and the player gets none of its text.
+func TestFail_Validate(t *testing.T) {
+	g := game.New()
+	g.Players[0].Hand = []game.Piece{99}
+	why := g.Validate()
+	require.ErrorIs(t, why, game.ErrInvalid)
+	w := httptest.NewRecorder()
+	new(handler).fail(w, httptest.NewRequest(http.MethodPost, "/play", nil), "t", &savepoint.RefusedError{Why: why})
+	assert.Equal(t, "That did not work. The server's log says why.\n", w.Body.String())
 }
 
 // TestClock_Timer looks at when a game goes on by itself.

@@ -1,9 +1,6 @@
 package web
 
 import (
-	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -12,66 +9,22 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// message is what the page of a table is sent after each change.
+// message is what a table's page receives after each change.
 type message struct {
-	Seq uint64
 	Table
-	Time int64 // milliseconds until the game goes on by itself, if people play; counted from the newest move
-	Left int64 // and from now
+	Time int64 // milliseconds from the latest move until the game continues by itself, if people play
+	Left int64 // the same from now
 }
 
-const alive = 5 * time.Second // between two signs that the server is there
-
-// watch sends a table as server-sent events, now and after each change. Who comes back after the connection was lost calls it again, and has the newest state.
+// watch streams a table as server-sent events.
 func (h *handler) watch(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	type state struct {
-		savepoint.State[Table]
-		err error
-	}
-	id, me, states := r.FormValue("id"), keyOf(w, r), make(chan state)
-	go func() {
-		defer close(states)
-		for seen, err := range h.tables.Watch(ctx, id, me) {
-			select {
-			case states <- state{seen, err}:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	tick := time.NewTicker(alive)
-	defer tick.Stop()
-	for begun := false; ; {
-		text := "event: alive\ndata:\n\n"
-		select {
-		case s, ok := <-states:
-			if !ok || s.err != nil {
-				if ok && !begun {
-					h.fail(w, r, id, s.err)
-				}
-				return
-			}
-			b, err := json.Marshal(h.message(&s.State))
-			if err != nil {
-				return
-			}
-			text = fmt.Sprintf("data: %s\n\n", b)
-		case <-tick.C:
-		}
-		if !begun {
-			begun = true
-			w.Header().Set("Content-Type", "text/event-stream")
-		}
-		if _, err := fmt.Fprint(w, text); err != nil || http.NewResponseController(w).Flush() != nil {
-			return
-		}
-	}
+	h.tables.ServeFunc(w, r, r.FormValue("id"), keyOf(w, r), h.message)
 }
 
-func (h *handler) message(s *savepoint.State[Table]) message {
-	m := message{Seq: s.Seq, Table: s.Value}
+// message adds the clock to a table. It reveals when the latest move was made, which is no secret
+// in this game: every move shows on the table.
+func (h *handler) message(s savepoint.State[Table]) any {
+	m := message{Table: s.Value}
 	if slices.ContainsFunc(m.Seats[:], func(s Seat) bool { return s.Name != "" && !s.Bot }) {
 		from, wait := h.clock.wait(s.Updated, &m.Table)
 		m.Time, m.Left = wait.Milliseconds(), max(0, time.Until(from.Add(wait))).Milliseconds()

@@ -78,7 +78,7 @@ type refused string
 
 func (r refused) Error() string { return string(r) }
 
-// fail tells somebody at a table in plain words why something did not work. What else the library says is for the log.
+// fail tells a player why a request failed. Details go to the log.
 func (h *handler) fail(w http.ResponseWriter, r *http.Request, table string, err error) {
 	no, isRule := errors.AsType[*savepoint.RefusedError](err)
 	text, isOurs := errors.AsType[refused](err)
@@ -86,10 +86,8 @@ func (h *handler) fail(w http.ResponseWriter, r *http.Request, table string, err
 	case r.Context().Err() != nil: // the player has gone
 	case isOurs:
 		http.Error(w, text.Error(), http.StatusConflict)
-	case isRule:
+	case isRule && !errors.Is(err, game.ErrInvalid): // Validate can name hidden pieces.
 		http.Error(w, h.withNames(r, table, no.Why.Error()), http.StatusConflict)
-	case errors.Is(err, savepoint.ErrConflict), errors.Is(err, savepoint.ErrKeyReused):
-		http.Error(w, "The table has changed meanwhile. Look again.", http.StatusConflict)
 	case errors.Is(err, savepoint.ErrNotFound), errors.Is(err, savepoint.ErrBadID):
 		http.Error(w, "There is no such table.", http.StatusNotFound)
 	case errors.Is(err, savepoint.ErrClosed):

@@ -6,7 +6,7 @@ import { setName } from './words.js';
 
 const chosen = new Set(); // places in the hand
 let table, id, held = '';
-let sent = 0; // the record after which a move is on its way. The next state may come before its answer.
+let sent = ''; // the Step of a move that is on its way. The next table may arrive before its answer.
 
 // hand shows what the player has, and can do now.
 export function hand(of, t) {
@@ -35,7 +35,7 @@ function choose(place) {
 // draw shows what is chosen and the actions. The focus stays where it was.
 function draw() {
 	for (const b of at('hand').children) b.setAttribute('aria-pressed', chosen.has(Number(b.id.slice(6))));
-	at('mine').classList.toggle('busy', sent === table.Seq);
+	at('mine').classList.toggle('busy', sent === table.Step);
 	const focus = document.activeElement?.id;
 	const next = el('div', {}, actions());
 	if (at('name') && next.querySelector('#name')) return; // somebody may be typing
@@ -79,12 +79,12 @@ function plan(t, pieces) {
 }
 
 async function move(what, how) {
-	await send(what, { Seq: table.Seq, ...how });
+	await send(what, { Step: table.Step, Nonce: String(Math.random()), ...how });
 }
 
 async function send(what, how) {
-	if (sent === table.Seq) return;
-	const after = (sent = table.Seq);
+	if (sent === table.Step) return;
+	const after = (sent = table.Step);
 	draw();
 	try {
 		await act(what, { ID: id, ...how });
@@ -92,7 +92,7 @@ async function send(what, how) {
 		at('refusal').textContent = e.message;
 	}
 	if (sent !== after) return;
-	sent = 0;
+	sent = '';
 	at('mine').classList.remove('busy');
 }
 

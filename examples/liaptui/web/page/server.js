@@ -24,49 +24,34 @@ export async function ask(path, options) {
 			r = await fetch(path, options);
 			text = await r.text();
 		} catch { /* it is away */ }
-		away(text === undefined || r.status === 503); // or about to go
+		away(text === undefined || r.status >= 502 && r.status <= 504); // it is stopping, or a proxy cannot reach it
 		if (!notice.hidden) continue;
 		if (!r.ok) throw new Error(text.trim() || r.statusText);
 		return JSON.parse(text);
 	}
 }
 
-// act does something for the player. It may be sent again: the server knows by the number of the newest record that it is the same move.
+// act sends a move. It is safe to repeat: the server recognizes the move by its Nonce.
 export const act = (path, what) => ask(path, { method: 'POST', body: JSON.stringify(what) });
 
-// watch calls show with the table now and after each change, while the page can be seen: a browser has few connections for a server. gone is called with a text if there
-// is no such table.
+// watch calls show with the table now and after each change, or gone with a message if there is no
+// such table. A hidden page disconnects, because a browser has few connections per server.
 export function watch(id, show, gone) {
-	let request;
-	const open = async () => {
-		request?.abort();
+	let source, timer;
+	const reopenIn = ms => { clearTimeout(timer); timer = setTimeout(() => { away(true); open(); }, ms); };
+	const close = () => { clearTimeout(timer); source?.close(); };
+	const heard = () => { away(false); reopenIn(patience); };
+	const open = () => {
+		close();
 		if (document.hidden) return;
-		const { signal } = (request = new AbortController());
-		for (; !signal.aborted; await pause()) {
-			try {
-				const r = await fetch('watch?id=' + encodeURIComponent(id), { signal });
-				if (r.status === 404) return gone((await r.text()).trim());
-				if (r.ok) await hear(r.body, show);
-			} catch { /* it is away */ }
-			if (!signal.aborted) away(true);
-		}
+		reopenIn(patience);
+		source = new EventSource('watch?id=' + encodeURIComponent(id));
+		source.addEventListener('message', e => { heard(); show(JSON.parse(e.data)); });
+		source.addEventListener('alive', heard);
+		source.addEventListener('gone', () => { away(false); close(); gone('There is no such table.'); });
+		// EventSource does not reconnect by itself after an HTTP error, such as a proxy's 502.
+		source.addEventListener('error', () => { close(); away(true); reopenIn(700); });
 	};
 	document.addEventListener('visibilitychange', open);
 	open();
-}
-
-// hear reads server-sent events until they end, or until nothing has come for too long.
-async function hear(body, show) {
-	const parts = body.pipeThrough(new TextDecoderStream()).getReader();
-	for (let text = ''; ;) {
-		let silence;
-		const { done, value } = await Promise.race([parts.read(), new Promise(ends => { silence = setTimeout(ends, patience, { done: true }); })]);
-		clearTimeout(silence);
-		if (done) return void parts.cancel().catch(() => {});
-		away(false);
-		const events = (text + value).split('\n\n');
-		text = events.pop();
-		const newest = events.findLast(e => e.startsWith('data: '));
-		if (newest) queueMicrotask(() => show(JSON.parse(newest.slice(6)))); // an error of the page is none of the connection
-	}
 }

@@ -23,7 +23,7 @@ function show(t) {
 	document.title = (t.ToMove >= 0 && t.ToMove === t.You ? '● ' : '') + 'Liap Tui';
 
 	const felt = at('felt');
-	felt.dataset.seq = t.Seq;
+	felt.dataset.step = t.Step;
 	felt.dataset.phase = t.Phase;
 	at('mine').classList.toggle('watches', t.You < 0 || t.Phase === 'waiting');
 	felt.style.setProperty('--time', t.Time + 'ms');
