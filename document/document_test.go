@@ -38,6 +38,9 @@ func TestKind_NormalisesAndMerges(t *testing.T) {
 				"hands": map[int64]any{1: []any{"7H"}, 2: nil}, "deep": map[string]any{"a": int64(1), "b": int64(3)}}, st.Value)
 			_, err = s.Append(ctx, "r", document.Transition{Action: "deal", From: "waiting", To: "turn"})
 			require.ErrorContains(t, err, `from phase "waiting", the machine is in "turn"`)
+			var no *savepoint.RefusedError
+			require.ErrorAs(t, err, &no)
+			assert.EqualError(t, no.Why, "that is not possible now", "a view may hide the phase")
 			for rec, err := range s.Events(ctx, "r", savepoint.EventRange{To: 1}) {
 				require.NoError(t, err)
 				e := rec.Event.(document.Transition)

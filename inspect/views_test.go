@@ -137,6 +137,20 @@ func TestDays(t *testing.T) {
 	assert.Contains(t, get(h, "days", "all", "1", "since", "2020-01-02").Body.String(), `"days":[`+third+"]")
 }
 
+// A see function that modifies the state is reported, and does not affect the states after it.
+func TestViews_Mutation(t *testing.T) {
+	db, s := tables(t)
+	bet(t, s, "a", 3)
+	v := inspect.ViewOf(view.New(s, func(t *Table, _ string) int {
+		t.Pot += 1000
+		return t.Pot
+	}), func(*Table) map[string]string { return map[string]string{"north": ""} })
+	row := get(inspect.Handler(db, inspect.Options{Views: []inspect.View{v}}), "states", "kind", "tables", "id", "a", "as", "north", "at", "1", "n", "2")
+	assert.Regexp(t, `"state":{"value":1001}.*"state":{"value":1003}`, row.Body.String())
+	m := db.Stats().Mutations
+	assert.Equal(t, []string{"the see function of a view", "a", "Pot"}, []string{m.Function, m.ID, m.Field})
+}
+
 func TestViews(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 3)

@@ -162,6 +162,32 @@ func TestCheck_Ends(t *testing.T) {
 	assert.ErrorIs(t, errs[1], context.Canceled)
 }
 
+// Only the full error names the rule and its values, also if the application wraps it.
+func TestValidator_Why(t *testing.T) {
+	kind := tableKind()
+	validate := must(invariant.Validator(written("table", "`Pot` is at most 20"), kind))
+	wrapped := func(t *Table) error {
+		if err := validate(t); err != nil {
+			return fmt.Errorf("house rules: %w", err)
+		}
+		return nil
+	}
+	for _, kind.Validate = range []func(*Table) error{validate, wrapped} {
+		_, tables := open(t, kind)
+		_, appended := tables.Append(t.Context(), "a", Bet{21})
+		_, saved := tables.Save(t.Context(), "a", Table{Pot: 21})
+		_, updated := tables.Update(t.Context(), "a", func(m *savepoint.Machine[Table]) error {
+			return fmt.Errorf("bet: %w", m.Append(Bet{21}))
+		})
+		for _, err := range []error{appended, saved, updated} {
+			assert.ErrorContains(t, err, "`Pot` is at most 20, but `Pot` is 21")
+			no, ok := errors.AsType[*savepoint.RefusedError](err)
+			require.True(t, ok, err)
+			assert.EqualError(t, no.Why, "that is not possible now")
+		}
+	}
+}
+
 func TestValidator(t *testing.T) {
 	own, kind := errors.New("thirteen"), tableKind()
 	kind.Phase = func(t *Table) string { return fmt.Sprint("seat ", t.Seat) }

@@ -47,7 +47,7 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 				return
 			}
 			seen = r.number
-			if now := (revision{r.head.Pos, r.digest}); last == nil || now != *last {
+			if now := (revision{r.head.Pos, r.digest}); last == nil || !now.same(*last) {
 				value, err := r.audience.show(viewer)
 				if !yield(savepoint.State[V]{Head: r.head, Value: value}, err) || err != nil {
 					return
@@ -67,6 +67,12 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 type revision struct {
 	pos    uint64
 	digest [16]byte
+}
+
+// same reports whether two revisions are equal. The position is 0 if the read itself had to store
+// the state, and is ignored then.
+func (r revision) same(other revision) bool {
+	return r.digest == other.digest && (r.pos == other.pos || r.pos == 0 || other.pos == 0)
 }
 
 // table is a machine that somebody watches. Whoever needs a newer state than the newest one reads it, for all who wait then: there is no goroutine besides those of the watchers.
