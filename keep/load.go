@@ -50,9 +50,9 @@ func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], er
 	}
 }
 
-// Watch yields a new copy of a game now, and again after each change has become durable. A slow loop
-// skips states, but never the latest. The errors, and the handling of [Store.Go] under SnapshotOnly,
-// are the same as for [view.View.Watch].
+// Watch yields a new copy of a game now, and again after each change has become durable. A slow
+// loop skips states, but never the latest. The errors, and the handling of [Store.Go] under
+// SnapshotOnly, are the same as for [view.View.Watch].
 func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
 		for doc, err := range s.watcher.Watch(ctx, id, "") {

@@ -11,7 +11,7 @@ import (
 // affect another viewer. Only a crowd that exceeds both of these limits shares one.
 const (
 	privateCopies = 8
-	privateBytes  = 64 << 10 // total encoded size of the copies
+	privateBytes  = 16 << 10 // total encoded size of the copies
 )
 
 // An audience computes the views of one state for the viewers who watch it.

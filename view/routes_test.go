@@ -1,6 +1,7 @@
 package view_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -14,6 +15,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/liap-tui/savepoint/view"
 )
@@ -173,4 +176,38 @@ func TestWatch_Maintenance(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A watcher follows a migration that is rolled back, and a record that is imported.
+func TestWatch_RollbackAndImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, err := savepoint.Open(savepoint.Memory, nil)
+		require.NoError(t, err)
+		defer db.Close()
+		v1, v2 := savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
+		games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Version: v2, Events: savepoint.Events[game]{"drawn": drawn{}},
+			Migrations: []savepoint.Migration{{
+				From: v1, To: v2,
+				Up:   func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil },
+				Down: func(savepoint.Doc) (savepoint.Doc, error) { return savepoint.Doc{}, nil },
+			}}})
+		require.NoError(t, err)
+		draw(t, games, "ann", 1)
+		w := watch(t.Context(), view.New(games, see), "ann")
+		w.has(t, []int{1}, nil)
+
+		var next carry.Record
+		require.NoError(t, carry.Records(t.Context(), db, "game", "g", 1, func(seq uint64, e *record.Envelope) bool {
+			next.After, next.Seq = seq, seq+1
+			next.Name, next.Time, next.Origin, next.Payload = e.Name, e.Time, e.Origin, bytes.Clone(e.Payload)
+			return false
+		}))
+		_, err = carry.Put(t.Context(), db, "game", "g", &next)
+		require.NoError(t, err)
+		w.has(t, []int{1, 2}, nil)
+
+		_, err = games.Migrate(t.Context(), savepoint.MigrateOptions{To: v1})
+		require.NoError(t, err)
+		w.has(t, []int{1, 2, 0}, nil)
+	})
 }

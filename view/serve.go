@@ -38,8 +38,8 @@ func (v *View[S, V]) Serve(w http.ResponseWriter, r *http.Request, id, viewer st
 }
 
 // ServeFunc is like [View.Serve], but sends the result of message in place of the view, for example
-// to add the time left on a turn clock. It is still the view that determines when a message is sent.
-// Whatever message takes from the head can reveal hidden moves. A nil message sends the view.
+// to add the time left on a turn clock. The view still determines when a message is sent. Whatever
+// message takes from the head can reveal hidden moves. A nil message sends the view.
 func (v *View[S, V]) ServeFunc(w http.ResponseWriter, r *http.Request, id, viewer string, message func(savepoint.State[V]) any) {
 	stream := sse.Open(w, r, heartbeat)
 	defer stream.Close()
