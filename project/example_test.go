@@ -2,8 +2,10 @@ package project_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/project"
@@ -18,69 +20,131 @@ func (e Won) Apply(g *Game, _ savepoint.Meta) error {
 	return nil
 }
 
-// The table of the winners is a machine like the games, so it is as safe as they are. Its event has the position of the newest record that it counts: a batch that comes again
-// after a crash changes nothing.
-type Winners struct {
-	Wins map[string]int
-	Pos  uint64
+// winnerAfter returns the winner of a game after a record, if the record can change it.
+func winnerAfter(r savepoint.AnyRecord) (player string, ok bool) {
+	switch e := r.Event.(type) {
+	case Won:
+		return e.Player, true
+	case *savepoint.Replaced[Game]: // an undo, a redo, a recovery, a migration, ...
+		return e.State.Winner, true
+	}
+	return "", false
 }
 
-type Counted struct {
-	Wins map[string]int
-	Pos  uint64
+// Prizes is the result of the projection. It is a machine in the same database as the games.
+type Prizes struct {
+	Position string            // of the last record that is included
+	Winners  map[string]string // by game
+	Coins    map[string]int    // by player
 }
 
-func (e Counted) Apply(w *Winners, _ savepoint.Meta) error {
-	if w.Wins == nil {
-		w.Wins = map[string]int{}
+// Awarded moves the prize of a game to a player, or revokes it if Player is empty.
+type Awarded struct{ Game, Player string }
+
+func (e Awarded) Apply(p *Prizes, _ savepoint.Meta) error {
+	if p.Winners == nil {
+		p.Winners, p.Coins = map[string]string{}, map[string]int{}
 	}
-	for player, n := range e.Wins {
-		w.Wins[player] += n
+	if former := p.Winners[e.Game]; former != "" {
+		p.Coins[former] -= 10
 	}
-	w.Pos = e.Pos
+	if p.Winners[e.Game] = e.Player; e.Player != "" {
+		p.Coins[e.Player] += 10
+	}
 	return nil
 }
 
-func ExampleRun() {
-	ctx, stop := context.WithCancel(context.Background())
-	db, games, winners := openGames()
-	defer db.Close()
-	for id, player := range map[string]string{"g1": "ann", "g2": "bob", "g3": "ann"} {
-		games.Append(ctx, id, Won{player})
-	}
-	err := project.Run(ctx, db, "winners", func(ctx context.Context, records []savepoint.AnyRecord) error {
-		_, err := winners.Update(ctx, "all", func(m *savepoint.Machine[Winners]) error {
-			counted := Counted{map[string]int{}, records[len(records)-1].Pos}
-			for _, r := range records {
-				if won, ok := r.Event.(Won); ok && r.Pos > m.State().Pos {
-					counted.Wins[won.Player]++
-				}
-			}
-			if len(counted.Wins) == 0 { // such as when the records are those of this table
-				stop() // a server goes on for as long as it runs
-				return nil
-			}
-			return m.Append(counted)
-		})
-		return err
-	}, nil)
-	all, _ := winners.Load(context.Background(), "all")
-	fmt.Println(all.Value.Wins, err)
-	// Output: map[ann:2 bob:1] project "winners": context canceled
+type Advanced struct{ Position string }
+
+func (e Advanced) Apply(p *Prizes, _ savepoint.Meta) error {
+	p.Position = e.Position
+	return nil
 }
 
-func openGames() (*savepoint.DB, *savepoint.Store[Game], *savepoint.Store[Winners]) {
-	db, err := savepoint.Open(savepoint.Memory, nil)
-	if err != nil {
-		log.Fatal(err)
+// award stores the prizes of a batch and its position in one atomic write.
+func award(ctx context.Context, prizes *savepoint.Store[Prizes], records []savepoint.AnyRecord) error {
+	db := prizes.DB()
+	_, err := prizes.Update(ctx, "all", func(m *savepoint.Machine[Prizes]) (err error) {
+		var done uint64
+		if text := m.State().Position; text != "" {
+			if done, err = db.ParsePosition(ctx, text); err != nil {
+				return err
+			}
+		}
+		for _, r := range records {
+			if player, ok := winnerAfter(r); ok && r.Pos > done && player != m.State().Winners[r.ID] {
+				if err := m.Append(Awarded{r.ID, player}); err != nil {
+					return err
+				}
+			}
+		}
+		return m.Append(Advanced{db.PositionText(max(done, records[len(records)-1].Pos))})
+	})
+	return err
+}
+
+// runPrizes keeps the prizes up to date until ctx is canceled.
+func runPrizes(ctx context.Context, prizes *savepoint.Store[Prizes]) error {
+	db := prizes.DB()
+	handle := func(ctx context.Context, records []savepoint.AnyRecord) error {
+		return award(ctx, prizes, records)
 	}
-	games, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "game", Events: savepoint.Events[Game]{"won": Won{}}})
-	if err != nil {
-		log.Fatal(err)
+	options := &project.Options{
+		Kinds: []string{"game"}, // otherwise each write to the prizes would cause another call
+		Resume: func(ctx context.Context) (string, error) {
+			all, err := prizes.Load(ctx, "all")
+			if errors.Is(err, savepoint.ErrNotFound) {
+				return "", nil
+			}
+			return all.Value.Position, err
+		},
 	}
-	winners, err := savepoint.Register(db, savepoint.Kind[Winners]{Name: "winners", Events: savepoint.Events[Winners]{"counted": Counted{}}})
-	if err != nil {
-		log.Fatal(err)
+	for {
+		err := project.Run(ctx, db, "prizes", handle, options)
+		other, ok := errors.AsType[*savepoint.HistoryError](err)
+		if !ok {
+			return err
+		}
+		// The database was imported. Reading the games again ends with the same winners.
+		if _, err := prizes.Append(ctx, "all", Advanced{db.PositionText(other.Common)}); err != nil {
+			return err
+		}
 	}
-	return db, games, winners
+}
+
+var (
+	gameKind   = savepoint.Kind[Game]{Name: "game", Events: savepoint.Events[Game]{"won": Won{}}}
+	prizesKind = savepoint.Kind[Prizes]{Name: "prizes", Events: savepoint.Events[Prizes]{"awarded": Awarded{}, "advanced": Advanced{}}}
+)
+
+// Each game pays one prize, even if a win is undone or the server crashes.
+func ExampleRun() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	db := must(savepoint.Open(savepoint.Memory, nil))
+	defer db.Close()
+	games, prizes := must(savepoint.Register(db, gameKind)), must(savepoint.Register(db, prizesKind))
+	go func() {
+		if err := runPrizes(ctx, prizes); ctx.Err() == nil {
+			log.Print(err)
+		}
+	}()
+
+	must(games.Append(ctx, "g1", Won{"ann"}))
+	must(games.Append(ctx, "g2", Won{"ann"}))
+	must(games.Update(ctx, "g2", func(m *savepoint.Machine[Game]) error { return m.RevertTo(savepoint.BeforeLast()) }))
+	last := must(games.Append(ctx, "g2", Won{"bob"}))
+
+	for must(db.FeedPos(ctx, "prizes")) < last.Pos {
+		time.Sleep(time.Millisecond)
+	}
+	fmt.Println(must(prizes.Load(ctx, "all")).Value.Coins)
+	// Output: map[ann:10 bob:10]
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
 }

@@ -78,8 +78,8 @@ const maxBatch = 100_000
 // records are read again and retried one at a time, with pauses that grow from 100 ms to a minute.
 // Transient errors are retried indefinitely and never count against a record: a full disk, a
 // timeout, a network error, or an error that matches ErrUnavailable, ErrInDoubt, ErrBusy or
-// ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. An error that
-// matches ErrClosed or ErrStopped ends Run without skipping the record.
+// ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed,
+// ErrStopped and a HistoryError end Run without skipping the record.
 //
 // Events have the types of their registered kinds; Run waits for a kind that is not registered yet.
 // Only a program that registers no kind at all receives documents, after a wait of 5 seconds. An

@@ -33,9 +33,10 @@ type sqlError interface {
 	SQLState() string
 }
 
-// fatal reports whether err means that a database is unusable until it is opened again.
+// fatal reports whether err is not the fault of a record, and will not go away by itself either.
 func fatal(err error) bool {
-	return errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrStopped)
+	_, otherTimeline := errors.AsType[*savepoint.HistoryError](err)
+	return otherTimeline || errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrStopped)
 }
 
 // transient reports whether err is likely to go away by itself, and is not the fault of a record.
