@@ -344,3 +344,32 @@ func TestFeed_SavedPosition(t *testing.T) {
 	require.Equal(t, uint64(7), pos)
 	require.ErrorIs(t, db.SaveFeedPos(t.Context(), "mails", 8), savepoint.ErrReadOnly)
 }
+
+// One ErrCompacted covers the records stored up to then. A loss of later records gets another.
+func TestFeed_CompactedAgain(t *testing.T) {
+	db := open(t, savepoint.Memory, nil)
+	s := register(t, db)
+	lose := func(ids ...string) {
+		for _, id := range ids {
+			_, err := s.Append(t.Context(), id, deal())
+			require.NoError(t, err)
+			_, err = s.Compact(t.Context(), id, savepoint.Latest())
+			require.NoError(t, err)
+		}
+		_, err := s.Append(t.Context(), "kept", &noted{})
+		require.NoError(t, err)
+	}
+	lose("a", "b")
+	var lost []string
+	for rec, err := range db.Feed(t.Context(), 0) {
+		if err != nil {
+			require.ErrorIs(t, err, savepoint.ErrCompacted)
+			lost = append(lost, rec.ID)
+		} else if rec.Seq == 1 {
+			lose("c", "d")
+		} else {
+			break
+		}
+	}
+	require.Equal(t, []string{"a", "c"}, lost)
+}
