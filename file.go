@@ -119,8 +119,8 @@ func checkName(s string) error {
 	return nil
 }
 
-// Notes are the few values that the database keeps beside its machines. These
-// are all names of notes, besides those of package kindnote.
+// Notes are the few values that the database stores in addition to its machines. Package kindnote
+// and projectionnotes.go define further names.
 const (
 	noteAges    = record.NoteAges    // how old records are, see ages
 	noteKinds   = record.NoteKinds   // the last number that a kind got

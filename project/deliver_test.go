@@ -208,6 +208,15 @@ func TestRun_StoreOutage(t *testing.T) {
 	}
 }
 
+func TestRun_HealthWhileResumeHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, _ := open(t, savepoint.Memory)
+		launch(t, db, project.Options{Resume: func(ctx context.Context) (string, error) { <-ctx.Done(); return "", ctx.Err() }}, nil)
+		pass(2 * time.Minute)
+		assert.Equal(t, []string{"projection_lag"}, reasons(db))
+	})
+}
+
 func TestRun_Health(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, s := open(t, savepoint.Memory)

@@ -90,6 +90,7 @@ func (r *run) lead(ctx context.Context) error {
 // begin finds the position to start from. It saves that position before the first record, so that
 // the handler does not run if its progress cannot be saved.
 func (r *run) begin(ctx context.Context) error {
+	r.busy() // Resume may hang
 	saved, err := r.db.FeedPos(ctx, r.name)
 	if err == nil {
 		err = r.source.Enroll(ctx)
