@@ -68,8 +68,11 @@ func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string) error {
 
 func (db *DB) purge(ctx context.Context, k *kind, id string, start time.Time) error {
 	return db.rewrite(ctx, k.at(id), rewriting{
-		queue:   func(ctx context.Context, m *machine) (*Ack, error) { return db.purgeHeld(ctx, m, start) },
-		durable: func(*machine) { db.quarantine.remove(k, id) },
+		queue: func(ctx context.Context, m *machine) (*Ack, error) { return db.purgeHeld(ctx, m, start) },
+		durable: func(*machine) {
+			db.quarantine.remove(k, id)
+			k.timers.Clear(id)
+		},
 	})
 }
 

@@ -82,6 +82,7 @@ func (d carrier) carry(ctx context.Context) error {
 	}
 	env := d.envelope(r.Name)
 	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
+	env.Joint, env.Postponed = r.Joint, r.Postponed
 	if r.History { // versions may call the same phase by different names
 		env.From = cmp.Or(r.From, env.From)
 	}
@@ -392,7 +393,7 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 		m.keys = appendKey(m.keys, knownKey{Key: key})
 	}
 	d.h = record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated, Base: seq, Snapshot: seq, SnapshotTime: s.Time,
-		Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life}
+		Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life, Timing: s.Timing}
 	if err := sumHead(d.draft, enc); err != nil {
 		return err
 	}

@@ -383,7 +383,7 @@ func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, err
 }
 
 func indexHead(k *kind, id string, h *record.Head) *heads.Head {
-	out := &heads.Head{ID: id, Phase: h.Phase, Deleted: h.Deleted, Updated: h.Updated}
+	out := &heads.Head{ID: id, Phase: h.Phase, Deleted: h.Deleted, Updated: h.Active()}
 	if k.labels != nil {
 		out.Labels, out.Unasked = h.Labels, !labelsKnown(k, h)
 	}

@@ -53,7 +53,7 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn 
 		err = errors.Join(db.redactArchive(ctx, k, id, r.seqs[0], before), db.forgetMirroredBefore(ctx, k.keyOf(id), before))
 	}
 	if r.head != nil { // the state is another one now, and no draft has made it
-		k.timers.Set(id, time.Time{}, 0)
+		k.timers.Recheck(id)
 	}
 	if err == nil {
 		err = db.forgetDamagesOf(ctx, k, id)

@@ -51,6 +51,10 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 	deleted := d.h.Deleted
 	env := d.envelope(replacedName)
 	env.Version, env.Reason, env.Payload = old.version, reasonMigrated, old.state
+	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
+		earlier := &rebuiltState{seq: old.seq, head: old.head, st: st}
+		env.Postponed = max(1, d.postponement(earlier, d.timeLeft(earlier)))
+	}
 	if err := d.addState(&env, st, up, false); err != nil {
 		return nil, err
 	}
@@ -162,6 +166,8 @@ type olderPoint struct {
 	state   []byte // as it is stored; nil: there is none, or the machine was deleted then
 	later   int    // how many records changed the state since, not counting migration records
 
+	head record.Head // with the times of the machine at seq, as far as they are known
+
 	byMigration bool // the state comes from a snapshot that a migration or a rollback took
 }
 
@@ -183,6 +189,7 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 			}
 		case e.IsSnapshot && snap.Version <= version:
 			found, deleted, p.seq, p.version, p.state = true, snap.Deleted, e.Seq, snap.Version, bytes.Clone(snap.State)
+			p.head = headOf(snap)
 			p.phase, p.byMigration = snap.Phase, snap.Reason == reasonMigrated || snap.Reason == record.SnapshotBeforeMigration
 		case e.IsSnapshot:
 			if snap.Reason == reasonMigrated {
@@ -190,7 +197,10 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 			}
 		case env.Version <= version:
 			found, deleted, p.seq, p.version, p.state = true, env.Name == deletedName, e.Seq, env.Version, nil
-			p.phase = env.To
+			if p.phase = env.To; p.head.Snapshot != e.Seq {
+				p.head = record.Head{Created: p.head.Created, Phase: env.To, Version: env.Version}
+				p.head.FollowTime(env)
+			}
 			return engine.Stop
 		case env.Reason != reasonMigrated && env.Name != markedName && env.Name != deletedName:
 			p.later++

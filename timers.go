@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"math"
 	"runtime"
 	"slices"
 	"strings"
@@ -18,27 +16,36 @@ import (
 	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/timers"
+	"github.com/liap-tui/savepoint/report"
 )
 
-// RunTimers fires the timers of the kind's machines until ctx ends, and returns its cause: when the time has come that [Kind.Timer] returns for a
-// state, its event is appended, with OriginTimeout. Without it no timer fires. Call it in a goroutine of its own, and not before players who
-// come back after a restart have had the time to make their move: what came due meanwhile fires at once.
+// RunTimers fires the timers of the kind's machines until ctx is done, and returns its cause. When
+// the time that Kind.Timer returns for a state has come, it appends the event with OriginTimeout.
+// No timer fires without it. Call it in a goroutine. After a restart, first give players time to
+// reconnect: what became due while the server was down fires immediately.
 //
-// A timer is not stored. It follows from the state: so it is there again after a crash, and after a Recover, a Fork, a RevertTo or a migration it is that of the
-// new state. Each event is appended once, whenever the process is killed, because Timer is asked again while the machine is
-// locked. A timer may be some milliseconds late, and never early by [Options.Now]. If that clock jumps ahead by more than a minute, as that of a computer which has slept, nothing fires for a minute.
+// A timer is not stored but follows from the state, so it survives crashes, and changes with the
+// state after a Recover, a Fork, a RevertTo or a migration. Each event is appended exactly once,
+// because Timer is called again while the machine is locked. A timer may be a few milliseconds
+// late, and is never early by Options.Now. If that clock jumps ahead by more than a minute, as
+// after a computer has slept, nothing fires for a minute. Machines that catch up on missed ticks
+// take turns with each other and with machines that are on time.
 //
-// A machine that cannot be read, for example because its key is missing, stops no other timer.
-// It is tried again as a refused event is.
+// A rejected event is retried after a minute, then after growing pauses of up to an hour, and when a
+// write makes the timer due again. So is a machine that cannot be read, for example because its key
+// is missing; it stops no other timer. The log, Hooks.Refused and Stats.Timers give the reason, and
+// [DB.Health] is degraded. While the store is unreachable or full, all timers wait for it.
 //
-// An event that is refused is tried again after a minute, then after growing pauses of up to an hour, and once the next write to its machine has made the timer due again. The log and
-// [Hooks].Refused have the reason. While the store is away or full all timers wait for it.
+// When 64 events of a machine have followed each other immediately, RunTimers applies the next ones
+// to a copy of the state. If they do not end within 100,000 events, it rejects the write.
 //
-// At its start RunTimers reads the machines that are in no phase of [Kind.Final], beside the cache. With [Options.Shared] each process may run the timers, and it reads what the others write: one or two of
-// them are enough. Under SnapshotOnly it does that once a minute.
+// At its start RunTimers reads the machines that are not in a Final phase, bypassing the cache. With
+// Options.Shared any number of processes may run the timers, and one or two are enough: each reads
+// what the others write, under SnapshotOnly once a minute.
 //
-// The error matches ErrUnsupported if the kind has no Timer, ErrBusy if its timers are run
-// already, ErrReadOnly, ErrStopped once nothing can be written any more, also because another process has taken over the store, and ErrClosed once the database is closed.
+// The error matches ErrUnsupported if the kind has no Timer, ErrBusy if its timers are already
+// running, ErrReadOnly, ErrStopped once nothing can be written, also because another process has
+// taken over the store, and ErrClosed once the database is closed.
 func (s *Store[S]) RunTimers(ctx context.Context) error { return s.db.runTimers(ctx, s.kind, nil) }
 
 const (
@@ -46,7 +53,6 @@ const (
 	timersPause  = time.Second // at most, because the clock may jump; and after the store did not answer
 	timersPage   = 1024        // machines that are read at a time at the start
 	timersAgain  = time.Minute // after which all are read again where nobody tells what other processes write
-	dueTogether  = 64          // events of one machine that may be due at the same moment
 )
 
 // timerRun is one RunTimers.
@@ -58,6 +64,8 @@ type timerRun struct {
 	lines timers.Lines
 	away  atomic.Int64 // until when the store is left alone, in nanoseconds since began
 	began time.Time
+
+	warnAfter time.Time // when the clock may be reported as set back again
 
 	expire func(ctx context.Context, id string) error
 }
@@ -77,7 +85,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	if k.patched != nil && expire == nil {
 		return outwardf("%w: kind %q belongs to package keep: call RunTimers of its keep.Store", ErrUnsupported, k.name)
 	}
-	if !k.timers.Start() {
+	if !k.timers.Start(expire != nil) {
 		return outwardf("%w: the timers of kind %q are run already", ErrBusy, k.name)
 	}
 	defer k.timers.Stop()
@@ -102,11 +110,11 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 		if err := db.canFire(); err != nil {
 			return outward(err)
 		}
-		l, pause := r.next()
-		if pause == 0 {
+		c, pause := r.next()
+		if c != nil {
 			running.Go(func() {
 				defer func() { <-slots }()
-				r.fire(ctx, l)
+				r.fire(ctx, c)
 			})
 			continue
 		}
@@ -128,20 +136,25 @@ func (db *DB) canFire() error {
 	return db.writable()
 }
 
-// next returns the next machine to look at, or how long to wait before it is called again.
-func (r *timerRun) next() (l timers.Look, pause time.Duration) {
+// next returns the next machine to check, or how long to wait before it is called again.
+func (r *timerRun) next() (c *timers.Check, pause time.Duration) {
 	now := r.db.opt.Now()
 	if r.db.opt.wallClock && r.jumps.Held(now) {
-		return l, timersPause
+		return nil, timersPause
 	}
 	if rest := time.Duration(r.away.Load()) - time.Since(r.began); rest > 0 {
-		return l, rest
+		return nil, rest
 	}
-	l, due := r.queue.Next(now)
-	if due {
-		return l, 0
+	if c := r.queue.Next(now); c != nil {
+		return c, 0
 	}
-	return l, max(r.queue.Pause(now, timersPause), time.Microsecond)
+	if time.Now().After(r.warnAfter) {
+		if ahead := r.queue.Ahead(now); ahead > 0 {
+			r.db.log.Warn("a machine was written in the future, so its timer will be late: has the clock been set back?", "kind", r.kind.name, "ahead", ahead)
+			r.warnAfter = time.Now().Add(time.Hour)
+		}
+	}
+	return nil, max(r.queue.Pause(now, timersPause), time.Microsecond)
 }
 
 // read notes when the timers of all machines are due, and with Options.Shared goes on with what other processes write.
@@ -160,7 +173,7 @@ func (r *timerRun) read(ctx context.Context) error {
 	}
 	for _, m := range db.cache.machines() { // their newest writes may not be durable yet
 		if m.kind == k {
-			r.queue.Set(m.id, time.Time{}, 0)
+			r.queue.Recheck(m.id)
 		}
 	}
 	for {
@@ -219,7 +232,7 @@ func (r *timerRun) look(ctx context.Context, ids []string) error {
 		})
 	}, func(i int, _ struct{}, err error) error {
 		if err != nil {
-			r.queue.Set(ids[i], time.Time{}, 0) // fire finds out, and has somebody to tell
+			r.queue.Recheck(ids[i]) // fire reports the error
 		}
 		return context.Cause(ctx)
 	})
@@ -234,11 +247,13 @@ func (r *timerRun) lookAt(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	h := publicHead(k, id, s.seq, &s.head)
-	db.renamePhase(k, &h, &s.st)
-	due, _, err := db.timerOf(k, &s.st, h)
-	if err == nil && !due.IsZero() {
-		r.queue.Set(id, due, stateID(&s.head))
+	due, err := db.timerOfRebuilt(k, id, s)
+	switch {
+	case err != nil:
+	case due.IsZero():
+		r.queue.Clear(id)
+	default:
+		r.queue.Set(id, timerAt(due, &s.head))
 	}
 	return err
 }
@@ -310,129 +325,12 @@ func (r *timerRun) complain(what, id string, err error) {
 	}
 }
 
-var timerOptions = newWriteOptions([]WriteOption{OriginTimeout})
+var errNotLive = errors.New("the state is not in memory")
 
-// firing is one look at a machine whose timer may be due.
-type firing struct {
-	*timerRun
-	timers.Look
-	hurry bool // the next event is due at the time of the one that was appended
-
-	overdue time.Time // the deadline for which expire has to be called; zero if there is none
-
-	// An undo may bring back the deadline that expire has just replaced. So the writes to the machine
-	// report that they have replaced it.
-	deadline time.Time // the first overdue; the machine's lock guards it
-	replaced atomic.Bool
-}
-
-// fire appends the event of a timer, if it is due by the state that the machine has now. Otherwise it notes when it is.
-func (r *timerRun) fire(ctx context.Context, l timers.Look) {
-	db, f := r.db, firing{timerRun: r, Look: l}
-	err := parallel.ErrEnded // unless the write returns
-	defer func() {
-		now := db.opt.Now()
-		switch {
-		case err == nil:
-			r.queue.Accepted(l.ID, f.hurry)
-		case ctx.Err() != nil || db.canFire() != nil:
-		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrDiskFull), errors.Is(err, ErrInDoubt):
-			r.away.Store(int64(time.Since(r.began) + timersPause))
-			r.queue.Set(l.ID, now, 0)
-			r.complain("the timers wait for the store", l.ID, err)
-		case errors.Is(err, ErrAborted), errors.Is(err, ErrBusy), errors.Is(err, ErrConflict):
-			r.queue.Set(l.ID, now.Add(timersPause), 0)
-		default:
-			r.queue.Refused(l.ID, now)
-			r.complain("the event of a timer is refused", l.ID, err)
-		}
-	}()
-	if f.expire != nil {
-		r.kind.expiring.Store(&f, nil)
-		defer r.kind.expiring.Delete(&f)
-	}
-	failed := f.write(ctx)
-	if failed == nil && !f.overdue.IsZero() {
-		failed = f.callExpire(ctx)
-	}
-	err = failed
-}
-
-// write runs append as a write to the machine.
-func (f *firing) write(ctx context.Context) error {
-	_, err := waitForWrite(ctx, func() *Ack {
-		return f.db.write(ctx, request{f.kind.at(f.ID), opUpdate, timerOptions}, f.append)
-	})
-	return err
-}
-
-// callExpire lets the application handle a deadline, and checks that it has saved a different one.
-// The machine is not locked during the call, which takes the game's own lock first.
-func (f *firing) callExpire(ctx context.Context) (err error) {
-	defer guard("the function of RunTimers", &err)
-	deadline := f.overdue
-	if calls, tooMany := f.queue.Hurries(f.ID); tooMany {
-		return fmt.Errorf("each of the last %d calls left a deadline that had already passed: set a later deadline, or none", calls)
-	}
-	if err := f.expire(ctx, f.ID); err != nil {
-		return err
-	}
-	if err := f.write(ctx); err != nil || f.overdue.IsZero() {
-		return err
-	}
-	if f.overdue.Equal(deadline) && !f.replaced.Load() {
-		return fmt.Errorf("the deadline %s is still stored after the function of RunTimers has returned: it must save the game with a later deadline, or none", deadline)
-	}
-	f.hurry = true
-	f.queue.Set(f.ID, f.overdue, 0)
-	return nil
-}
-
-// append appends the event to a machine whose timer is due, and those that are due at the same moment. If there is no end of them it refuses all.
-func (f *firing) append(d *draft) error {
-	f.hurry, f.overdue = false, time.Time{}
-	d.state.lent = true
-	moment := int64(math.MinInt64)
-	for n := 0; ; n++ {
-		at, ev, err := timerOfDraft(d)
-		if err != nil || at.IsZero() {
-			return err
-		}
-		due := timers.Micros(at)
-		switch {
-		case n == 0 && due > d.now:
-			if f.State != 0 && f.State == stateID(&d.h) && f.At != due {
-				f.complain("Timer returns another time for the same state: it may depend on nothing else, such as a clock, or it never fires", f.ID,
-					fmt.Errorf("it was %s, and is %s", stored(f.At), at))
-			}
-			f.queue.Set(f.ID, at, stateID(&d.h))
-			return nil
-		case f.expire != nil:
-			if f.overdue = at; f.deadline.IsZero() {
-				f.deadline = at
-			}
-			return nil
-		case n > 0 && due > moment:
-			f.hurry = due-d.now < 1000 && d.now-due < 1000
-			return nil
-		case n == dueTogether:
-			return fmt.Errorf("after %d events Timer still returns %s: Apply has to change what it returns", n, at)
-		case ev == nil:
-			return fmt.Errorf("%w: Timer returns the time %s and no event", ErrBadEvent, at)
-		}
-		if events, tooMany := f.queue.Hurries(f.ID); tooMany {
-			return fmt.Errorf("each of the last %d events was due at once: Timer has to return a later time, such as s.Updated.Add(30 * time.Second)", events)
-		}
-		moment = max(moment, due)
-		if err := d.append(ev); err != nil {
-			return err
-		}
-	}
-}
-
-// timerOf returns when the timer of a state is due, the zero time if it has none, and its event. h is the head that belongs to the state.
-func (db *DB) timerOf(k *kind, st *any, h Head) (due time.Time, ev any, err error) {
-	if h.Seq == 0 || h.Deleted || k.final[h.Phase] {
+// timerOf returns when the timer of a state is due, or the zero time if it has none, and its event.
+// h and timing belong to the state.
+func (db *DB) timerOf(k *kind, st *any, h Head, timing record.Timing) (due time.Time, ev any, err error) {
+	if !k.hasTimer(&h) {
 		return due, nil, nil
 	}
 	k.setHead(*st, &h)
@@ -440,53 +338,103 @@ func (db *DB) timerOf(k *kind, st *any, h Head) (due time.Time, ev any, err erro
 		due, ev, err = k.timer(st)
 		return err
 	})
-	k.setHead(*st, &h) // a View shows it next, and Timer may have changed that, too
-	return due, ev, err
+	k.setHead(*st, &h) // A View shows the head next, and Timer may have changed it.
+	return postponed(due, timing), ev, err
 }
 
-func timerOfDraft(d *draft) (due time.Time, ev any, err error) {
-	return d.db.timerOf(d.m.kind, &d.m.live, d.head())
+// hasTimer reports whether Kind.Timer applies to a machine.
+func (k *kind) hasTimer(h *Head) bool { return h.Seq > 0 && !h.Deleted && !k.final[h.Phase] }
+
+// postponed returns when a timer fires that Kind.Timer has set for a time.
+func postponed(due time.Time, t record.Timing) time.Time {
+	if due.IsZero() || t.Postponed == 0 || timers.Micros(due) > t.Resumed {
+		return due
+	}
+	return stored(timers.Micros(due) + t.Postponed)
 }
 
-// askTimer finds out when the timer of the state that a draft leads to is due, for noteTimer.
+func (db *DB) timerOfRebuilt(k *kind, id string, s *rebuiltState) (time.Time, error) {
+	h := publicHead(k, id, s.seq, &s.head)
+	db.renamePhase(k, &h, &s.st)
+	due, _, err := db.timerOf(k, &s.st, h, s.head.Timing)
+	return due, err
+}
+
+func (d *draft) timerOf() (due time.Time, ev any, err error) {
+	return d.db.timerOf(d.m.kind, &d.m.live, d.head(), d.h.Timing)
+}
+
+// timerAt describes a timer of the state at a head for the queue. The state is identified by its
+// digest, because a purge or a redaction leads to a different state at the same seq.
+func timerAt(due time.Time, h *record.Head) timers.Timer {
+	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: binary.BigEndian.Uint64(h.Digest[:])}
+}
+
+// A draftTimer is the timer of the state that a draft leads to.
+type draftTimer struct {
+	timers.Timer
+	outcome uint8
+}
+
+// The outcomes of askTimer.
+const (
+	timerUnchanged = iota
+	timerUnknown
+	timerNone
+	timerSet
+)
+
+// askTimer finds the timer of the state that a draft leads to, for noteTimer.
 func askTimer(d *draft) {
 	k := d.m.kind
 	if k.timer == nil || !k.timers.Running() || d.seq == d.m.seq {
 		return
 	}
-	d.timer.known = true
-	if d.m.live == nil {
+	if d.timer.outcome = timerUnknown; d.m.live == nil {
 		return
 	}
-	due, _, err := timerOfDraft(d)
-	if err == nil { // otherwise fire asks again, and has somebody to tell
-		d.timer = draftTimer{known: !due.IsZero(), at: due, state: stateID(&d.h)}
+	due, _, err := d.timerOf()
+	switch {
+	case err != nil: // fire calls Timer again, and reports the error.
+		return
+	case due.IsZero():
+		d.timer.outcome = timerNone
+	default:
+		d.timer = draftTimer{timerAt(due, &d.h), timerSet}
+		if d.opt == timerOptions { // A machine that is catching up is overdue, although it is being written.
+			d.timer.Since = d.timer.At
+		}
 	}
-	if err == nil && k.patched != nil {
-		for key := range k.expiring.Range {
-			if f := key.(*firing); f.ID == d.m.id && !f.deadline.IsZero() && !f.deadline.Equal(due) {
-				f.replaced.Store(true)
-			}
+	if k.patched == nil {
+		return
+	}
+	if active, ok := k.expiring.Load(d.m.id); ok {
+		if f := active.(*firing); !f.deadline.IsZero() && !f.deadline.Equal(due) {
+			f.replaced.Store(true)
 		}
 	}
 }
 
-// draftTimer is when the machine of a draft is to be looked at, if known is set.
-type draftTimer struct {
-	known bool
-	at    time.Time
-	state uint64 // see stateID
-}
-
-// stateID identifies the state at a head. Its seq would not: a purge or a redaction leads to another
-// state at the same seq.
-func stateID(h *record.Head) uint64 { return binary.BigEndian.Uint64(h.Digest[:]) }
-
-// noteTimer notes what askTimer has found out, once the draft counts.
+// noteTimer passes the result of askTimer to the queue, once the draft is accepted.
 func noteTimer(d *draft) {
-	if d.timer.known {
-		d.m.kind.timers.Set(d.m.id, d.timer.at, d.timer.state)
+	switch q := &d.m.kind.timers; d.timer.outcome {
+	case timerUnknown:
+		q.Recheck(d.m.id)
+	case timerNone:
+		q.Clear(d.m.id)
+	case timerSet:
+		q.Set(d.m.id, d.timer.Timer)
 	}
 }
 
-var errNotLive = errors.New("the state is not in memory")
+// timerStats returns Stats.Timers.
+func (db *DB) timerStats() map[string]report.TimerStats {
+	all := map[string]report.TimerStats{}
+	kinds, _ := db.kinds.named(nil)
+	for _, k := range kinds {
+		if k.timer != nil && !k.untyped() {
+			all[k.name] = k.timers.Stats(db.opt.Now(), db.metrics.start)
+		}
+	}
+	return all
+}

@@ -2,6 +2,7 @@ package savepoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,51 +10,96 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// revert adds a record to a draft with the state that the machine had at a point. The
-// draft's own records are not stored yet, so they belong to no point.
-func revert(ctx context.Context, d *draft, p Point) error {
+// RevertTo sets the machine back to the state that it had at a point. It appends one record, which
+// [Store.Recoveries] lists. The records after the point stay in the log, so a later RevertTo can
+// undo this one. With [IfSeq] on the Update, it takes back nothing that the caller has not seen.
+//
+// RevertTo does not apply the rules of the game: Check is not called, and Kind.Legal does not
+// apply, so it can reopen a finished game. Call [Machine.Preview] first to decide whether a player
+// may go back. For deadlines in the earlier state, see Kind.Resume.
+//
+// It waits until the machine's earlier writes are durable. The records of this Update belong to no
+// point yet, and Latest is the point before them; [BeforeLast] and [BeforeUndo] count them.
+//
+// The errors are the same as for [Store.At]. If there is nothing to undo or to redo, ErrNoPoint is
+// also a [*RefusedError]. An error rejects the entire Update, even if the callback returns nil.
+func (m *Machine[S]) RevertTo(p Point) error { return m.revertTo(p) }
+
+func (m *borrowed) revertTo(p Point) error {
+	if err := m.usable(); err != nil {
+		return err
+	}
+	if err := m.draft.revert(m.ctx, p); err != nil {
+		return m.fail(m.draft.revertError(p, err))
+	}
+	return nil
+}
+
+// revertError describes why a draft cannot go back to a point.
+func (d *draft) revertError(p Point, err error) error {
+	err = fmt.Errorf("revert to %s: %w", p, err)
+	if k := d.m.kind; nothingTo[p] != nil && errors.Is(err, ErrNoPoint) && k.strategy.keepsEvents() {
+		return refusal(k.name, d.m.id, "", nothingTo[p], err)
+	}
+	return err
+}
+
+// nothingTo holds the messages for a player who goes one step too far.
+var nothingTo = map[Point]error{BeforeLast(): errors.New("there is nothing to undo"), BeforeUndo(): errors.New("there is nothing to redo")}
+
+// revert adds a record with the state that the machine had at a point.
+func (d *draft) revert(ctx context.Context, p Point) error {
 	start, m, k := time.Now(), d.m, d.m.kind
+	s, seq, err := d.revertTarget(ctx, p)
+	if err == nil {
+		err = d.migrate()
+	}
+	if err != nil {
+		return err
+	}
+	return d.addRestored(s, &report.Recover{Kind: k.name, ID: m.id, To: p.storedText(), Status: report.Restored, Source: s.source, From: s.from,
+		Seq: seq, Time: stored(s.head.Updated), Head: m.seq, Restored: d.seq + 1, Replayed: s.replayed,
+		Reason: d.opt.because, Took: time.Since(start)})
+}
+
+// revertTarget returns the state that RevertTo restores, and the record that the point follows.
+// That record may be one of the draft's own, if it has the same state as a stored one.
+func (d *draft) revertTarget(ctx context.Context, p Point) (s *rebuiltState, seq uint64, err error) {
+	m, k := d.m, d.m.kind
 	if m.seq == 0 {
-		return notFoundError(m)
+		return nil, 0, notFoundError(m)
 	}
 	if err := m.awaitQueued(ctx); err != nil {
-		return err
+		return nil, 0, err
 	}
 	if m.failed.Load() {
-		return errEarlierFailed
+		return nil, 0, errEarlierFailed
 	}
-	at, seq := p, uint64(0)
 	switch p.what {
 	case pointLatest:
-		at = AtSeq(m.seq)
+		p = AtSeq(m.seq)
 	case pointBeforeLast, pointBeforeUndo:
-		r := &pointReader{db: d.db, storedLog: d.db.logOf(k, m.id), point: p, draft: d}
-		found, stored, err := r.undone(ctx)
-		if err != nil {
-			return err
+		var stored uint64
+		if seq, stored, err = d.pointReader(p).undone(ctx); err != nil {
+			return nil, 0, err
 		}
-		at, seq = AtSeq(stored), found
+		p = AtSeq(stored)
 	}
-	s, err := d.stateAt(ctx, at)
-	if err == nil && s.head.Deleted {
-		err = ErrDeleted
+	if s, err = d.stateAt(ctx, p); err != nil {
+		return nil, 0, err
 	}
-	if err == nil {
-		err = k.checkSaved(s.st)
+	if s.head.Deleted {
+		return nil, 0, ErrDeleted
 	}
-	if err != nil {
-		return err
+	if err := d.db.correct(ctx, k, m.id, s); err != nil {
+		return nil, 0, err
 	}
-	if err := d.migrate(); err != nil {
-		return err
-	}
-	enc, err := k.encode(k.value(s.st))
-	if err != nil {
-		return err
-	}
-	return addRestored(d, enc, &report.Recover{Kind: k.name, ID: m.id, To: p.storedText(), Status: report.Restored, Source: s.source, From: s.from,
-		Seq: max(seq, s.seq), Time: stored(s.head.Updated), Head: m.seq, Restored: d.seq + 1, Replayed: s.replayed,
-		Reason: d.opt.because, Took: time.Since(start)})
+	return s, max(seq, s.seq), k.checkSaved(s.st)
+}
+
+// pointReader returns a reader that also sees the draft's records.
+func (d *draft) pointReader(p Point) *pointReader {
+	return &pointReader{db: d.db, storedLog: d.db.logOf(d.m.kind, d.m.id), point: p, draft: d}
 }
 
 // stateAt returns the state at a point for a draft. Under SnapshotOnly the latest writes of Go may
@@ -82,24 +128,37 @@ func (d *draft) stateAt(ctx context.Context, p Point) (*rebuiltState, error) {
 	return s, err
 }
 
-// beforeLast returns the seq before the latest event that was not taken back.
-func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
-	for seq := r.newest(); seq > r.head.Base; {
+// lastMove returns the latest record up to seq that still counts: it skips maintenance, and what an
+// undo or a recovery has taken back. If the result is not after the base of the log, env is zero.
+func (r *pointReader) lastMove(ctx context.Context, seq uint64) (_ uint64, env record.Envelope, _ error) {
+	for seq > r.head.Base {
 		env, rep, err := r.record(ctx, seq)
 		switch {
 		case err != nil:
-			return 0, err
+			return 0, env, err
 		case rep != nil:
 			seq = min(rep.Seq, seq-1)
-		case isMaintenance(&env):
+		case env.IsMaintenance():
 			seq = previous(seq, &env)
-		case env.Name[0] == '_' && env.Reason != reasonSaved:
-			return 0, r.noPoint(fmt.Sprintf("record %d is no event", seq))
 		default:
-			return seq - 1, nil
+			return seq, env, nil
 		}
 	}
-	return 0, r.noPoint("the log has no event before it")
+	return seq, env, nil
+}
+
+// beforeLast returns the seq before the latest event that was not taken back.
+func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
+	seq, env, err := r.lastMove(ctx, r.newest())
+	switch {
+	case err != nil:
+		return 0, err
+	case seq <= r.head.Base:
+		return 0, r.noPoint("the log has no event before it")
+	case env.Name[0] == '_' && env.Reason != reasonSaved:
+		return 0, r.noPoint(fmt.Sprintf("record %d is no event", seq))
+	}
+	return seq - 1, nil
 }
 
 // beforeUndo returns the seq before the latest record of an undo that was not taken back.
@@ -113,7 +172,7 @@ func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 			return seq - 1, nil
 		case rep != nil && rep.To == record.PointBeforeUndo: // it has taken back the record after rep.Seq
 			seq = min(rep.Seq, seq-1)
-		case isMaintenance(&env):
+		case env.IsMaintenance():
 			seq = previous(seq, &env)
 		default:
 			return 0, r.noPoint(fmt.Sprintf("record %d is newer than any undo", seq))
@@ -144,7 +203,7 @@ func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error
 		case err != nil:
 		case rep != nil:
 			stored = min(rep.Seq, stored-1)
-		case isMaintenance(&env):
+		case env.IsMaintenance():
 			stored--
 		default:
 			err = r.noPoint("it is among the events of this Update, which are not stored yet")
@@ -160,11 +219,6 @@ func previous(seq uint64, e *record.Envelope) uint64 {
 		return min(restored, seq-1)
 	}
 	return seq - 1
-}
-
-// isMaintenance reports whether a record is maintenance, which undo and redo skip.
-func isMaintenance(e *record.Envelope) bool {
-	return e.Name == markedName || e.Name == replacedName && (e.Reason == reasonMigrated || e.Reason == reasonRebuilt)
 }
 
 // newest returns the seq of the latest record, including the records in the point's draft.

@@ -58,7 +58,7 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 		}
 		return m.difference(l, r, text), true, nil
 	}
-	if seq != m.had || !l.timed {
+	if seq != m.had || !l.timed || !l.IsActivity() { // The head has only the time of the last activity.
 		return "", false, nil
 	}
 	head, _, err := headOf(ctx, i.db, m.named(), l.id) // the kind keeps no records

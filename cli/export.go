@@ -366,6 +366,12 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 			more[name] = true
 		}
 	}
+	if s.Timing.Idle != 0 {
+		more["idle"] = s.Timing.Idle
+	}
+	if s.Timing.Postponed != 0 {
+		more["postponed"], more["resumed"] = s.Timing.Postponed, timeText(s.Timing.Resumed)
+	}
 	if s.RevisionName != "" {
 		more["revision_name"] = s.RevisionName
 	}

@@ -67,6 +67,12 @@ func (p *logPrinter) print() error {
 		if seed := stored.Record.Seed; len(seed) > 0 {
 			p.fields = append(p.fields, lineField{"seed", base64.StdEncoding.EncodeToString(seed)})
 		}
+		if r.Joint {
+			p.fields = append(p.fields, lineField{"joint", true})
+		}
+		if us := stored.Record.Postponed; us != 0 {
+			p.fields = append(p.fields, lineField{"postponed", us})
+		}
 		if record.IsStateTail(stored.Record.Payload) {
 			p.fields = append(p.fields, lineField{tailField, true})
 		}

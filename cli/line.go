@@ -205,6 +205,11 @@ var lineFields = map[string]func(*importedLine, any) error{
 	continuesField:  flagField(func(l *importedLine) *bool { return &l.marks.continues }),
 	linesField:      numberField(func(l *importedLine) *uint64 { return &l.marks.lines }),
 	lostField:       numberField(func(l *importedLine) *uint64 { return &l.marks.lost }),
+	"joint":         flagField(func(l *importedLine) *bool { return &l.Joint }),
+	"postponed": func(l *importedLine, v any) (err error) {
+		l.Postponed, err = durationIn(v)
+		return err
+	},
 	"time": func(l *importedLine, v any) (err error) {
 		l.Time, err = microsIn(v)
 		l.timed = err == nil
@@ -295,6 +300,14 @@ func numberIn(v any) (uint64, error) {
 	return 0, fmt.Errorf("is %v: use a whole number, without quotes", shortly(v))
 }
 
+// durationIn returns a number of microseconds.
+func durationIn(v any) (int64, error) {
+	if n, ok := v.(int64); ok {
+		return n, nil
+	}
+	return 0, fmt.Errorf("is %v: use an integer number of microseconds, without quotes", shortly(v))
+}
+
 // shortly returns what a message says of a value.
 func shortly(v any) string {
 	if s, ok := v.(string); ok {
@@ -347,6 +360,12 @@ func snapshotField(l *importedLine, v any) error {
 	moment := func(name string, to *int64) {
 		each(name, func(v any) (err error) { *to, err = microsIn(v); return err })
 	}
+	duration := func(name string, to *int64) {
+		each(name, func(v any) (err error) { *to, err = durationIn(v); return err })
+	}
+	duration("idle", &s.Timing.Idle)
+	duration("postponed", &s.Timing.Postponed)
+	moment("resumed", &s.Timing.Resumed)
 	moment("taken", &s.Time)
 	moment("created", &s.Created)
 	text("reason", &s.Reason)

@@ -52,6 +52,9 @@ type Kind[T any] struct {
 	Labels func(*T) []string
 	// Deadline returns when Store.RunTimers should call its function for the game, or the zero time.
 	Deadline func(*T) time.Time
+	// Resume moves the deadlines in a game that Store.Revert, a recovery or a fork brings back, as in
+	// [savepoint.Kind]. It gets a copy of the stored fields, on which Attach has not been called.
+	Resume func(game *T, paused time.Duration)
 
 	// Version is the version of T. The default is 1.0.0. Adding a field needs no new version.
 	Version savepoint.Version
@@ -90,6 +93,9 @@ func documentKind(name string, p *carry.Patched, metaOf func(*Document) meta) sa
 		Events: savepoint.Events[Document]{record.Changed: Patch{kind: p}},
 		Phase:  func(d *Document) string { return metaOf(d).Phase },
 		Labels: func(d *Document) []string { return metaOf(d).Labels },
+		Timer: func(s *savepoint.State[Document]) (time.Time, savepoint.Event[Document]) {
+			return metaOf(&s.Value).Deadline, nil
+		},
 	}
 }
 
@@ -164,13 +170,27 @@ func (g *gameType[T]) machines() savepoint.Kind[Document] {
 	if g.Labels == nil {
 		k.Labels = nil
 	}
-	if g.Deadline != nil {
-		k.Timer = func(s *savepoint.State[Document]) (time.Time, savepoint.Event[Document]) {
-			return g.metaOf(&s.Value).Deadline, nil
-		}
+	if g.Deadline == nil {
+		k.Timer = nil
+	}
+	if g.Resume != nil {
+		k.Resume = g.resume
 	}
 	k.Legal = reachable(g.Legal)
 	return k
+}
+
+// resume calls Kind.Resume on the game of a document. savepoint turns a panic into an error.
+func (g *gameType[T]) resume(d *Document, paused time.Duration) {
+	ids := &graph.Identities{Deterministic: true}
+	game, err := g.decode(d.current(), ids)
+	if err == nil {
+		g.Resume(game, paused)
+		d.b, err = g.encode(nil, game, ids)
+	}
+	if err != nil {
+		panic(err)
+	}
 }
 
 // reachable returns for each phase the phases that any number of legal changes lead to.

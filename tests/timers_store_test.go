@@ -247,16 +247,16 @@ func TestStore_RunTimers_Wrong(t *testing.T) {
 	}{
 		"no time": {func(s *savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork]) {
 			return s.Updated, ticked{}
-		}, 5, "after 64 events Timer still returns"},
+		}, 5, "would still be due after 100000 more events"},
 		"nanoseconds": {func(s *savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork]) {
 			return s.Updated.Add(30), ticked{}
-		}, 64 * 6, "events was due at once"},
+		}, 64 * 6, "would still be due"},
 		"a clock": {func(*savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork]) {
 			return time.Now().Add(time.Minute), ticked{}
 		}, 0, "Timer returns another time for the same state"},
 		"never later": {func(s *savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork]) {
 			return s.Created, ticked{}
-		}, 0, "after 64 events Timer still returns"},
+		}, 0, "would still be due after 100000 more events"},
 		"refused": {func(s *savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork]) {
 			return s.Created, ticked{-1}
 		}, 0, "no"},

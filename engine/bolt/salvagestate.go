@@ -140,7 +140,7 @@ func (m *salvagedMachine) makeHead() error {
 	if s != nil && (last > m.head.seq || m.head.number == 0) {
 		base, gaps := m.record.Base, m.record.Gaps
 		m.record = record.Head{Base: base, Gaps: gaps, Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated, Snapshot: s.Seq,
-			SnapshotTime: s.Time, Bytes: s.Bytes, Digest: s.Digest, Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life}
+			SnapshotTime: s.Time, Bytes: s.Bytes, Digest: s.Digest, Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life, Timing: s.Timing}
 		m.head.seq = last
 		first, err := m.s.read(&m.snapshots[0].pieces[0])
 		if err != nil {

@@ -17,6 +17,7 @@ type Counts struct {
 	report.Stats
 	Commits       histogram.Histogram // the latencies of all commits
 	NoCache       bool
+	RunsTimers    bool  // no other process can be responsible for the timers
 	CacheMachines int   // Options.Cache.Machines
 	Unsure        error // why the store may belong to another process by now, because it does not respond; nil if that is not so
 
@@ -80,7 +81,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	if grown := c.Queue.Steps - before.counts.Queue.Steps; grown > 0 && v.Window > 0 {
 		v.QueueFull = duration(float64(c.Queue.Limit-c.Queue.Steps) / float64(grown) * float64(v.Window))
 	}
-	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data} {
+	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.timers, v.data} {
 		judge()
 	}
 	for _, r := range c.Reasons {

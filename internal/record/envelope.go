@@ -35,6 +35,8 @@ type Envelope struct {
 	State        StateSum // of the state after the record
 	Salt         []byte   // random, where the digest of the records must not confirm a guess of what they say; Parse skips it
 	Seed         []byte   // random, of the numbers that Apply has drawn; empty if it has drawn none
+	Joint        bool     // the transaction that wrote the record also wrote to another machine
+	Postponed    int64    // of a record that goes back to an earlier state; see Timing
 	Payload      []byte
 }
 
@@ -61,7 +63,7 @@ func (e *Envelope) Append(dst []byte) []byte {
 	bit(e.Because != "", hasBecause)
 	bit(e.Report != "", hasReport)
 	bit(e.State != StateSum{}, hasState)
-	bit(len(e.Salt)+len(e.Seed) > 0, hasFields)
+	bit(len(e.Salt)+len(e.Seed) > 0 || e.Joint || e.Postponed != 0, hasFields)
 
 	b := binary.AppendUvarint(dst, set)
 	b = binary.AppendVarint(b, e.Time)
@@ -115,7 +117,7 @@ func (e *Envelope) Append(dst []byte) []byte {
 		b = e.State.append(b)
 	}
 	if set&hasFields != 0 {
-		b = appendEventFields(b, e.Seed, e.Salt)
+		b = e.appendFields(b)
 	}
 	return append(b, e.Payload...)
 }
@@ -183,10 +185,16 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 	if e.Seed != nil {
 		e.Seed = nil
 	}
+	e.Joint, e.Postponed = false, 0
 	if set&hasFields != 0 {
 		if err := r.Fields(func(number uint64, value []byte) bool {
-			if number == fieldSeed {
+			switch number {
+			case fieldSeed:
 				e.Seed = bytes.Clone(value)
+			case fieldJoint:
+				e.Joint = true
+			case fieldPostponed:
+				e.Postponed, _ = binary.Varint(value)
 			}
 			return number == fieldSeed
 		}); err != nil {

@@ -2,39 +2,53 @@ package record
 
 import "encoding/binary"
 
-// Fields are pairs of a number and bytes, by which later versions of the library add to
-// an event, a head or a snapshot. This version has the salt and the seed of an event; appendNoFields writes the
-// empty list.
+// Fields are pairs of a number and bytes, with which later releases extend an event, a head or a
+// snapshot. A release skips an odd number that it does not know, and rejects an even one.
 
-func appendNoFields(b []byte) []byte { return append(b, 0) }
-
-// The numbers of an event's fields. Without its seed an event has another effect at a replay, so a program that
-// does not know the seed must refuse it.
+// The fields of an event.
 const (
-	fieldSeed = 2
-	fieldSalt = 3
+	fieldSeed      = 2 // even, because the event cannot be replayed without it
+	fieldSalt      = 3
+	fieldJoint     = 5
+	fieldPostponed = 7
 )
 
-// fieldLabels is the number of a head's labels. They follow from the state: a program that does not know them may lose them.
-const fieldLabels = 7
+// The fields of a head. A snapshot may have fieldTiming too.
+const (
+	fieldLabels = 7
+	fieldTiming = 9
+)
 
-// appendField writes a field of a list, after the count.
-func appendField(b []byte, number uint64, value []byte) []byte {
-	b = binary.AppendUvarint(b, number)
-	return append(binary.AppendUvarint(b, uint64(len(value))), value...)
+// A fieldList is an encoding that ends with a list of fields.
+type fieldList struct {
+	b     []byte
+	count int // the index in b of the number of fields
 }
 
-// appendEventFields writes the fields of an event that are set.
-func appendEventFields(b, seed, salt []byte) []byte {
-	count := len(b)
-	b = append(b, 0)
-	if len(seed) > 0 {
-		b[count]++
-		b = appendField(b, fieldSeed, seed)
+// beginFields appends an empty list of fields to b.
+func beginFields(b []byte) fieldList { return fieldList{append(b, 0), len(b)} }
+
+func (l fieldList) add(number uint64, value []byte) fieldList {
+	l.b[l.count]++
+	l.b = binary.AppendUvarint(l.b, number)
+	l.b = append(binary.AppendUvarint(l.b, uint64(len(value))), value...)
+	return l
+}
+
+// appendFields appends the fields of an event that are set.
+func (e *Envelope) appendFields(b []byte) []byte {
+	list := beginFields(b)
+	if len(e.Seed) > 0 {
+		list = list.add(fieldSeed, e.Seed)
 	}
-	if len(salt) > 0 {
-		b[count]++
-		b = appendField(b, fieldSalt, salt)
+	if len(e.Salt) > 0 {
+		list = list.add(fieldSalt, e.Salt)
 	}
-	return b
+	if e.Joint {
+		list = list.add(fieldJoint, nil)
+	}
+	if e.Postponed != 0 {
+		list = list.add(fieldPostponed, binary.AppendVarint(nil, e.Postponed))
+	}
+	return list.b
 }

@@ -29,11 +29,13 @@ type Head struct {
 	State        StateSum // of the state after record StateSeq; the zero StateSum if none was taken
 	StateSeq     uint64
 	Labels       []string // what the machine is found by; nil if the program that wrote the head did not know any
+	Timing       Timing
 }
 
 // Follow updates h by the next record, of size bytes. Digest, snapshots and gaps stay as they are.
 func (h *Head) Follow(e *Envelope, size int) {
-	h.Updated, h.Phase, h.Version = e.Time, e.To, e.Version
+	h.FollowTime(e)
+	h.Phase, h.Version = e.To, e.Version
 	h.Bytes += uint64(size)
 	h.FollowLife(e)
 	if e.Revision != 0 {
@@ -86,12 +88,11 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	}
 	b = binary.AppendUvarint(b, h.Life)
 	b = binary.AppendUvarint(h.State.append(b), h.StateSeq)
-	if h.Labels == nil {
-		b = appendNoFields(b)
-	} else {
-		b = appendField(append(b, 1), fieldLabels, appendStrings(nil, h.Labels))
+	list := beginFields(b)
+	if h.Labels != nil {
+		list = list.add(fieldLabels, appendStrings(nil, h.Labels))
 	}
-	return seal(b, from, owner)
+	return seal(h.Timing.appendField(list).b, from, owner)
 }
 
 // Parse reads the head of owner, the machine's key. It keeps nothing of b.
@@ -128,11 +129,14 @@ func (h *Head) Parse(b []byte, owner string) error {
 		h.Life = r.Uvarint()
 		h.State, h.StateSeq = readStateSum(&r), r.Uvarint()
 		if err := r.Fields(func(number uint64, value []byte) bool {
-			if number == fieldLabels {
+			switch number {
+			case fieldLabels:
 				labels := wire.Reader{B: value}
 				h.Labels = labels.Strings()
+			case fieldTiming:
+				h.Timing = parseTiming(value)
 			}
-			return number == fieldLabels
+			return false // Both are odd.
 		}); err != nil {
 			return fmt.Errorf("head: %w", err)
 		}

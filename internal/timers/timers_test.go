@@ -14,33 +14,39 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestQueue sets random times of 50 machines, and takes them out as the clock goes on: each at the earliest time that it was given since it was out last.
+func started() *Queue {
+	q := new(Queue)
+	q.Start(false)
+	return q
+}
+
+// TestQueue sets random times for 50 machines. Each comes out at the earliest time that it was
+// given since it last came out.
 func TestQueue(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 5, 500)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var q Queue
-		q.Set("a", time.Time{}, 1)
-		assert.Nil(t, q.next, "not started")
-		require.True(t, q.Start())
-		require.False(t, q.Start())
+		q.Recheck("a")
+		assert.Nil(t, q.future, "not started")
+		require.True(t, q.Start(false))
+		require.False(t, q.Start(false))
 		want := map[string]int64{}
-		for now := int64(0); now < 2000; now += rng.Int64N(20) {
+		for now := int64(0); now < 20e6; now += rng.Int64N(200e3) { // Some checks become late.
 			for range rng.IntN(5) {
-				id, at := fmt.Sprint(rng.IntN(50)), now+rng.Int64N(300)
-				q.Set(id, time.UnixMicro(at), 1)
-				if old, there := want[id]; !there || at < old {
+				id, at := fmt.Sprint(rng.IntN(50)), now+rng.Int64N(3e6)-500e3
+				q.Set(id, Timer{At: at, State: 1})
+				if old, ok := want[id]; !ok || at < old {
 					want[id] = at
 				}
 			}
-			for last := int64(math.MinInt64); ; {
-				l, due := q.Next(time.UnixMicro(now))
-				if !due {
-					break
-				}
-				require.Equal(t, want[l.ID], l.At, "seed %d", seed)
-				require.LessOrEqual(t, last, l.At, "the earliest first")
-				last = l.At
-				delete(want, l.ID)
+			if rng.IntN(3) == 0 {
+				continue
+			}
+			for c := q.Next(time.UnixMicro(now)); c != nil; c = q.Next(time.UnixMicro(now)) {
+				require.Equal(t, want[c.ID], c.At, "seed %d", seed)
+				require.LessOrEqual(t, c.At, now)
+				delete(want, c.ID)
+				q.Accepted(c, 1)
 			}
 			first := time.Hour
 			for _, at := range want {
@@ -54,30 +60,40 @@ func TestQueue(t *testing.T) {
 	}
 }
 
-// TestQueue_Refused waits longer after each refusal, up to an hour, and forgets that once an event is accepted.
-func TestQueue_Refused(t *testing.T) {
-	var q Queue
-	require.True(t, q.Start())
-	now := time.Unix(1, 0)
+func TestQueue_TakesTurns(t *testing.T) {
+	q, now := started(), time.Unix(1000, 0)
+	due := func(id string, ago time.Duration) { q.Set(id, Timer{At: Micros(now.Add(-ago)), State: 1}) }
+	due("far behind", 10*time.Minute)
+	due("behind", time.Minute)
+	var order []string
+	for i := range 8 {
+		if i == 3 {
+			due("live 1", 2*time.Millisecond)
+			due("live 2", time.Millisecond)
+		}
+		c := q.Next(now)
+		q.Accepted(c, 1)
+		if order = append(order, c.ID); c.At < Micros(now.Add(-time.Second)) {
+			q.Set(c.ID, Timer{At: c.At + 1e6, State: 1})
+		}
+	}
+	assert.Equal(t, []string{"far behind", "behind", "far behind", "live 1", "behind", "live 2", "far behind", "behind"}, order)
+	assert.Equal(t, 10*time.Minute-3*time.Second, q.Stats(now, now).Overdue)
+}
+
+// TestQueue_Rejected checks that the pause doubles up to an hour, until an event is accepted.
+func TestQueue_Rejected(t *testing.T) {
+	q, now := started(), time.Unix(1, 0)
+	q.Recheck("a")
 	var pauses []int
 	for range 8 {
-		q.Refused("a", now)
+		q.Rejected(q.Next(now), now, assert.AnError)
 		pause := q.Pause(now, 2*time.Hour)
 		pauses = append(pauses, int(pause/time.Minute))
 		now = now.Add(pause)
-		_, due := q.Next(now)
-		require.True(t, due)
 	}
 	assert.Equal(t, []int{1, 2, 4, 8, 16, 32, 60, 60}, pauses)
-	for n := range mostHurry {
-		events, tooMany := q.Hurries("a")
-		require.Equal(t, n, events)
-		require.False(t, tooMany)
-		q.Accepted("a", true)
-	}
-	_, tooMany := q.Hurries("a")
-	assert.True(t, tooMany)
-	q.Accepted("a", false)
+	q.Accepted(q.Next(now), 1)
 	assert.Empty(t, q.trouble)
 }
 
@@ -131,15 +147,12 @@ func TestLines(t *testing.T) {
 	})
 }
 
-// TestQueue_RefusedTwiceAtOnce: a machine that the start finds in the cache and in the file is tried again after the first pause.
-func TestQueue_RefusedTwiceAtOnce(t *testing.T) {
-	var q Queue
-	q.Start()
-	now := time.Unix(1000, 0)
+// A machine that the start finds both in the cache and in the file is retried after the first pause.
+func TestQueue_RejectedTwice(t *testing.T) {
+	q, now := started(), time.Unix(1000, 0)
 	for range 2 {
-		q.Set("a", time.Time{}, 0)
-		q.Next(now)
-		q.Refused("a", now)
+		q.Recheck("a")
+		q.Rejected(q.Next(now), now, assert.AnError)
 	}
 	assert.Equal(t, time.Minute, q.Pause(now, time.Hour))
 }

@@ -1,0 +1,196 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A correction replays a log from its base without trusting the states that earlier code derived
+// from it: snapshots, and the records of undos, recoveries, migrations and rebuilds.
+type correction struct {
+	kind *kind
+	id   string
+
+	top        uint64 // the latest record
+	head       record.Head
+	base       record.Snapshot
+	drop       []uint64                    // the snapshots that a Rebuild removes
+	tagged     []record.Snapshot           // the snapshots that it takes again
+	older      map[uint64]*record.Snapshot // the snapshots of other versions, which it keeps
+	newestKept uint64                      // the latest snapshot that it does not remove
+
+	states   map[uint64]correctedState // after the records that are needed later
+	replay   replay
+	at       record.Head // the times at the replay's record
+	replayed int
+
+	// stale is set if a derived state that stays in the log differs from the replay, and no Rebuild
+	// has been recorded after it.
+	stale bool
+	// trusted is the outcomes of nondeterministic events, if the replay uses them.
+	trusted *outcomes
+}
+
+type correctedState struct {
+	enc    []byte
+	active int64 // see record.Head.Active
+}
+
+// correct replaces the state in s by the corrected one, if a Rebuild has been recorded since.
+func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) error {
+	if k.patched != nil || s.seq >= s.stored.Seq || s.seq < s.newest.Base {
+		return nil
+	}
+	log := db.logOf(k, id)
+	rebuilt, err := log.Last(ctx, machinelog.Records(s.seq, s.stored.Seq).DespiteHead(), func(e *machinelog.Entry) bool {
+		return e.Whole() && e.Record.Reason == reasonRebuilt
+	})
+	if err != nil || rebuilt == 0 {
+		return wrapEngineError(k, id, err)
+	}
+	c := correction{kind: k, id: id, trusted: &outcomes{log: log}}
+	if err := c.readLog(ctx, log); err != nil {
+		return err
+	}
+	c.states[s.seq] = correctedState{}
+	if err := c.replayTo(ctx, log, rebuilt); err != nil {
+		return log.explainHeld(ctx, s.version(), wrapEngineError(k, id, err))
+	}
+	// A compaction may have removed the records from which the Rebuild computed this state.
+	if c.states[s.seq].enc == nil || c.head.Base > 0 && c.stale {
+		return fmt.Errorf("%w: the state after record %d is from before the Rebuild in record %d, and the records needed to correct it are gone", ErrCompacted, s.seq, rebuilt)
+	}
+	st, err := k.decode(c.states[s.seq].enc)
+	if err == nil {
+		s.st = st
+	}
+	return err
+}
+
+// correctIfPossible is like correct, but leaves the state as it was stored if the log cannot be
+// replayed. It is for operators, who may have no other state to go back to.
+func (db *DB) correctIfPossible(ctx context.Context, k *kind, id string, s *rebuiltState) error {
+	err := db.correct(ctx, k, id, s)
+	if !unreadable(err) && !errors.Is(err, ErrCompacted) {
+		return err
+	}
+	db.log.Warn("a state from before a Rebuild cannot be corrected, and is used as it was stored", "kind", k.name, "id", id, "seq", s.seq, "error", err)
+	return nil
+}
+
+// readLog reads what the replay needs to know in advance: the base, the snapshots, and the records
+// that later ones go back to.
+func (c *correction) readLog(ctx context.Context, log storedLog) error {
+	c.states, c.older = map[uint64]correctedState{}, map[uint64]*record.Snapshot{}
+	var snaps []record.Snapshot
+	head, h, err := log.read(ctx, log.all(), func(e *machinelog.Entry) error {
+		if e.Snapshot != nil {
+			snaps = append(snaps, *e.KeepSnapshot())
+		} else if rep, ok := restoredBy(e); ok {
+			c.states[rep.Seq] = correctedState{}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	c.top, c.head = head.Seq, h
+	found := false
+	for _, s := range snaps {
+		switch {
+		case s.Seq == h.Base:
+			c.base, found = s, true
+		case s.Seq < h.Base || s.Version != c.kind.packed:
+			c.older[s.Seq] = &s
+		case len(s.Tags) > 0:
+			c.tagged = append(c.tagged, s)
+			c.states[s.Seq] = correctedState{}
+		default:
+			c.drop = append(c.drop, s.Seq)
+			continue
+		}
+		c.newestKept = s.Seq
+	}
+	if !found {
+		return corrupt(c.kind, c.id, "snapshot", h.Base, errors.New("the base of the log is damaged: the next write to the machine repairs it, if that is possible"))
+	}
+	return nil
+}
+
+// replayTo replays the records from the base up to the given one.
+func (c *correction) replayTo(ctx context.Context, log storedLog, to uint64) error {
+	c.replay, c.at = replay{kind: c.kind, id: c.id}, headOf(&c.base)
+	if err := c.replay.start(&c.base); err != nil {
+		return err
+	}
+	if err := c.keep(c.base.Seq); err != nil {
+		return err
+	}
+	log.Log = log.Paged(verifyPage, nil) // Reading an outcome must not nest in a read of the engine.
+	return c.replay.run(ctx, log, c.replay.upTo(to).Gaps(c.head.Gaps), func(e *machinelog.Entry) error {
+		if err := c.next(ctx, e); err != nil {
+			return err
+		}
+		if s := c.older[e.Seq]; s != nil {
+			c.compare(e.Seq, s.Version, s.State)
+		}
+		c.at.Follow(e.Record, 0)
+		c.replayed++
+		return c.keep(e.Seq)
+	})
+}
+
+// next applies a record. If it holds a derived state, that state is computed again.
+func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
+	env := e.Record
+	switch rep, restored := restoredBy(e); {
+	case c.kind.patched != nil: // Later patches fit only the state as it was stored.
+		return c.replay.next(e)
+	case env.Reason == reasonRebuilt:
+		c.stale = false
+	case env.Reason == reasonMigrated && env.Version >= c.at.Version: // The replay upcasts the earlier records too.
+	case restored && c.states[rep.Seq].enc != nil:
+		earlier := c.states[rep.Seq]
+		err := c.replay.begin(e.Seq, earlier.enc)
+		if err == nil && c.kind.resume != nil {
+			err = c.kind.resume(c.kind.value(c.replay.st), microsBetween(earlier.active, env.Time))
+		}
+		if err != nil {
+			return corrupt(c.kind, c.id, "event", e.Seq, err)
+		}
+	case c.trusted != nil && !e.Whole():
+		if err := c.trusted.apply(ctx, &c.replay, e.Seq, env); err != nil {
+			return corrupt(c.kind, c.id, "event", e.Seq, err)
+		}
+		return c.replay.pass(e)
+	default:
+		return c.replay.next(e)
+	}
+	c.compare(e.Seq, env.Version, env.Payload)
+	return c.replay.pass(e)
+}
+
+// compare sets stale if a stored state differs from the replay. One that cannot be read does not
+// count, because nothing can go back to it.
+func (c *correction) compare(seq, version uint64, state []byte) {
+	stored := replay{kind: c.kind, id: c.id}
+	if c.stale || c.kind.patched != nil || stored.start(&record.Snapshot{Seq: seq, Version: version, State: state}) != nil {
+		return
+	}
+	a, b := encodeOrNil(c.kind, stored.st), encodeOrNil(c.kind, c.replay.st)
+	c.stale = a != nil && b != nil && len(c.kind.stateDifferences(a, b)) > 0
+}
+
+// keep keeps the state after record seq if it is needed later.
+func (c *correction) keep(seq uint64) error {
+	if _, needed := c.states[seq]; !needed {
+		return nil
+	}
+	enc, err := c.kind.encode(c.kind.value(c.replay.st))
+	c.states[seq] = correctedState{enc, c.at.Active()}
+	return err
+}

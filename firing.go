@@ -1,0 +1,214 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/timers"
+)
+
+const (
+	timerBatch   = 64      // events of one machine in one write, and in a row before lookAhead is called
+	maxImmediate = 100_000 // events that may follow each other immediately
+	maxExpires   = 1000    // the same for package keep, whose calls cannot be tried on a copy
+	immediately  = 1000    // microseconds within which a timer counts as due immediately
+)
+
+var timerOptions = newWriteOptions([]WriteOption{OriginTimeout})
+
+// A firing is one check of a machine whose timer may be due.
+type firing struct {
+	*timerRun
+	*timers.Check
+	events int // appended so far
+
+	overdue time.Time // the deadline for which expire has to be called; zero if there is none
+
+	// An undo may bring back the deadline that expire has just replaced. So the writes to the machine
+	// report that they have replaced it.
+	deadline time.Time // the first overdue; the machine's lock guards it
+	replaced atomic.Bool
+}
+
+// fire appends the event of a timer if it is due in the machine's current state. Otherwise it
+// schedules the next check.
+func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
+	db, f := r.db, firing{timerRun: r, Check: c}
+	err := parallel.ErrEnded // unless the write returns
+	defer func() {
+		now := db.opt.Now()
+		switch {
+		case err == nil:
+			r.queue.Accepted(c, f.events)
+		case ctx.Err() != nil || db.canFire() != nil:
+			r.queue.Accepted(c, 0)
+		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrDiskFull), errors.Is(err, ErrInDoubt):
+			r.away.Store(int64(time.Since(r.began) + timersPause))
+			r.queue.Delayed(c, now, 0)
+			r.complain("the timers wait for the store", c.ID, err)
+		case errors.Is(err, ErrAborted), errors.Is(err, ErrBusy), errors.Is(err, ErrConflict):
+			r.queue.Delayed(c, now, timersPause)
+		default:
+			r.queue.Rejected(c, now, err)
+			r.complain("the event of a timer is refused", c.ID, err)
+		}
+	}()
+	if f.expire != nil {
+		r.kind.expiring.Store(c.ID, &f)
+		defer r.kind.expiring.Delete(c.ID)
+	}
+	failed := f.write(ctx)
+	if failed == nil && !f.overdue.IsZero() {
+		failed = f.callExpire(ctx)
+	}
+	err = failed
+}
+
+// write runs append as a write to the machine.
+func (f *firing) write(ctx context.Context) error {
+	_, err := waitForWrite(ctx, func() *Ack {
+		return f.db.write(ctx, request{f.kind.at(f.ID), opUpdate, timerOptions}, func(d *draft) error { return f.append(ctx, d) })
+	})
+	return err
+}
+
+// callExpire lets the application handle a deadline, and checks that it has saved a different one.
+// The machine is not locked during the call, which takes the game's own lock first.
+func (f *firing) callExpire(ctx context.Context) (err error) {
+	defer guard("the function of RunTimers", &err)
+	deadline, called := f.overdue, f.db.opt.Now()
+	allowed := f.queue.Allowed(f.ID, maxExpires)
+	if allowed == 0 {
+		return fmt.Errorf("each of the last %d calls left a deadline that had already passed: set a later deadline, or none", maxExpires)
+	}
+	if err := f.expire(ctx, f.ID); err != nil {
+		return err
+	}
+	if err := f.write(ctx); err != nil {
+		return err
+	}
+	f.events = 1
+	switch next := f.overdue; {
+	case next.IsZero(), next.After(deadline) && next.Before(called): // The game waits, or is catching up.
+		allowed = 0
+	case next.Equal(deadline) && !f.replaced.Load():
+		return fmt.Errorf("the deadline %s is still stored after the function of RunTimers has returned: it must save the game with a later deadline, or none", deadline)
+	}
+	if f.queue.Allow(f.ID, allowed-1); !f.overdue.IsZero() {
+		f.queue.Set(f.ID, f.Timer)
+	}
+	return nil
+}
+
+// append appends the event of a timer that is due, and the further events for the same time.
+func (f *firing) append(ctx context.Context, d *draft) error {
+	f.events, f.overdue = 0, time.Time{}
+	d.state.lent = true
+	allowed := f.queue.Allowed(f.ID, timerBatch)
+	for moment := int64(math.MinInt64); ; f.events, allowed = f.events+1, allowed-1 {
+		at, ev, err := d.timerOf()
+		if err != nil {
+			return err
+		}
+		due, first := timers.Micros(at), f.events == 0
+		switch {
+		case at.IsZero():
+			f.queue.Allow(f.ID, -1)
+			return nil
+		case first && due > d.now:
+			f.notDue(at, &d.h)
+			return nil
+		case first:
+			if t := timerAt(at, &d.h); t.State != f.State {
+				f.queue.Update(f.Check, t)
+			}
+		case due > moment:
+			if due <= d.now-immediately || due >= d.now+immediately {
+				allowed = -1
+			}
+			f.queue.Allow(f.ID, allowed)
+			return nil
+		}
+		if f.expire != nil {
+			if f.overdue = at; f.deadline.IsZero() {
+				f.deadline = at
+			}
+			return nil
+		}
+		if ev == nil {
+			return fmt.Errorf("%w: Timer returns the time %s and no event", ErrBadEvent, at)
+		}
+		if moment = max(moment, due); allowed == 0 {
+			horizon := moment
+			if first || moment > d.now-immediately {
+				horizon = d.now + immediately - 1
+			}
+			if allowed, err = d.lookAhead(ctx, horizon); err != nil {
+				return err
+			}
+		}
+		if f.events == timerBatch {
+			f.queue.Allow(f.ID, allowed)
+			return nil
+		}
+		if err := d.append(ev); err != nil {
+			return err
+		}
+	}
+}
+
+// notDue schedules the check for a timer that is not due yet.
+func (f *firing) notDue(at time.Time, h *record.Head) {
+	t := timerAt(at, h)
+	if f.State == t.State && f.At != t.At && f.deadline.IsZero() {
+		f.complain("Timer returns another time for the same state: it may depend on nothing else, such as a clock, or it never fires", f.ID,
+			fmt.Errorf("it was %s, and is %s", stored(f.At), at))
+	}
+	f.queue.Allow(f.ID, -1)
+	f.queue.Set(f.ID, t)
+}
+
+// lookAhead applies the timer's events to a copy of the draft's state while the clock stands still.
+// It returns how many are due by the horizon, or an error if they do not end. An event that fails
+// ends them too: it is reported when it is really appended.
+func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err error) {
+	k, h := d.m.kind, d.head()
+	enc, err := k.encode(d.value())
+	if err != nil {
+		return 0, err
+	}
+	st, err := k.decode(enc)
+	if err != nil {
+		return 0, err
+	}
+	meta := Meta{Kind: k.name, ID: h.ID, Time: stored(d.now), Version: k.version, Origin: OriginTimeout}
+	for ; events <= maxImmediate; events++ {
+		if ctx.Err() != nil {
+			return 0, context.Cause(ctx)
+		}
+		k.setHead(st, &h)
+		at, ev, err := k.timer(st)
+		if err != nil || at.IsZero() || ev == nil || !k.hasTimer(&h) || timers.Micros(postponed(at, d.h.Timing)) > horizon {
+			return max(1, events), nil
+		}
+		t, err := k.typeOf(ev)
+		if err == nil {
+			h.Seq, h.Updated = h.Seq+1, meta.Time
+			meta.Seq, meta.Name, meta.From, meta.To = h.Seq, t.name, h.Phase, h.Phase
+			err = k.apply(ev, k.value(st), &meta)
+		}
+		if err == nil {
+			h.Phase, err = k.phaseOf(k.value(st))
+		}
+		if err != nil {
+			return events + 1, nil
+		}
+	}
+	return 0, fmt.Errorf("the Timer would still be due after %d more events: Apply must change what it returns, or it must return a later time, such as s.Updated.Add(30 * time.Second)", maxImmediate)
+}

@@ -1,0 +1,31 @@
+package timers
+
+import (
+	"sync"
+	"time"
+)
+
+// Lines keeps a log from being filled: it lets ten lines a minute pass.
+type Lines struct {
+	mu      sync.Mutex
+	since   time.Time
+	n       int
+	dropped int
+}
+
+const linesAMinute = 10
+
+// Pass reports whether a line may be written, and how many were not before it.
+func (l *Lines) Pass() (pass bool, dropped int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.since.IsZero() || time.Since(l.since) >= time.Minute {
+		l.since, l.n = time.Now(), 0
+	}
+	if l.n++; l.n > linesAMinute {
+		l.dropped++
+		return false, 0
+	}
+	dropped, l.dropped = l.dropped, 0
+	return true, dropped
+}

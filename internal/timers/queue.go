@@ -1,0 +1,217 @@
+// Package timers schedules the machines whose timers may be due.
+package timers
+
+import (
+	"container/heap"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A Queue holds the machines of a kind in the order in which their timers must be checked. A check
+// is never later than the timer, but may be earlier: a write that makes a timer later does not move
+// its check, because the write may fail. A Queue ignores all machines until Start.
+//
+// Checks that have fallen behind, for example after downtime, wait in a backlog. They are served in
+// rotation and alternate with the checks that are on time, so no machine can starve another.
+type Queue struct {
+	running atomic.Bool
+
+	mu          sync.Mutex
+	checks      map[string]*Check // all that wait, by ID
+	future      checkHeap
+	backlog     []*Check
+	backlogTurn bool
+	active      map[*Check]bool // returned by Next, and not finished
+	held        map[string]bool // the IDs of the active checks; nil unless the queue is exclusive
+	trouble     map[string]*trouble
+	wake        chan struct{}
+
+	stopped         time.Time // by Stop; zero before the first Start
+	latest          int64     // at least the greatest Timer.Written of the checks
+	fired, rejected int64
+}
+
+// A Timer is what is known about the timer of a state. Times are in microseconds since 1970.
+type Timer struct {
+	At      int64  // when it is due
+	Since   int64  // when it counts as overdue, if that is after At
+	Written int64  // the last activity of the machine
+	State   uint64 // identifies the state; 0 if the machine is checked for another reason
+}
+
+// A Check is a machine in a Queue.
+type Check struct {
+	ID string
+	Timer
+
+	index int // in Queue.future; -1 in the backlog, and while the machine is held
+}
+
+// late is how long after its time a check moves to the backlog.
+const late = 100 * time.Millisecond
+
+// Start makes the queue accept machines. It returns false if it is already running. If
+// exclusive is set, Next returns no check for a machine until its previous one is finished.
+func (q *Queue) Start(exclusive bool) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.running.Load() {
+		return false
+	}
+	q.checks, q.active, q.trouble = map[string]*Check{}, map[*Check]bool{}, map[string]*trouble{}
+	q.wake, q.latest = make(chan struct{}, 1), math.MinInt64
+	if q.held = nil; exclusive {
+		q.held = map[string]bool{}
+	}
+	q.running.Store(true)
+	return true
+}
+
+// Stop forgets all machines. Every check that Next has returned must be finished.
+func (q *Queue) Stop() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.running.Store(false)
+	q.checks, q.future, q.backlog, q.active, q.trouble, q.stopped = nil, nil, nil, nil, nil, time.Now()
+}
+
+// Running reports whether the queue accepts machines.
+func (q *Queue) Running() bool { return q.running.Load() }
+
+// Recheck schedules a check of a machine as soon as possible.
+func (q *Queue) Recheck(id string) { q.Set(id, Timer{At: math.MinInt64, Since: math.MaxInt64}) }
+
+// Set schedules a check for the timer of a machine's current state.
+func (q *Queue) Set(id string, t Timer) {
+	if !q.running.Load() {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if tr := q.trouble[id]; tr != nil && tr.failed() && tr.allowed < 0 && t.State != 0 && tr.state != t.State && t.At > t.Written {
+		delete(q.trouble, id) // A write has replaced the timer that failed.
+	}
+	q.set(id, t)
+}
+
+// Clear records that a machine no longer has a timer. Its check stays, in case the write fails.
+func (q *Queue) Clear(id string) {
+	if !q.running.Load() {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.trouble, id)
+	if c := q.checks[id]; c != nil {
+		c.Written = math.MinInt64
+	}
+}
+
+func (q *Queue) set(id string, t Timer) {
+	if !q.running.Load() {
+		return
+	}
+	c := q.checks[id]
+	if q.latest = max(q.latest, t.Written); c != nil && t.State != 0 {
+		c.Written = t.Written
+	}
+	switch {
+	case c == nil:
+		c = &Check{ID: id, Timer: t, index: -1}
+		if q.checks[id] = c; !q.held[id] {
+			heap.Push(&q.future, c)
+		}
+	case t.At >= c.At:
+		return
+	default:
+		if c.Timer = t; c.index >= 0 {
+			heap.Fix(&q.future, c.index)
+		}
+	}
+	q.wakeFor(c)
+}
+
+func (q *Queue) wakeFor(c *Check) {
+	if c.index == 0 {
+		select {
+		case q.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Next removes and returns a check that is due, or nil. The caller finishes it with Accepted,
+// Delayed or Rejected.
+func (q *Queue) Next(now time.Time) *Check {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	us := now.UnixMicro()
+	for len(q.future) > 0 && q.future[0].At < us-late.Microseconds() {
+		q.backlog = append(q.backlog, heap.Pop(&q.future).(*Check))
+	}
+	var c *Check
+	switch onTime := len(q.future) > 0 && q.future[0].At <= us; {
+	case len(q.backlog) > 0 && (q.backlogTurn || !onTime):
+		c, q.backlog[0] = q.backlog[0], nil
+		q.backlog, q.backlogTurn = q.backlog[1:], false
+	case onTime:
+		c, q.backlogTurn = heap.Pop(&q.future).(*Check), true
+	default:
+		return nil
+	}
+	delete(q.checks, c.ID)
+	if q.active[c] = true; q.held != nil {
+		q.held[c.ID] = true
+	}
+	return c
+}
+
+// finish ends an active check, and releases the one that has waited for it.
+func (q *Queue) finish(c *Check) {
+	delete(q.active, c)
+	delete(q.held, c.ID)
+	if next := q.checks[c.ID]; next != nil && q.held != nil {
+		heap.Push(&q.future, next)
+		q.wakeFor(next)
+	}
+}
+
+// Wake returns a channel that receives a value when the first check has become earlier.
+func (q *Queue) Wake() <-chan struct{} { return q.wake }
+
+// Pause returns the time until the next check, up to a limit. Next must have returned nil.
+func (q *Queue) Pause(now time.Time, limit time.Duration) time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	us := now.UnixMicro()
+	if len(q.future) == 0 || q.future[0].At >= us+limit.Microseconds() {
+		return limit
+	}
+	return time.Duration(max(us, q.future[0].At)-us) * time.Microsecond
+}
+
+type checkHeap []*Check
+
+func (h checkHeap) Len() int           { return len(h) }
+func (h checkHeap) Less(i, j int) bool { return h[i].At < h[j].At }
+
+func (h checkHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *checkHeap) Push(x any) {
+	c := x.(*Check)
+	c.index = len(*h)
+	*h = append(*h, c)
+}
+
+func (h *checkHeap) Pop() any {
+	last := len(*h) - 1
+	c := (*h)[last]
+	(*h)[last], c.index = nil, -1
+	*h = (*h)[:last]
+	return c
+}

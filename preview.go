@@ -1,0 +1,112 @@
+package savepoint
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A Reversal describes what [Machine.RevertTo] would do, so that the rules of a game can judge an
+// undo. Maintenance, undos and redos are not moves, and are not listed.
+type Reversal[S any] struct {
+	// Undone lists the moves that would be taken back, latest first. For [BeforeLast] it has exactly
+	// one. See Meta.Actor, Meta.Drew and Meta.Joint.
+	Undone []Record[S]
+	// Redone lists the moves that would count again, latest first, as after [BeforeUndo].
+	Redone []Record[S]
+	// To is the state that the machine would return to, before Kind.Resume, and its phase.
+	To State[S]
+}
+
+// Preview returns what RevertTo(p) would do if it were called now, and changes nothing. The result
+// belongs to the caller.
+//
+// The errors are the same as for [Machine.RevertTo], but they reject the Update only if the callback
+// returns them. Under SnapshotOnly, which keeps no records, the error matches ErrUnsupported.
+func (m *Machine[S]) Preview(p Point) (r Reversal[S], err error) {
+	if err := m.usable(); err != nil {
+		return r, err
+	}
+	head, st, err := m.draft.preview(m.ctx, p, func(rec AnyRecord, undone bool) {
+		if undone {
+			r.Undone = append(r.Undone, recordOf[S](rec))
+		} else {
+			r.Redone = append(r.Redone, recordOf[S](rec))
+		}
+	})
+	if err != nil {
+		return Reversal[S]{}, outward(m.draft.revertError(p, err))
+	}
+	r.To = State[S]{Head: head, Value: st.(*State[S]).Value}
+	return r, nil
+}
+
+// preview returns the state at a point. It calls move for each move that counts either now or at
+// the point, but not at both: undos make the history a tree, and it follows both branches back to
+// where they meet.
+func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, undone bool)) (h Head, st any, err error) {
+	k := d.m.kind
+	if !k.strategy.keepsEvents() {
+		return h, nil, fmt.Errorf("%w: a kind under %s keeps no records", ErrUnsupported, k.strategy)
+	}
+	s, then, err := d.revertTarget(ctx, p)
+	if err != nil {
+		return h, nil, err
+	}
+	r := d.pointReader(p)
+	r.top, r.head = s.stored.Seq, s.newest
+	for now := d.seq; now != then; {
+		later := &now
+		if then > now {
+			later = &then
+		}
+		seq, _, err := r.lastMove(ctx, *later)
+		switch {
+		case err != nil:
+			return h, nil, err
+		case seq < *later:
+			*later = seq
+			continue
+		case seq <= r.head.Base:
+			return h, nil, r.compacted()
+		}
+		rec, err := d.readRecord(ctx, seq)
+		if err != nil {
+			return h, nil, err
+		}
+		move(rec, later == &now)
+		*later--
+	}
+	h = publicHead(k, d.m.id, s.seq, &s.head)
+	d.db.renamePhase(k, &h, &s.st)
+	return h, s.st, nil
+}
+
+// readRecord returns a record of the draft's machine, whether it is stored or in the draft.
+func (d *draft) readRecord(ctx context.Context, seq uint64) (AnyRecord, error) {
+	k, id := d.m.kind, d.m.id
+	var b []byte
+	var pos uint64
+	if seq > d.m.seq {
+		b = bytes.Clone(d.made.records[seq-d.m.seq-1])
+	} else {
+		log := d.db.logOf(k, id)
+		if _, err := log.Walk(ctx, machinelog.Records(seq-1, seq).Complete(), func(e *machinelog.Entry) error {
+			if e.Err != nil {
+				return log.lost(e)
+			}
+			b, pos = bytes.Clone(e.Bytes), e.Pos
+			return nil
+		}); err != nil {
+			return AnyRecord{}, wrapEngineError(k, id, err)
+		}
+	}
+	var env record.Envelope
+	if err := env.Parse(b, nil); err != nil {
+		return AnyRecord{}, corrupt(k, id, "event", seq, err)
+	}
+	return (&upcaster{kind: k, id: id}).record(seq, pos, &env)
+}

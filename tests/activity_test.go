@@ -1,0 +1,136 @@
+package savepoint_test
+
+import (
+	"bytes"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+)
+
+// idleKind ends a game an hour after its last activity.
+func idleKind(major uint16, strategy savepoint.Strategy) savepoint.Kind[blitz] {
+	k := blitzKind(major)
+	k.Strategy = strategy
+	k.Timer = func(s *savepoint.State[blitz]) (time.Time, savepoint.Event[blitz]) {
+		return s.Updated.Add(time.Hour), blitzLost{}
+	}
+	return k
+}
+
+// doubleChat is blitzChat after a correction.
+type doubleChat struct{}
+
+func (doubleChat) Apply(g *blitz, _ savepoint.Meta) error { g.Chats += 2; return nil }
+
+// reimport exports a file and returns the path of a new one that has imported it.
+func reimport[S any](t *testing.T, path string, k savepoint.Kind[S]) string {
+	t.Helper()
+	imported := filepath.Join(t.TempDir(), "imported.db")
+	var lines, out bytes.Buffer
+	require.Zero(t, cli.Run(t.Context(), []string{"export", path}, nil, &lines, &out, cli.Kind(k)), "%s", &out)
+	require.Zero(t, cli.Run(t.Context(), []string{"import", imported}, &lines, &out, &out, cli.Kind(k)), "%s", &out)
+	return imported
+}
+
+func fileAt(path string) place {
+	return func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
+}
+
+func TestMaintenance_IsNotActivity(t *testing.T) {
+	type store = *savepoint.Store[blitz]
+	migrate := func(o savepoint.MigrateOptions) func(*testing.T, store) {
+		return func(t *testing.T, s store) {
+			rep, err := s.Migrate(t.Context(), o)
+			require.NoError(t, err)
+			require.Empty(t, rep.Failed)
+		}
+	}
+	mark := func(t *testing.T, s store) {
+		head, err := s.Mark(t.Context(), "g", 1, nil, savepoint.Key("k"))
+		require.NoError(t, err)
+		assert.Equal(t, head.Created, head.Updated)
+	}
+	up, v1 := migrate(savepoint.MigrateOptions{}), savepoint.V(1, 0, 0)
+	for name, c := range map[string]struct {
+		steps       []func(*testing.T, store)
+		then        uint16 // the version that runs afterwards
+		needsEvents bool
+	}{
+		"migrate":        {[]func(*testing.T, store){up}, 2, false},
+		"lazy migration": {[]func(*testing.T, store){mark, mark}, 2, false},
+		"roll back":      {[]func(*testing.T, store){up, migrate(savepoint.MigrateOptions{To: v1})}, 1, false},
+		"restore":        {[]func(*testing.T, store){up, migrate(savepoint.MigrateOptions{To: v1, Restore: true})}, 1, false},
+		"rebuild": {[]func(*testing.T, store){func(t *testing.T, s store) {
+			rep, err := s.Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
+			require.NoError(t, err)
+			require.NotZero(t, rep.Rebuilt)
+		}}, 2, true},
+		"compact": {[]func(*testing.T, store){mark, func(t *testing.T, s store) {
+			_, err := s.Compact(t.Context(), "g", savepoint.Latest())
+			require.NoError(t, err)
+		}}, 2, true},
+	} {
+		for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly} {
+			if c.needsEvents && strategy == savepoint.SnapshotOnly {
+				continue
+			}
+			t.Run(name+"/"+strategy.String(), func(t *testing.T) {
+				path, clock := filepath.Join(t.TempDir(), "games.db"), newClock()
+				o, began := savepoint.Options{Now: clock.Now, NoVerify: true}, clock.Now()
+				idle := func(s store) {
+					t.Helper()
+					assert.Equal(t, began, current(t, s, "g").Updated)
+					latest, err := s.At(t.Context(), "g", savepoint.AtTime(clock.Now()))
+					require.NoError(t, err)
+					assert.Equal(t, began, latest.Updated)
+					var ids []string
+					for h, err := range s.List(t.Context(), savepoint.ListOptions{Until: began, Deleted: true}) {
+						require.NoError(t, err)
+						ids = append(ids, h.ID)
+					}
+					assert.Equal(t, []string{"deleted", "g"}, ids)
+				}
+				useWith(t, fileAt(path), o, idleKind(1, strategy), func(s store) {
+					appendAll(t, s, "g", blitzMove{}, blitzChat{})
+					_, err := s.Snapshot(t.Context(), "g")
+					require.NoError(t, err)
+					appendAll(t, s, "deleted", blitzMove{})
+					_, err = s.Delete(t.Context(), "deleted")
+					require.NoError(t, err)
+				})
+				next := idleKind(2, strategy)
+				if name == "rebuild" {
+					next.Events["chat"] = doubleChat{}
+				}
+				useWith(t, fileAt(path), o, next, func(s store) {
+					idle(s) // From now on the index of List follows the writes.
+					for _, step := range c.steps {
+						clock.turn(25 * time.Minute)
+						step(t, s)
+						idle(s)
+					}
+					require.Greater(t, current(t, s, "g").Seq, uint64(2))
+				})
+				if c.then == 1 {
+					next = idleKind(1, strategy)
+				}
+				useWith(t, fileAt(reimport(t, path, next)), o, next, idle)
+				synctest.Test(t, func(t *testing.T) {
+					useWith(t, fileAt(path), o, next, func(s store) {
+						idle(s)
+						clock.turn(began.Add(time.Hour).Sub(clock.Now()))
+						runTimersFor(t, s, time.Second)
+						assert.Equal(t, "over", current(t, s, "g").Phase)
+					})
+				})
+			})
+		}
+	}
+}
