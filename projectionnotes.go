@@ -77,7 +77,7 @@ func readList[T any](ctx context.Context, db *DB, note string) (list []T, stored
 	return list, stored, nil
 }
 
-// updateList atomically changes the list in a note. It calls change again after a concurrent update.
+// updateList atomically changes the list in a note. After a conflict it calls change again.
 func updateList[T any](ctx context.Context, db *DB, note string, change func([]T) []T) error {
 	for {
 		list, old, err := readList[T](ctx, db, note)

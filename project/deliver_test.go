@@ -29,7 +29,7 @@ type Dealt struct{ Cards []byte }
 
 func (*Dealt) Apply(*Score, savepoint.Meta) error { return nil }
 
-// Whatever the handler and Aside do to their records, retries and the saved position are unaffected.
+// Changes that the handler and Aside make to records affect neither retries nor the position.
 func TestRun_HandlerModifiesBatch(t *testing.T) {
 	type batch = []savepoint.AnyRecord
 	for name, modify := range map[string]func(batch){

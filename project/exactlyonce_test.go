@@ -70,8 +70,8 @@ const (
 	childStop = "PROJECT_TEST_STOP_AT"
 )
 
-// runChild runs the example, and waits to be killed at the n-th award. If n is 0, it waits after the
-// results of a batch are durable and before Run saves its position.
+// runChild runs the example, and waits to be killed at the n-th prize for bob. If n is 0, it waits
+// after the results of a batch are durable and before Run saves its position.
 func runChild(t *testing.T, path string, n int) {
 	awaitKill := func() {
 		fmt.Println("kill")

@@ -26,8 +26,8 @@ func (r *run) takesDocuments() bool {
 	return r.documents
 }
 
-// awaitListed waits until all of Options.Kinds are registered. Before that, the records of a renamed
-// kind still carry its former name and would be ignored.
+// awaitListed waits until all of Options.Kinds are registered. Before that, the records of a
+// renamed kind still carry its former name and would be ignored.
 func (r *run) awaitListed(ctx context.Context) error {
 	for _, kind := range r.Kinds {
 		registered, err := r.await(ctx, kind, func(time.Duration) bool {

@@ -85,9 +85,9 @@ const maxBatch = 100_000
 // Only a program that registers no kind at all receives documents, after a wait of 5 seconds. An
 // undo arrives as a [*savepoint.Replaced] event with the restored state.
 //
-// With Options.Shared, one process at a time runs a name and the others wait. One of them takes over
-// as soon as Run returns, or 10 seconds after a crash. The context of fn is canceled if its process
-// loses that right.
+// With Options.Shared, one process at a time runs a name and the others wait. One of them takes
+// over as soon as Run returns, or 10 seconds after a crash. The context of fn is canceled if its
+// process loses that right.
 //
 // Retention waits for the saved position (see savepoint.Options.RetainUnread). DB.Stats and
 // DB.Health report a projection that lags, is stuck or has stopped.

@@ -22,9 +22,9 @@ var transientErrors = []error{
 	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN,
 }
 
-// transientSQLStates are prefixes of SQLSTATE codes: connection failure, read-only server (as during
-// a failover), serialization failure, deadlock, lack of resources, lock timeout, and cancellation or
-// shutdown.
+// transientSQLStates are prefixes of SQLSTATE codes: connection failure, read-only server (as
+// during a failover), serialization failure, deadlock, lack of resources, lock timeout, and
+// cancellation or shutdown.
 var transientSQLStates = []string{"08", "25006", "40001", "40P01", "53", "55P03", "57"}
 
 // sqlError is implemented by the errors of PostgreSQL drivers.

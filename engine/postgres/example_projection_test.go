@@ -47,8 +47,8 @@ type ledger struct {
 	sql *sql.DB
 }
 
-// update calls change with the position up to which the tables are complete, and stores the position
-// that it returns in the same transaction. It first removes any rows that a restore has invalidated.
+// update calls change with the position up to which the tables are complete, and stores the
+// returned position in the same transaction. It first removes rows that a restore has invalidated.
 func (l ledger) update(ctx context.Context, change func(tx *sql.Tx, done uint64) (uint64, error)) (position string, err error) {
 	tx, err := l.sql.BeginTx(ctx, nil)
 	if err != nil {
