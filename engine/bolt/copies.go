@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -73,9 +74,10 @@ const (
 
 func (h *copyHold) e() *Engine { return h.owner.Load() }
 
-// start begins to watch the file.
+// start begins to watch the file, except in a bubble of testing/synctest: a goroutine that waits
+// for the operating system would stop the fake clock.
 func (h *copyHold) start(f *os.File) {
-	if h.e().opt.hold.time < 0 {
+	if h.e().opt.hold.time < 0 || pace.InBubble() {
 		return
 	}
 	h.mu.Lock() // changed waits until watch is set
@@ -509,7 +511,7 @@ func settle(ctx context.Context, e *Engine) (since time.Time, err error) {
 }
 
 // lockWithin takes a lock, unless ctx ends first.
-func lockWithin(ctx context.Context, l *sync.Mutex) error {
+func lockWithin(ctx context.Context, l *pace.Mutex) error {
 	if l.TryLock() {
 		return nil
 	}

@@ -553,7 +553,7 @@ type vacuums struct {
 	turn    chan struct{}   // has a value while one of them runs
 	ending  context.Context // ends with Close
 	end     context.CancelFunc
-	still   sync.Mutex                // held by who has called quiesce, until resume
+	still   pace.Mutex                // held by who has called quiesce, until resume
 	changed *changedKeys              // nil if no vacuum is under way; guarded like Engine.batch
 	written *writtenPages             // nil if no backup is under way; guarded like Engine.batch
 	atRest  atomic.Pointer[shortener] // nil without VacuumAtRest

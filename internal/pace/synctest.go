@@ -1,0 +1,57 @@
+package pace
+
+import (
+	"sync"
+	"time"
+)
+
+// InBubble reports whether the caller runs under testing/synctest, whose fake clock has no
+// monotonic reading. The real clock has one until the year 2157.
+func InBubble() bool {
+	now := time.Now()
+	return now == now.Round(0)
+}
+
+// A Mutex is a lock that may be held while its holder sleeps. Under testing/synctest, a goroutine
+// that waits for a sync.Mutex stops the fake clock, so such a holder would never wake up. Waiters
+// get the lock in the order in which they arrived. The zero value is unlocked.
+type Mutex struct {
+	mu            sync.Mutex
+	released      sync.Cond
+	next, serving uint64 // tickets; they are equal if the lock is free
+}
+
+// Lock waits until m is free and locks it.
+func (m *Mutex) Lock() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.released.L == nil {
+		m.released.L = &m.mu
+	}
+	ticket := m.next
+	for m.next++; m.serving != ticket; {
+		m.released.Wait()
+	}
+}
+
+// TryLock locks m if it is free, and reports whether it did.
+func (m *Mutex) TryLock() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.next != m.serving {
+		return false
+	}
+	m.next++
+	return true
+}
+
+// Unlock unlocks m. Any goroutine may call it.
+func (m *Mutex) Unlock() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.next == m.serving {
+		panic("pace: unlock of unlocked Mutex")
+	}
+	m.serving++
+	m.released.Broadcast()
+}
