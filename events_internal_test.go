@@ -8,7 +8,7 @@ import (
 
 // TestDraws_Golden holds what stored seeds lead to: a release of Go that changes it would change games that were played.
 func TestDraws_Golden(t *testing.T) {
-	r := (&draws{seed: []byte("0123456789abcdef")}).rand()
+	r := (&draws{seed: []byte("0123456789abcdef")}).rand(nil)
 	assert.Equal(t, []int{4, 6, 3, 2, 0, 5, 1, 7}, r.Perm(8))
 	assert.Equal(t, 485, r.IntN(1000))
 	assert.Equal(t, 0.8607367693172637, r.Float64())

@@ -27,7 +27,8 @@ type ListOptions struct {
 	Limit   int    // at most this many; 0 = all
 	Deleted bool   // deleted machines too
 	Label   string // only machines that have it; see [Kind.Labels]
-	// Phase selects the machines whose Head.Phase it is. Of a machine that an older version of the kind has written it is the phase by that version.
+	// Phase selects the machines whose Head.Phase it is. Deleted machines keep the phase and the
+	// labels that they were stored with.
 	Phase        string
 	Since, Until time.Time // Since <= Head.Updated <= Until
 }
@@ -41,6 +42,10 @@ type ListOptions struct {
 // The first List with a Label, a Phase, Since or Until reads the heads of all machines of the kind: of a million in about 2 seconds. From then on
 // an index in memory finds those that match, however few they are. It takes 100 to 200 bytes for each machine and some processor time at each write; a
 // program that never lists in this way does not have it. With [Options].Shared there is no index, and each List reads all heads.
+//
+// A migration may rename phases, so List rebuilds each machine that has not been migrated yet, once
+// per process, and reports the same phase as Load. If Kind.Phase or Kind.Labels changes without a
+// new version, List uses the stored values; [Store.Verify] and [DB.Health] report the difference.
 func (s *Store[S]) List(ctx context.Context, o ListOptions) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) { s.db.list(ctx, s.kind, o, yield) }
 }
@@ -98,9 +103,13 @@ type listing struct {
 type listed struct {
 	Head
 	problem error
-	unasked bool // the program has to be asked whether it has the label
-	without bool // it does not have the label
+	unasked bool // Kind.Labels has to be called to find out whether it has the label
+	upcast  bool // Head.Phase is as an older version stored it
+	without bool // it turned out not to match
 }
+
+// pending reports whether the machine's state is needed before it can be listed.
+func (m *listed) pending() bool { return m.unasked || m.upcast }
 
 // run yields the machines. It returns an error that ends the list.
 func (l *listing) run(ctx context.Context, yield func(Head, error) bool) error {
@@ -121,12 +130,16 @@ func (l *listing) run(ctx context.Context, yield func(Head, error) bool) error {
 		} else {
 			more, err = l.scan(ctx)
 		}
-		if err == nil {
-			err = l.ask(ctx)
-		}
 		for i := range l.page {
 			m := &l.page[i]
-			if m.unasked { // err says why
+			if m.pending() && err == nil {
+				ahead := l.page[i:]
+				if l.o.Limit > 0 && l.o.Label == "" && l.o.Phase == "" { // All of them will be listed.
+					ahead = ahead[:min(len(ahead), l.o.Limit-n)]
+				}
+				err = l.ask(ctx, ahead)
+			}
+			if m.pending() { // err is set
 				break
 			}
 			if m.without {
@@ -203,7 +216,16 @@ func (l *listing) add(key string, stored *engine.Head) {
 	}
 	m := listed{Head: publicHead(l.kind, id, stored.Seq, &h)}
 	m.Pos = stored.Pos
-	if !l.o.has(&m.Head) {
+	o := l.o
+	if !phaseKnown(l.kind, &h) {
+		if phase, ok := l.kind.upcastPhases.get(id, h.Digest); ok {
+			m.Phase = phase
+			l.learnPhase(&m.Head)
+		} else {
+			m.upcast, o.Phase = true, ""
+		}
+	}
+	if !o.has(&m.Head) {
 		return
 	}
 	if l.o.Label != "" {
@@ -237,35 +259,59 @@ func (db *DB) headsOf(ctx context.Context, keys []string, fn func(key string, st
 	return nil
 }
 
-// ask asks the program for the labels of the machines of a page whose heads do not have them.
-func (l *listing) ask(ctx context.Context) error {
-	var unasked []*listed
-	for i := range l.page {
-		if l.page[i].unasked {
-			unasked = append(unasked, &l.page[i])
+// ask computes the phases and labels that the stored heads of some machines do not provide.
+func (l *listing) ask(ctx context.Context, machines []listed) error {
+	var pending []*listed
+	for i := range machines {
+		if machines[i].pending() {
+			pending = append(pending, &machines[i])
 		}
 	}
-	if len(unasked) == 0 {
-		return nil
-	}
-	if err := l.db.callbacks.Check(); err != nil { // the goroutines could not know
-		return err
-	}
-	return parallel.Do(ctx, runtime.GOMAXPROCS(0), len(unasked), func(i int) ([]string, error) {
-		return l.db.labelsOf(ctx, l.kind, unasked[i].ID)
-	}, func(i int, labels []string, err error) error {
-		m := unasked[i]
-		if damaged(err) {
-			m.Head, m.problem, err = Head{Kind: m.Kind, ID: m.ID}, err, nil
-		} else if err == nil {
-			m.without = !slices.Contains(labels, l.o.Label)
-			if l.index != nil {
-				l.index.Asked(m.ID, labels)
-			}
+	if l.o.Label != "" { // labelsOf locks machines, and its goroutines cannot detect a callback.
+		if err := l.db.callbacks.Check(); err != nil {
+			return err
 		}
-		m.unasked = err != nil
+	}
+	return parallel.Do(ctx, runtime.GOMAXPROCS(0), len(pending), func(i int) (listed, error) {
+		return l.resolve(ctx, *pending[i])
+	}, func(i int, m listed, err error) error {
+		if err == nil {
+			*pending[i] = m
+		}
 		return err
 	})
+}
+
+// resolve completes a pending machine and decides whether it matches.
+func (l *listing) resolve(ctx context.Context, m listed) (_ listed, err error) {
+	if m.upcast {
+		if m.Head, err = l.db.upcastHead(ctx, l.kind, m.Head); err != nil {
+			return m, err
+		}
+		l.learnPhase(&m.Head)
+		m.without = !l.o.has(&m.Head)
+	}
+	if m.unasked && !m.without {
+		labels, err := l.db.labelsOf(ctx, l.kind, m.ID)
+		if damaged(err) {
+			return listed{Head: Head{Kind: m.Kind, ID: m.ID}, problem: err}, nil
+		} else if err != nil {
+			return m, err
+		}
+		m.without = !slices.Contains(labels, l.o.Label)
+		if l.index != nil {
+			l.index.Asked(m.ID, labels)
+		}
+	}
+	m.upcast, m.unasked = false, false
+	return m, nil
+}
+
+// learnPhase passes the phase of an unmigrated machine to the index.
+func (l *listing) learnPhase(h *Head) {
+	if l.index != nil {
+		l.index.SetPhase(h.ID, h.Phase)
+	}
 }
 
 const maxLabels = 64 // of a machine
@@ -295,14 +341,21 @@ func label(d *draft) error {
 	if k.labels == nil || d.m.live == nil || d.h.Version != k.packed {
 		return nil
 	}
-	err := d.db.readOnly(k, d.m.id, &d.m.live, "Labels", func(st any) (err error) {
-		d.h.Labels, err = k.labels(st)
-		return err
-	})
+	var err error
+	d.h.Labels, err = d.db.labelsOfState(k, d.m.id, &d.m.live)
 	if !d.state.touched || d.h.Deleted {
 		return nil
 	}
 	return err
+}
+
+// labelsOfState calls Kind.Labels for a state, which it must not modify.
+func (db *DB) labelsOfState(k *kind, id string, st *any) (labels []string, err error) {
+	err = db.readOnly(k, id, st, "Labels", func(st any) (err error) {
+		labels, err = k.labels(st)
+		return err
+	})
+	return labels, err
 }
 
 // labelsOf asks the program for the labels of a machine. It has none if that fails, which the log says.
@@ -311,10 +364,7 @@ func (db *DB) labelsOf(ctx context.Context, k *kind, id string) (labels []string
 	m, err := db.acquireExisting(ctx, k.at(id), time.Now())
 	if err == nil {
 		err = db.whileHeld(m, func() error {
-			fails = db.readOnly(k, id, &m.live, "Labels", func(st any) (err error) {
-				labels, err = k.labels(st)
-				return err
-			})
+			labels, fails = db.labelsOfState(k, id, &m.live)
 			return nil
 		})
 	}
@@ -383,16 +433,17 @@ func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, err
 }
 
 func indexHead(k *kind, id string, h *record.Head) *heads.Head {
-	out := &heads.Head{ID: id, Phase: h.Phase, Deleted: h.Deleted, Updated: h.Active()}
+	out := &heads.Head{ID: id, Phase: h.Phase, AnyPhase: !phaseKnown(k, h), Deleted: h.Deleted, Updated: h.Active()}
 	if k.labels != nil {
 		out.Labels, out.Unasked = h.Labels, !labelsKnown(k, h)
 	}
 	return out
 }
 
-// followHeads passes what a Commit has stored to the indexes, before the writes return.
+// followHeads updates the indexes and the sets of stale heads after a Commit, before the writes
+// return.
 func (db *DB) followHeads(steps []engine.Step, results []engine.Result, err error) {
-	if !db.kinds.indexed.Load() {
+	if !db.kinds.indexed.Load() && !db.kinds.stale.Load() {
 		return
 	}
 	for i := range steps {
@@ -415,6 +466,9 @@ func (db *DB) followHead(w *engine.Write, doubt bool) {
 	k := db.kinds.find(name)
 	if k == nil {
 		return
+	}
+	if !doubt {
+		k.stale.follow(k, id, w.Seq, w.Head)
 	}
 	x := k.heads.made.Load()
 	var h record.Head

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
 // replays is the number of replays by Exercise: code that depends on the order of a
@@ -34,6 +35,9 @@ const replays = 4
 //
 // It uses the strategy Hybrid instead of the kind's, with a snapshot every three
 // events. An error of play fails the test too.
+//
+// Every run gets the same times and the same numbers from Meta.Rand, as if [FixSeed] had been
+// called with seed 0. To use a different seed, call FixSeed with s.DB() at the start of play.
 func Exercise[S any](t testing.TB, k savepoint.Kind[S], play func(ctx context.Context, s *savepoint.Store[S], id string) error) {
 	t.Helper()
 	if err := exercise(context.Background(), k, play); err != nil {
@@ -55,6 +59,7 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 			err = e
 		}
 	}()
+	testhook.FixSeed(db, new(uint64))
 	s, err := savepoint.Register(db, k)
 	if err != nil {
 		return err

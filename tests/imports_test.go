@@ -92,7 +92,7 @@ var rules = []rule{
 	{"view", []string{root, root + "/internal/carry", root + "/internal/changes", root + "/internal/sse"}},
 	{"project", []string{root, root + "/internal/carry", root + "/internal/lease", root + "/internal/pace", root + "/internal/projection"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},
-	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record"}},
+	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record", root + "/internal/testhook"}},
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keep", root + "/keystore", root + "/report", root + "/salvage",
@@ -107,7 +107,7 @@ var rules = []rule{
 // package under test, the switch of the long tests and testify.
 var testRules = []rule{
 	{"*.go", rootTestsMay},
-	{"tests", list(rootTestsMay, bbolt, root+"/analysis", root+"/cli", root+"/inspect")},
+	{"tests", list(rootTestsMay, bbolt, root+"/analysis", root+"/cli", root+"/inspect", root+"/keep", root+"/project", root+"/savepointtest", root+"/view")},
 	{"tests/registered", []string{root, root + "/cli", root + "/document", root + "/internal/codec"}},
 	{"api", []string{root, root + "/*"}},
 	{"examples/*", []string{root + "/savepointtest", root + "/document"}},

@@ -56,7 +56,7 @@ func labelsOf(l *lobby) (labels []string) {
 }
 
 // found returns the ids of the machines with a label, in pages of three.
-func found(t testing.TB, s *savepoint.Store[lobby], o savepoint.ListOptions) (ids []string) {
+func found[S any](t testing.TB, s *savepoint.Store[S], o savepoint.ListOptions) (ids []string) {
 	for o.Limit = 3; ; o.After = ids[len(ids)-1] {
 		n := len(ids)
 		for h, err := range s.List(context.Background(), o) {

@@ -152,7 +152,8 @@ func TestRollback_RenamedPhases(t *testing.T) {
 			must(t)(s.Append(ctx, "moved", dug2{N: hoardFull}))
 			must(t)(s.Append(ctx, "new", dug2{N: 1}))
 			migrateHoards(t, s, rollBack)
-			assert.Equal(t, []string{"same"}, idsInPhase(t, s, "open"), "the name that the older version stored is used again")
+			stored := succeeds[[]savepoint.KindInfo](t)(s.DB().Kinds(ctx))[0].Phases
+			assert.EqualValues(t, 1, stored["open"], "the name that the older version stored is used again")
 		})
 		readOnly := o
 		readOnly.ReadOnly = true

@@ -6,16 +6,18 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Head is what an Index knows of a machine.
 type Head struct {
-	ID      string
-	Phase   string
-	Deleted bool
-	Updated int64 // microseconds since 1970
-	Labels  []string
-	Unasked bool // the labels are not known
+	ID       string
+	Phase    string
+	Deleted  bool
+	Updated  int64 // microseconds since 1970
+	Labels   []string
+	Unasked  bool // the labels are not known
+	AnyPhase bool // the phase is not known, so the machine matches every phase until SetPhase
 }
 
 // Index has the heads of the machines of a kind, in the order of their ids. It is a hint: for a [Query] it may have too many machines, never too few. All methods may be
@@ -29,6 +31,8 @@ type Index struct {
 	labels  map[string]*list
 	unasked list // machines whose labels are not known
 	unsure  list // machines of which nothing is known
+
+	anyPhases atomic.Bool // a head with AnyPhase has been added
 
 	begun int64 // the moment of New, in units of a stamp
 
@@ -99,6 +103,16 @@ func (x *Index) Asked(id string, labels []string) {
 	defer x.mu.Unlock()
 	if p, i, found := x.all.find(id); found && slices.Equal(x.all.pieces[p].sets[i], []*list{&x.unasked}) {
 		x.putAs(id, x.all.pieces[p].stamps[i], x.set(labels, false))
+	}
+}
+
+// SetPhase sets the phase of a machine whose phase is still unknown.
+func (x *Index) SetPhase(id, phase string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if p, i, found := x.all.find(id); found && x.all.pieces[p].stamps[i].phase == anyPhase {
+		piece := &x.all.pieces[p]
+		x.putAs(id, stamp{piece.stamps[i].time, phaseOf(phase)}, piece.sets[i])
 	}
 }
 
@@ -195,17 +209,23 @@ func (x *Index) Find(q *Query, from string, after bool, n int) []string {
 	if from < q.Prefix {
 		from, after = q.Prefix, false
 	}
-	f, begin := x.filter(q), place{from, after, q.Prefix}
-	ids := x.search(func() *list {
+	begin := place{from, after, q.Prefix}
+	matching := func(phase uint32) (ids, unasked []string) {
+		f := x.filter(q, phase)
 		if q.Label == "" {
-			return &x.all
+			return x.search(func() *list { return &x.all }, &f, begin, n), nil
 		}
-		return x.labels[q.Label]
-	}, &f, begin, n)
-	more := x.search(func() *list { return &x.unsure }, &everything, begin, n)
-	if q.Label != "" {
-		more = append(more, x.search(func() *list { return &x.unasked }, &f, begin, n)...)
+		// SetPhase and Asked move machines from unknown to known, so the unknown ones are read first.
+		unasked = x.search(func() *list { return &x.unasked }, &f, begin, n)
+		return x.search(func() *list { return x.labels[q.Label] }, &f, begin, n), unasked
 	}
+	more := x.search(func() *list { return &x.unsure }, &everything, begin, n)
+	if q.Phase != "" && x.anyPhases.Load() {
+		ids, unasked := matching(anyPhase)
+		more = slices.Concat(more, ids, unasked)
+	}
+	ids, unasked := matching(phaseOf(q.Phase))
+	more = append(more, unasked...)
 	if len(more) == 0 {
 		return ids
 	}
@@ -237,6 +257,10 @@ type stamp struct {
 
 func (x *Index) stampOf(h *Head) stamp {
 	s := stamp{x.timeOf(h.Updated), phaseOf(h.Phase)}
+	if h.AnyPhase {
+		s.phase = anyPhase
+		x.anyPhases.Store(true)
+	}
 	if h.Deleted {
 		s.phase |= 1
 	}
@@ -250,12 +274,15 @@ func (x *Index) timeOf(micros int64) uint32 {
 
 const unit = 16
 
+// anyPhase is the hash of an unknown phase. phaseOf never returns it.
+const anyPhase = 2
+
 func phaseOf(phase string) uint32 {
 	h := uint32(2166136261) // FNV-1a
 	for i := range len(phase) {
 		h = (h ^ uint32(phase[i])) * 16777619
 	}
-	return (h ^ h>>16) &^ 1
+	return max((h^h>>16)&^1, anyPhase+2)
 }
 
 // filter is a Query for stamps.
@@ -265,7 +292,8 @@ type filter struct {
 	classes     uint64 // those of the phases that match
 }
 
-func (x *Index) filter(q *Query) filter {
+// filter returns the filter for q. If q selects a phase, the filter matches the given hash.
+func (x *Index) filter(q *Query, phase uint32) filter {
 	f := filter{low: x.timeOf(q.Since)}
 	if high := x.timeOf(q.Until); high >= f.low {
 		f.span = high - f.low
@@ -276,7 +304,7 @@ func (x *Index) filter(q *Query) filter {
 		f.care = 1
 	}
 	if q.Phase != "" {
-		f.phase = phaseOf(q.Phase)
+		f.phase = phase
 		f.care |= ^uint32(1)
 	}
 	for class := range uint32(64) {

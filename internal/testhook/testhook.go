@@ -1,4 +1,5 @@
-// Package testhook has what the tests in folder tests need and no program may do. The root package sets the functions.
+// Package testhook gives the tests and package savepointtest access to operations that applications
+// must not use. The root package sets the functions.
 package testhook
 
 import "context"
@@ -11,6 +12,8 @@ var (
 	EvictAll func(db any)
 	// ScrubOnce reads the whole file once, without any rest.
 	ScrubOnce func(db any)
+	// FixSeed derives the seeds of new records from seed. Nil makes them random again.
+	FixSeed func(db any, seed *uint64)
 )
 
 // Variables returns the environment variables that set options, each with its key in a file of settings and with the option.
