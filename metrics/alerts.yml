@@ -113,3 +113,54 @@ groups:
         annotations:
           summary: Only {{ $value | humanizePercentage }} of the uses of {{ $labels.database }} find the machine in memory
           description: The others read the file, which takes longer. Raise Options.Cache.Bytes. In the first minutes after a start it is normal.
+
+      - alert: SavepointTimersRejected
+        expr: savepoint_timers_stuck_machines > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Machines of kind {{ $labels.kind }} in {{ $labels.database }} whose timer is rejected: {{ $value }}"
+          description: These games stand still until a player moves. The log and the health handler name a machine and the error. Fix Kind.Timer, or the Check or Apply of its event.
+
+      - alert: SavepointTimersOverdue
+        expr: savepoint_timers_overdue_seconds > 60 unless savepoint_timers_stuck_machines > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Timers of kind {{ $labels.kind }} in {{ $labels.database }} are {{ $value | humanizeDuration }} overdue
+          description: Turns do not end on time. Either machines are still catching up after downtime, or the store is full or too slow for their timers.
+
+      - alert: SavepointTimersNotRunning
+        expr: max by (job, database, kind) (savepoint_timers_running) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: No process runs the timers of kind {{ $labels.kind }} in {{ $labels.database }}
+          description: Store.RunTimers was never called, or has returned. Run it in a goroutine with a context that lasts as long as the server, and log its error.
+
+      - alert: SavepointProjectionStopped
+        expr: savepoint_projection_stopped > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Projection {{ $labels.reader }} of {{ $labels.database }} has stopped
+          description: project.Run has returned an error, which the health handler shows. Fix the cause and restart; the projection resumes at its saved position. See docs/PROJECTIONS.md.
+
+      - alert: SavepointProjectionLagging
+        expr: savepoint_projection_lag_seconds > 60 unless savepoint_projection_stopped > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Projection {{ $labels.reader }} of {{ $labels.database }} has not caught up for {{ $value | humanizeDuration }}
+          description: Its handler is slow, blocked or failing, or it is waiting for a kind to be registered. The log and the health handler show the error. Retention waits for it only up to Options.RetainUnread.
+
+      - alert: SavepointProjectionIncomplete
+        expr: increase(savepoint_projection_set_aside_records_total[1h]) > 0 or increase(savepoint_projection_losses_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Projection {{ $labels.reader }} of {{ $labels.database }} has skipped records in the last hour
+          description: They failed repeatedly, could not be decoded, or were removed before it read them. The log lists them. Correct the results, or rebuild the projection under a new name.

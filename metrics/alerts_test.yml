@@ -166,3 +166,75 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: 'ALERTS{alertname="SavepointCacheTooSmall", alertstate="firing", database="bad.db", severity="warning"}', value: 1}
+
+  - name: SavepointTimersRejected
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_timers_stuck_machines{database="bad.db", kind="cards"}', values: 0 1}
+      - {series: 'savepoint_timers_stuck_machines{database="good.db", kind="cards"}', values: 0 0}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 0m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointTimersRejected", alertstate="firing", database="bad.db", kind="cards", severity="warning"}', value: 1}
+
+  - name: SavepointTimersOverdue
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_timers_overdue_seconds{database="bad.db", kind="cards"}', values: 61x10}
+      - {series: 'savepoint_timers_overdue_seconds{database="good.db", kind="cards"}', values: 60x10}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointTimersOverdue", alertstate="firing", database="bad.db", kind="cards", severity="warning"}', value: 1}
+
+  - name: SavepointTimersNotRunning
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_timers_running{database="bad.db", kind="cards"}', values: 0x20}
+      - {series: 'savepoint_timers_running{database="good.db", kind="cards"}', values: 1x20}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointTimersNotRunning", alertstate="firing", database="bad.db", kind="cards", severity="warning"}', value: 1}
+
+  - name: SavepointProjectionStopped
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_projection_stopped{database="bad.db", reader="prizes"}', values: 0 1}
+      - {series: 'savepoint_projection_stopped{database="good.db", reader="prizes"}', values: 0 0}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 0m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointProjectionStopped", alertstate="firing", database="bad.db", reader="prizes", severity="warning"}', value: 1}
+
+  - name: SavepointProjectionLagging
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_projection_lag_seconds{database="bad.db", reader="prizes"}', values: 61x10}
+      - {series: 'savepoint_projection_lag_seconds{database="good.db", reader="prizes"}', values: 60x10}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointProjectionLagging", alertstate="firing", database="bad.db", reader="prizes", severity="warning"}', value: 1}
+
+  - name: SavepointProjectionIncomplete
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_projection_losses_total{database="bad.db", reader="prizes"}', values: 0 1}
+      - {series: 'savepoint_projection_losses_total{database="good.db", reader="prizes"}', values: 3 3}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 0m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointProjectionIncomplete", alertstate="firing", database="bad.db", reader="prizes", severity="warning"}', value: 1}

@@ -26,7 +26,8 @@ func stillOf(path string, n int) still {
 	s := report.Stats{Machines: int64(n), Stopped: errors.New("the disk"), Uptime: 1500 * time.Millisecond,
 		Operations: map[string]report.Latency{"append": latencyOf(took...), "save": latencyOf(time.Minute)}, Commit: latencyOf(took...)}
 	s.Errors = map[string]struct{ Refused, Failed int64 }{"append": {Refused: 2, Failed: 1}}
-	s.Feeds = map[string]report.FeedStats{"scores": {Behind: 3}}
+	s.Feeds = map[string]report.FeedStats{"scores": {Behind: 3, Lag: time.Second, Stopped: true, SetAside: 4, Losses: 5}}
+	s.Timers = map[string]report.TimerStats{"cards": {Running: true, Fired: 6, Rejected: 7, Stuck: 8, Overdue: time.Minute}}
 	return still{path, s}
 }
 

@@ -99,11 +99,8 @@ func Of(s *report.Stats) []Metric {
 	c.gauge("savepoint_disk_bytes", "Size of the file's disk; 0 if it is not known.", s.DiskBytes)
 	c.add(Metric{Name: "savepoint_unavailable_seconds", Help: "Time for which the store has not responded; 0 while it does.", Type: Gauge, Samples: []Sample{{Value: s.Unavailable.Seconds()}}})
 	c.gauge("savepoint_last_position", "Position of the newest record written since Open.", int64(s.Positions))
-	feeds := Metric{Name: "savepoint_feed_behind_records", Help: "Records that a reader of the feed has not saved its position after.", Type: Gauge, Label: "reader"}
-	for _, reader := range inOrder(s.Feeds) {
-		feeds.Samples = append(feeds.Samples, of(reader, int64(s.Feeds[reader].Behind)))
-	}
-	c.add(feeds)
+	c.feeds(s.Feeds)
+	c.timers(s.Timers)
 	backup := int64(0)
 	if !s.Backup.IsZero() {
 		backup = s.Backup.Unix()
@@ -117,11 +114,7 @@ func Of(s *report.Stats) []Metric {
 	c.gauge("savepoint_quarantined_machines", "Machines that cannot be rebuilt.", int64(s.Quarantined))
 	c.gauge("savepoint_unusable_machines", "Machines that are whole, and that the program cannot rebuild.", int64(s.Unusable))
 	c.gauge("savepoint_unregistered_kinds", "Kinds that the database has machines of and the program does not register.", int64(len(s.Unregistered)))
-	stopped := int64(0)
-	if s.Stopped != nil {
-		stopped = 1
-	}
-	c.gauge("savepoint_writing_stopped", "1 if nothing can be written any more.", stopped)
+	c.gauge("savepoint_writing_stopped", "1 if nothing can be written any more.", int64(oneIf(s.Stopped != nil)))
 
 	c.counter("savepoint_verified_machines_total", "Machines that the verification in the background has replayed.", s.Verification.Machines)
 	c.counter("savepoint_diverged_machines_total", "Machines whose replay differs from what is stored.", s.Verification.Diverged)
