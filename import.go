@@ -34,6 +34,7 @@ func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, 
 		return nil, err
 	}
 	k := kinds[0]
+	db.imported.Do(func() { db.recordTimeline(ctx, true) })
 	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return carrier{d, r}.carry(ctx) })
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // a rollback does not bring back what the machine began with

@@ -9,19 +9,22 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Names of the notes that exist only in a database that has run a projection.
+// Names of the notes that serve projections.
 const (
-	noteProjections = "projections" // a list of enrolledProjection
-	notePurges      = "purges"      // a list of unreadPurge
-	noteLease       = "lease/"      // followed by the name of a projection; see package lease
+	noteProjections = record.NoteProjections // a list of enrolledProjection
+	notePurges      = record.NotePurges      // a list of unreadPurge
+	noteTimeline    = record.NoteTimeline    // a list of timelineStart
+	noteLease       = record.NoteLease       // see package lease
 )
 
 // enrolledProjection is a name that project.Run has been called with. Its position is stored
 // separately, where FeedPos reads it.
 type enrolledProjection struct {
-	Name []byte // not necessarily UTF-8
+	Name     []byte // not necessarily UTF-8
+	Timeline int64  // the Time of the latest timelineStart that it knows of
 
 	Goal    uint64        // retention is waiting for the projection to get here; 0 if it is not
 	Since   time.Duration // when the wait began, on the clock of [ages]

@@ -74,8 +74,18 @@ func (db *DB) openCopy(ctx context.Context, path string, o Options) (*DB, error)
 	}
 	o.Admin = false
 	staged, err := Open(path, &o)
-	if err != nil || db.claim.Place.Path == "" {
-		return staged, err
+	if err != nil {
+		return nil, err
+	}
+	timeline, err := db.eng.Note(ctx, noteTimeline)
+	if err == nil { // Open has taken the copy for a restored backup.
+		err = staged.setNote(ctx, noteTimeline, timeline)
+	}
+	if err != nil {
+		return nil, errors.Join(err, staged.Close())
+	}
+	if db.claim.Place.Path == "" {
+		return staged, nil
 	}
 	file := claim.PlaceOf(path)
 	staged.claim = db.claim

@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/timers"
@@ -65,6 +66,7 @@ type timerRun struct {
 	away  atomic.Int64 // until when the store is left alone, in nanoseconds since began
 	began time.Time
 
+	busy      time.Time // when the last check was due
 	warnAfter time.Time // when the clock may be reported as set back again
 
 	expire func(ctx context.Context, id string) error
@@ -91,7 +93,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	defer k.timers.Stop()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
-	r := &timerRun{db: db, kind: k, queue: &k.timers, began: time.Now(), expire: expire}
+	r := &timerRun{db: db, kind: k, queue: &k.timers, began: time.Now(), busy: time.Now(), expire: expire}
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel(nil)
@@ -146,6 +148,7 @@ func (r *timerRun) next() (c *timers.Check, pause time.Duration) {
 		return nil, rest
 	}
 	if c := r.queue.Next(now); c != nil {
+		r.busy = time.Now()
 		return c, 0
 	}
 	if time.Now().After(r.warnAfter) {
@@ -154,7 +157,11 @@ func (r *timerRun) next() (c *timers.Check, pause time.Duration) {
 			r.warnAfter = time.Now().Add(time.Hour)
 		}
 	}
-	return nil, max(r.queue.Pause(now, timersPause), time.Microsecond)
+	limit := timersPause
+	if r.db.opt.wallClock && pace.InBubble() { // That clock never jumps, and a test may skip weeks.
+		limit = max(limit, time.Since(r.busy)/64)
+	}
+	return nil, max(r.queue.Pause(now, limit), time.Microsecond)
 }
 
 // read notes when the timers of all machines are due, and with Options.Shared goes on with what other processes write.
@@ -200,7 +207,7 @@ func (r *timerRun) readAll(ctx context.Context) error {
 				if err != nil && h.ID == "" { // An error with an ID is about that machine only.
 					return err
 				}
-				if next, more = h.ID, true; err != nil || h.Upcast || !r.kind.final[h.Phase] { // a migration may rename phases
+				if next, more = h.ID, true; err != nil || !r.kind.final[h.Phase] {
 					ids = append(ids, h.ID)
 				}
 			}

@@ -163,4 +163,4 @@ groups:
           severity: warning
         annotations:
           summary: Projection {{ $labels.reader }} of {{ $labels.database }} has skipped records in the last hour
-          description: They failed repeatedly, could not be decoded, or were removed before it read them. The log lists them. Correct the results, or rebuild the projection under a new name.
+          description: They failed repeatedly, could not be decoded, or were removed before it read them, or the database was restored. The log lists them. Correct the results, or rebuild the projection under a new name.

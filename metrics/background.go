@@ -13,7 +13,7 @@ func (c *collection) feeds(all map[string]report.FeedStats) {
 		func(f report.FeedStats) float64 { return oneIf(f.Stopped) })
 	add("savepoint_projection_set_aside_records_total", "Records that a projection has passed to its dead-letter handler.", Counter,
 		func(f report.FeedStats) float64 { return float64(f.SetAside) })
-	add("savepoint_projection_losses_total", "Reports of records that were compacted or purged before a projection read them.", Counter,
+	add("savepoint_projection_losses_total", "Reports of records that were removed before a projection read them, and of restores and imports.", Counter,
 		func(f report.FeedStats) float64 { return float64(f.Losses) })
 }
 

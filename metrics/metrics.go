@@ -113,6 +113,7 @@ func Of(s *report.Stats) []Metric {
 	c.counter("savepoint_continuous_backup_copies_total", "Full copies that the continuous backup has stored.", s.Continuous.Copies)
 	c.gauge("savepoint_quarantined_machines", "Machines that cannot be rebuilt.", int64(s.Quarantined))
 	c.gauge("savepoint_unusable_machines", "Machines that are whole, and that the program cannot rebuild.", int64(s.Unusable))
+	c.gauge("savepoint_stale_listed_machines", "Machines whose stored phase or labels are known to be out of date.", int64(s.StaleListed))
 	c.gauge("savepoint_unregistered_kinds", "Kinds that the database has machines of and the program does not register.", int64(len(s.Unregistered)))
 	c.gauge("savepoint_writing_stopped", "1 if nothing can be written any more.", int64(oneIf(s.Stopped != nil)))
 

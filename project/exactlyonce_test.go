@@ -184,3 +184,45 @@ func TestRun_Resume(t *testing.T) {
 	assert.ErrorIs(t, launch(t, db, resuming("17"), nil).wait(), savepoint.ErrBadCursor)
 	assert.ErrorIs(t, launch(t, db, resuming("", errScore), nil).wait(), errScore)
 }
+
+// Without Resume, a projection is told once about a restore or an import.
+func TestRun_AnnouncesAnotherTimeline(t *testing.T) {
+	for _, imported := range []bool{false, true} {
+		ctx, original, copied := t.Context(), filepath.Join(t.TempDir(), "scores.db"), filepath.Join(t.TempDir(), "copy.db")
+		var told []uint64
+		run := func(db *savepoint.DB, upTo uint64) {
+			p := launch(t, db, project.Options{Aside: func(_ savepoint.AnyRecord, err error) error {
+				other, ok := errors.AsType[*savepoint.HistoryError](err)
+				if !ok {
+					return err
+				}
+				told = append(told, other.Common)
+				return nil
+			}}, nil)
+			reach(t, db, "p", upTo)
+			p.stop()
+		}
+		db, s := open(t, original)
+		common := add(t, s, "m", 0, 1)
+		run(db, common)
+		if imported {
+			require.NoError(t, db.Close())
+			var lines, out bytes.Buffer
+			require.Zero(t, cli.Run(ctx, []string{"export", original}, nil, &lines, &out, cli.Kind(scoreKind())))
+			require.Zero(t, cli.Run(ctx, []string{"import", copied}, &lines, &out, &out, cli.Kind(scoreKind())), "%s", &out)
+			common = 0
+		} else {
+			must(db.BackupFile(ctx, copied))
+			run(db, add(t, s, "m", 2))
+		}
+		require.Empty(t, told, "the original is not affected")
+
+		db, _ = open(t, copied) // The first start runs no projection.
+		require.NoError(t, db.Close())
+		db, s = open(t, copied)
+		run(db, add(t, s, "m", 3))
+		run(db, add(t, s, "m", 4))
+		assert.Equal(t, []uint64{common}, told)
+		assert.EqualValues(t, 1, db.Stats().Feeds["p"].Losses)
+	}
+}

@@ -67,6 +67,22 @@ func (r *run) reportPurged(ctx context.Context, it *item) error {
 	return nil
 }
 
+// reportTimeline reports a restore or an import. Without Aside it does not end Run, because results
+// in the same database are still right. With Resume the exact position decides instead.
+func (r *run) reportTimeline(ctx context.Context, why error) error {
+	if r.Resume != nil {
+		return nil
+	}
+	if r.Aside != nil {
+		if err := r.setAside(ctx, savepoint.AnyRecord{}, why); err != nil {
+			return err
+		}
+	}
+	r.Logger.Warn("a projection may repeat or miss records", "error", why)
+	r.source.Report(func(s *projection.Status) { s.Losses++ })
+	return nil
+}
+
 func (r *run) countLoss(why error) {
 	r.Logger.Warn("a projection has lost records", "error", why)
 	r.source.Report(func(s *projection.Status) { s.Losses++ })

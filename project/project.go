@@ -42,11 +42,13 @@ type Options struct {
 	//   - the last record of each machine that was purged with unread records, with only Kind, Seq
 	//     and Pos. The error matches both ErrCompacted and [savepoint.ErrNotFound];
 	//   - once per Run, each kind that keeps no events ([savepoint.SnapshotOnly]), as a record with
-	//     only Kind. The error matches [savepoint.ErrUnsupported].
+	//     only Kind. The error matches [savepoint.ErrUnsupported];
+	//   - unless Resume is set, an empty record after the file was restored from a backup or received
+	//     an import. The error is a [*savepoint.HistoryError] whose Common is where Run continues.
 	//
-	// If Aside is nil, Run returns the error instead and skips nothing. There are two exceptions,
-	// which it reports in the log and in DB.Health before it continues: a purge, and a kind that
-	// keeps no events and is not listed in Kinds.
+	// If Aside is nil, Run returns the error instead and skips nothing. There are three exceptions,
+	// which it reports in the log and in DB.Health before it continues: a purge, a restore or an
+	// import, and a kind that keeps no events and is not listed in Kinds.
 	Aside func(savepoint.AnyRecord, error) error
 	// Resume returns the position that the handler last stored with its results, as a string from
 	// [savepoint.DB.PositionText], or "" to start with the oldest record. Run calls it when it starts
@@ -55,7 +57,7 @@ type Options struct {
 	// If the position belongs to another timeline, because a backup was restored or the records were
 	// exported and imported, Run returns a [*savepoint.HistoryError]. Undo the results after its
 	// Common position, store that position, and call Run again. Default: Run uses the position
-	// saved in the database, which cannot reveal a restore or an import.
+	// saved in the database, and reports only the restores and imports that savepoint knows of.
 	Resume func(context.Context) (position string, err error)
 	// Logger receives warnings about failures, waits and skipped records. Default slog.Default().
 	Logger *slog.Logger

@@ -98,6 +98,9 @@ func (r *run) begin(ctx context.Context) error {
 	if err == nil {
 		err = r.awaitListed(ctx)
 	}
+	if err == nil {
+		err = r.source.Announce(ctx, saved, func(why error) error { return r.reportTimeline(ctx, why) })
+	}
 	if err != nil {
 		return err
 	}

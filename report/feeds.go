@@ -20,7 +20,8 @@ type FeedStats struct {
 	Standby bool
 	// SetAside counts the records that were skipped because they failed or could not be decoded.
 	SetAside int64
-	// Losses counts the reports of records that were compacted or purged before they were read.
+	// Losses counts the reports of records that were compacted or purged before they were read, and
+	// of restores and imports.
 	Losses int64
 	// Eventless names a kind that the projection cannot see because the kind keeps no events. It is
 	// empty if project.Options.Aside or project.Options.Kinds has dealt with all such kinds.

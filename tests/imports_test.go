@@ -76,6 +76,7 @@ var rules = []rule{
 	{"internal/settings", []string{root + "/internal/textfile"}},
 	{"internal/lease", []string{root + "/internal/pace"}},
 	{"internal/projection", []string{root + "/report"}},
+	{"internal/timers", []string{root + "/report"}},
 	{"internal/*", nil},
 	{"anomaly", []string{root, root + "/report"}},
 	{"invariant", []string{root, root + "/report", root + "/internal/codec", root + "/internal/conceal", root + "/internal/pace", root + "/internal/parallel", root + "/internal/textfile", root + "/internal/record"}},

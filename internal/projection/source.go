@@ -24,6 +24,9 @@ type Source[R any] interface {
 	Leading() bool
 	// Enroll makes retention and Purge take the saved position into account from now on.
 	Enroll(ctx context.Context) error
+	// Announce calls report once for each restore or import that the enrolled projection has not been
+	// told about. saved is its position. An error of report is returned, and it is called again then.
+	Announce(ctx context.Context, saved uint64, report func(error) error) error
 	// Save stores the position. It returns lease.ErrLost instead of overwriting the position of a
 	// process that has taken over.
 	Save(ctx context.Context, pos uint64) error

@@ -96,6 +96,11 @@ const (
 	NoteScrub   = "scrub"
 	NoteDamages = "damages"
 	NoteIDs     = "\x00ids"
+
+	NoteProjections = "projections"
+	NotePurges      = "purges"
+	NoteTimeline    = "timeline"
+	NoteLease       = "lease/" // followed by the name of a projection
 )
 
 // Names of the events of package document.
