@@ -13,7 +13,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/report"
 )
 
 // List, RunTimers and retention read a machine's phase and labels from its stored head. If
@@ -176,20 +175,19 @@ func (s *staleHeads) follow(k *kind, id string, seq uint64, head []byte) {
 	})
 }
 
-// staleMachines returns the number of stale machines, and a health reason for each affected kind.
-func (db *DB) staleMachines() (total int, reasons []report.HealthReason) {
+// staleMachines returns the number of stale machines, and a description for each affected kind.
+func (db *DB) staleMachines() (total int, problems []string) {
 	kinds, _ := db.kinds.named(nil) // It only fails for a name.
 	for _, k := range kinds {
 		k.stale.mu.Lock()
 		if n := len(k.stale.byID); n > 0 {
 			total += n
-			reasons = append(reasons, report.HealthReason{Status: report.Degraded, What: "stale_list",
-				Text: fmt.Sprintf("List is stale for at least %d machines, last found for %s", n, k.stale.latest)})
+			problems = append(problems, fmt.Sprintf("List is stale for at least %d machines, last found for %s", n, k.stale.latest))
 		}
 		k.stale.mu.Unlock()
 	}
-	slices.SortFunc(reasons, func(a, b report.HealthReason) int { return strings.Compare(a.Text, b.Text) })
-	return total, reasons
+	slices.Sort(problems)
+	return total, problems
 }
 
 // sampleStale checks a few machines in each stored phase soon after Register, so that stale heads

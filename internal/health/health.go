@@ -22,6 +22,7 @@ type Counts struct {
 	Unsure        error // why the store may belong to another process by now, because it does not respond; nil if that is not so
 
 	Losses  []string              // describe the values that do not come back as they were written
+	Stale   []string              // describe the kinds whose lists are stale
 	Reasons []report.HealthReason // of the program
 }
 
@@ -81,7 +82,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	if grown := c.Queue.Steps - before.counts.Queue.Steps; grown > 0 && v.Window > 0 {
 		v.QueueFull = duration(float64(c.Queue.Limit-c.Queue.Steps) / float64(grown) * float64(v.Window))
 	}
-	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.timers, v.data} {
+	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data} {
 		judge()
 	}
 	for _, r := range c.Reasons {
@@ -277,6 +278,12 @@ func (v *verdict) data() {
 	}
 	for _, loss := range v.now.Losses {
 		v.add(report.Degraded, "lossy", "%s", loss)
+	}
+	for _, stale := range v.now.Stale {
+		v.add(report.Degraded, "stale_list", "%s", stale)
+	}
+	for _, problem := range timerProblems(v.now) {
+		v.add(report.Degraded, "timers", "%s", problem)
 	}
 	if n := len(v.now.Unregistered); n > 0 {
 		v.add(report.Degraded, "unregistered", "the database has machines of kinds that the program does not register: %q", v.now.Unregistered)
