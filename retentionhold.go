@@ -35,7 +35,7 @@ func (db *DB) beginHold(ctx context.Context) (h retentionHold, err error) {
 			pos := h.positions[string(p.Name)]
 			switch {
 			case pos >= p.Goal, p.Expired && pos != p.At:
-				*p = enrolledProjection{Name: p.Name}
+				*p = enrolledProjection{Name: p.Name, Timeline: p.Timeline}
 			case !p.Expired && now-p.Since > db.opt.RetainUnread:
 				p.Expired, p.At = true, pos
 				db.log.Warn("retention has stopped waiting for a projection, which will lose records", "name", string(p.Name), "position", pos, "waited", now-p.Since)

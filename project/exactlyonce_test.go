@@ -221,6 +221,7 @@ func TestRun_AnnouncesAnotherTimeline(t *testing.T) {
 		require.NoError(t, db.Close())
 		db, s = open(t, copied)
 		run(db, add(t, s, "m", 3))
+		must(db.Retain(ctx)) // It rewrites what is stored about the projection.
 		run(db, add(t, s, "m", 4))
 		assert.Equal(t, []uint64{common}, told)
 		assert.EqualValues(t, 1, db.Stats().Feeds["p"].Losses)

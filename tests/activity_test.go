@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/cli"
 )
 
@@ -133,4 +134,32 @@ func TestMaintenance_IsNotActivity(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestMaintenance_DoesNotDelayTheArchive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := blitzKind(1)
+		k.Retention.ArchiveAfter = 3 * time.Hour
+		o := savepoint.Options{Archive: archive.Dir(t.TempDir()), RetainEvery: -1, NoVerify: true}
+		useWith(t, somewhere(t), o, k, func(s *savepoint.Store[blitz]) {
+			archivedAfter := func(d time.Duration) int {
+				time.Sleep(d)
+				rep, err := s.DB().Retain(t.Context())
+				require.NoError(t, err)
+				require.Empty(t, rep.Failed)
+				return rep.Archived
+			}
+			appendAll(t, s, "old", blitzMove{}, blitzLost{})
+			assert.Zero(t, archivedAfter(0))
+			time.Sleep(2 * time.Hour)
+			appendAll(t, s, "young", blitzMove{}, blitzLost{})
+			assert.Zero(t, archivedAfter(30*time.Minute))
+			for _, id := range []string{"old", "young"} {
+				_, err := s.Mark(t.Context(), id, 1, nil)
+				require.NoError(t, err)
+			}
+			assert.Equal(t, 1, archivedAfter(time.Hour))
+			assert.Len(t, records(t, s, "young"), 3)
+		})
+	})
 }
