@@ -374,7 +374,8 @@ func (d *draft) timerOf() (due time.Time, ev any, err error) {
 // timerAt describes a timer of the state at a head for the queue. The state is identified by its
 // digest, because a purge or a redaction leads to a different state at the same seq.
 func timerAt(due time.Time, h *record.Head) timers.Timer {
-	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: binary.BigEndian.Uint64(h.Digest[:])}
+	state := max(1, binary.BigEndian.Uint64(h.Digest[:])) // The digest is zero after an import without records.
+	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: state}
 }
 
 // A draftTimer is the timer of the state that a draft leads to.

@@ -1,0 +1,79 @@
+package savepoint_test
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// The first state of a fork has no record of its own, so its snapshot has to keep the postponement.
+func TestGoingBack_ToTheStartOfAFork(t *testing.T) {
+	withAndWithoutResume(t, func(t *testing.T, kind func(uint16) savepoint.Kind[blitz]) {
+		use(t, somewhere(t), kind(1), func(s *savepoint.Store[blitz]) {
+			appendAll(t, s, "g", blitzMove{})
+			time.Sleep(time.Hour)
+			_, err := s.Fork(t.Context(), "g", savepoint.AtSeq(1), "fork")
+			require.NoError(t, err)
+			time.Sleep(time.Second)
+			require.NoError(t, back(t, s, "fork", savepoint.AtSeq(1)))
+			losesAfterATurn(t, s, "fork", time.Now())
+		})
+	})
+}
+
+// A machine that was imported without records has no digest to identify its state.
+func TestTimers_ImportedWithoutRecords(t *testing.T) {
+	k, path := blitzKind(1), filepath.Join(t.TempDir(), "games.db")
+	k.Strategy = savepoint.SnapshotOnly
+	var log bytes.Buffer
+	now := time.Unix(1_800_000_000, 0)
+	o := savepoint.Options{
+		Now:    func() time.Time { return now },
+		Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})),
+	}
+	useWith(t, fileAt(path), o, k, func(s *savepoint.Store[blitz]) {
+		appendAll(t, s, "due", blitzMove{})
+		now = now.Add(blitzTurn)
+		appendAll(t, s, "waiting", blitzMove{})
+	})
+	useWith(t, fileAt(reimport(t, path, k)), o, k, func(s *savepoint.Store[blitz]) {
+		current(t, s, "waiting") // RunTimers checks the cached machines first.
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- s.RunTimers(ctx) }()
+		assert.Eventually(t, func() bool { return s.DB().Stats().Timers[k.Name].Fired == 1 }, time.Minute, time.Millisecond)
+		cancel()
+		<-done
+	})
+	assert.Empty(t, log.String())
+}
+
+// A replay that starts at the record of a migration has to find the last activity before it.
+func TestActivity_WithoutAReadableSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kind := func(major uint16) savepoint.Kind[blitz] {
+			k := blitzKind(major)
+			k.Strategy = savepoint.EventSourced
+			return k
+		}
+		path, moved := filepath.Join(t.TempDir(), "games.db"), time.Now()
+		use(t, fileAt(path), kind(1), func(s *savepoint.Store[blitz]) { appendAll(t, s, "g", blitzMove{}) })
+		time.Sleep(time.Second)
+		use(t, fileAt(path), kind(2), func(s *savepoint.Store[blitz]) { appendAll(t, s, "g", blitzChat{}) })
+		spoil(t, path, "snapshots", "g", 0)
+		use(t, fileAt(path), kind(2), func(s *savepoint.Store[blitz]) {
+			st, err := s.At(t.Context(), "g", savepoint.AtSeq(2))
+			require.NoError(t, err)
+			assert.WithinDuration(t, moved, st.Updated, 0)
+		})
+	})
+}
