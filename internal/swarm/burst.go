@@ -125,12 +125,6 @@ func (b *burst) check(calls []*call) {
 	w := b.w
 	seen := map[name]sighting{}
 	for _, n := range b.games {
-		w.eventually("a timer does not fire", func() error {
-			if st, err := w.stores[n.Kind].load(n.ID); err == nil && st.Value.due(w.Clock) {
-				return fmt.Errorf("%v is at %d", n, st.Seq)
-			}
-			return nil
-		})
 		seen[n] = w.sight(n)
 		w.log("  %v ends with %v", n, seen[n])
 	}
@@ -141,6 +135,7 @@ func (b *burst) check(calls []*call) {
 		kind := fmt.Sprintf("a concurrent %s with %s", firstWord(stuck.what), class(stuck.err))
 		w.fail("no order explains "+kind, "%s: error %v", stuck.what, stuck.err)
 	}
+	w.awaitTimers()
 	if w.on("background") {
 		w.awaitPasses(0)
 	}

@@ -15,6 +15,7 @@ func (w *world) checkAll() {
 	w.log("check everything")
 	w.checkStored()
 	w.checkObservers()
+	w.checkTimerStats()
 }
 
 // checkStored compares everything in the database with the model.
@@ -39,7 +40,7 @@ func (w *world) checkStored() {
 	}
 	w.same("Kinds: number of games", kinds, len(w.Model), games)
 	// A run makes many calls that must fail, so the rates of failures say nothing.
-	rates := []string{"failed_reads", "failed_writes", "failed_recoveries"}
+	rates := []string{"failed_reads", "failed_writes", "failed_recoveries", "projection_skipped"}
 	for _, r := range w.db.Health().Reasons {
 		if !slices.Contains(rates, r.What) {
 			w.fail("Health: "+r.What, "%s", r.Text)
@@ -290,16 +291,16 @@ func (w *world) sameState(what string, n name, seq uint64, st sp.State[game]) {
 		Seq, Revision uint64
 		Phase         string
 		Deleted       bool
-		Time          int64
+		Updated       int64
 		Version       int
 	}
 	m := w.Model[n]
 	r := m.record(seq)
 	phase, version := w.phase(w.Version, r.State.Core.Stage), int(st.Version.Major)
-	want := head{seq, r.Revision, phase, r.Deleted, r.Time, r.Version}
+	want := head{seq, r.Revision, phase, r.Deleted, r.Active, r.Version}
 	got := head{st.Seq, st.Revision, st.Phase, st.Deleted, st.Updated.UnixMicro(), version}
 	if seq == m.First { // no record is there to have a time and a version
-		want.Time, want.Version = got.Time, got.Version
+		want.Updated, want.Version = got.Updated, got.Version
 	}
 	w.sameGame(what+": state", m.place(n, seq), r.State, st.Value)
 	w.sameFields(what, n, want, got)
@@ -312,17 +313,18 @@ func (w *world) sameMeta(what string, n name, meta *sp.Meta) {
 		Time                            int64
 		Version                         int
 		Revision                        uint64
-		Timer                           bool
+		Timer, Drew, Joint              bool
 	}
 	m := w.Model[n]
 	r, where := m.record(meta.Seq), m.place(n, meta.Seq)
 	want := fields{
 		r.Name, r.Reason, r.Actor, r.Key, w.phase(r.Version, r.State.Core.Stage),
-		r.Time, r.Version, 0, r.Timer,
+		r.Time, r.Version, 0, r.Timer, r.Move.Name == "roll", r.Joint,
 	}
 	got := fields{
 		meta.Name, meta.Reason, meta.Actor, meta.Key, meta.To,
 		meta.Time.UnixMicro(), int(meta.Version.Major), meta.Revision, meta.Origin == sp.OriginTimeout,
+		meta.Drew, meta.Joint,
 	}
 	if r.Saved {
 		want.Revision = r.Revision
@@ -331,7 +333,7 @@ func (w *world) sameMeta(what string, n name, meta *sp.Meta) {
 		want.Phase = got.Phase
 	}
 	if got.Name != "_replaced" {
-		got.Reason = ""
+		want.Reason, got.Reason = "", ""
 	}
 	if got.Name != "" && got.Name[0] != '_' { // the callers compare the event itself
 		got.Name = "move"

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"go.etcd.io/bbolt"
 
@@ -80,6 +81,9 @@ func (w *world) checkCorrupt(n name, mirrored bool) {
 	}
 	for seq := m.First; seq <= m.seq(); seq++ {
 		if st, err := s.at(n.ID, sp.AtSeq(seq)); err == nil {
+			if r := m.record(seq); m.Base > 0 && r.maintenance() { // Only the base may know this time.
+				st.Updated = time.UnixMicro(r.Active)
+			}
 			w.sameState("At of a corrupt game", n, seq, st)
 		}
 	}

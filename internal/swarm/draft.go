@@ -55,6 +55,7 @@ func (w *world) draftOn(n name, m *machine) *draft {
 		d.machine = m.clone()
 	} else {
 		first := record{Version: w.Version, Time: w.Clock, State: w.initial(n)}
+		first.Active = w.Clock
 		d.machine = &machine{Records: []record{first}}
 	}
 	return d
@@ -87,8 +88,11 @@ func (d *draft) add(name, reason string) *record {
 		Name: name, Reason: reason, Actor: d.actor, Key: d.key,
 		Version: d.w.Version, NamedBy: d.w.Version, Time: d.w.Clock, Tick: d.w.Tick,
 		State: p.State, Deleted: p.Deleted && name != "_replaced", Life: p.Life,
-		Revision: p.Revision, Mark: p.Mark, Undo: p.Undo, Redo: p.Redo,
+		Revision: p.Revision, Mark: p.Mark, Undo: p.Undo, Redo: p.Redo, timing: p.timing,
 	})
+	if !d.last().maintenance() {
+		d.last().Active = d.w.Clock
+	}
 	return d.last()
 }
 
@@ -184,6 +188,7 @@ func (d *draft) delete() error {
 	d.upgrade()
 	r := d.add("_deleted", "")
 	r.Deleted, r.Life, r.Undo, r.Redo = true, r.Life+1, nil, nil
+	r.timing = timing{Active: r.Active}
 	return nil
 }
 
@@ -244,7 +249,8 @@ func (d *draft) revert(s step) (err error) {
 func (d *draft) restore(seq uint64) *record {
 	deleted, from := d.last().Deleted, *d.record(seq)
 	r := d.add("_replaced", "restored")
-	r.From, r.State, r.Undo, r.Redo = seq, from.State, from.Undo, nil
+	r.From, r.Undo, r.Redo = seq, from.Undo, nil
+	d.w.goBack(r, &from, d.w.on("resume"))
 	if deleted {
 		r.Life--
 	}

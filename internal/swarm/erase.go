@@ -60,7 +60,7 @@ func (w *world) planRedaction(n name, who string) *redaction {
 		}
 		switch {
 		case r.Reason == "restored" && r.From >= m.Base:
-			r.State = m.record(r.From).State
+			r.State = m.record(r.From).State.resumed(r.Paused)
 		case r.Reason == "saved" && slices.Contains(r.State.Core.Players, who):
 			r.State.Core.Players = []string{anonymous}
 		default:

@@ -62,7 +62,9 @@ var features = []feature{
 	{"undo", 50, nil, anywhere},
 	{"fork", 50, nil, anywhere},
 	{"delete", 50, nil, anywhere},
-	{"timers", 35, nil, anywhere},
+	{"timers", 45, nil, anywhere},
+	{"idletimer", 60, []string{"timers"}, anywhere},
+	{"resume", 45, []string{"timers"}, anywhere},
 	{"clockback", 30, nil, anywhere},
 	{"concurrent", 40, nil, anywhere},
 

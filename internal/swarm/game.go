@@ -24,6 +24,7 @@ type core struct {
 	Roll     string           // identifies the latest roll
 	Die      int64            // what Meta.Rand returned for it
 	Deadline int64            // of the timer, in Unix microseconds; 0 means none
+	Patience int64            // if not 0, the timer is due this long after the last activity
 	Padding  string
 	Seal     seal // never broken in a stored state
 }
@@ -47,7 +48,7 @@ func newGame() game { return game{Gold: 1} }
 
 // A move is an event of any version.
 type move struct {
-	Name string // join, stage, roll, arm, timeout, pad, fail, spoil, add or idle
+	Name string // join, stage, roll, arm, sit, timeout, pad, fail, spoil, add or idle
 	N    int64
 	Who  string
 }
@@ -83,9 +84,11 @@ func (mv move) play(c *core, seq uint64, at int64) error {
 	case "roll":
 		c.Roll = fmt.Sprintf("%d/%d/%d", mv.N, seq, at)
 	case "arm":
-		c.Deadline = at + mv.N
+		c.Deadline, c.Patience = at+mv.N, 0
+	case "sit":
+		c.Deadline, c.Patience = 0, mv.N
 	case "timeout":
-		c.Deadline = 0
+		c.Deadline, c.Patience = 0, 0
 	case "pad":
 		c.Padding = padding(mv.N)
 	case "spoil":
@@ -109,16 +112,30 @@ func (g game) after(mv move, seq uint64, at int64) (game, error) {
 	return g, err
 }
 
-// due reports whether the timer of the state has run out.
-func (g game) due(now int64) bool {
-	return g.Core.Deadline != 0 && g.Core.Deadline <= now && g.Core.Stage != stageOver
+// timer returns when the timer of a state is due, given its last activity, or 0 if it has none.
+func (g game) timer(active int64) int64 {
+	switch {
+	case g.Core.Stage == stageOver:
+		return 0
+	case g.Core.Patience != 0:
+		return active + g.Core.Patience
+	}
+	return g.Core.Deadline
+}
+
+// resumed returns the state after Kind.Resume.
+func (g game) resumed(paused int64) game {
+	if g.Core.Deadline != 0 {
+		g.Core.Deadline += paused
+	}
+	return g
 }
 
 // equal compares two states, except for the die, which the model cannot predict.
 func (g game) equal(other game) bool {
 	a, b := g.Core, other.Core
 	return g.Gold == other.Gold && a.Stage == b.Stage && a.Trail == b.Trail && a.Roll == b.Roll &&
-		a.Deadline == b.Deadline && a.Padding == b.Padding &&
+		a.Deadline == b.Deadline && a.Patience == b.Patience && a.Padding == b.Padding &&
 		slices.Equal(a.Players, b.Players) && maps.Equal(a.Counts, b.Counts)
 }
 

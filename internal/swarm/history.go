@@ -75,7 +75,8 @@ func (w *world) opFork(n name) {
 		d.First, d.Floor = seq, seq
 		d.setBase(seq)
 		first := &d.Records[0]
-		first.State, first.Revision, first.Saved = from.State, from.Revision, from.Saved
+		first.Revision, first.Saved = from.Revision, from.Saved
+		w.goBack(first, from, w.on("resume"))
 		d.add("_replaced", "forked")
 		m = d.finish("")
 	}

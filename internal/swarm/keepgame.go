@@ -229,6 +229,13 @@ func (p keepProgram[M]) kind(s setup, k int) keep.Kind[table[M]] {
 	if s.on("timers") {
 		kind.Deadline = func(t *table[M]) time.Time { return t.deadline }
 	}
+	if s.on("resume") {
+		kind.Resume = func(t *table[M], paused time.Duration) {
+			if !t.deadline.IsZero() {
+				t.deadline = t.deadline.Add(paused)
+			}
+		}
+	}
 	return kind
 }
 

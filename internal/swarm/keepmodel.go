@@ -28,6 +28,9 @@ func (s *setup) initial(n name) game {
 // afterKept returns the state of a kept game after a move. The server does not know the seq, and
 // applies the rules itself.
 func (g game) afterKept(mv move, at int64) (game, error) {
+	if mv.Name == "sit" { // Kind.Deadline is not told the time of the last activity.
+		mv.Name = "arm"
+	}
 	after, err := g.after(mv, 0, at)
 	if err == nil && (mv.check(&g.Core) != nil || after.Gold < 0) {
 		err = errRule

@@ -170,7 +170,7 @@ func (s keepStore[M]) goUpdate(id string, cb *callback, opts ...sp.WriteOption) 
 func (s keepStore[M]) RunTimers(running context.Context) error {
 	return s.tables.RunTimers(running, func(_ context.Context, id string) error {
 		return s.withTable(id, func(r *room[M]) (err error) {
-			if s.program.game(r.table).due(s.w.now.Load()) {
+			if due := s.program.game(r.table).timer(0); due != 0 && due <= s.w.now.Load() {
 				_, err = s.saveStep(id, r, step{what: "move", move: move{Name: "timeout"}}, sp.OriginTimeout)
 			}
 			return err

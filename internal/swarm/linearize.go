@@ -111,8 +111,9 @@ func (s *orderSearch) hash() uint64 {
 		for i := range m.Records {
 			r := &m.Records[i]
 			maphash.WriteComparable(&h, [...]string{r.Name, r.Reason, r.Actor, r.Key, r.Content})
-			maphash.WriteComparable(&h, [...]int64{r.Time, r.State.Gold, r.State.Core.Trail})
+			maphash.WriteComparable(&h, [...]int64{r.Time, r.State.Gold, r.State.Core.Trail, r.due()})
 			maphash.WriteComparable(&h, r.Move)
+			maphash.WriteComparable(&h, r.Joint)
 		}
 	}
 	return h.Sum64()

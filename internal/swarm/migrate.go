@@ -17,7 +17,7 @@ func (d *draft) convert(version int) {
 		r.State = d.w.initial(d.name) // a newer program has deleted the game, and this one cannot read its state
 	}
 	if old.Deleted {
-		r := d.add("_deleted", "")
+		r := d.add("_deleted", "migrated")
 		r.Deleted, r.Version = true, version
 	}
 }
@@ -42,19 +42,41 @@ func (d *draft) takeBack(version int) {
 	if d.last().Version <= version || d.last().Deleted {
 		return
 	}
-	for _, old := range slices.Backward(d.Records) {
+	for i, old := range slices.Backward(d.Records) {
 		if old.Version > version {
 			continue
 		}
 		if old.Deleted {
 			break
 		}
+		seq := d.First + uint64(i)
+		discards := d.discards(seq, version)
 		r := d.add("_replaced", "migrated")
-		r.Version, r.NamedBy = old.Version, old.NamedBy
+		r.Version, r.NamedBy, r.From = old.Version, old.NamedBy, seq
 		r.State, r.Undo, r.Redo = old.State, old.Undo, old.Redo
+		if discards {
+			d.w.goBack(r, &old, false) // Kind.Resume does not know the older version.
+			r.Postponed = max(1, r.Postponed)
+			r.Resumed = r.Time
+		}
 		return
 	}
 	d.w.must("the model", d.delete())
+}
+
+// discards reports whether a rollback to record seq of a version takes back any moves. The library
+// cannot tell what the records before the base of the log were, so there a dry run decides.
+func (d *draft) discards(seq uint64, version int) bool {
+	if d.Base <= seq {
+		later := d.Records[seq+1-d.First:]
+		return slices.ContainsFunc(later, func(r record) bool { return !r.maintenance() })
+	}
+	o := sp.MigrateOptions{To: schemaVersion(version), Restore: true, TakeBack: true, DryRun: true}
+	rep, err := d.w.stores[d.name.Kind].Migrate(ctx, o)
+	d.w.must("Migrate with DryRun", err)
+	return slices.ContainsFunc(rep.Changes, func(c sp.MachineChange) bool {
+		return c.ID == d.name.ID && c.TakenBack > 0
+	})
 }
 
 func (w *world) opMigrate(name) {

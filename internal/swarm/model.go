@@ -58,7 +58,7 @@ type machine struct {
 // A record is a record of a game together with everything that holds after it.
 type record struct {
 	Name    string // "move", "_replaced", "_deleted" or "_marked"
-	Reason  string // of a "_replaced" record
+	Reason  string // of a "_replaced" record, and "migrated" for a deletion that Migrate repeats
 	Move    move
 	Version int
 	NamedBy int   // the version whose phase names it may have; see draft.convert
@@ -69,9 +69,12 @@ type record struct {
 	Content string // what a retry with Key has to repeat
 	KeyLife int    // the life in which Key counts
 	Timer   bool   // a timer appended it
-	From    uint64 // of a restored record: the seq whose state it has
+	Joint   bool   // its DB.Update also wrote to another game
+	From    uint64 // of a restored record or a rollback with Restore: the seq whose state it has
+	Paused  int64  // of a restored record: the argument of Kind.Resume
 	Saved   bool   // it created a revision
 
+	timing
 	State      game
 	Deleted    bool
 	Life       int // the number of deletions, less those that were reverted
@@ -79,6 +82,10 @@ type record struct {
 	Mark       uint64   // the seq that the latest error mark names
 	Undo, Redo []uint64 // stacks of the seqs that BeforeLast and BeforeUndo lead to
 }
+
+// maintenance reports whether a record is neither activity nor a move. That includes the deletion
+// that a migration repeats.
+func (r *record) maintenance() bool { return r.Name == "_marked" || r.Reason == "migrated" }
 
 // seq returns the latest seq, or 0 if the game does not exist.
 func (m *machine) seq() uint64 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -122,13 +123,16 @@ func (w *world) project(running context.Context, db *sp.DB, s *setup) {
 		}
 		return nil
 	}
-	aside := func(_ sp.AnyRecord, err error) error {
+	aside := func(r sp.AnyRecord, err error) error {
 		if w.excused(err) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			o.projected[place{s.nameOf(&r.Meta), r.Seq, r.Time.UnixMicro()}] = true
 			return nil
 		}
 		return err
 	}
-	err := project.Run(running, db, "swarm", handle, &project.Options{Aside: aside})
+	err := project.Run(running, db, "swarm", handle, &project.Options{Aside: aside, Logger: slog.New(slog.DiscardHandler)})
 	if running.Err() == nil {
 		w.notice("project.Run ends with "+class(err), "%v", err)
 	}
@@ -142,7 +146,8 @@ func (w *world) publish(n name, m *machine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for seq := m.First + 1; seq <= m.seq(); seq++ {
-		w.observers.trails[m.place(n, seq)] = m.record(seq).State.Core.Trail
+		r := m.record(seq)
+		w.observers.trails[place{n, seq, r.Active}] = r.State.Core.Trail
 	}
 }
 

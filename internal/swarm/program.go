@@ -218,10 +218,15 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 	}
 	if s.on("timers") {
 		kind.Timer = func(st *sp.State[S]) (time.Time, sp.Event[S]) {
-			if at := p.game(&st.Value).Core.Deadline; at != 0 {
+			if at := p.game(&st.Value).timer(st.Updated.UnixMicro()); at != 0 {
 				return time.UnixMicro(at), p.event(move{Name: "timeout"})
 			}
 			return time.Time{}, nil
+		}
+	}
+	if s.on("resume") {
+		kind.Resume = func(st *S, paused time.Duration) {
+			*st = p.state(p.game(st).resumed(paused.Microseconds()))
 		}
 	}
 	return kind

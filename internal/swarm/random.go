@@ -33,6 +33,8 @@ func (w *world) randomMove() move {
 		return move{Name: "stage", N: n % 3}
 	case r < 10 && w.on("rand"):
 		return move{Name: "roll", N: unique % 1e9}
+	case r < 13 && w.on("idletimer") && unique%3 == 0:
+		return move{Name: "sit", N: 1000 + n}
 	case r < 13 && w.on("timers"):
 		return move{Name: "arm", N: 1000 + n}
 	case r == 13 && w.on("big"):

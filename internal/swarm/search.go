@@ -29,14 +29,16 @@ func (w *world) checkLists() {
 		}
 		w.checkPhases(k)
 		since := w.Clock - w.rng.Int64N(30)
-		w.checkList("by time", k, sp.ListOptions{Since: time.UnixMicro(since)}, func(r *record) bool {
-			return r.Time >= since
+		w.checkList("with Since", k, sp.ListOptions{Since: time.UnixMicro(since)}, func(r *record) bool {
+			return r.Active >= since
 		})
+		idle := sp.ListOptions{Until: time.UnixMicro(since), Deleted: true}
+		w.checkList("with Until", k, idle, func(r *record) bool { return r.Active <= since })
 	}
 }
 
 // checkPhases checks that each live game of a kind is listed under exactly one phase: the one that
-// the version of its latest record has for it.
+// Load reports.
 func (w *world) checkPhases(k int) {
 	listed := map[name][]string{}
 	for _, phase := range []string{"open", "lobby", "play", "match", "over"} {
@@ -48,13 +50,7 @@ func (w *world) checkPhases(k int) {
 	for _, id := range ids {
 		n, want := name{k, id}, []string(nil)
 		if m := w.Model[n]; m.missing() == nil {
-			r := m.last()
-			want = []string{w.phase(r.Version, r.State.Core.Stage)}
-			// Only a program of that version can correct the name that a rollback has stored.
-			stored := []string{w.phase(r.NamedBy, r.State.Core.Stage)}
-			if r.Version != w.Version && slices.Equal(stored, listed[n]) {
-				continue
-			}
+			want = []string{w.phase(w.Version, m.last().State.Core.Stage)}
 		}
 		w.same("List by phase", n, want, listed[n])
 	}

@@ -30,18 +30,33 @@ func (s sighting) String() string {
 	return fmt.Sprintf("seq %d, tagged %v, log %v, state %.200s", s.seq, s.tagged, log, state)
 }
 
-// sight reads a game. Nothing may write to it concurrently, but retention may shorten its log.
-func (w *world) sight(n name) (s sighting) {
-	store := w.stores[n.Kind]
-	for head, err := range store.List(ctx, sp.ListOptions{Deleted: true}) {
+// sight reads a game. Only its timer may write to it concurrently, and retention may shorten its
+// log.
+func (w *world) sight(n name) sighting {
+	for {
+		s := w.sightAt(n, w.listedSeq(n))
+		if s.seq == w.listedSeq(n) {
+			return s
+		}
+	}
+}
+
+// listedSeq returns the latest durable seq of a game, or 0 if the game does not exist.
+func (w *world) listedSeq(n name) (seq uint64) {
+	for head, err := range w.stores[n.Kind].List(ctx, sp.ListOptions{Deleted: true}) {
 		if head.ID == n.ID || !errors.Is(err, keystore.ErrNoKey) {
 			w.must("List", err)
 		}
 		if head.ID == n.ID {
-			s.seq = head.Seq
+			seq = head.Seq
 		}
 	}
-	if s.seq == 0 {
+	return seq
+}
+
+func (w *world) sightAt(n name, seq uint64) sighting {
+	store, s := w.stores[n.Kind], sighting{seq: seq}
+	if seq == 0 {
 		return s
 	}
 	if st, err := store.load(n.ID); !errors.Is(err, sp.ErrDeleted) {
@@ -80,7 +95,7 @@ func (s sighting) shows(m *machine) bool {
 			return true
 		}
 		r := m.record(e.Seq)
-		return e.Actor != r.Actor || e.Key != r.Key || e.move != nil && *e.move != r.Move ||
-			e.state != nil && !e.state.equal(r.State)
+		return e.Actor != r.Actor || e.Key != r.Key || e.Joint != r.Joint ||
+			e.move != nil && *e.move != r.Move || e.state != nil && !e.state.equal(r.State)
 	})
 }

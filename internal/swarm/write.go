@@ -295,6 +295,7 @@ func (w *world) useWrite(d *draft, o writeOptions) {
 		useIf("save", r.Reason == "saved")
 		useIf("delete", r.Name == "_deleted")
 		useIf("undo", len(r.Redo) > 0)
+		useIf("resume", r.Paused > 0 && r.State.Core.Deadline != 0)
 		useIf("migrate", r.Reason == "migrated")
 		useIf("version3", r.Version == 3)
 	}
@@ -378,6 +379,11 @@ func (w *world) predictTransaction(t *transaction) (drafts []*draft, err error) 
 		}
 		if p.draft != nil {
 			drafts = append(drafts, p.draft)
+		}
+	}
+	for _, d := range drafts {
+		for added, i := d.added(), 0; i < len(added); i++ {
+			added[i].Joint = len(drafts) > 1 && !added[i].maintenance()
 		}
 	}
 	return drafts, nil

@@ -1,0 +1,92 @@
+package swarm
+
+import (
+	"fmt"
+
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A timing is what the timer of a game depends on besides its state, in Unix microseconds.
+type timing struct {
+	Active int64 // the time of the last activity
+
+	// A timer that is due by Resumed, when the game last went back, fires Postponed later.
+	Resumed, Postponed int64
+}
+
+// due returns when the timer fires after a record, or 0 if there is none.
+func (r *record) due() int64 {
+	at := r.State.timer(r.Active)
+	if at != 0 && at <= r.Resumed {
+		at += r.Postponed
+	}
+	return at
+}
+
+// goBack gives record r the state after an earlier record. If the timer of that state would be
+// overdue, it gets the time that it had left then.
+func (w *world) goBack(r, earlier *record, resume bool) {
+	r.State, r.timing = earlier.State, timing{Active: w.Clock}
+	if resume {
+		r.Paused = max(0, w.Clock-earlier.Active)
+		r.State = r.State.resumed(r.Paused)
+	}
+	left := earlier.due() - earlier.Active
+	if at := r.due(); at != 0 && at <= w.Clock && left > 0 {
+		r.Resumed, r.Postponed = w.Clock, w.Clock+left-at
+	}
+}
+
+// afterTimer returns a game after the event of its timer, or nil if the timer is not due.
+func (w *world) afterTimer(n name, m *machine) *machine {
+	if m.missing() != nil || m.last().due() == 0 || m.last().due() > w.Clock {
+		return nil
+	}
+	d := w.draftOn(n, m)
+	w.must("the model", d.move(move{Name: "timeout"}))
+	d.last().Timer = true
+	return d.finish("")
+}
+
+// awaitTimers waits until the timers that are due have fired.
+func (w *world) awaitTimers() {
+	for _, n := range w.Model.names() {
+		m := w.afterTimer(n, w.Model[n])
+		if m == nil {
+			continue
+		}
+		w.log("  the timer of %v is due", n)
+		w.eventually("a timer does not fire", func() error {
+			st, err := w.stores[n.Kind].load(n.ID)
+			if err == nil && st.Seq < m.seq() {
+				err = fmt.Errorf("%v is at %d, want %d", n, st.Seq, m.seq())
+			}
+			return err
+		})
+		if w.Model[n].last().State.Core.Patience != 0 {
+			w.use("idletimer")
+		}
+		w.commit(n, m)
+		w.use("timers")
+	}
+}
+
+// checkTimerStats checks that no timer is reported as overdue or rejected.
+func (w *world) checkTimerStats() {
+	if !w.on("timers") {
+		return
+	}
+	for k := range w.stores {
+		w.eventually("Stats.Timers reports trouble", func() error {
+			got := w.db.Stats().Timers[w.kindName(k)]
+			want := report.TimerStats{Running: true, Fired: got.Fired}
+			if w.on("erasable") && w.on("purge") { // A restore brings back games without a key.
+				want.Rejected = got.Rejected
+			}
+			if got != want {
+				return fmt.Errorf("kind %d: %+v", k, got)
+			}
+			return nil
+		})
+	}
+}
