@@ -124,7 +124,7 @@ func (w *world) project(running context.Context, db *sp.DB, s *setup) {
 		return nil
 	}
 	aside := func(r sp.AnyRecord, err error) error {
-		if w.excused(err) {
+		if _, announced := errors.AsType[*sp.HistoryError](err); announced || w.excused(err) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			o.projected[place{s.nameOf(&r.Meta), r.Seq, r.Time.UnixMicro()}] = true
