@@ -62,14 +62,14 @@ func TestActivity_WithoutAReadableSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kind := func(major uint16) savepoint.Kind[blitz] {
 			k := blitzKind(major)
-			k.Strategy = savepoint.EventSourced
+			k.Name, k.Strategy = "ledger", savepoint.EventSourced // spoil expects this name.
 			return k
 		}
 		path, moved := filepath.Join(t.TempDir(), "games.db"), time.Now()
 		use(t, fileAt(path), kind(1), func(s *savepoint.Store[blitz]) { appendAll(t, s, "g", blitzMove{}) })
 		time.Sleep(time.Second)
 		use(t, fileAt(path), kind(2), func(s *savepoint.Store[blitz]) { appendAll(t, s, "g", blitzChat{}) })
-		spoil(t, path, "snapshots", "g", 0)
+		spoil(t, path, "snapshots", "g", 0, 1)
 		use(t, fileAt(path), kind(2), func(s *savepoint.Store[blitz]) {
 			st, err := s.At(t.Context(), "g", savepoint.AtSeq(2))
 			require.NoError(t, err)
