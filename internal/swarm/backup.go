@@ -17,7 +17,7 @@ type moment struct {
 	model            model
 	version          int
 	naming           naming
-	purged, redacted int           // the lengths of the fields of world with these names
+	purged, redacted int           // the lengths of world.Purged and world.redacted
 	file             string        // written by BackupFile; empty for the continuous backup
 	at               backup.Moment // in the continuous backup
 }
@@ -25,7 +25,7 @@ type moment struct {
 func (w *world) present() moment {
 	return moment{
 		model: maps.Clone(w.Model), version: w.Version, naming: w.Naming,
-		purged: len(w.purged), redacted: len(w.redacted),
+		purged: len(w.Purged), redacted: len(w.redacted),
 	}
 }
 
@@ -101,12 +101,13 @@ func (w *world) opRestore(name) {
 	}
 	w.use("restore")
 	w.Model, w.Version, w.Naming = maps.Clone(m.model), max(w.Version, m.version), m.naming
-	w.Restored, w.observers.projectedPos = true, 0
+	w.Restored = true
+	w.changeTimeline()
 
 	// What Purge and Redact have removed from the key store and the archive does not come back.
 	var erased []name
 	for _, n := range w.Model.names() {
-		purged := slices.Contains(w.purged[m.purged:], n)
+		purged := slices.Contains(w.Purged[m.purged:], n)
 		if purged && w.on("erasable") {
 			erased = append(erased, n)
 			delete(w.Model, n)
@@ -124,7 +125,7 @@ func (w *world) opRestore(name) {
 	for _, n := range erased {
 		w.log("  %v is purged again", n)
 		w.must("Purge after a restore", w.stores[n.Kind].Purge(ctx, n.ID))
-		w.purged = append(w.purged, n)
+		w.Purged = append(w.Purged, n)
 	}
 	w.checkAll()
 }

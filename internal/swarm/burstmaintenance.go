@@ -145,7 +145,7 @@ func (b *burst) migrate(n name) *call {
 
 func (b *burst) purge(n name) *call {
 	w := b.w
-	b.purges[n], w.purged = true, append(w.purged, n)
+	b.purges[n], w.Purged = true, append(w.Purged, n)
 	c := &call{what: fmt.Sprint("Purge ", n), feature: "purge"}
 	c.run = func() error { return w.stores[n.Kind].Purge(ctx, n.ID) }
 	c.effects = append(c.effects, func() bool {

@@ -13,9 +13,15 @@ import (
 func (w *world) checkAll() {
 	w.flush()
 	w.log("check everything")
+	w.awaitProjections()
 	w.checkStored()
-	w.checkObservers()
+	w.awaitWatchers()
 	w.checkTimerStats()
+	if w.on("preview") {
+		for _, n := range w.Model.names() {
+			w.checkPreview(n, nil)
+		}
+	}
 }
 
 // checkStored compares everything in the database with the model.
@@ -29,20 +35,24 @@ func (w *world) checkStored() {
 	w.checkLists()
 	w.checkQueries()
 
+	machines := len(w.Model)
+	if w.on("tally") {
+		machines++
+	}
 	rep, err := w.db.RecoverAll(ctx, sp.RecoverAllOptions{DryRun: true})
 	w.must("RecoverAll", err)
-	w.same("RecoverAll: healthy games", rep, len(w.Model), rep.Healthy)
+	w.same("RecoverAll: healthy games", rep, machines, rep.Healthy)
 	kinds, err := w.db.Kinds(ctx)
 	w.must("Kinds", err)
 	games := 0
 	for _, k := range kinds {
 		games += int(k.Machines + k.Deleted)
 	}
-	w.same("Kinds: number of games", kinds, len(w.Model), games)
+	w.same("Kinds: number of games", kinds, machines, games)
 	// A run makes many calls that must fail, so the rates of failures say nothing.
-	rates := []string{"failed_reads", "failed_writes", "failed_recoveries", "projection_skipped"}
+	rates := []string{"failed_reads", "failed_writes", "failed_recoveries"}
 	for _, r := range w.db.Health().Reasons {
-		if !slices.Contains(rates, r.What) {
+		if !slices.Contains(rates, r.What) && !w.provoked(r) {
 			w.fail("Health: "+r.What, "%s", r.Text)
 		}
 	}

@@ -54,7 +54,7 @@ func (w *world) opCorrupt(n name) {
 		}
 	})
 	// A continuous backup does not expect its file to be edited between two runs of the program.
-	if fresh && repair && !w.on("continuous") {
+	if fresh && repair && !w.on("continuous") && !(w.on("tally") && hit(tallyID)) {
 		w.repairAndPurge(victims)
 	} else {
 		w.copyFile(w.file("intact.db"), w.path())

@@ -70,6 +70,7 @@ func (d *draft) finish(content string) *machine {
 	added := d.added()
 	for i := range added {
 		added[i].Content, added[i].KeyLife = content, d.last().Life
+		added[i].Unlogged = d.w.snapshotOnly(d.name)
 		if content == deleteContent {
 			added[i].KeyLife--
 		}
@@ -204,37 +205,43 @@ func (d *draft) mark(seq uint64) error {
 	return nil
 }
 
-// revert is an undo, a redo, or a RevertTo to a seq.
-func (d *draft) revert(s step) (err error) {
+// target returns the seq to which an undo, a redo or a RevertTo leads, and a stored record with the
+// same state.
+func (d *draft) target(s step) (to, source uint64, err error) {
 	if d.stored == 0 {
-		return sp.ErrNotFound
+		return 0, 0, sp.ErrNotFound
 	}
-	to, redo := s.seq, d.last().Redo
-	switch s.what {
+	switch to = s.seq; s.what {
 	case "undo":
 		to, err = d.top(d.last().Undo)
 	case "redo":
-		to, err = d.top(redo)
+		to, err = d.top(d.last().Redo)
 	}
 	if err != nil {
-		return err
+		return 0, 0, err
 	}
 	// The records of this write belong to no point yet, so an undo or a redo can reach one of them
 	// only if a stored record has the same state.
-	source := to
-	for s.what != "revert" && source > d.stored {
+	for source = to; s.what != "revert" && source > d.stored; {
 		switch r := d.record(source); {
-		case r.Reason == "restored":
+		case r.WentBack:
 			source = r.From
-		case r.Reason == "migrated" || r.Name == "_marked":
+		case r.maintenance():
 			source--
 		default:
-			return sp.ErrNoPoint
+			return 0, 0, sp.ErrNoPoint
 		}
 	}
-	if err := d.w.reach(d.name, source); err != nil {
+	return to, source, d.w.reach(d.name, source)
+}
+
+// revert is an undo, a redo, or a RevertTo to a seq.
+func (d *draft) revert(s step) error {
+	to, _, err := d.target(s)
+	if err != nil {
 		return err
 	}
+	redo := d.last().Redo
 	d.upgrade()
 	switch r := d.restore(to); s.what {
 	case "undo":
@@ -249,7 +256,7 @@ func (d *draft) revert(s step) (err error) {
 func (d *draft) restore(seq uint64) *record {
 	deleted, from := d.last().Deleted, *d.record(seq)
 	r := d.add("_replaced", "restored")
-	r.From, r.Undo, r.Redo = seq, from.Undo, nil
+	r.From, r.WentBack, r.Undo, r.Redo = seq, true, from.Undo, nil
 	d.w.goBack(r, &from, d.w.on("resume"))
 	if deleted {
 		r.Life--

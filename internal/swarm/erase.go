@@ -9,11 +9,13 @@ import (
 
 func (w *world) opPurge(n name) {
 	var want error
-	if w.Model[n] == nil {
+	old := w.Model[n]
+	if old == nil {
 		want = sp.ErrNotFound
 	}
-	w.purged = append(w.purged, n)
+	w.Purged = append(w.Purged, n)
 	if w.change("Purge", n, nil, want, func() error { return w.stores[n.Kind].Purge(ctx, n.ID) }) {
+		w.expectPurgeReport(n, old)
 		w.use("purge", "vacuumatpurge")
 	}
 }

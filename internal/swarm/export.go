@@ -37,13 +37,16 @@ func (w *world) opExport(name) {
 	for n, m := range w.Model {
 		m = m.clone()
 		m.Floor, m.FloorUnknown = m.Base, m.BaseUnknown // the new database has an empty archive
+		for seq := m.First; seq <= m.Base || m.BaseUnknown && seq <= m.seq(); seq++ {
+			m.record(seq).Unlogged = true
+		}
 		w.Model[n] = m
 	}
 	if w.Naming != firstName {
 		w.Naming = importedName
 	}
 	w.moments, w.positions, w.Imported = nil, map[place]uint64{}, w.Tick
-	w.observers.projectedPos = 0
+	w.changeTimeline()
 	w.moveClock(1)
 	w.use("export")
 	w.open()
@@ -76,6 +79,9 @@ func (w *world) commandOptions() *sp.Options {
 
 func (w *world) runCommand(o *sp.Options, stdin []byte, typed bool, args ...string) ([]byte, error) {
 	options := []cli.Option{cli.Options(o)}
+	if w.on("tally") {
+		options = append(options, cli.Kind(tallyKind))
+	}
 	for k := range w.Strategies {
 		if !w.keeps(name{Kind: k}) {
 			options = append(options, programs[w.Version].cliKind(w.setup, k))

@@ -56,6 +56,7 @@ var features = []feature{
 	{"ifseq", 40, nil, anywhere},
 	{"across", 40, nil, anywhere},
 	{"rand", 50, nil, anywhere},
+	{"fixedseed", 30, []string{"rand"}, anywhere},
 	{"big", 15, nil, anywhere},
 	{"undecodable", 30, nil, anywhere},
 	{"save", 50, nil, anywhere},
@@ -72,7 +73,13 @@ var features = []feature{
 	{"labels", 50, nil, anywhere},
 	{"feed", 50, nil, anywhere},
 	{"watch", 25, nil, anywhere},
-	{"project", 25, nil, anywhere},
+	{"serve", 25, nil, anywhere},
+	{"preview", 45, nil, anywhere},
+	{"project", 40, nil, anywhere},
+	{"ledger", 60, []string{"project"}, anywhere},
+	{"tally", 50, []string{"project"}, anywhere},
+	{"lag", 60, []string{"project"}, anywhere},
+	{"outage", 30, []string{"project"}, anywhere},
 	{"readers", 20, nil, anywhere},
 
 	// Maintenance.

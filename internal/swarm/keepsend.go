@@ -21,7 +21,7 @@ func (w *world) opSend(n name) {
 	wr := w.newUpdate(n, []step{st}, true)
 	// Send reports no errors, and does not revive a game that was deleted or purged.
 	m := w.Model[n]
-	if w.predict(wr).err == nil && (m.missing() == nil || m == nil && !slices.Contains(w.purged, n)) {
+	if w.predict(wr).err == nil && (m.missing() == nil || m == nil && !slices.Contains(w.Purged, n)) {
 		wr.what = fmt.Sprint("Send ", st)
 		wr.call = func(...sp.WriteOption) (sp.Head, error) {
 			w.use("send")

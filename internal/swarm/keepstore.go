@@ -184,6 +184,12 @@ func (s keepStore[M]) in(tx *sp.Tx, id string, _ *callback) error {
 	return err
 }
 
+// preview returns no state, because package keep does not decode the documents of a Machine.
+func (s keepStore[M]) preview(id string, _ *callback, p sp.Point) (reversal, error) {
+	nothing := func(*sp.Machine[keep.Document]) error { return nil }
+	return preview(s.Store, id, nothing, p, func(*keep.Document) game { return game{} })
+}
+
 func (s keepStore[M]) Delete(ctx context.Context, id string, opts ...sp.WriteOption) (sp.Head, error) {
 	defer s.replacing(id)()
 	return s.Store.Delete(ctx, id, opts...)

@@ -48,6 +48,8 @@ type note struct {
 	Redacted *name           `json:",omitempty"`
 	Roll     string          `json:",omitempty"` // an entry of handover.Dice, with Die
 	Die      int64           `json:",omitempty"`
+	Book     string          `json:",omitempty"` // the name of the book that Posting changes
+	Posting  *posting        `json:",omitempty"`
 	Failure  *failure        `json:",omitempty"`
 	Killed   bool            `json:",omitempty"`
 }
@@ -134,6 +136,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	}
 	w.moveClock(1)
 	w.connect(w.path(), w.options(warnings...))
+	w.allowRepeats()
 	for _, n := range purging { // a caller who gets no answer calls again
 		if err := w.stores[n.Kind].Purge(ctx, n.ID); !errors.Is(err, sp.ErrNotFound) {
 			w.must("Purge after a kill", err)
@@ -203,6 +206,8 @@ func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic ma
 			w.Keys = n.Keys
 		case n.Roll != "":
 			w.Dice[n.Roll] = n.Die
+		case n.Posting != nil:
+			w.post(n.Book, *n.Posting)
 		case n.Atomic != nil:
 			atomic = n.Atomic
 		case n.Redacted != nil:
@@ -215,7 +220,7 @@ func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic ma
 			}
 			possible[*n.Maybe] = append(possible[*n.Maybe], n.Machine)
 			if n.Machine == nil {
-				w.purged = append(w.purged, *n.Maybe)
+				w.Purged = append(w.Purged, *n.Maybe)
 			}
 		}
 	}

@@ -52,7 +52,7 @@ func (d *draft) takeBack(version int) {
 		seq := d.First + uint64(i)
 		discards := d.discards(seq, version)
 		r := d.add("_replaced", "migrated")
-		r.Version, r.NamedBy, r.From = old.Version, old.NamedBy, seq
+		r.Version, r.NamedBy, r.From, r.WentBack = old.Version, old.NamedBy, seq, true
 		r.State, r.Undo, r.Redo = old.State, old.Undo, old.Redo
 		if discards {
 			d.w.goBack(r, &old, false) // Kind.Resume does not know the older version.

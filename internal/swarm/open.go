@@ -10,6 +10,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/testhook"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -68,6 +69,13 @@ func (w *world) connect(path string, o *sp.Options) {
 	w.now.Store(w.Clock)
 	w.db, err = sp.Open(path, o)
 	w.must("Open", err)
+	if w.on("fixedseed") {
+		testhook.FixSeed(w.db, new(uint64(1)))
+	}
+	if w.on("tally") {
+		w.tally, err = sp.Register(w.db, tallyKind)
+		w.must("Register", err)
+	}
 	w.stores = nil
 	for k := range w.Strategies {
 		var s store
@@ -110,6 +118,9 @@ func (w *world) start() {
 			w.commit(n, m)
 		}
 	}
+	if w.on("tally") {
+		w.createTally()
+	}
 	w.startObservers()
 	w.settle()
 }
@@ -131,12 +142,12 @@ func (w *world) close() {
 
 // inCopy calls fn while the world uses another file, which is opened read-only.
 func (w *world) inCopy(path string, o *sp.Options, fn func()) {
-	db, stores := w.db, w.stores
+	db, stores, tally := w.db, w.stores, w.tally
 	defer func() {
 		if w.db != nil {
 			_ = w.db.Close() // the run has failed already
 		}
-		w.db, w.stores = db, stores
+		w.db, w.stores, w.tally = db, stores, tally
 	}()
 	w.db, o.ReadOnly = nil, true
 	w.connect(path, o)

@@ -36,6 +36,7 @@ func init() {
 		{"spoil", "undecodable", 5, true, (*world).opSpoil},
 		{"undo", "undo", 9, true, (*world).opUndo},
 		{"redo", "undo", 4, true, (*world).opRedo},
+		{"preview", "preview", 6, true, (*world).opPreview},
 		{"flush", "go", 2, true, func(w *world, _ name) { w.flush() }},
 		{"across", "across", 6, true, (*world).opAcross},
 		{"delete", "delete", 4, true, (*world).opDelete},
@@ -56,6 +57,7 @@ func init() {
 		{"vacuum", "vacuum", 1, true, (*world).opVacuum},
 		{"rekey", "encryption", 1, true, (*world).opRekey},
 		{"burst", "concurrent", 5, false, (*world).opBurst},
+		{"lag", "lag", 3, false, (*world).opLag},
 		{"reopen", "reopen", 3, false, (*world).opReopen},
 		{"deploy", "migrate", 3, false, (*world).opDeploy},
 		{"backupfile", "backupfile", 2, false, (*world).opBackupFile},
@@ -86,6 +88,9 @@ func (w *world) do(o op) {
 	w.settle()
 	operation.run(w, o.Game)
 	w.settle()
+	if w.chance(2) {
+		w.awaitWatchers()
+	}
 	if operation.inChild && w.chance(4) {
 		w.checkLatest(o.Game)
 	}

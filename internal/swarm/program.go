@@ -144,6 +144,7 @@ type program[S any] struct {
 var programs = map[int]interface {
 	register(db *sp.DB, s setup, k int) (store, error)
 	cliKind(s setup, k int) cli.Option
+	replaced(event any) (game, bool)
 }{
 	1: program[game1]{
 		version: 1,
@@ -237,7 +238,16 @@ func (p program[S]) register(db *sp.DB, s setup, k int) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return typedStore[S]{st, p, view.New(st, func(s *S, _ string) game { return p.game(s) })}, nil
+	see := func(s *S, viewer string) game { return p.game(s).seenBy(viewer) }
+	return typedStore[S]{st, p, view.New(st, see)}, nil
+}
+
+// replaced returns the state in an event, if it is a full-state record.
+func (p program[S]) replaced(event any) (game, bool) {
+	if full, ok := event.(*sp.Replaced[S]); ok {
+		return p.game(&full.State), true
+	}
+	return game{}, false
 }
 
 func (p program[S]) cliKind(s setup, k int) cli.Option { return cli.Kind(p.kind(s, k)) }

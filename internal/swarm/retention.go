@@ -41,11 +41,15 @@ func (w *world) retentionBounds(n name, passes int) (low, high uint64) {
 	if m.hasOther(w.Version, m.Base) {
 		low = m.Base // see compactedTo
 	}
+	if w.lagging() {
+		low, high = m.Base, max(m.Base, min(high, w.lastRead(m)))
+	}
 	return low, high
 }
 
 func (w *world) opRetain(name) {
 	w.flush()
+	w.awaitProjections()
 	w.log("Retain")
 	names := slices.DeleteFunc(w.Model.names(), w.snapshotOnly)
 	for _, n := range names {
@@ -74,6 +78,7 @@ func (w *world) awaitRetention() {
 	}
 	w.must("Flush", w.db.Flush(ctx))
 	w.awaitAcks()
+	w.awaitProjections()
 	w.awaitPasses(2)
 	for _, n := range names {
 		if low, high := w.retentionBounds(n, 2); w.readBase(n, low, high) {

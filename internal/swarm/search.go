@@ -139,6 +139,9 @@ func (w *world) checkRecords(what string, records []sp.AnyRecord, match func(*re
 	}
 	pos, tick, seqs := uint64(0), 0, map[name]uint64{}
 	for _, r := range records {
+		if r.Kind == tallyKind.Name {
+			continue
+		}
 		n := w.nameOf(&r.Meta)
 		m, where := w.Model[n], place{n, r.Seq, r.Time.UnixMicro()}
 		leftover := m != nil && r.Seq > m.First && r.Seq <= m.Leftover && match(m.record(r.Seq))

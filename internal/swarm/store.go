@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"net/http"
 	"slices"
 
 	sp "github.com/liap-tui/savepoint"
@@ -37,6 +38,7 @@ type store interface {
 	goUpdate(id string, cb *callback, opts ...sp.WriteOption) *sp.Ack
 	in(tx *sp.Tx, id string, cb *callback) error
 	redact(id string, red *redaction) error
+	preview(id string, cb *callback, p sp.Point) (reversal, error) // after the steps of cb
 
 	load(id string) (sp.State[game], error)
 	view(id string) (sp.State[game], error)
@@ -126,6 +128,11 @@ func (t typedStore[S]) run(m *sp.Machine[S], cb *callback) error {
 	return nil
 }
 
+func (t typedStore[S]) preview(id string, cb *callback, p sp.Point) (reversal, error) {
+	run := func(m *sp.Machine[S]) error { return t.run(m, cb) }
+	return preview(t.Store, id, run, p, t.program.game)
+}
+
 // copyOf returns a deep copy of a state that belongs to the library.
 func (t typedStore[S]) copyOf(st *S) game {
 	g := t.program.game(st)
@@ -179,12 +186,16 @@ func (t typedStore[S]) entry(r *sp.Record[S]) entry {
 	e := entry{Meta: r.Meta}
 	if mv, ok := moveOf(r.Event); ok {
 		e.move = &mv
-	} else if full, ok := r.Event.(*sp.Replaced[S]); ok {
-		e.state = new(t.program.game(&full.State))
+	} else if g, ok := t.program.replaced(r.Event); ok {
+		e.state = &g
 	}
 	return e
 }
 
 func (t typedStore[S]) watch(ctx context.Context, id string) iter.Seq2[sp.State[game], error] {
 	return t.views.Watch(ctx, id, "anybody")
+}
+
+func (t typedStore[S]) serve(w http.ResponseWriter, r *http.Request, id string) {
+	t.views.Serve(w, r, id, spectator)
 }

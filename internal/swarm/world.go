@@ -18,21 +18,22 @@ type world struct {
 	rng *rand.Rand // of the current operation
 
 	db     *sp.DB
-	stores []store        // by the number of the kind
-	memory *memory.Engine // holds the data if the feature "memory" is on
-	now    atomic.Int64   // Clock, for the goroutines of the database
+	stores []store         // by the number of the kind
+	tally  *sp.Store[book] // with the feature "tally"
+	memory *memory.Engine  // holds the data if the feature "memory" is on
+	now    atomic.Int64    // Clock, for the goroutines of the database
 	ops    atomic.Int64
 
-	acks      []pendingAck
-	positions map[place]uint64 // every position that was seen; they must never change
-	moments   []moment         // what can be restored
-	purged    []name           // every Purge so far
-	redacted  []name           // every Redact so far
-	retention retentionState
-	observers observers
-	notes     *os.File // where a child process reports to its parent; nil in the parent
+	acks        []pendingAck
+	positions   map[place]uint64 // every position that was seen; they must never change
+	moments     []moment         // what can be restored
+	redacted    []name           // every Redact so far
+	retention   retentionState
+	observers   observers
+	projections projectionState
+	notes       *os.File // where a child process reports to its parent; nil in the parent
 
-	mu      sync.Mutex // guards the fields below and the maps of observers
+	mu      sync.Mutex // guards the fields below, Books, and the maps of observers
 	trace   []string
 	used    featureSet
 	noticed []failure // by other goroutines
@@ -48,6 +49,10 @@ type handover struct {
 	Tick     int            // counts the changes of Clock; unlike Clock, it never goes back
 	Restored bool           // the file has been replaced by an older one
 	Imported int            // records up to this Tick are in the order of an import
+	Purged   []name         // every Purge so far
+
+	Books  map[string]book // of the projections that keep their results outside the database
+	HeldAt int             // the Tick since which the projections are held; 0 if they are not
 
 	// Dice holds the random numbers by core.Roll. The model cannot predict them, but they must
 	// never change once they have been seen.
@@ -57,7 +62,7 @@ type handover struct {
 func newHandover(s setup) handover {
 	return handover{
 		setup: s, Model: model{}, Clock: 1_800_000_000_000_000,
-		Times: map[int64]bool{}, Dice: map[string]int64{},
+		Times: map[int64]bool{}, Dice: map[string]int64{}, Books: map[string]book{},
 	}
 }
 
@@ -65,7 +70,7 @@ func newWorld(env environment, h handover) *world {
 	return &world{
 		handover: h, env: env, rng: rand.New(rand.NewPCG(0, 0)),
 		positions: map[place]uint64{}, used: featureSet{},
-		observers: observers{projected: map[place]bool{}, trails: map[place]int64{}},
+		observers: observers{trails: map[place]int64{}},
 	}
 }
 
@@ -82,6 +87,7 @@ func (w *world) run(ops []op) {
 			w.do(o)
 		}
 	}
+	w.release()
 	w.checkAll()
 	w.close()
 	w.open()

@@ -291,6 +291,7 @@ func (w *world) useWrite(d *draft, o writeOptions) {
 	useIf("clockback", d.stored > 0 && d.record(d.stored).Time > w.Clock)
 	for _, r := range d.added() {
 		useIf("rand", r.Move.Name == "roll")
+		useIf("fixedseed", r.Move.Name == "roll")
 		useIf("big", r.Move.Name == "pad")
 		useIf("save", r.Reason == "saved")
 		useIf("delete", r.Name == "_deleted")

@@ -1,0 +1,123 @@
+package swarm
+
+import (
+	"fmt"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// A book holds the results of a projection: a row for each record or loss that it was told about.
+type book struct {
+	Rows      []row
+	Position  string // from DB.PositionText
+	LastBatch int    // the number of rows in the latest posting
+}
+
+// A row is what a projection has made of one record.
+type row struct {
+	Kind     int
+	ID       string
+	Seq, Pos uint64
+	Time     int64
+	Fate     fate
+	Gold     int64 // what the record adds to the gold of its game
+	Full     bool  // Gold replaces the gold, as after an undo
+}
+
+// A fate says how a projection has learned of a record.
+type fate int
+
+const (
+	delivered fate = iota
+	setAside       // it could not be decoded
+	compacted      // it stands for the later compacted records of its game too
+	purged         // it is the last record of a game whose ID is not reported
+)
+
+func (r row) game() name   { return name{r.Kind, r.ID} }
+func (r row) place() place { return place{r.game(), r.Seq, r.Time} }
+
+func (s *setup) rowOf(r *sp.AnyRecord, f fate) row {
+	n := s.nameOf(&r.Meta)
+	out := row{Kind: n.Kind, ID: n.ID, Seq: r.Seq, Pos: r.Pos, Time: r.Time.UnixMicro(), Fate: f}
+	if mv, ok := moveOf(r.Event); ok && mv.Name == "add" {
+		out.Gold = mv.N
+	} else if g, ok := programs[s.Version].replaced(r.Event); ok {
+		out.Gold, out.Full = g.Gold, true
+	}
+	return out
+}
+
+// A posting is an atomic change of a book.
+type posting struct {
+	Rewind   bool // first remove the rows after Common
+	Common   uint64
+	Rows     []row
+	Position string
+}
+
+// Apply also makes a posting the event of the machine that holds the tally.
+func (p posting) Apply(b *book, _ sp.Meta) error {
+	b.post(p)
+	return nil
+}
+
+// post never changes the existing rows in place, so a copy of a book stays valid.
+func (b *book) post(p posting) {
+	if p.Rewind {
+		b.Rows = slices.DeleteFunc(slices.Clone(b.Rows), func(r row) bool { return r.Pos > p.Common })
+	}
+	b.Rows, b.Position, b.LastBatch = append(b.Rows, p.Rows...), p.Position, len(p.Rows)
+}
+
+// audit returns an error unless a book accounts for every record in the model. An exact book must
+// also contain no record twice, and none of a timeline that a restore has abandoned.
+func (w *world) audit(b book, exact bool) error {
+	rows, lostFrom := map[place]row{}, map[name]uint64{}
+	for _, r := range b.Rows {
+		n, m := r.game(), w.Model[r.game()]
+		if r.Fate == compacted && (lostFrom[n] == 0 || r.Seq < lostFrom[n]) {
+			lostFrom[n] = r.Seq
+		}
+		if r.Fate == compacted || r.Fate == purged {
+			continue
+		}
+		if _, twice := rows[r.place()]; twice && exact {
+			w.fail("a projection counts a record twice", "%+v", r)
+		}
+		rows[r.place()] = r
+		exists := m != nil && r.Seq > m.First && r.Seq <= m.seq() && m.place(n, r.Seq) == r.place()
+		if exact && !exists && !slices.Contains(w.Purged, n) {
+			return fmt.Errorf("it keeps %+v, which is not in the database", r)
+		}
+	}
+	for _, n := range w.Model.names() {
+		m := w.Model[n]
+		gold, known := newGame().Gold, m.First == 0
+		for seq := m.First + 1; seq <= m.seq(); seq++ {
+			r, found := rows[m.place(n, seq)]
+			reported := seq <= m.MaxBase && lostFrom[n] != 0 && lostFrom[n] <= seq
+			if !found && !reported && !m.record(seq).Unlogged {
+				return fmt.Errorf("it lacks record %d of %v", seq, n)
+			}
+			if r.Full {
+				gold, known = 0, true
+			}
+			gold, known = gold+r.Gold, known && found && r.Fate == delivered
+		}
+		if want := m.last().State.Gold; known && !w.keeps(n) && gold != want {
+			w.fail("a projection has a wrong total", "%v: want %d gold, got %d", n, want, gold)
+		}
+	}
+	for _, last := range w.projections.purgedUnread {
+		if !slices.ContainsFunc(b.Rows, func(r row) bool {
+			reported := r.Fate == purged && r.Kind == last.name.Kind && r.Seq == last.seq
+			return reported || r.game() == last.name && r.Seq == last.seq || // Run had read it already.
+				r.game() == last.name && r.Fate == compacted
+		}) {
+			return fmt.Errorf("it was not told about the purge of %v", last.name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,267 @@
+package swarm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/project"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A run has up to three projections, which are named after their features:
+//
+//   - "project" takes what it gets, at least once. Its book is in the model.
+//   - "ledger" follows the exactly-once pattern for an outside store. Its book is in the model too,
+//     where it outlives kills, restores and imports.
+//   - "tally" follows the exactly-once pattern for a machine of the same database.
+var projectionNames = []string{"project", "ledger", "tally"}
+
+// projectionState is what the model knows about the projections besides their books.
+type projectionState struct {
+	held         atomic.Bool // their handlers block; see opLag
+	skipped      atomic.Bool // Aside was called for a record
+	purgedUnread []place     // the last records of the games that were purged while they were held
+}
+
+var errOutage = fmt.Errorf("%w: the handler has an outage", sp.ErrUnavailable)
+
+// A projector runs one projection for as long as a database is open.
+type projector struct {
+	w      *world // only its books, projections, notice and use may be used
+	db     *sp.DB
+	setup  setup
+	name   string
+	keeper bookkeeper
+	failed bool // it has had its outage
+}
+
+// projecting returns the names of the projections that this process runs. With Options.Shared a
+// child process runs none, because its parent would have to wait ten seconds for their leases.
+func (w *world) projecting() []string {
+	return slices.DeleteFunc(slices.Clone(projectionNames), func(name string) bool {
+		return !w.on(name) || w.on("shared") && w.notes != nil
+	})
+}
+
+func (w *world) startProjections(running context.Context) {
+	w.projections.held.Store(w.HeldAt > 0)
+	for _, name := range w.projecting() {
+		p := &projector{w: w, db: w.db, setup: w.setup, name: name, keeper: w.bookkeeper(name)}
+		w.observers.running.Go(func() { p.run(running) })
+	}
+}
+
+func (p *projector) run(running context.Context) {
+	expected := []string{errOutage.Error(), "set a record aside", "lost records", "cannot see a kind", "restored", "import"}
+	o := &project.Options{
+		Batch:  pick(rand.New(rand.NewPCG(rand.Uint64(), 0)), []int{0, 0, 3}),
+		Aside:  func(r sp.AnyRecord, err error) error { return p.aside(running, r, err) },
+		Logger: slog.New(warningHandler{p.w, expected}),
+	}
+	if p.name != "project" {
+		o.Resume = func(ctx context.Context) (string, error) {
+			b, err := p.keeper.read(ctx)
+			return b.Position, err
+		}
+	}
+	if p.name == "tally" {
+		for k := range p.setup.Strategies {
+			o.Kinds = append(o.Kinds, p.setup.kindName(k))
+		}
+	}
+	for {
+		err := project.Run(running, p.db, p.name, p.handle, o)
+		if other, ok := errors.AsType[*sp.HistoryError](err); ok && p.keeper.mayDiverge && o.Resume != nil {
+			err = p.rewind(other)
+		}
+		if running.Err() != nil {
+			return
+		}
+		if err != nil {
+			p.w.notice("project.Run ends with "+class(err), "%v", err)
+			return
+		}
+	}
+}
+
+// rewind removes the rows of another timeline.
+func (p *projector) rewind(e *sp.HistoryError) error {
+	return p.keeper.post(ctx, posting{Rewind: true, Common: e.Common, Position: p.db.PositionText(e.Common)})
+}
+
+// handle is the handler. It mangles its batch, and with the feature "outage" it sometimes fails.
+func (p *projector) handle(running context.Context, records []sp.AnyRecord) error {
+	var rows []row
+	for i := range records {
+		rows = append(rows, p.setup.rowOf(&records[i], delivered))
+		records[i].Pos, records[i].Event = rand.Uint64N(2*records[i].Pos), nil
+	}
+	slices.Reverse(records)
+	// Run pauses for 100 ms after a failure, so there are few.
+	fails := p.setup.on("outage") && !p.failed && rand.IntN(40) == 0
+	if p.failed = p.failed || fails; fails {
+		p.w.use("outage")
+	}
+	if !fails || p.name != "project" && rand.IntN(2) == 0 { // An exact book may fail after its commit.
+		if err := p.enter(running, rows); err != nil || !fails {
+			return err
+		}
+	}
+	return errOutage
+}
+
+func (p *projector) aside(running context.Context, r sp.AnyRecord, why error) error {
+	if other, ok := errors.AsType[*sp.HistoryError](why); ok && p.keeper.mayDiverge {
+		p.w.projections.skipped.Store(true)
+		return p.rewind(other)
+	}
+	f := setAside
+	switch {
+	case !p.w.excused(why):
+		return why
+	case r.Pos == 0: // The kind keeps no events.
+		return nil
+	case errors.Is(why, sp.ErrCompacted) && errors.Is(why, sp.ErrNotFound):
+		f = purged
+	case errors.Is(why, sp.ErrCompacted):
+		f = compacted
+	}
+	p.w.projections.skipped.Store(true)
+	return p.enter(running, []row{p.setup.rowOf(&r, f)})
+}
+
+// enter adds rows to the book, together with their position.
+func (p *projector) enter(running context.Context, rows []row) error {
+	last := rows[len(rows)-1].Pos
+	if rows = slices.DeleteFunc(rows, func(r row) bool { return r.Kind < 0 }); len(rows) == 0 {
+		return nil // They belong to the tally.
+	}
+	for p.w.projections.held.Load() {
+		if !rest(running, time.Millisecond) {
+			return running.Err()
+		}
+	}
+	b, err := p.keeper.read(ctx)
+	var done uint64
+	if err == nil && b.Position != "" {
+		done, err = p.db.ParsePosition(ctx, b.Position)
+	}
+	if err != nil {
+		return err
+	}
+	if p.name == "project" && rows[0].Pos <= done {
+		p.w.notice("project.Run repeats a record unannounced", "%+v after position %d", rows[0], done)
+	}
+	rows = slices.DeleteFunc(rows, func(r row) bool { return r.Pos <= done })
+	err = p.keeper.post(ctx, posting{Rows: rows, Position: p.db.PositionText(max(done, last))})
+	if p.w.notes != nil {
+		time.Sleep(200 * time.Microsecond) // so that some kills come before Run saves its position
+	}
+	return err
+}
+
+// allowRepeats lets the projection "project" receive its last batch again, after a kill.
+func (w *world) allowRepeats() {
+	if b := w.Books["project"]; b.LastBatch > 0 {
+		w.post("project", posting{Position: w.db.PositionText(b.Rows[len(b.Rows)-b.LastBatch].Pos - 1)})
+	}
+}
+
+// changeTimeline must be called after a restore or an import, before the database is opened.
+func (w *world) changeTimeline() { w.HeldAt, w.projections.purgedUnread = 0, nil }
+
+// opLag blocks the handlers of the projections, or lets them continue. While they are blocked,
+// retention has to wait for them, and Compact and Purge remove records that they have not read.
+func (w *world) opLag(name) {
+	if w.HeldAt > 0 {
+		w.release()
+		return
+	}
+	w.flush()
+	w.awaitProjections()
+	w.log("the projections are held")
+	w.HeldAt = w.Tick
+	w.projections.held.Store(true)
+}
+
+func (w *world) release() {
+	if w.HeldAt == 0 {
+		return
+	}
+	w.log("the projections continue")
+	w.HeldAt = 0
+	w.projections.held.Store(false)
+	clear(w.retention.settled)
+	w.settle()
+	w.use("lag")
+}
+
+// lagging reports whether there are projections that cannot catch up.
+func (w *world) lagging() bool {
+	return w.on("project") && (w.HeldAt > 0 || w.observers.stop == nil || len(w.projecting()) == 0)
+}
+
+// lastRead returns the latest seq of a game that every projection may have read.
+func (w *world) lastRead(m *machine) uint64 {
+	seq := m.seq()
+	for w.HeldAt > 0 && seq > m.First && m.record(seq).Tick > w.HeldAt {
+		seq--
+	}
+	return seq
+}
+
+// expectPurgeReport must be called after a game has been purged.
+func (w *world) expectPurgeReport(n name, m *machine) {
+	unread := w.lastRead(m) < m.seq() && !m.last().Unlogged && m.Leftover == 0
+	if unread && w.notes == nil {
+		w.projections.purgedUnread = append(w.projections.purgedUnread, m.place(n, m.seq()))
+	}
+}
+
+// awaitProjections waits until the projections account for every record, and have saved their
+// positions. All writes must be durable.
+func (w *world) awaitProjections() {
+	if w.lagging() {
+		return
+	}
+	for _, name := range w.projecting() {
+		w.eventually(fmt.Sprintf("projection %q is wrong", name), func() error {
+			b, err := w.bookkeeper(name).read(ctx)
+			w.must("read a book", err)
+			if err := w.audit(b, name != "project"); err != nil || b.Position == "" {
+				return err
+			}
+			done, err := w.db.ParsePosition(ctx, b.Position)
+			if stats := w.db.Stats().Feeds[name]; err == nil && (stats.Pos < done || stats.Stopped) {
+				err = fmt.Errorf("it has not saved position %d: %+v", done, stats)
+			}
+			if err == nil && len(b.Rows) > 0 {
+				w.use(name)
+			}
+			return err
+		})
+	}
+}
+
+// provoked reports whether the projections of the run explain a reason of DB.Health.
+func (w *world) provoked(r report.HealthReason) bool {
+	switch r.What {
+	case "projection_skipped":
+		return w.projections.skipped.Load()
+	case "projection_stuck":
+		return strings.Contains(r.Text, errOutage.Error())
+	case "projection_lag": // on a very slow machine
+		return w.HeldAt > 0
+	case "projection_stopped": // It may still be rewinding its book.
+		return w.lagging() && (w.Restored || w.Imported > 0)
+	}
+	return false
+}
