@@ -63,7 +63,7 @@ func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, u
 		if then > now {
 			later = &then
 		}
-		seq, _, err := r.lastMove(ctx, *later)
+		seq, env, err := r.lastMove(ctx, *later)
 		switch {
 		case err != nil:
 			return h, nil, err
@@ -72,6 +72,9 @@ func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, u
 			continue
 		case seq <= r.head.Base:
 			return h, nil, r.compacted()
+		case !env.IsActivity(): // A migration has repeated a deletion.
+			*later--
+			continue
 		}
 		rec, err := d.readRecord(ctx, seq)
 		if err != nil {
