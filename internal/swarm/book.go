@@ -83,12 +83,14 @@ func (w *world) audit(b book, exact bool) error {
 		if r.Fate == compacted || r.Fate == purged {
 			continue
 		}
-		if _, twice := rows[r.place()]; twice && exact {
+		// In a burst, a game may be purged and created again at the same time.
+		wasPurged := slices.Contains(w.Purged, n)
+		if old, twice := rows[r.place()]; twice && exact && (old.Pos == r.Pos || !wasPurged) {
 			w.fail("a projection counts a record twice", "%+v", r)
 		}
 		rows[r.place()] = r
 		exists := m != nil && r.Seq > m.First && r.Seq <= m.seq() && m.place(n, r.Seq) == r.place()
-		if exact && !exists && !slices.Contains(w.Purged, n) {
+		if exact && !exists && !wasPurged {
 			return fmt.Errorf("it keeps %+v, which is not in the database", r)
 		}
 	}
@@ -107,7 +109,7 @@ func (w *world) audit(b book, exact bool) error {
 			gold, known = gold+r.Gold, known && found && r.Fate == delivered
 		}
 		if want := m.last().State.Gold; known && !w.keeps(n) && gold != want {
-			w.fail("a projection has a wrong total", "%v: want %d gold, got %d", n, want, gold)
+			return fmt.Errorf("its total for %v is %d, want %d", n, gold, want)
 		}
 	}
 	for _, last := range w.projections.purgedUnread {
