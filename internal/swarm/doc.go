@@ -18,6 +18,14 @@
 // every operation applies to it. keepmodel.go holds what the model predicts differently. The
 // feature "send" (keepsend.go) also saves moves with Send, and checks when its messages arrive.
 //
+// # Timers, projections and views
+//
+// These run in goroutines alongside the operations, also in a process that is killed. The model
+// knows the microsecond at which each timer is due (timers.go). Projections write books, which must
+// account for every record (projection.go, book.go); the feature "lag" blocks their handlers, so
+// that records are removed before they are read. Watchers and streams of View.Serve must reach the
+// model's current state (watch.go).
+//
 // # Running
 //
 // [Run] is the entry point. This package calls it for the file and the memory engine, and the

@@ -18,7 +18,8 @@ import (
 
 // A run has up to three projections, which are named after their features:
 //
-//   - "project" takes what it gets, at least once. Its book is in the model.
+//   - "project" has no Resume, so it may get its last batch again after a kill, and relies on Aside
+//     to hear of a restore or an import. Its book is in the model.
 //   - "ledger" follows the exactly-once pattern for an outside store. Its book is in the model too,
 //     where it outlives kills, restores and imports.
 //   - "tally" follows the exactly-once pattern for a machine of the same database.
@@ -27,7 +28,7 @@ var projectionNames = []string{"project", "ledger", "tally"}
 // projectionState is what the model knows about the projections besides their books.
 type projectionState struct {
 	held         atomic.Bool // their handlers block; see opLag
-	skipped      atomic.Bool // Aside was called for a record
+	skipped      atomic.Bool // Aside was told of a record, a loss or a new timeline
 	purgedUnread []place     // the last records of the games that were purged while they were held
 }
 
@@ -35,7 +36,7 @@ var errOutage = fmt.Errorf("%w: the handler has an outage", sp.ErrUnavailable)
 
 // A projector runs one projection for as long as a database is open.
 type projector struct {
-	w      *world // only its books, projections, notice and use may be used
+	w      *world // only what is safe for other goroutines may be used
 	db     *sp.DB
 	setup  setup
 	name   string
@@ -260,8 +261,6 @@ func (w *world) provoked(r report.HealthReason) bool {
 		return strings.Contains(r.Text, errOutage.Error())
 	case "projection_lag": // on a very slow machine
 		return w.HeldAt > 0
-	case "projection_stopped": // It may still be rewinding its book.
-		return w.lagging() && (w.Restored || w.Imported > 0)
 	}
 	return false
 }

@@ -136,7 +136,8 @@ func (w *world) watchLags(n name) error {
 		want.Seq, want.Value = m.seq(), m.last().State
 	}
 	if got := w.observers.watched[n]; got.Seq != want.Seq || !got.Value.equal(want.Value) {
-		return fmt.Errorf("%v: want %d %.200v, got %d %.200v", n, want.Seq, want.Value, got.Seq, got.Value)
+		return fmt.Errorf("%v: want %d %v, got %d %v",
+			n, want.Seq, want.Value.Core.Players, got.Seq, got.Value.Core.Players)
 	}
 	return nil
 }
