@@ -57,7 +57,7 @@ var rules = []rule{
 	{"internal/swarm", []string{
 		root, root + "/archive", root + "/backup", root + "/cli", root + "/encryption", root + "/engine", root + "/engine/memory", root + "/keystore",
 		root + "/mirror", root + "/project", root + "/report", root + "/salvage", root + "/view", root + "/internal/format", root + "/internal/long", bbolt,
-		root + "/keep", root + "/internal/carry", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
+		root + "/internal/testhook", root + "/keep", root + "/internal/carry", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
 	}},
 	{"internal/erasure", []string{root + "/engine", root + "/internal/async", root + "/internal/record", root + "/internal/safename", root + "/keystore"}},
 	{"internal/diskrate", []string{bbolt}},

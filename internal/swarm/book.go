@@ -31,7 +31,7 @@ type fate int
 const (
 	delivered fate = iota
 	setAside       // it could not be decoded
-	compacted      // it stands for the later compacted records of its game too
+	compacted      // it stands for the other compacted records of its game too
 	purged         // it is the last record of a game whose ID is not reported
 )
 
@@ -74,12 +74,10 @@ func (b *book) post(p posting) {
 // audit returns an error unless a book accounts for every record in the model. An exact book must
 // also contain no record twice, and none of a timeline that a restore has abandoned.
 func (w *world) audit(b book, exact bool) error {
-	rows, lostFrom := map[place]row{}, map[name]uint64{}
+	rows, lost := map[place]row{}, map[name]bool{}
 	for _, r := range b.Rows {
 		n, m := r.game(), w.Model[r.game()]
-		if r.Fate == compacted && (lostFrom[n] == 0 || r.Seq < lostFrom[n]) {
-			lostFrom[n] = r.Seq
-		}
+		lost[n] = lost[n] || r.Fate == compacted
 		if r.Fate == compacted || r.Fate == purged {
 			continue
 		}
@@ -99,7 +97,7 @@ func (w *world) audit(b book, exact bool) error {
 		gold, known := newGame().Gold, m.First == 0
 		for seq := m.First + 1; seq <= m.seq(); seq++ {
 			r, found := rows[m.place(n, seq)]
-			reported := seq <= m.MaxBase && lostFrom[n] != 0 && lostFrom[n] <= seq
+			reported := seq <= m.MaxBase && lost[n]
 			if !found && !reported && !m.record(seq).Unlogged {
 				return fmt.Errorf("it lacks record %d of %v", seq, n)
 			}
