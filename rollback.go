@@ -178,7 +178,7 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 	var damage error
 	var found, deleted bool // deleted: at that point
 	migrated := 0           // how many snapshots of migrations are after the one found
-	_, h, err := log.read(ctx, log.all().Backward(true), func(e *machinelog.Entry) error {
+	head, h, err := log.read(ctx, log.all().Backward(true), func(e *machinelog.Entry) error {
 		switch snap, env := e.Snapshot, e.Record; {
 		case found && e.IsSnapshot:
 		case found && e.Seq <= p.seq:
@@ -216,8 +216,12 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 	if found { // the first record after it was the migration's
 		migrated = max(1, migrated)
 	}
-	if h.Base > p.seq { // the records up to the base are not there to be counted
-		p.later += max(0, int(h.Base-p.seq)-migrated)
+	unread := h.Base // The records up to here were not counted.
+	if !k.strategy.keepsEvents() {
+		unread = head.Seq // An earlier strategy may have left records after the base.
+	}
+	if unread > p.seq {
+		p.later += max(0, int(unread-p.seq)-migrated)
 	}
 	if deleted {
 		p.state = nil
