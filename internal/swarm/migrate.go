@@ -65,11 +65,11 @@ func (d *draft) takeBack(version int) {
 }
 
 // discards reports whether a rollback to record seq of a version takes back any moves. The library
-// cannot tell what the records before the base of the log were, so there a dry run decides.
+// cannot tell what a record was if it is compacted or under SnapshotOnly, so then a dry run decides.
 func (d *draft) discards(seq uint64, version int) bool {
-	if d.Base <= seq {
-		later := d.Records[seq+1-d.First:]
-		return slices.ContainsFunc(later, func(r record) bool { return !r.maintenance() })
+	moved := slices.ContainsFunc(d.Records[seq+1-d.First:], func(r record) bool { return !r.maintenance() })
+	if d.Base <= seq && (moved || !d.w.snapshotOnly(d.name)) {
+		return moved
 	}
 	o := sp.MigrateOptions{To: schemaVersion(version), Restore: true, TakeBack: true, DryRun: true}
 	rep, err := d.w.stores[d.name.Kind].Migrate(ctx, o)
