@@ -97,7 +97,8 @@ func (w *world) audit(b book, exact bool) error {
 		gold, known := newGame().Gold, m.First == 0
 		for seq := m.First + 1; seq <= m.seq(); seq++ {
 			r, found := rows[m.place(n, seq)]
-			reported := seq <= m.MaxBase && lost[n]
+			// After an import, retention may run before the projections have started.
+			reported := lost[n] && (seq <= m.MaxBase || w.on("background") && w.Imported > 0)
 			if !found && !reported && !m.record(seq).Unlogged {
 				return fmt.Errorf("it lacks record %d of %v", seq, n)
 			}

@@ -161,7 +161,8 @@ func (p *projector) enter(running context.Context, rows []row) error {
 	if p.name == "project" && rows[0].Pos <= done {
 		p.w.notice("project.Run repeats a record unannounced", "%+v after position %d", rows[0], done)
 	}
-	rows = slices.DeleteFunc(rows, func(r row) bool { return r.Pos <= done })
+	// The report of a compaction may name a record that is in the book, and cover later ones.
+	rows = slices.DeleteFunc(rows, func(r row) bool { return r.Pos <= done && r.Fate != compacted })
 	err = p.keeper.post(ctx, posting{Rows: rows, Position: p.db.PositionText(max(done, last))})
 	if p.w.notes != nil {
 		time.Sleep(200 * time.Microsecond) // so that some kills come before Run saves its position
