@@ -23,9 +23,9 @@ type correction struct {
 	older      map[uint64]*record.Snapshot // the snapshots of other versions, which it keeps
 	newestKept uint64                      // the latest snapshot that it does not remove
 
-	states   map[uint64]correctedState // after the records that are needed later
+	states   map[uint64][]byte // encoded, after the records that are needed later
 	replay   replay
-	at       record.Head // the times at the replay's record
+	version  uint64 // of the last record that was replayed
 	replayed int
 
 	// stale is set if a derived state that stays in the log differs from the replay, and no Rebuild
@@ -33,11 +33,6 @@ type correction struct {
 	stale bool
 	// trusted is the outcomes of nondeterministic events, if the replay uses them.
 	trusted *outcomes
-}
-
-type correctedState struct {
-	enc    []byte
-	active int64 // see record.Head.Active
 }
 
 // correct replaces the state in s by the corrected one, if a Rebuild has been recorded since.
@@ -56,15 +51,15 @@ func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) 
 	if err := c.readLog(ctx, log); err != nil {
 		return err
 	}
-	c.states[s.seq] = correctedState{}
+	c.states[s.seq] = nil
 	if err := c.replayTo(ctx, log, rebuilt); err != nil {
 		return log.explainHeld(ctx, s.version(), wrapEngineError(k, id, err))
 	}
 	// A compaction may have removed the records from which the Rebuild computed this state.
-	if c.states[s.seq].enc == nil || c.head.Base > 0 && c.stale {
+	if c.states[s.seq] == nil || c.head.Base > 0 && c.stale {
 		return fmt.Errorf("%w: the state after record %d is from before the Rebuild in record %d, and the records needed to correct it are gone", ErrCompacted, s.seq, rebuilt)
 	}
-	st, err := k.decode(c.states[s.seq].enc)
+	st, err := k.decode(c.states[s.seq])
 	if err == nil {
 		s.st = st
 	}
@@ -85,13 +80,13 @@ func (db *DB) correctIfPossible(ctx context.Context, k *kind, id string, s *rebu
 // readLog reads what the replay needs to know in advance: the base, the snapshots, and the records
 // that later ones go back to.
 func (c *correction) readLog(ctx context.Context, log storedLog) error {
-	c.states, c.older = map[uint64]correctedState{}, map[uint64]*record.Snapshot{}
+	c.states, c.older = map[uint64][]byte{}, map[uint64]*record.Snapshot{}
 	var snaps []record.Snapshot
 	head, h, err := log.read(ctx, log.all(), func(e *machinelog.Entry) error {
 		if e.Snapshot != nil {
 			snaps = append(snaps, *e.KeepSnapshot())
 		} else if rep, ok := restoredBy(e); ok {
-			c.states[rep.Seq] = correctedState{}
+			c.states[rep.Seq] = nil
 		}
 		return nil
 	})
@@ -108,7 +103,7 @@ func (c *correction) readLog(ctx context.Context, log storedLog) error {
 			c.older[s.Seq] = &s
 		case len(s.Tags) > 0:
 			c.tagged = append(c.tagged, s)
-			c.states[s.Seq] = correctedState{}
+			c.states[s.Seq] = nil
 		default:
 			c.drop = append(c.drop, s.Seq)
 			continue
@@ -116,14 +111,14 @@ func (c *correction) readLog(ctx context.Context, log storedLog) error {
 		c.newestKept = s.Seq
 	}
 	if !found {
-		return corrupt(c.kind, c.id, "snapshot", h.Base, errors.New("the base of the log is damaged: the next write to the machine repairs it, if that is possible"))
+		return corrupt(c.kind, c.id, "snapshot", h.Base, errors.New("the base of the log is corrupt: the next write to the machine repairs it, if that is possible"))
 	}
 	return nil
 }
 
 // replayTo replays the records from the base up to the given one.
 func (c *correction) replayTo(ctx context.Context, log storedLog, to uint64) error {
-	c.replay, c.at = replay{kind: c.kind, id: c.id}, headOf(&c.base)
+	c.replay, c.version = replay{kind: c.kind, id: c.id}, c.base.Version
 	if err := c.replay.start(&c.base); err != nil {
 		return err
 	}
@@ -138,7 +133,7 @@ func (c *correction) replayTo(ctx context.Context, log storedLog, to uint64) err
 		if s := c.older[e.Seq]; s != nil {
 			c.compare(e.Seq, s.Version, s.State)
 		}
-		c.at.Follow(e.Record, 0)
+		c.version = e.Record.Version
 		c.replayed++
 		return c.keep(e.Seq)
 	})
@@ -152,12 +147,11 @@ func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 		return c.replay.next(e)
 	case env.Reason == reasonRebuilt:
 		c.stale = false
-	case env.Reason == reasonMigrated && env.Version >= c.at.Version: // The replay upcasts the earlier records too.
-	case restored && c.states[rep.Seq].enc != nil:
-		earlier := c.states[rep.Seq]
-		err := c.replay.begin(e.Seq, earlier.enc)
-		if err == nil && c.kind.resume != nil {
-			err = c.kind.resume(c.kind.value(c.replay.st), microsBetween(earlier.active, env.Time))
+	case env.Reason == reasonMigrated && env.Version >= c.version: // The replay upcasts the earlier records too.
+	case restored && c.states[rep.Seq] != nil:
+		err := c.replay.begin(e.Seq, c.states[rep.Seq])
+		if err == nil && c.kind.resume != nil && rep.Paused > 0 {
+			err = c.kind.resume(c.kind.value(c.replay.st), rep.Paused)
 		}
 		if err != nil {
 			return corrupt(c.kind, c.id, "event", e.Seq, err)
@@ -191,6 +185,6 @@ func (c *correction) keep(seq uint64) error {
 		return nil
 	}
 	enc, err := c.kind.encode(c.kind.value(c.replay.st))
-	c.states[seq] = correctedState{enc, c.at.Active()}
+	c.states[seq] = enc
 	return err
 }

@@ -127,7 +127,7 @@ func ExampleMachine_Preview() {
 	// the game is over
 }
 
-// After a takeback the player has a full turn again, although the old deadline has passed.
+// After a takeback the player has the 10 seconds that were left, although the old deadline has passed.
 func ExampleKind_resume() {
 	now := time.Date(2030, 1, 7, 12, 0, 0, 0, time.UTC)
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Now: func() time.Time { return now }, NoVerify: true})
@@ -144,5 +144,5 @@ func ExampleKind_resume() {
 	must(takeBack(ctx, races, "r-1", "ann"))
 	race, err := races.Load(ctx, "r-1")
 	fmt.Println(race.Value.Square, race.Value.Deadline.Sub(now), err)
-	// Output: 1 30s <nil>
+	// Output: 1 10s <nil>
 }

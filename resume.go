@@ -1,61 +1,124 @@
 package savepoint
 
 import (
+	"context"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
-// resume prepares an earlier state to become the current one, as Kind.Resume describes. It returns
-// the encoded state and by how much its timer is postponed, and leaves s unchanged.
-func (d *draft) resume(s *rebuiltState) (enc []byte, postponed int64, err error) {
+// A resumption is an earlier state, prepared to become the current one.
+type resumption struct {
+	enc       []byte
+	paused    time.Duration // the argument of Kind.Resume
+	postponed int64         // see record.Timing
+}
+
+// resume prepares an earlier state of the machine id as Kind.Resume describes. It leaves s unchanged.
+func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resumption, err error) {
 	k := d.m.kind
-	if enc, err = k.encode(k.value(s.st)); err == nil {
-		enc, err = k.adopt(enc)
+	if r.enc, err = k.encode(k.value(s.st)); err == nil {
+		r.enc, err = k.adopt(r.enc)
 	}
 	if err != nil || k.timer == nil && k.resume == nil {
-		return enc, 0, err
+		return r, err
 	}
 	resumed := &rebuiltState{seq: s.seq, head: s.head}
-	if resumed.st, err = k.decode(enc); err != nil {
-		return nil, 0, err
+	if resumed.st, err = k.decode(r.enc); err != nil {
+		return r, err
 	}
-	left := d.timeLeft(resumed)
+	since, due := s.head.Active(), d.dueOf(resumed)
 	if k.resume != nil {
-		if err = k.resume(k.value(resumed.st), microsBetween(s.head.Active(), d.now)); err == nil {
-			enc, err = d.encodeSaved(k.value(resumed.st))
+		switch ended, err := d.endOf(ctx, id, s); {
+		case err != nil:
+			return r, err
+		case ended < due:
+			since = max(since, ended)
+		}
+		if r.paused = microsBetween(since, d.now); r.paused > 0 {
+			if err = k.resume(k.value(resumed.st), r.paused); err == nil {
+				r.enc, err = d.encodeSaved(k.value(resumed.st))
+			}
 		}
 		// Resume decides which deadlines move, but it cannot know about an earlier postponement.
 		if err != nil || s.head.Timing.Postponed == 0 {
-			return enc, 0, err
+			return r, err
 		}
 	}
-	return enc, d.postponement(resumed, left), nil
+	r.postponed = d.postponement(resumed, since, due)
+	return r, nil
 }
 
-// timeLeft returns the microseconds from the last activity of a state until its timer was due. It
-// is not positive if the state had no timer, or one that was due immediately.
-func (d *draft) timeLeft(s *rebuiltState) int64 {
+// endOf returns until when a state was current: the time of the next activity, or the draft's time
+// if there has been none. If that is unknown, it returns when the state began.
+func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, error) {
+	if s.stored.Number == 0 || s.seq >= s.stored.Seq && (id != d.m.id || s.seq >= d.m.seq) {
+		return d.now, nil
+	}
+	ended, next := s.head.Active(), s.seq+1
+	_, err := d.db.logOf(d.m.kind, id).Walk(ctx, machinelog.Records(s.seq, s.stored.Seq).DespiteHead(), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil || e.Seq != next:
+			return engine.Stop
+		case e.Record.IsActivity():
+			ended = e.Record.Time
+			return engine.Stop
+		case e.Seq == s.stored.Seq:
+			ended = d.now
+		}
+		next++
+		return nil
+	})
+	return ended, wrapEngineError(d.m.kind, id, err)
+}
+
+// never is the time at which a state without a timer is due.
+const never = 1<<63 - 1
+
+// dueOf returns when the timer of a state is due.
+func (d *draft) dueOf(s *rebuiltState) int64 {
 	if d.m.kind.timer == nil {
-		return 0
+		return never
 	}
 	due, err := d.db.timerOfRebuilt(d.m.kind, d.m.id, s)
-	if err != nil || due.IsZero() || timers.Micros(due) <= s.head.Active() {
-		return 0
+	if err != nil || due.IsZero() { // RunTimers reports the error.
+		return never
 	}
-	return timers.Micros(due) - s.head.Active()
+	return timers.Micros(due)
 }
 
 // postponement returns the microseconds to add to the timer of a state that becomes current now, so
-// that it has the given time left. It is 0 unless the timer would be overdue.
-func (d *draft) postponement(s *rebuiltState, left int64) int64 {
-	if left <= 0 {
+// that it has as much time left as from since until due. It is 0 unless the timer would be overdue.
+func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
+	if due == never || due <= since {
 		return 0
 	}
 	current := &rebuiltState{seq: s.seq, head: s.head, st: s.st}
 	current.head.Updated, current.head.Timing = d.now, record.Timing{}
-	due, err := d.db.timerOfRebuilt(d.m.kind, d.m.id, current)
-	if err != nil || due.IsZero() || timers.Micros(due) > d.now {
-		return 0
+	if overdue := d.dueOf(current); overdue <= d.now {
+		return d.now - overdue + due - since
 	}
-	return d.now + left - timers.Micros(due)
+	return 0
+}
+
+// restartClock is like postponement, for a record that would otherwise be maintenance. The result
+// is never 0, which makes that record count as activity.
+func (d *draft) restartClock(s *rebuiltState) int64 {
+	return max(1, d.postponement(s, s.head.Active(), d.dueOf(s)))
+}
+
+// addResumed adds a record that replaces the state with a resumed one.
+func (d *draft) addResumed(env *record.Envelope, r resumption) error {
+	if err := d.checkStateSize(r.enc); err != nil {
+		return err
+	}
+	st, err := d.m.kind.decode(r.enc)
+	if err != nil {
+		return err
+	}
+	env.Payload, env.Postponed = r.enc, r.postponed
+	return d.addState(env, st, r.enc, false)
 }

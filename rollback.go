@@ -52,8 +52,7 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 	env := d.envelope(replacedName)
 	env.Version, env.Reason, env.Payload = old.version, reasonMigrated, old.state
 	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
-		earlier := &rebuiltState{seq: old.seq, head: old.head, st: st}
-		env.Postponed = max(1, d.postponement(earlier, d.timeLeft(earlier)))
+		env.Postponed = d.restartClock(&rebuiltState{seq: old.seq, head: old.head, st: st})
 	}
 	if err := d.addState(&env, st, up, false); err != nil {
 		return nil, err

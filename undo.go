@@ -57,7 +57,7 @@ func (d *draft) revert(ctx context.Context, p Point) error {
 	if err != nil {
 		return err
 	}
-	return d.addRestored(s, &report.Recover{Kind: k.name, ID: m.id, To: p.storedText(), Status: report.Restored, Source: s.source, From: s.from,
+	return d.addRestored(ctx, s, &report.Recover{Kind: k.name, ID: m.id, To: p.storedText(), Status: report.Restored, Source: s.source, From: s.from,
 		Seq: seq, Time: stored(s.head.Updated), Head: m.seq, Restored: d.seq + 1, Replayed: s.replayed,
 		Reason: d.opt.because, Took: time.Since(start)})
 }
@@ -155,6 +155,8 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 		return 0, err
 	case seq <= r.head.Base:
 		return 0, r.noPoint("the log has no event before it")
+	case env.Reason == reasonForked:
+		return 0, r.noPoint("the machine is a fork, and has no earlier moves of its own")
 	case env.Name[0] == '_' && env.Reason != reasonSaved:
 		return 0, r.noPoint(fmt.Sprintf("record %d is no event", seq))
 	}

@@ -56,6 +56,9 @@ func TestRevert_LeavesTimeToMove(t *testing.T) {
 			_, err := s.Revert(t.Context(), "g", game, savepoint.BeforeLast())
 			require.NoError(t, err)
 			want := time.Now().Add(30 * time.Second)
+			if resume {
+				want = time.Now().Add(10 * time.Second) // what was left at the second save
+			}
 			assert.Equal(t, resume, game.due.Equal(want))
 			ctx, stop := context.WithCancel(t.Context())
 			err = s.RunTimers(ctx, func(context.Context, string) error { stop(); return nil })

@@ -71,14 +71,18 @@ func award(ctx context.Context, prizes *savepoint.Store[Prizes], records []savep
 				return err
 			}
 		}
+		var events []savepoint.Event[Prizes]
+		stored, changed := m.State().Winners, map[string]string{}
 		for _, r := range records {
-			if player, ok := winnerAfter(r); ok && r.Pos > done && player != m.State().Winners[r.ID] {
-				if err := m.Append(Awarded{r.ID, player}); err != nil {
-					return err
-				}
+			former, seen := changed[r.ID]
+			if !seen {
+				former = stored[r.ID]
+			}
+			if player, ok := winnerAfter(r); ok && r.Pos > done && player != former {
+				events, changed[r.ID] = append(events, Awarded{r.ID, player}), player
 			}
 		}
-		return m.Append(Advanced{db.PositionText(max(done, records[len(records)-1].Pos))})
+		return m.Append(append(events, Advanced{db.PositionText(max(done, records[len(records)-1].Pos))})...)
 	})
 	return err
 }

@@ -25,7 +25,7 @@ func TestGoingBack_ToTheStartOfAFork(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(time.Second)
 			require.NoError(t, back(t, s, "fork", savepoint.AtSeq(1)))
-			losesAfterATurn(t, s, "fork", time.Now())
+			losesAt(t, s, "fork", time.Now().Add(blitzTurn))
 		})
 	})
 }

@@ -29,11 +29,11 @@ func withAndWithoutResume(t *testing.T, fn func(t *testing.T, kind func(major ui
 	}
 }
 
-// losesAfterATurn checks that the timer of a game fires a full turn after it went back.
-func losesAfterATurn(t *testing.T, s *savepoint.Store[blitz], id string, wentBack time.Time) {
+// losesAt checks when the timer of a game fires.
+func losesAt(t *testing.T, s *savepoint.Store[blitz], id string, want time.Time) {
 	t.Helper()
 	runTimersFor(t, s, 2*blitzTurn)
-	assert.Equal(t, blitzTurn, current(t, s, id).Value.Lost.Sub(wentBack))
+	assert.Equal(t, want.UTC(), current(t, s, id).Value.Lost)
 }
 
 func TestGoingBack_LeavesTimeToMove(t *testing.T) {
@@ -63,13 +63,18 @@ func TestGoingBack_LeavesTimeToMove(t *testing.T) {
 				withAndWithoutResume(t, func(t *testing.T, kind func(uint16) savepoint.Kind[blitz]) {
 					at := somewhere(t)
 					var id string
-					var wentBack time.Time
+					var deadline time.Time
 					use(t, at, kind(1), func(s store) {
 						appendAll(t, s, "g", blitzMove{})
-						time.Sleep(20 * time.Second)
+						left := blitzTurn
+						if time.Sleep(20 * time.Second); last == (blitzLost{}) {
+							time.Sleep(10 * time.Second)
+						} else if kind(1).Resume != nil {
+							left = 10 * time.Second
+						}
 						appendAll(t, s, "g", last)
 						time.Sleep(15 * time.Second)
-						id, wentBack = goBack(t, s), time.Now()
+						id, deadline = goBack(t, s), time.Now().Add(left)
 						runTimersFor(t, s, 5*time.Second)
 						appendAll(t, s, id, blitzChat{}) // The old deadline must not come back with the next write,
 						_, err := s.Compact(t.Context(), id, savepoint.Latest())
@@ -78,7 +83,7 @@ func TestGoingBack_LeavesTimeToMove(t *testing.T) {
 					use(t, at, kind(2), func(s store) { // or after a compaction, a restart or a migration.
 						_, err := s.Migrate(t.Context(), savepoint.MigrateOptions{})
 						require.NoError(t, err)
-						losesAfterATurn(t, s, id, wentBack)
+						losesAt(t, s, id, deadline)
 						assert.Equal(t, 1, current(t, s, id).Value.Moves)
 					})
 				})
@@ -100,7 +105,7 @@ func TestGoingBack_Rollback(t *testing.T) {
 		})
 		use(t, at, kind(1), func(s *savepoint.Store[blitz]) {
 			assert.Equal(t, time.Now().UTC(), current(t, s, "g").Updated, "it is activity")
-			losesAfterATurn(t, s, "g", time.Now())
+			losesAt(t, s, "g", time.Now().Add(blitzTurn))
 		})
 	})
 }
@@ -108,19 +113,25 @@ func TestGoingBack_Rollback(t *testing.T) {
 func TestGoingBack_UndoAndRedo(t *testing.T) {
 	withAndWithoutResume(t, func(t *testing.T, kind func(uint16) savepoint.Kind[blitz]) {
 		use(t, somewhere(t), kind(1), func(s *savepoint.Store[blitz]) {
-			appendAll(t, s, "g", blitzMove{}, blitzMove{}, blitzMove{}, blitzMove{})
+			const think = 20 * time.Second
+			for range 4 {
+				appendAll(t, s, "g", blitzMove{})
+				runTimersFor(t, s, think)
+			}
 			for i, step := range []struct {
 				to    savepoint.Point
 				moves int
 			}{{undo, 3}, {undo, 2}, {undo, 1}, {redo, 2}, {redo, 3}, {undo, 2}, {redo, 3}, {redo, 4}, {undo, 3}} {
-				runTimersFor(t, s, blitzTurn-time.Second)
-				if i == 0 { // The first deadline that comes back has passed, too.
-					time.Sleep(2 * time.Second)
-				}
 				require.NoError(t, back(t, s, "g", step.to))
 				require.Equal(t, step.moves, current(t, s, "g").Value.Moves, "step %d", i)
+				runTimersFor(t, s, 2*time.Second)
+				require.Equal(t, "playing", current(t, s, "g").Phase, "step %d", i)
 			}
-			losesAfterATurn(t, s, "g", time.Now())
+			left := blitzTurn
+			if kind(1).Resume != nil {
+				left -= think
+			}
+			losesAt(t, s, "g", time.Now().Add(left-2*time.Second))
 			rep, err := s.Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
 			require.NoError(t, err)
 			assert.Zero(t, rep.Rebuilt, "a replay gives the same deadlines: %v", rep.Differences)
@@ -136,7 +147,7 @@ func TestGoingBack_KeepsAFutureDeadline(t *testing.T) {
 			appendAll(t, s, "g", blitzMove{}, blitzMove{})
 			time.Sleep(10 * time.Second)
 			require.NoError(t, back(t, s, "g", undo))
-			losesAfterATurn(t, s, "g", began)
+			losesAt(t, s, "g", began.Add(blitzTurn))
 		})
 	})
 }
@@ -172,7 +183,62 @@ func TestResume_Panics(t *testing.T) {
 	k.Resume = func(g *blitz, _ time.Duration) { g.Moves = 99; panic("no clock") }
 	use(t, somewhere(t), k, func(s *savepoint.Store[blitz]) {
 		appendAll(t, s, "g", blitzMove{}, blitzMove{})
+		time.Sleep(20 * time.Millisecond) // Resume is not called without a pause.
 		assert.ErrorContains(t, back(t, s, "g", undo), "panic in Resume: no clock")
 		assert.Equal(t, 2, current(t, s, "g").Value.Moves)
 	})
+}
+
+// Going back to the state before a chat message, or forking the current one, gains no time beyond
+// the pause itself.
+func TestResume_GainsNoTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := blitzKind(1)
+		k.Resume = resumeBlitz
+		use(t, somewhere(t), k, func(s *savepoint.Store[blitz]) {
+			deadline := time.Now().Add(blitzTurn).UTC()
+			appendAll(t, s, "g", blitzMove{})
+			for range 3 {
+				time.Sleep(5 * time.Second)
+				appendAll(t, s, "g", blitzChat{})
+				require.NoError(t, back(t, s, "g", undo))
+			}
+			_, err := s.Mark(t.Context(), "g", 1, nil)
+			require.NoError(t, err)
+			time.Sleep(5 * time.Second)
+			for _, p := range []savepoint.Point{savepoint.Latest(), savepoint.AtSeq(7)} {
+				_, err = s.Fork(t.Context(), "g", p, p.String())
+				require.NoError(t, err)
+				assert.Equal(t, deadline, current(t, s, p.String()).Value.Deadline)
+			}
+			assert.Equal(t, deadline, current(t, s, "g").Value.Deadline)
+		})
+	})
+}
+
+// fatalMove is blitzMove before its correction.
+type fatalMove struct{}
+
+func (fatalMove) Apply(g *blitz, m savepoint.Meta) error { g.Lost = m.Time; return nil }
+
+func TestRebuild_ReopensAGame(t *testing.T) {
+	for _, k := range []savepoint.Kind[blitz]{blitzKind(1), idleKind(1, savepoint.Hybrid)} {
+		synctest.Test(t, func(t *testing.T) {
+			at, faulty := somewhere(t), blitzKind(1)
+			faulty.Events["move"] = fatalMove{}
+			use(t, at, faulty, func(s *savepoint.Store[blitz]) {
+				appendAll(t, s, "g", fatalMove{})
+				_, err := s.Snapshot(t.Context(), "g")
+				require.NoError(t, err)
+			})
+			time.Sleep(2 * time.Hour)
+			use(t, at, k, func(s *savepoint.Store[blitz]) {
+				rebuild(t, s, "g")
+				runTimersFor(t, s, blitzTurn-time.Second)
+				assert.Equal(t, "playing", current(t, s, "g").Phase)
+				runTimersFor(t, s, time.Hour)
+				assert.Equal(t, "over", current(t, s, "g").Phase)
+			})
+		})
+	}
 }

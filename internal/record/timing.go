@@ -44,7 +44,7 @@ func (e *Envelope) IsMaintenance() bool {
 }
 
 // IsActivity reports whether e restarts the clock of its machine. Maintenance does not, and neither
-// does the tombstone that a migration repeats. A rollback that discards moves does.
+// does the tombstone that a migration repeats. One that postpones a timer does.
 func (e *Envelope) IsActivity() bool {
 	if e.Name == Deleted {
 		prefix, _, _ := strings.Cut(CauseMigrated, "%")
