@@ -46,7 +46,7 @@ func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) er
 	}
 	removed := removal{max(base, first.Seq), head.(savepoint.Head).Pos}
 	why := fmt.Errorf("%w: the machine's records up to %d were removed before the projection had read them all; "+
-		"bring them back with Store.Unarchive, or accept the loss in Options.Aside", savepoint.ErrCompacted, removed.lastSeq)
+		"accept the loss in Options.Aside, or see docs/PROJECTIONS.md for Store.Unarchive", savepoint.ErrCompacted, removed.lastSeq)
 	if err := r.setAside(ctx, first, why); err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ type Options struct {
 	//   - a record that failed all its tries, with the handler's last error;
 	//   - a record that is corrupt, cannot be decoded or migrated, or belongs to a kind that is still
 	//     not registered after 30 seconds. Event is the stored document, if that is readable;
-	//   - the first unread record of each machine that was compacted or archived, without its
+	//   - an unread record of each machine that was compacted or archived, without its
 	//     content. The error matches [savepoint.ErrCompacted];
 	//   - the last record of each machine that was purged with unread records, with only Kind, Seq
 	//     and Pos. The error matches both ErrCompacted and [savepoint.ErrNotFound];

@@ -1,6 +1,7 @@
 package savepoint_test
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -212,6 +213,24 @@ func TestResume_GainsNoTime(t *testing.T) {
 				assert.Equal(t, deadline, current(t, s, p.String()).Value.Deadline)
 			}
 			assert.Equal(t, deadline, current(t, s, "g").Value.Deadline)
+		})
+	})
+}
+
+// The second undo returns to a record of the same Update, whose deadline has already been moved.
+func TestResume_TwiceInOneUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := blitzKind(1)
+		k.Resume = resumeBlitz
+		use(t, somewhere(t), k, func(s *savepoint.Store[blitz]) {
+			appendAll(t, s, "g", blitzMove{}, blitzMove{})
+			time.Sleep(time.Second)
+			_, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[blitz]) error {
+				return errors.Join(m.RevertTo(undo), m.Append(blitzMove{}), m.RevertTo(undo))
+			})
+			require.NoError(t, err)
+			assert.Zero(t, rebuild(t, s, "g"))
+			losesAt(t, s, "g", time.Now().Add(blitzTurn))
 		})
 	})
 }

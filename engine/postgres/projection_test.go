@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine/postgres"
 	"github.com/liap-tui/savepoint/project"
 )
@@ -265,4 +266,28 @@ func TestProjection_Losses(t *testing.T) {
 	require.NoError(t, other.Purge(t.Context(), "read"))
 	require.NoError(t, other.Purge(t.Context(), "purged"))
 	assert.Equal(t, []string{"compacted", ""}, catchUp())
+}
+
+// PostgreSQL marks only the last of a machine's archived records, so Unarchive must report the others.
+func TestProjection_Unarchived(t *testing.T) {
+	ctx := t.Context()
+	shard, err := postgres.Open(ctx, server(t).url(""), postgres.Options{Shard: newShard()})
+	require.NoError(t, err)
+	db, err := savepoint.Open("shard", &savepoint.Options{Engine: shard, Archive: archive.Dir(t.TempDir()), Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer db.Close()
+	s, err := savepoint.Register(db, matchKind)
+	require.NoError(t, err)
+	for _, id := range []string{"archived", "other", "archived"} {
+		_, err := s.Save(ctx, id, Match{})
+		require.NoError(t, err)
+	}
+	_, err = s.Compact(ctx, "archived", savepoint.Latest())
+	require.NoError(t, err)
+	err = project.Run(ctx, db, "p", func(context.Context, []savepoint.AnyRecord) error { return nil }, &project.Options{Logger: slog.New(slog.DiscardHandler)})
+	require.ErrorIs(t, err, savepoint.ErrCompacted)
+	require.Zero(t, db.Stats().Feeds["p"].Losses)
+	_, err = s.Unarchive(ctx, "archived")
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, db.Stats().Feeds["p"].Losses)
 }

@@ -257,7 +257,7 @@ func (d *draft) restore(seq uint64) *record {
 	deleted, from := d.last().Deleted, *d.record(seq)
 	r := d.add("_replaced", "restored")
 	r.From, r.WentBack, r.Undo, r.Redo = seq, true, from.Undo, nil
-	d.w.goBack(r, &from, d.w.on("resume"))
+	d.w.goBack(r, &from, d.w.endOf(d.name, d.machine, seq, d.stored), d.w.on("resume"))
 	if deleted {
 		r.Life--
 	}

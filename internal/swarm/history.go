@@ -76,7 +76,7 @@ func (w *world) opFork(n name) {
 		d.setBase(seq)
 		first := &d.Records[0]
 		first.Revision, first.Saved = from.Revision, from.Saved
-		w.goBack(first, from, w.on("resume"))
+		w.goBack(first, from, w.endOf(n, w.Model[n], seq, w.Model[n].seq()), w.on("resume"))
 		d.add("_replaced", "forked")
 		m = d.finish("")
 	}

@@ -55,7 +55,7 @@ func (d *draft) takeBack(version int) {
 		r.Version, r.NamedBy, r.From, r.WentBack = old.Version, old.NamedBy, seq, true
 		r.State, r.Undo, r.Redo = old.State, old.Undo, old.Redo
 		if discards {
-			d.w.goBack(r, &old, false) // Kind.Resume does not know the older version.
+			d.w.goBack(r, &old, 0, false) // Kind.Resume does not know the older version.
 			r.Postponed = max(1, r.Postponed)
 			r.Resumed = r.Time
 		}

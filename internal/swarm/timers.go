@@ -23,18 +23,35 @@ func (r *record) due() int64 {
 	return at
 }
 
-// goBack gives record r the state after an earlier record. If the timer of that state would be
-// overdue, it gets the time that it had left then.
-func (w *world) goBack(r, earlier *record, resume bool) {
+// goBack gives record r the state after an earlier record. since is from when Kind.Resume counts.
+// If the timer of that state would be overdue, it gets the time that it had left then.
+func (w *world) goBack(r, earlier *record, since int64, resume bool) {
 	r.State, r.timing = earlier.State, timing{Active: w.Clock}
+	if due := earlier.due(); !resume || since < earlier.Active || due != 0 && due <= since {
+		since = earlier.Active
+	}
 	if resume {
-		r.Paused = max(0, w.Clock-earlier.Active)
+		r.Paused = max(0, w.Clock-since)
 		r.State = r.State.resumed(r.Paused)
 	}
-	left := earlier.due() - earlier.Active
+	left := earlier.due() - since
 	if at := r.due(); at != 0 && at <= w.Clock && left > 0 {
 		r.Resumed, r.Postponed = w.Clock, w.Clock+left-at
 	}
+}
+
+// endOf returns until when the state after record seq was current, or 0 if the log does not show
+// that. stored is the latest record that is not part of the current write.
+func (w *world) endOf(n name, m *machine, seq, stored uint64) int64 {
+	if seq < stored && (w.snapshotOnly(n) || seq < m.Base) {
+		return 0
+	}
+	for seq++; seq <= stored; seq++ {
+		if r := m.record(seq); !r.maintenance() || r.WentBack && r.Resumed == r.Time {
+			return r.Time
+		}
+	}
+	return w.Clock
 }
 
 // afterTimer returns a game after the event of its timer, or nil if the timer is not due.

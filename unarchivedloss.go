@@ -1,0 +1,37 @@
+package savepoint
+
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/projection"
+)
+
+// reportPassed reports a loss for each projection that is in the middle of archived records which
+// are about to be restored. That is needed if the engine's feed marks only the last of them: the
+// projection has then passed the others unknowingly, and restoring them removes the mark.
+func (db *DB) reportPassed(ctx context.Context, k *kind, id string, records []archive.Record) error {
+	feed, ok := contract.As[engine.Feeder](db.eng)
+	if !ok || len(records) < 2 {
+		return nil
+	}
+	positions, err := db.projectionPositions(ctx)
+	if err != nil {
+		return err
+	}
+	first, last := records[0].Pos, records[len(records)-1].Pos
+	for name, pos := range positions {
+		if pos < first || pos >= last {
+			continue
+		}
+		if marked, err := feed.Feed(ctx, first-1, 1, func(engine.Record) error { return nil }); err != nil || marked == first {
+			return err
+		}
+		db.log.Error("a projection has passed records while they were archived, and will not receive them: rebuild it unless it had read them before",
+			"name", name, "kind", k.name, "id", id, "from_seq", records[0].Seq)
+		db.metrics.feeds.update(name, func(s *projection.Status) { s.Losses++ })
+	}
+	return nil
+}
