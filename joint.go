@@ -1,32 +1,41 @@
 package savepoint
 
 import (
-	"slices"
-
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// markJoint sets Meta.Joint in the records of a transaction, if it writes to several machines.
-func markJoint(drafts []*draft) error {
-	writes := func(d *draft) bool { return d.seq > d.m.seq }
-	if first := slices.IndexFunc(drafts, writes); first < 0 || !slices.ContainsFunc(drafts[first+1:], writes) {
-		return nil
+// A record is encoded before it is known whether its transaction writes to another machine. So a
+// transaction assumes that it will do as the previous one did, and corrects its records otherwise.
+
+// guessJoint returns the Meta.Joint that the records of a new transaction are encoded with.
+func (db *DB) guessJoint() bool { return !db.lastTxAlone.Load() }
+
+// settleJoint makes Meta.Joint right in the records of a transaction.
+func (db *DB) settleJoint(drafts []*draft) error {
+	writers := 0
+	for _, d := range drafts {
+		if d.seq > d.m.seq {
+			writers++
+		}
+	}
+	joint := writers > 1
+	if writers > 0 && db.guessJoint() != joint {
+		db.lastTxAlone.Store(!joint)
 	}
 	for _, d := range drafts {
-		if !writes(d) || !d.m.kind.strategy.keepsEvents() {
+		if d.seq == d.m.seq || d.joint == joint || !d.m.kind.strategy.keepsEvents() {
 			continue
 		}
-		if err := d.markJoint(); err != nil {
+		if err := d.setJoint(joint); err != nil {
 			return d.errorf("write to", err)
 		}
 	}
 	return nil
 }
 
-// markJoint encodes the draft's records again, since they were made before it was known that the
-// transaction writes to another machine. That changes the digests in the head and the snapshots.
-func (d *draft) markJoint() error {
-	digest, grown := d.m.h.Digest, uint64(0)
+// setJoint encodes the draft's records again, and updates the digests in the head and the snapshots.
+func (d *draft) setJoint(joint bool) error {
+	digest, grown := d.m.h.Digest, uint64(0)              // grown wraps around if the records shrink.
 	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.
 	snaps := d.snaps.made
 	var env record.Envelope
@@ -38,7 +47,7 @@ func (d *draft) markJoint() error {
 		if err := env.Parse(b, &env); err != nil {
 			return err
 		}
-		if env.Joint = true; d.m.kind.erasable {
+		if env.Joint = joint; d.m.kind.erasable {
 			env.Salt = newSalt()
 		}
 		marked := d.appendScratch(env.Append)

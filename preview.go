@@ -111,5 +111,6 @@ func (d *draft) readRecord(ctx context.Context, seq uint64) (AnyRecord, error) {
 	if err := env.Parse(b, nil); err != nil {
 		return AnyRecord{}, corrupt(k, id, "event", seq, err)
 	}
+	env.Joint = env.Joint && seq <= d.m.seq // In the draft it is only a guess.
 	return (&upcaster{kind: k, id: id}).record(seq, pos, &env)
 }

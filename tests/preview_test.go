@@ -168,13 +168,15 @@ func TestMeta_Joint(t *testing.T) {
 					return nil
 				}))
 			}
+			// Each transaction differs from the previous one, so its records are encoded twice.
+			across(map[string][]savepoint.Event[trail]{"b": {trodden{}}})
 			across(map[string][]savepoint.Event[trail]{"a": {trodden{true}, unsteadyStep{}, trodden{}}, "b": {trodden{}}})
-			across(map[string][]savepoint.Event[trail]{"a": {trodden{}}}) // It only reads b.
+			across(map[string][]savepoint.Event[trail]{"a": {unsteadyStep{}}}) // It only reads b.
 			before = current(t, s, "a").Value
 		})
 		check := func(s *savepoint.Store[trail]) {
 			assert.Equal(t, before, current(t, s, "a").Value)
-			for id, want := range map[string][]bool{"a": {false, false, true, true, true, false}, "b": {true}} {
+			for id, want := range map[string][]bool{"a": {false, false, true, true, true, false}, "b": {false, true}} {
 				var joint []bool
 				for _, r := range records(t, s, id) {
 					joint = append(joint, r.Joint)
