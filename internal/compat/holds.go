@@ -105,11 +105,12 @@ func holds[S any](ctx context.Context, s *savepoint.Store[S]) map[string]any {
 	return machines
 }
 
-// fields returns the fields of a struct that are not zero: a later release has more of them, which are zero in what it finds here.
+// fields returns the fields of a struct that JSON shows and that are not zero. A later release may
+// add fields, which must be zero for these files or hidden from JSON, as Meta.Drew is.
 func fields(of any) map[string]any {
 	m := map[string]any{}
 	for v, i := reflect.ValueOf(of), 0; i < v.NumField(); i++ {
-		if f := v.Type().Field(i); f.IsExported() && !v.Field(i).IsZero() {
+		if f := v.Type().Field(i); f.IsExported() && f.Tag.Get("json") != "-" && !v.Field(i).IsZero() {
 			m[f.Name] = v.Field(i).Interface()
 		}
 	}
