@@ -260,7 +260,7 @@ func TestHandler_Mounted(t *testing.T) {
 		require.NoError(t, err)
 		lines := bufio.NewScanner(response.Body)
 		for lines.Text() != want {
-			require.True(t, lines.Scan(), want)
+			require.True(t, lines.Scan(), "%s: %v", want, lines.Err())
 		}
 		cancel()
 		response.Body.Close()
