@@ -3,6 +3,7 @@ package otel_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -42,7 +43,8 @@ func stillOf(t *testing.T, path string, writes int) still {
 	require.NoError(t, err)
 	require.NoError(t, db.SaveFeedPos(t.Context(), "scores", 0))
 	defer db.Close()
-	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}},
+		Timer: func(*savepoint.State[tally]) (time.Time, savepoint.Event[tally]) { return time.Time{}, nil }}) // for the metrics of timers
 	require.NoError(t, err)
 	for range writes {
 		_, err = s.Append(t.Context(), "t-1", added{1})
