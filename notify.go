@@ -11,9 +11,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// waitForCommit waits until the subscription is notified. It returns an error if
-// no notification can come any more: stopped is what ended all writing. waited is
-// whether the reader has waited before, and is set.
+// waitForCommit waits until the subscription is notified. It returns an error if no further
+// notification is possible. stopped is the error that ended all writing, if any. waited reports
+// whether the reader has waited before, and is set by this call.
 func (db *DB) waitForCommit(ctx context.Context, sub *subscription, stopped *error, waited *bool) error {
 	if stopped != nil {
 		return fmt.Errorf("%w: %w", ErrStopped, *stopped)
@@ -84,17 +84,15 @@ func (n *notifier) drop(machine string) {
 // notify signals the subscriptions to the machines that a group wrote, or all of them
 // when writing has stopped.
 func (n *notifier) notify(steps []engine.Step, stopped bool) {
+	if stopped {
+		n.heard("")
+		return
+	}
 	if !n.waiting.Load() {
 		return
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if stopped {
-		for machine := range n.subscriptions {
-			n.signal(machine)
-		}
-		return
-	}
 	n.signal("")
 	for i := range steps {
 		for j := range steps[i].Writes {

@@ -51,7 +51,7 @@ func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) er
 		return err
 	}
 	r.compacted[machine{first.Kind, first.ID}] = removed
-	r.countLoss(describe(&first.Meta, why))
+	r.countLoss(lostRecords, describe(&first.Meta, why))
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (r *run) reportPurged(ctx context.Context, it *item) error {
 			return err
 		}
 	}
-	r.countLoss(it.Err)
+	r.countLoss(lostRecords, it.Err)
 	return nil
 }
 
@@ -78,12 +78,13 @@ func (r *run) reportTimeline(ctx context.Context, why error) error {
 			return err
 		}
 	}
-	r.Logger.Warn("a projection may repeat or miss records", "error", why)
-	r.source.Report(func(s *projection.Status) { s.Losses++ })
+	r.countLoss("a projection may repeat or miss records", why)
 	return nil
 }
 
-func (r *run) countLoss(why error) {
-	r.Logger.Warn("a projection has lost records", "error", why)
+const lostRecords = "a projection has lost records"
+
+func (r *run) countLoss(message string, why error) {
+	r.Logger.Warn(message, "error", why)
 	r.source.Report(func(s *projection.Status) { s.Losses++ })
 }
