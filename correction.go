@@ -21,7 +21,7 @@ type correction struct {
 	drop       []uint64                    // the snapshots that a Rebuild removes
 	tagged     []record.Snapshot           // the snapshots that it takes again
 	older      map[uint64]*record.Snapshot // the snapshots of other versions, which it keeps
-	newestKept uint64                      // the latest snapshot that it does not remove
+	latestKept uint64                      // the latest snapshot that it does not remove
 
 	states   map[uint64][]byte // encoded, after the records that are needed later
 	replay   replay
@@ -108,7 +108,7 @@ func (c *correction) readLog(ctx context.Context, log storedLog) error {
 			c.drop = append(c.drop, s.Seq)
 			continue
 		}
-		c.newestKept = s.Seq
+		c.latestKept = s.Seq
 	}
 	if !found {
 		return corrupt(c.kind, c.id, "snapshot", h.Base, errors.New("the base of the log is corrupt: the next write to the machine repairs it, if that is possible"))

@@ -62,12 +62,12 @@ func (e *HistoryError) Error() string {
 	return fmt.Sprintf("savepoint: %d was reached in another history of the database, as before a backup was restored: it is the same up to %d, go on from there", e.At, e.Common)
 }
 
-// positionEras is how many eras are stored with a position at most: of those that gave
-// positions up to it, the newest, the 2nd, 4th, 8th and so on up to the 512th newest, and
-// the oldest. So also an old backup is found to have the same beginning.
+// positionEras is the maximum number of eras that are stored with a position. Of the eras that
+// assigned positions up to it, these are the latest, the 2nd, 4th, 8th and so on up to the 512th
+// latest, and the oldest, so that even an old backup is found to share a beginning with the file.
 const positionEras = 11
 
-// appendPosition appends a position and its eras, newest first: uv position, uv count, and
+// appendPosition appends a position and its eras, latest first: uv position, uv count, and
 // for each era its id 8 and uv the last position that the next one in the list gave; for
 // the last one, the last position given before it.
 func (db *DB) appendPosition(b []byte, pos uint64) []byte {
@@ -133,7 +133,7 @@ func (db *DB) cutPosition(ctx context.Context, b []byte) (pos uint64, rest []byt
 }
 
 // checkPosition returns a *HistoryError if a position that was given in the first of the
-// eras, newest first, is not one of this file. Without eras it only knows whether the
+// eras, latest first, is not one of this file. Without eras it only knows whether the
 // file has come that far.
 func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) error {
 	f, ok := contract.As[engine.Feeder](db.eng)

@@ -2,6 +2,7 @@ package savepoint
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -52,8 +53,8 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 	return r, nil
 }
 
-// endOf returns until when a state was current: the time of the next activity, or the draft's time
-// if there has been none. If that is unknown, it returns when the state began.
+// endOf returns when a state stopped being the current one: the time of the next activity, or the
+// draft's time if there has been none. If the log does not show that, it returns when the state began.
 func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, error) {
 	if s.stored.Number == 0 || s.seq >= s.stored.Seq && (id != d.m.id || s.seq >= d.m.seq) {
 		return d.now, nil
@@ -79,7 +80,7 @@ func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, e
 }
 
 // never is the time at which a state without a timer is due.
-const never = 1<<63 - 1
+const never = math.MaxInt64
 
 // dueOf returns when the timer of a state is due.
 func (d *draft) dueOf(s *rebuiltState) int64 {
