@@ -1,0 +1,8 @@
+// Package growth has benchmarks that show how cost depends on the size of a state and on the age of
+// a file. They report CPU time, so a slow disk or a busy machine changes little, and they run on
+// Linux only.
+//
+//	go test -C bench -run '^$' -bench . -benchtime 1x ./growth
+//
+// With -short they use small sizes.
+package growth
