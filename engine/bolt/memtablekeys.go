@@ -1,0 +1,87 @@
+package bolt
+
+import (
+	"slices"
+	"sort"
+	"strings"
+	"sync"
+)
+
+// keyRuns is a set of machine keys, stored as sorted runs. A key may occur in several runs. The
+// runs are shared and must not be modified.
+type keyRuns [][]string
+
+// keys returns the keys in the memtable that have the prefix and are not less than from. Its cost
+// depends on the keys added since the last call, not on the size of the memtable. t may be nil.
+func (t *memtable) keys(prefix, from string) (runs keyRuns) {
+	if t == nil {
+		return nil
+	}
+	t.mu.RLock()
+	generations := slices.Clone(t.generations)
+	active := t.active().keys // The other generations are frozen.
+	t.mu.RUnlock()
+	for i, gen := range generations {
+		keys := active
+		if i < len(generations)-1 {
+			keys = gen.keys
+		}
+		for _, run := range gen.order.update(keys) {
+			run = run[sort.SearchStrings(run, max(prefix, from)):]
+			if n := sort.Search(len(run), func(i int) bool { return !strings.HasPrefix(run[i], prefix) }); n > 0 {
+				runs = append(runs, run[:n])
+			}
+		}
+	}
+	return runs
+}
+
+// first returns up to limit keys that are not less than from, in order and without duplicates.
+func (r keyRuns) first(from string, limit int) (keys []string) {
+	for _, run := range r {
+		run = run[sort.SearchStrings(run, from):]
+		keys = mergeKeys(keys, run[:min(limit, len(run))])
+		keys = keys[:min(limit, len(keys))]
+	}
+	return keys
+}
+
+// keyOrder sorts the keys of a generation on demand, so that writers do not pay for scans.
+type keyOrder struct {
+	mu     sync.Mutex
+	runs   keyRuns // each is more than twice as long as the next
+	sorted int     // number of keys in runs
+}
+
+// update returns runs that contain all of keys, a list that only grows between calls.
+func (o *keyOrder) update(keys []string) keyRuns {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.sorted < len(keys) {
+		run, n := slices.Sorted(slices.Values(keys[o.sorted:])), len(o.runs)
+		for ; n > 0 && len(o.runs[n-1]) <= 2*len(run); n-- {
+			run = mergeKeys(o.runs[n-1], run)
+		}
+		o.runs, o.sorted = append(o.runs[:n:n], run), len(keys)
+	}
+	return o.runs
+}
+
+// mergeKeys returns the union of two sorted lists, in order. The result may be b itself.
+func mergeKeys(a, b []string) []string {
+	if len(a) == 0 {
+		return b
+	}
+	out := make([]string, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		switch c := strings.Compare(a[0], b[0]); {
+		case c < 0:
+			out, a = append(out, a[0]), a[1:]
+		case c > 0:
+			out, b = append(out, b[0]), b[1:]
+		default:
+			a = a[1:]
+		}
+	}
+	return append(append(out, a...), b...)
+}

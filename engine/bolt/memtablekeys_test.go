@@ -1,0 +1,61 @@
+package bolt
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/long"
+)
+
+// addKey records a write to a machine in the memtable.
+func addKey(t *memtable, key string) { t.add(journalEntry{}, []writeSpan{{machine: key}}) }
+
+// Pages of keys match a sorted set while keys are added and generations are frozen.
+func TestMemtableKeys_Model(t *testing.T) {
+	r := rand.New(rand.NewPCG(long.Seed(t), 0))
+	key := func() string { return fmt.Sprintf("%c/%03d", 'a'+r.IntN(3), r.IntN(200)) }
+	m, model := newMemtable(), map[string]bool{}
+	defer m.reset()
+	for i := range 300 {
+		for range r.IntN(6) {
+			k := key()
+			addKey(m, k)
+			model[k] = true
+		}
+		if i%70 == 69 {
+			m.freezeAll()
+		}
+		prefix, from, limit := key()[:r.IntN(4)], key()[:r.IntN(6)], 1+r.IntN(40)
+		want := slices.DeleteFunc(slices.Sorted(maps.Keys(model)), func(k string) bool { return k < from || !strings.HasPrefix(k, prefix) })
+		got := m.keys(prefix, from).first(from, limit)
+		require.Equal(t, strings.Join(want[:min(limit, len(want))], " "), strings.Join(got, " "), "prefix %q from %q", prefix, from)
+	}
+}
+
+// A page does not copy all keys, even during a checkpoint and with new machines between pages.
+func TestMemtableKeys_PageCost(t *testing.T) {
+	const machines, pages = 20_000, 200
+	m := newMemtable()
+	defer m.reset()
+	for i := range machines {
+		if addKey(m, fmt.Sprint("m", i)); i == machines/2 {
+			m.freezeAll()
+		}
+	}
+	m.keys("", "")
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for i := range pages {
+		addKey(m, fmt.Sprint("m", i, "+"))
+		require.Len(t, m.keys("m", "").first("", 20), 20)
+	}
+	runtime.ReadMemStats(&after)
+	require.Less(t, (after.TotalAlloc-before.TotalAlloc)/pages, uint64(machines), "bytes per page")
+}
