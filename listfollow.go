@@ -1,0 +1,179 @@
+package savepoint
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/heads"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// othersWrite reports whether other processes may write to the store.
+func (db *DB) othersWrite() bool {
+	return db.opt.Shared || db.opt.ReadOnly && db.opt.Engine != nil
+}
+
+// A followedIndex is the index of a kind's heads when other processes write to the store. Instead
+// of following this process's commits, it asks the engine before each List what has changed.
+type followedIndex struct {
+	updating callback.Lock
+	started  atomic.Uint64 // number of updates started
+
+	// Guarded by updating.
+	finished uint64 // number of the last successful update
+	mark     string // of the last changes that were applied
+	build    *followedBuild
+
+	mu      sync.Mutex
+	missing []string // keys of machines that a List found in the index but not in the store
+}
+
+// A followedBuild is an index, and the progress of the scan that fills it.
+type followedBuild struct {
+	*heads.Index
+	upTo     string // last key scanned
+	complete bool
+	scanned  int    // heads that the scan has read
+	created  int    // machines added since the scan
+	number   uint64 // highest machine number seen
+}
+
+// followedSlack is how many machines can be created before a small index is rebuilt.
+const followedSlack = 4096
+
+// get returns an index that includes every write that returned before the call. It returns nil if
+// the engine cannot report the changes, and the caller must then scan the heads.
+func (f *followedIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, error) {
+	tracker, ok := contract.As[engine.ChangeTracker](db.eng)
+	if !ok {
+		return nil, nil
+	}
+	before := f.started.Load()
+	if err := f.updating.Acquire(ctx, db.callbacks, callback.Call); err != nil {
+		return nil, err
+	}
+	defer f.updating.Release()
+	if f.finished <= before { // Concurrent calls share an update that started after them.
+		n := f.started.Add(1)
+		if err := f.update(ctx, db, k, tracker); err != nil {
+			return nil, err
+		}
+		f.finished = n
+	}
+	if f.build == nil {
+		return nil, nil
+	}
+	return f.build.Index, nil
+}
+
+// update brings f.build up to date, or discards it. After an error the next call resumes.
+func (f *followedIndex) update(ctx context.Context, db *DB, k *kind, tracker engine.ChangeTracker) error {
+	changes, err := tracker.Changes(ctx, k.keyOf(""), f.mark)
+	if err != nil {
+		return err
+	}
+	if changes.Unknown && f.mark != "" {
+		// The next List rebuilds the index, unless the changes are unknown again. That can last
+		// for a rolling deploy, and a scan is cheaper than an index that is used once.
+		f.mark, f.build = changes.Mark, nil
+		return nil
+	}
+	// Engines do not report purges. Rebuilding the index whenever it has doubled in size bounds
+	// the memory that purged machines occupy.
+	if b := f.build; b == nil || b.complete && b.created > b.scanned+followedSlack {
+		f.build = &followedBuild{Index: heads.New(db.opt.Now().UnixMicro())}
+		f.build.Complete()
+	} else if err := b.reread(ctx, db, k, append(f.takeMissing(), changes.Machines...)); err != nil {
+		return err
+	}
+	f.mark = changes.Mark
+	return f.build.scan(ctx, db, k)
+}
+
+// scan adds the heads that have not been scanned yet.
+func (b *followedBuild) scan(ctx context.Context, db *DB, k *kind) error {
+	if b.complete {
+		return nil
+	}
+	err := db.eng.Scan(ctx, k.keyOf(""), b.upTo, 0, func(key string, stored engine.Head) error {
+		b.put(k, key, &stored)
+		b.upTo, b.number = key, max(b.number, stored.Number)
+		b.scanned++
+		return nil
+	})
+	b.complete = err == nil
+	return err
+}
+
+// reread replaces the entries of some machines, and removes those that no longer exist.
+func (b *followedBuild) reread(ctx context.Context, db *DB, k *kind, keys []string) error {
+	slices.Sort(keys)
+	known := b.number
+	missing, err := db.headsAndMissing(ctx, slices.Compact(keys), func(key string, stored *engine.Head) {
+		b.put(k, key, stored)
+		if stored.Number > known {
+			b.number = max(b.number, stored.Number)
+			b.created++
+		}
+	})
+	for _, key := range missing {
+		_, id, _ := splitKey(key)
+		b.Remove(id)
+	}
+	return err
+}
+
+// put stores a head in the index.
+func (b *followedBuild) put(k *kind, key string, stored *engine.Head) {
+	_, id, _ := splitKey(key)
+	var h record.Head
+	if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
+		// If another version wrote the head, a concurrent List may be computing the labels or the
+		// phase of the previous state. The index would accept them for this one.
+		if entry := indexHead(k, id, &h); !b.complete || !entry.Unasked && !entry.AnyPhase {
+			b.Put(entry)
+			return
+		}
+	}
+	b.Doubt(id)
+}
+
+// takeMissing returns and clears f.missing.
+func (f *followedIndex) takeMissing() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	keys := f.missing
+	f.missing = nil
+	return keys
+}
+
+// headsOf is like DB.headsOf, for keys that were found in an index. It remembers the machines that
+// another process has purged, so that the next update removes them.
+func (f *followedIndex) headsOf(ctx context.Context, db *DB, keys []string, fn func(key string, stored *engine.Head)) error {
+	if !db.othersWrite() {
+		return db.headsOf(ctx, keys, fn)
+	}
+	missing, err := db.headsAndMissing(ctx, keys, fn)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.missing = append(f.missing, missing...)
+	return err
+}
+
+// headsAndMissing is like headsOf, and also returns the keys of the machines that do not exist.
+func (db *DB) headsAndMissing(ctx context.Context, keys []string, fn func(key string, stored *engine.Head)) (missing []string, err error) {
+	err = db.headsOf(ctx, keys, func(key string, stored *engine.Head) {
+		i := slices.Index(keys, key)
+		missing, keys = append(missing, keys[:i]...), keys[i+1:]
+		fn(key, stored)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return append(missing, keys...), nil
+}
