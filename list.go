@@ -41,7 +41,8 @@ type ListOptions struct {
 //
 // The first List with a Label, a Phase, Since or Until reads the heads of all machines of the kind: of a million in about 2 seconds. From then on
 // an index in memory finds those that match, however few they are. It takes 100 to 200 bytes for each machine and some processor time at each write; a
-// program that never lists in this way does not have it. With [Options].Shared there is no index, and each List reads all heads.
+// program that never lists in this way does not have it. If other processes write to the store, each List first reads
+// the heads that they have changed, or all heads if the engine is not an [engine.ChangeTracker].
 //
 // A migration may rename phases, so List rebuilds each machine that has not been migrated yet, once
 // per process, and reports the same phase as Load. If Kind.Phase or Kind.Labels changes without a
@@ -161,11 +162,11 @@ func (l *listing) begin(ctx context.Context) (err error) {
 	if o.Limit > 0 && (o.Deleted || o.indexed()) { // few are left out
 		l.size = min(l.size, o.Limit)
 	}
-	othersWrite := l.db.opt.Shared || l.db.opt.ReadOnly && l.db.opt.Engine != nil
-	if o.indexed() && l.kind.machines != noMachines && !othersWrite {
-		l.index, err = l.kind.heads.get(ctx, l.db, l.kind)
-		l.query, l.last = o.query(), o.After
-		return err
+	if o.indexed() && l.kind.machines != noMachines {
+		if l.index, err = l.kind.heads.get(ctx, l.db, l.kind); l.index != nil || err != nil {
+			l.query, l.last = o.query(), o.After
+			return err
+		}
 	}
 	if o.indexed() {
 		l.size = listPage
@@ -199,7 +200,7 @@ func (l *listing) find(ctx context.Context) (more bool, err error) {
 	for i, id := range ids {
 		keys[i] = l.kind.keyOf(id)
 	}
-	return len(ids) == l.size, l.db.headsOf(ctx, keys, l.add)
+	return len(ids) == l.size, l.kind.heads.followed.headsOf(ctx, l.db, keys, l.add)
 }
 
 // add adds a machine to the page, unless its stored head says that it is not to be listed.
@@ -394,10 +395,15 @@ type headIndex struct {
 	upTo    string        // the key of the last one
 	made    atomic.Pointer[heads.Index]
 	known   atomic.Bool // all were read
+
+	followed followedIndex // used instead if other processes write
 }
 
 // get returns the index when it has all machines. If ctx ends before, the next call goes on.
 func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, error) {
+	if db.othersWrite() {
+		return i.followed.get(ctx, db, k)
+	}
 	if i.known.Load() {
 		return i.made.Load(), nil
 	}
