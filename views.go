@@ -2,13 +2,10 @@ package savepoint
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/changes"
 )
 
@@ -18,8 +15,8 @@ func init() {
 	changes.Subscribe = func(db any, kind, id string) changes.Subscription {
 		return db.(*DB).subscribeView(db.(*DB).kinds.find(kind), id)
 	}
-	changes.Read = func(ctx context.Context, db any, kind, id string) (changes.Latest, error) {
-		return db.(*DB).readForView(ctx, db.(*DB).kinds.find(kind).at(id))
+	changes.Open = func(db any, kind, id string, see *changes.Reader) changes.Source {
+		return &viewSource{db: db.(*DB), at: db.(*DB).kinds.find(kind).at(id), see: see}
 	}
 	changes.Decode = func(db any, kind string, encoded []byte) (any, error) {
 		st, err := db.(*DB).kinds.find(kind).decode(encoded)
@@ -57,33 +54,6 @@ func (db *DB) wakeViews(m *machine) {
 	if m.kind.viewed.Load() > 0 {
 		db.notifier.wake(m.key)
 	}
-}
-
-// readForView returns the latest durable state. A read sees queued writes, which may still be
-// rolled back. That must not end a watch, so it reads again.
-func (db *DB) readForView(ctx context.Context, at address) (changes.Latest, error) {
-	st, digest, err := db.loadCopy(ctx, at)
-	if errors.Is(err, ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
-		_, _ = db.awaitDurable(ctx, at.kind, at.id) // The next read reports the outcome.
-		st, digest, err = db.loadCopy(ctx, at)
-	}
-	for n := 1; n < maxConflicts && sawFailedWrite(err); n++ {
-		st, digest, err = db.loadCopy(ctx, at)
-	}
-	if err != nil {
-		return changes.Latest{}, err
-	}
-	encoded, err := at.kind.encode(at.kind.value(st))
-	if err != nil {
-		return changes.Latest{}, outwardf("watch %s %.60q: %w", at.kind.name, at.id, err)
-	}
-	return changes.Latest{State: st, Encoded: encoded, Digest: digest}, nil
-}
-
-// sawFailedWrite reports whether a read failed because a write that it waited for was rolled back.
-func sawFailedWrite(err error) bool {
-	return errors.Is(err, engine.ErrNothingStored) || errors.Is(err, ErrDiskFull) ||
-		errors.Is(err, ErrAborted) || errors.Is(err, ErrTooLarge)
 }
 
 // checkSee runs call, which passes state to the see function of a view, and reports a mutation.

@@ -117,7 +117,7 @@ var testRules = []rule{
 	{"invariant", []string{root + "/cli", root + "/document", root + "/examples/*", root + "/internal/pgn"}},
 	{"monitor", []string{root}},
 	{"keep", []string{root + "/backup", root + "/cli", root + "/inspect", root + "/savepointtest"}},
-	{"view", []string{root + "/archive", root + "/document", root + "/engine", root + "/engine/memory", root + "/internal/record", root + "/report", root + "/savepointtest"}},
+	{"view", []string{root + "/archive", root + "/document", root + "/engine", root + "/engine/memory", root + "/internal/long", root + "/internal/record", root + "/keystore", root + "/report", root + "/savepointtest"}},
 	{"inspect", []string{root + "/document", root + "/encryption"}},
 	{"salvage", []string{root}},
 	{"archive", []string{root, root + "/document"}},

@@ -7,8 +7,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/changes"
 )
 
-// Each viewer gets a private copy of the state, so that a see function that modifies it cannot
-// affect another viewer. Only a crowd that exceeds both of these limits shares one.
+// Unless the state is a replica, each viewer gets a private copy of it, so that a see function that
+// modifies it cannot affect another viewer. Only a crowd that exceeds both of these limits shares one.
 const (
 	privateCopies = 8
 	privateBytes  = 16 << 10 // total encoded size of the copies
@@ -18,7 +18,8 @@ const (
 type audience[S, V any] struct {
 	view    *View[S, V]
 	id      string
-	first   *S // the copy for the first viewer
+	first   *S   // the copy for the first viewer
+	replica bool // first is for all viewers, and changes after the next move
 	encoded []byte
 	viewers atomic.Int64
 
@@ -43,6 +44,9 @@ func (a *audience[S, V]) show(viewer string) (V, error) {
 }
 
 func (a *audience[S, V]) compute(viewer string) (seen V, err error) {
+	if a.replica {
+		return a.fromReplica(viewer), nil
+	}
 	v, n, check := a.view, a.viewers.Add(1), changes.CheckDue(&a.view.reader)
 	if n == 1 {
 		return v.call(a.id, a.first, viewer, check), nil
@@ -63,6 +67,22 @@ func (a *audience[S, V]) compute(viewer string) (seen V, err error) {
 	}
 	_, seen, err = a.private(viewer, check)
 	return seen, err
+}
+
+// fromReplica returns a view that shares no memory with the replica. If the view cannot be copied,
+// it keeps the replica instead: once NoReplica is set, no replica is modified again.
+func (a *audience[S, V]) fromReplica(viewer string) V {
+	v := a.view
+	seen := v.see(a.first, viewer)
+	detached, err := detach(seen)
+	if err == nil {
+		return detached
+	}
+	if !v.reader.NoReplica.Swap(true) {
+		changes.Logger(v.games.DB()).Info("each watched move copies the state, because the view cannot be copied: make it plain data with exported fields",
+			"kind", v.games.Kind(), "error", err)
+	}
+	return seen
 }
 
 // private calls see with a new copy of the state.

@@ -36,10 +36,11 @@ type View[S, V any] struct {
 // you pass to the methods: take it from a login, not from a request parameter. Package view has no
 // list of players, so see must handle unknown names, as state.Hands[viewer] does.
 //
-// see runs concurrently and must not modify the state. A sample of its calls is checked, and a
-// modification is reported in the log, Stats.Mutations and Health; it never reaches the stored
-// state. The result may share memory with the state and must not be modified either, because
-// several watchers may receive it. If see panics, so does the call or loop of that viewer only.
+// see runs concurrently and must not modify the state or keep it, except in its result. A sample of
+// its calls is checked, and a modification is reported in the log, Stats.Mutations and Health; it
+// never reaches the stored state. The result may share memory with the state and must not be
+// modified either, because several watchers may receive it. If see panics, so does the call or loop
+// of that viewer only.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	return &View[S, V]{games: games, see: see, reader: changes.Reader{Func: see}, watched: map[string]*table[S, V]{}}
 }

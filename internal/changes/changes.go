@@ -17,25 +17,44 @@ type Subscription struct {
 	Stop    func()
 }
 
+// A Source reads one machine for its watchers. It is not safe for concurrent use.
+type Source interface {
+	// Read is like Store.Load, but does not fail because a queued write does.
+	Read(ctx context.Context) (Latest, error)
+	// Abandon gives up the replica that the last Read returned: it is never modified again.
+	Abandon()
+	// Close releases the Source.
+	Close()
+}
+
 // Latest is the latest durable state of a machine.
 type Latest struct {
-	State   any      // a *savepoint.State that belongs to the caller
-	Encoded []byte   // for Decode
-	Digest  [16]byte // of the records; a redaction changes it although it adds no record
+	State   any    // a *savepoint.State
+	Encoded []byte // for Decode; nil with Replica
+	// Replica reports that the next Read modifies State. Otherwise State belongs to the caller.
+	Replica bool
+	Version Version
+}
+
+// A Version tells apart states that have the same position.
+type Version struct {
+	Digest      [16]byte // of the records; a redaction changes it although it adds no record
+	Corrections int      // how often a replica was found to differ from the machine
 }
 
 // A Reader is a function of the application that must not modify the states that it reads.
 type Reader struct {
-	Func   any
-	Calls  atomic.Uint32 // counts the first calls, all of which are checked
-	Caught atomic.Bool   // Func has modified a state
+	Func      any
+	Calls     atomic.Uint32 // counts the first calls, all of which are checked
+	Caught    atomic.Bool   // Func has modified a state
+	NoReplica atomic.Bool   // Func must not be given a replica
 }
 
 var (
 	// Subscribe subscribes to a machine. A read that starts afterwards sees all earlier writes.
 	Subscribe func(db any, kind, id string) Subscription
-	// Read is like Store.Load, but does not fail because a queued write does.
-	Read func(ctx context.Context, db any, kind, id string) (Latest, error)
+	// Open returns a Source whose states will be passed to see.
+	Open func(db any, kind, id string, see *Reader) Source
 	// Decode returns a new *savepoint.State, without its head.
 	Decode func(db any, kind string, encoded []byte) (any, error)
 	// MayWait returns ErrNested inside a callback, where waiting would keep a machine locked.
