@@ -1,0 +1,127 @@
+package growth
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/view"
+)
+
+// A room is the state of a real-time game.
+type room struct {
+	Tick  int
+	Ships map[int]*ship
+}
+
+type ship struct {
+	X, Y, HP int
+	Name     string
+}
+
+// roomTicked moves one ship.
+type roomTicked struct{ Ship, X, Y int }
+
+func (e roomTicked) Apply(r *room, _ savepoint.Meta) error {
+	r.Tick++
+	r.Ships[e.Ship].X, r.Ships[e.Ship].Y = e.X, e.Y
+	return nil
+}
+
+// cockpit is what a player sees of a room.
+type cockpit struct {
+	Tick int
+	Ship *ship
+}
+
+const (
+	ships        = 960 // 30 KB
+	ticksPerSec  = 20
+	roomWatchers = 4
+)
+
+// BenchmarkTicks runs 200 rooms of 30 KB at 20 ticks a second in real time, and reports the CPU
+// cores that this takes. The run is long enough to include snapshots and a checkpoint. If the
+// machine cannot keep up, the figure is the CPU time per 20 ticks.
+func BenchmarkTicks(b *testing.B) {
+	for _, watchers := range []int{0, roomWatchers} {
+		b.Run(fmt.Sprintf("watchers=%d", watchers), func(b *testing.B) { benchmarkTicks(b, watchers) })
+	}
+}
+
+func benchmarkTicks(b *testing.B, watchers int) {
+	rooms, seconds := 200, 30
+	if testing.Short() {
+		rooms, seconds = 10, 1
+	}
+	db, err := savepoint.Open(filepath.Join(b.TempDir(), "rooms.db"), nil)
+	require.NoError(b, err)
+	defer db.Close()
+	store, err := savepoint.Register(db, savepoint.Kind[room]{Name: "room", Events: savepoint.Events[room]{"ticked": roomTicked{}}})
+	require.NoError(b, err)
+	cockpits := view.New(store, func(r *room, viewer string) cockpit { return cockpit{r.Tick, r.Ships[len(viewer)]} })
+
+	first := room{Ships: map[int]*ship{}}
+	for i := range ships {
+		first.Ships[i] = &ship{X: i * 7 % 1000, Y: i * 13 % 1000, HP: 100, Name: fmt.Sprintf("s%06x", i*40503)}
+	}
+	ctx, cancel := context.WithCancel(b.Context())
+	var running, shown sync.WaitGroup
+	var failed atomic.Int32
+	defer running.Wait()
+	defer cancel()
+	refs := make([]savepoint.Ref[room], rooms)
+	shown.Add(rooms * watchers)
+	for i := range refs {
+		id := fmt.Sprint("room-", i)
+		refs[i] = store.Ref(id)
+		_, err := store.Save(ctx, id, first)
+		require.NoError(b, err)
+		for _, viewer := range []string{"a", "bb", "ccc", "dddd"}[:watchers] {
+			running.Go(func() {
+				tick := 0
+				for seen, err := range cockpits.Watch(ctx, id, viewer) {
+					if err == nil {
+						if seen.Value.Tick != tick {
+							failed.Add(1)
+						}
+						tick++
+						shown.Done()
+					}
+				}
+			})
+		}
+	}
+	shown.Wait()
+
+	ticks, acks := 0, make([]*savepoint.Ack, rooms)
+	clock := time.NewTicker(time.Second / ticksPerSec)
+	defer clock.Stop()
+	used := costOf(b, func() {
+		for b.Loop() {
+			for range seconds * ticksPerSec {
+				<-clock.C
+				ticks++
+				shown.Add(rooms * watchers)
+				for i, r := range refs {
+					acks[i] = r.Go(ctx, roomTicked{Ship: (ticks + i) % ships, X: ticks % 1000, Y: i})
+				}
+				for _, ack := range acks {
+					require.NoError(b, ack.Err())
+				}
+				shown.Wait()
+			}
+		}
+	})
+	require.Zero(b, failed.Load(), "each watcher must see each tick")
+	played := float64(ticks) / ticksPerSec
+	b.ReportMetric(used.cpu.Seconds()/played, "cores")
+	b.ReportMetric(float64(used.written)/1e6/played, "written-MB/s")
+}
