@@ -28,7 +28,7 @@ type call struct {
 	done   chan struct{}
 }
 
-func grouped(open func(string, *workload.Load) (Store, error)) func(string, *workload.Load) (Store, error) {
+func grouped(open opener) opener {
 	return func(dir string, load *workload.Load) (Store, error) {
 		s, err := open(dir, load)
 		if err != nil {
@@ -121,7 +121,7 @@ type singleStore struct {
 	mu sync.Mutex
 }
 
-func single(open func(string, *workload.Load) (Store, error)) func(string, *workload.Load) (Store, error) {
+func single(open opener) opener {
 	return func(dir string, load *workload.Load) (Store, error) {
 		s, err := open(dir, load)
 		if err != nil {

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"errors"
-	"io"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -16,26 +15,32 @@ import (
 // memtable of 64 MiB (the default of 4 MiB costs flushes), a cache of 128 MiB,
 // up to 2 compactions at once; otherwise the defaults, with the WAL on and recycled.
 type pebbleStore struct {
-	db    *pebble.DB
-	cache *pebble.Cache
+	pebbleDB
 	heads heads
 }
 
 func openPebble(dir string, _ *workload.Load) (Store, error) {
-	s := &pebbleStore{cache: pebble.NewCache(128 << 20)}
+	db, err := openPebbleDB(dir)
+	if err != nil {
+		return nil, err
+	}
+	s := &pebbleStore{pebbleDB: db}
 	s.heads.find = s.head
-	var err error
-	s.db, err = pebble.Open(dir, &pebble.Options{
-		Cache:                      s.cache,
+	return s, nil
+}
+
+// pebbleDB is a pebble database whose event keys start with 'e'.
+type pebbleDB struct{ db *pebble.DB }
+
+func openPebbleDB(dir string) (pebbleDB, error) {
+	db, err := pebble.Open(dir, &pebble.Options{
+		CacheSize:                  128 << 20,
 		MemTableSize:               64 << 20,
 		FormatMajorVersion:         pebble.FormatNewest,
 		CompactionConcurrencyRange: func() (int, int) { return 1, 2 },
 		Logger:                     silent{},
 	})
-	if err != nil {
-		return nil, err
-	}
-	return s, nil
+	return pebbleDB{db}, err
 }
 
 // silent is a pebble.Logger that writes nothing.
@@ -123,7 +128,7 @@ func (s *pebbleStore) Read(machine string, fn func([]byte)) (uint64, error) {
 	return seq, it.Close()
 }
 
-func (s *pebbleStore) Count() (n int64, err error) {
+func (s pebbleDB) Count() (n int64, err error) {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte("e"), UpperBound: []byte("f")})
 	if err != nil {
 		return 0, err
@@ -134,10 +139,4 @@ func (s *pebbleStore) Count() (n int64, err error) {
 	return n, it.Close()
 }
 
-func (s *pebbleStore) Close() error {
-	err := s.db.Close()
-	s.cache.Unref()
-	return err
-}
-
-var _ io.Closer = (*pebbleStore)(nil)
+func (s pebbleDB) Close() error { return s.db.Close() }

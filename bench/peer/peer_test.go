@@ -38,7 +38,7 @@ func TestPeers(t *testing.T) {
 			for _, w := range pending {
 				require.NoError(t, w.Wait())
 			}
-			if _, typed := s.(Viewer); !typed { // the typed API counts by itself
+			if !p.Typed { // a typed peer assigns the seq itself
 				require.Error(t, append1(s, event(load, 0, events)), "an event twice")
 				require.Error(t, append1(s, event(load, 0, events+2)), "a gap")
 			}

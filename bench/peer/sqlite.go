@@ -5,19 +5,105 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 )
 
-// sqliteStore is SQLite through database/sql, with either driver. Settings: WAL
-// with synchronous=FULL, so that a commit syncs; locking_mode=EXCLUSIVE, which
-// spares the shared memory; a page cache and a map of 256 MiB; one connection
-// with prepared statements; tables without rowids, clustered by machine.
-type sqliteStore struct {
-	db   *sql.DB
-	conn *sql.Conn
+// sqliteDB is a SQLite database with a table named events, used through database/sql on one
+// connection with prepared statements. Settings: WAL with synchronous=FULL, so that a commit syncs;
+// locking_mode=EXCLUSIVE, which avoids the shared memory; a page cache and a map of 256 MiB.
+type sqliteDB struct {
+	db       *sql.DB
+	conn     *sql.Conn
+	prepared []*sql.Stmt
 
-	begin, commit, rollback        *sql.Stmt
-	grow, create, insert, snapshot *sql.Stmt
-	head, read, count              *sql.Stmt
+	begin, commit, rollback, count *sql.Stmt
+}
+
+// open opens the database, creates the schema and prepares each query into its statement.
+func (s *sqliteDB) open(driver, path, schema string, queries map[string]**sql.Stmt) (err error) {
+	if s.db, err = sql.Open(driver, path); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, s.db.Close())
+		}
+	}()
+	ctx := context.Background()
+	if s.conn, err = s.db.Conn(ctx); err != nil {
+		return err
+	}
+	for _, q := range []string{
+		"PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL",
+		"PRAGMA cache_size=-262144", "PRAGMA mmap_size=268435456", schema,
+	} {
+		if _, err := s.conn.ExecContext(ctx, q); err != nil {
+			return fmt.Errorf("%s: %w", q, err)
+		}
+	}
+	maps.Copy(queries, map[string]**sql.Stmt{
+		"BEGIN IMMEDIATE": &s.begin, "COMMIT": &s.commit, "ROLLBACK": &s.rollback,
+		"SELECT count(*) FROM events": &s.count,
+	})
+	for q, stmt := range queries {
+		if *stmt, err = s.conn.PrepareContext(ctx, q); err != nil {
+			return fmt.Errorf("%s: %w", q, err)
+		}
+		s.prepared = append(s.prepared, *stmt)
+	}
+	return nil
+}
+
+// inTransaction calls store for each item in one transaction, which it rolls back after an error.
+func inTransaction[T any](s *sqliteDB, items []T, store func(T) error) error {
+	if _, err := s.begin.Exec(); err != nil {
+		return err
+	}
+	for _, item := range items {
+		if err := store(item); err != nil {
+			_, back := s.rollback.Exec()
+			return errors.Join(err, back)
+		}
+	}
+	_, err := s.commit.Exec()
+	return err
+}
+
+// eachBlob calls fn with the only column of each row. The bytes are valid until fn returns.
+func eachBlob(query *sql.Stmt, fn func([]byte) error, args ...any) error {
+	rows, err := query.Query(args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var b sql.RawBytes
+	for rows.Next() {
+		if err := rows.Scan(&b); err != nil {
+			return err
+		}
+		if err := fn(b); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+func (s *sqliteDB) Count() (n int64, err error) {
+	err = s.count.QueryRow().Scan(&n)
+	return n, err
+}
+
+func (s *sqliteDB) Close() error {
+	for _, stmt := range s.prepared {
+		_ = stmt.Close()
+	}
+	return errors.Join(s.conn.Close(), s.db.Close())
+}
+
+// sqliteStore is SQLite with either driver. Its tables have no rowids and are clustered by machine.
+type sqliteStore struct {
+	sqliteDB
+	grow, create, insert, snapshot, head, read *sql.Stmt
 }
 
 const sqliteSchema = `
@@ -26,62 +112,20 @@ CREATE TABLE IF NOT EXISTS events (machine TEXT, seq INTEGER, data BLOB, PRIMARY
 CREATE TABLE IF NOT EXISTS snapshots (machine TEXT, seq INTEGER, data BLOB, PRIMARY KEY (machine, seq)) WITHOUT ROWID;`
 
 func openSQLite(driver, path string) (Store, error) {
-	db, err := sql.Open(driver, path)
-	if err != nil {
-		return nil, err
-	}
-	db.SetMaxOpenConns(1)
-	s := &sqliteStore{db: db}
-	if err := s.prepare(context.Background()); err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
-	return s, nil
-}
-
-func (s *sqliteStore) prepare(ctx context.Context) (err error) {
-	if s.conn, err = s.db.Conn(ctx); err != nil {
-		return err
-	}
-	for _, q := range []string{
-		"PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL",
-		"PRAGMA cache_size=-262144", "PRAGMA mmap_size=268435456", sqliteSchema,
-	} {
-		if _, err := s.conn.ExecContext(ctx, q); err != nil {
-			return fmt.Errorf("%s: %w", q, err)
-		}
-	}
-	for q, stmt := range map[string]**sql.Stmt{
-		"BEGIN IMMEDIATE": &s.begin, "COMMIT": &s.commit, "ROLLBACK": &s.rollback,
+	s := new(sqliteStore)
+	return s, s.open(driver, path, sqliteSchema, map[string]**sql.Stmt{
 		"UPDATE heads SET seq = ?1 WHERE machine = ?2 AND seq = ?1 - 1":          &s.grow,
 		"INSERT INTO heads (machine, seq) VALUES (?, 1) ON CONFLICT DO NOTHING":  &s.create,
 		"INSERT INTO events (machine, seq, data) VALUES (?, ?, ?)":               &s.insert,
 		"INSERT OR REPLACE INTO snapshots (machine, seq, data) VALUES (?, ?, ?)": &s.snapshot,
 		"SELECT coalesce((SELECT seq FROM heads WHERE machine = ?), 0)":          &s.head,
 		"SELECT data FROM events WHERE machine = ? ORDER BY seq":                 &s.read,
-		"SELECT count(*) FROM events":                                            &s.count,
-	} {
-		if *stmt, err = s.conn.PrepareContext(ctx, q); err != nil {
-			return fmt.Errorf("%s: %w", q, err)
-		}
-	}
-	return nil
+	})
 }
 
 func (s *sqliteStore) Start(*Append) (Pending, error) { panic("peer: SQLite is used in batches") }
 
-func (s *sqliteStore) Batch(as []*Append) error {
-	if _, err := s.begin.Exec(); err != nil {
-		return err
-	}
-	for _, a := range as {
-		if err := s.one(a); err != nil {
-			_, back := s.rollback.Exec()
-			return errors.Join(err, back)
-		}
-	}
-	_, err := s.commit.Exec()
-	return err
-}
+func (s *sqliteStore) Batch(as []*Append) error { return inTransaction(&s.sqliteDB, as, s.one) }
 
 func (s *sqliteStore) one(a *Append) error {
 	var res sql.Result
@@ -113,28 +157,5 @@ func (s *sqliteStore) Read(machine string, fn func([]byte)) (seq uint64, err err
 	if err := s.head.QueryRow(machine).Scan(&seq); err != nil {
 		return 0, err
 	}
-	rows, err := s.read.Query(machine)
-	if err != nil {
-		return 0, err
-	}
-	defer rows.Close()
-	var event sql.RawBytes
-	for rows.Next() {
-		if err := rows.Scan(&event); err != nil {
-			return 0, err
-		}
-		fn(event)
-	}
-	return seq, rows.Err()
-}
-
-func (s *sqliteStore) Count() (n int64, err error) {
-	return n, s.count.QueryRow().Scan(&n)
-}
-
-func (s *sqliteStore) Close() error {
-	for _, stmt := range []*sql.Stmt{s.begin, s.commit, s.rollback, s.grow, s.create, s.insert, s.snapshot, s.head, s.read, s.count} {
-		_ = stmt.Close()
-	}
-	return errors.Join(s.conn.Close(), s.db.Close())
+	return seq, eachBlob(s.read, func(event []byte) error { fn(event); return nil }, machine)
 }

@@ -50,7 +50,7 @@ func captured[S any](name string, kind savepoint.Kind[S], lists [][]savepoint.Ev
 	if err != nil {
 		return nil, err
 	}
-	l := &Load{Name: name, typed: func() Typed { return newTyped(kind, lists) }}
+	l := &Load{Name: name, typed: func() Typed { return newTyped(kind, lists) }, rules: newRules(newTyped(kind, lists))}
 	for i, list := range lists {
 		var last *savepoint.Ack
 		for _, ev := range list {

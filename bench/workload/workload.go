@@ -24,6 +24,7 @@ type Load struct {
 	payloads [][]Payload
 	average  float64
 	typed    func() Typed
+	rules    Rules
 }
 
 // Machines returns how many machines have lists of their own.
@@ -41,6 +42,9 @@ func (l *Load) At(machine int, seq uint64) Payload {
 
 // Typed returns the load for the typed API.
 func (l *Load) Typed() Typed { return l.typed() }
+
+// Rules returns the load for a server that is written by hand.
+func (l *Load) Rules() Rules { return l.rules }
 
 // Key returns the key of a machine.
 func Key(machine int) string { return fmt.Sprintf("game/g-%05d", machine) }
