@@ -2,6 +2,7 @@ package codec
 
 import (
 	"errors"
+	"math"
 	"reflect"
 	"sync"
 	"sync/atomic"
@@ -61,19 +62,23 @@ func settlePlansOf(t reflect.Type) *settlePlans {
 // An error has the path of what cannot be brought there: a pointer or a map that is reached twice, a value that contains
 // itself, and in an any what no document holds or what would lose a part of it. *v may be changed in part then. Types that
 // encode themselves are not examined. Settle allocates only where it changes something.
-func (s *Settler) Settle(v any) error { return s.run(v, false) }
+func (s *Settler) Settle(v any) error { return s.run(v, false, false) }
 
 // Check returns the error of Settle and changes nothing.
-func (s *Settler) Check(v any) error { return s.run(v, true) }
+func (s *Settler) Check(v any) error { return s.run(v, true, false) }
 
-func (s *Settler) run(v any, keep bool) error {
+// Unsettled is like Check, but also returns an error, with its path, for the first part of *v that
+// Settle would change.
+func (s *Settler) Unsettled(v any) error { return s.run(v, true, true) }
+
+func (s *Settler) run(v any, keep, strict bool) error {
 	plans := s.plans.Load()
 	if plans.table != registry.Load() {
 		plans = settlePlansOf(s.typ)
 		s.plans.Store(plans)
 	}
 	w := settlings.Get().(*settling)
-	w.settlePlans, w.keep = plans, keep
+	w.settlePlans, w.keep, w.strict = plans, keep, strict
 	err := w.settle(s, reflect.ValueOf(v))
 	w.reset()
 	settlings.Put(w)
@@ -88,6 +93,7 @@ type settling struct {
 	collection *collection // of the second walk
 	repair     *repair     // the third walk
 	keep       bool        // nothing is changed
+	strict     bool        // what would be changed is an error
 	depth      int         // of open maps and arrays
 	changed    bool        // a value was written to that may be a copy of a map's value
 }
@@ -107,7 +113,7 @@ func (w *settling) settle(s *Settler, v reflect.Value) error {
 	w.collection = &collection{}
 	err = w.from(s, v)
 	w.collection.compare()
-	if err != nil { // not all memory was met
+	if err != nil && !w.strict { // not all memory was met
 		w.collection.crowded = []region{{end: ^uintptr(0)}}
 	}
 	w.repair = &repair{collection: w.collection}
@@ -134,11 +140,36 @@ func (w *settling) reset() {
 	w.collection, w.repair, w.depth, w.changed = nil, nil, 0, false
 }
 
+// wouldChange is called for a value that Settle changes, and returns an error in a strict walk. The
+// second walk continues, because it must collect all memory.
+func (w *settling) wouldChange(format string, args ...any) error {
+	if !w.strict || w.collection != nil && w.repair == nil {
+		return nil
+	}
+	return w.fail(format, args...)
+}
+
+// wouldReplace is wouldChange for x, a value in an any.
+func (w *settling) wouldReplace(x any) error {
+	if !w.strict {
+		return nil
+	}
+	if _, isTime := x.(time.Time); isTime {
+		return w.wouldChange(notUTC)
+	}
+	return w.wouldChange("holds a %T that comes back as a different type or as nil", x)
+}
+
+const notUTC = "is a time that is not in UTC"
+
 // walk settles the value at x, which is of p's type.
 func (w *settling) walk(p *settlePlan, x slot) error {
 	switch p.op {
 	case settleTime:
-		if t := at[time.Time](x); t.Location() != time.UTC && !w.keep { // one in UTC has no monotonic reading
+		if t := at[time.Time](x); t.Location() != time.UTC { // one in UTC has no monotonic reading
+			if w.keep {
+				return w.wouldChange(notUTC)
+			}
 			*t, w.changed = t.UTC(), true
 		}
 	case settleAny:
@@ -186,18 +217,15 @@ func (w *settling) structure(p *settlePlan, x slot) error {
 	}
 	for i := range p.parts {
 		f := &p.parts[i]
-		if f.lost {
-			if !w.keep {
-				x.field(f.at).clear(f.typ)
-				w.changed = true
-			}
-			continue
-		}
-		if f.omit != nil && w.omit(f, x.field(f.at)) || f.plan == nil {
-			continue
-		}
+		var err error
 		w.push(step{name: f.path})
-		if err := w.walk(f.plan, x.field(f.at)); err != nil {
+		switch field := x.field(f.at); {
+		case f.lost || f.omit != nil && f.omit.isEmpty(field):
+			err = w.omit(f, field)
+		case f.plan != nil:
+			err = w.walk(f.plan, field)
+		}
+		if err != nil {
 			return err
 		}
 		w.pop()
@@ -206,16 +234,17 @@ func (w *settling) structure(p *settlePlan, x slot) error {
 	return nil
 }
 
-// omit reports whether omitempty leaves a field out, and then sets it to its zero value.
-func (w *settling) omit(f *settlePart, x slot) bool {
-	if !f.omit.isEmpty(x) {
-		return false
-	}
-	if v := x.value(f.typ); !w.keep && (v.CanFloat() || !v.IsZero()) { // to reflect, -0 is zero
+// omit sets a field that is not stored to its zero value.
+func (w *settling) omit(f *settlePart, x slot) error {
+	v := x.value(f.typ)
+	switch zero := v.IsZero() && !(v.CanFloat() && math.Signbit(v.Float())); { // to reflect, -0 is zero
+	case !w.keep && (!zero || f.lost):
 		v.SetZero()
 		w.changed = true
+	case !zero:
+		return w.wouldChange("is not stored, and comes back as its zero value")
 	}
-	return true
+	return nil
 }
 
 func (w *settling) pointer(p *settlePlan, x slot) error {
@@ -224,10 +253,11 @@ func (w *settling) pointer(p *settlePlan, x slot) error {
 		return nil
 	}
 	if p.toNil && storedAsNil(x.follow().value(p.typ.Elem())) {
-		if !w.keep {
-			x.clear(p.typ)
-			w.changed = true
+		if w.keep {
+			return w.wouldChange("is a pointer to nil, which comes back as nil")
 		}
+		x.clear(p.typ)
+		w.changed = true
 		return nil
 	}
 	if p.track && p.size > 0 {
@@ -361,6 +391,14 @@ func (w *settling) mapping(p *settlePlan, x slot) error {
 
 // any returns what comes back for x, a value in an any, and whether that is another value.
 func (w *settling) any(x any) (settled any, changed bool, err error) {
+	if settled, changed, err = w.held(x); changed && err == nil {
+		err = w.wouldReplace(x)
+	}
+	return settled, changed, err
+}
+
+// held implements any.
+func (w *settling) held(x any) (settled any, changed bool, err error) {
 	switch v := x.(type) {
 	case nil, bool, int64, float64, string:
 		return x, false, nil
@@ -430,7 +468,7 @@ func (w *settling) convert(x any) (any, bool, error) {
 	if err != nil {
 		return nil, false, w.fail("holds a %T that cannot be stored: %v", x, err)
 	}
-	settled, changed, err := w.any(d) // an empty map with integer keys
+	settled, changed, err := w.held(d) // an empty map with integer keys
 	if !changed {
 		settled = d
 	}

@@ -61,15 +61,22 @@ func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 	}
 	v := make()
 	if s := codec.SettlerOf(typ); s != nil {
-		checked := s.Check(v.Interface())
+		checked, unsettled := s.Check(v.Interface()), s.Unsettled(v.Interface())
 		if !wild { // a wild value may contain itself where nothing is stored
 			require.Empty(t, unequal(v.Elem(), make().Elem(), ""), "seed %d: Check changed a %v", seed, typ)
 		}
-		err := s.Settle(v.Interface())
+		var err error
+		if unsettled != nil { // Otherwise the value must come back as it is.
+			err = s.Settle(v.Interface())
+		} else {
+			require.NoError(t, checked, "seed %d: %v", seed, typ)
+		}
 		if err != nil {
 			require.Error(t, checked, "seed %d: %v: Settle says %v", seed, typ, err)
 			return err
 		}
+		require.NoError(t, s.Unsettled(v.Interface()), "seed %d: a settled %v", seed, typ)
+		require.NoError(t, s.Unsettled(reloaded(t, v).Interface()), "seed %d: a decoded %v", seed, typ)
 	}
 	back := reloaded(t, v)
 	require.Empty(t, unequal(v.Elem(), back.Elem(), ""), "seed %d: %v", seed, typ)
@@ -252,5 +259,32 @@ func TestSettle_NamesBothPaths(t *testing.T) {
 	} {
 		err := codec.SettlerOf(reflect.TypeFor[game]()).Settle(&g)
 		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestUnsettled_NamesThePath(t *testing.T) {
+	type game struct {
+		Deck, Hand []int
+		Turns      []time.Time
+		Notes      map[string]any
+		Cache      []int `msgpack:"-"`
+		Tags       []int `msgpack:",omitempty"`
+		Spare      *[]string
+		Dealer, Up *int
+	}
+	deck, seat, local := []int{1, 2, 3}, new(int), time.Unix(0, 0).In(time.FixedZone("east", 3600))
+	for want, g := range map[string]game{
+		"Deck shares memory with another slice": {Deck: deck, Hand: deck[:1]},
+		"Turns[1] is a time that is not in UTC": {Deck: deck, Turns: []time.Time{{}, local}},
+		`Notes["at"] is a time`:                 {Notes: map[string]any{"at": local}},
+		`Notes["n"][0] holds a int`:             {Deck: deck, Notes: map[string]any{"n": []any{1}}},
+		`Notes["n"] holds a []string`:           {Notes: map[string]any{"n": []string{"a"}}},
+		`Notes["n"] holds a chan int`:           {Deck: deck, Notes: map[string]any{"n": make(chan int)}},
+		"Cache is not stored":                   {Cache: deck},
+		"Tags is not stored":                    {Tags: []int{}},
+		"Spare is a pointer to nil":             {Spare: new([]string)},
+		"Up is the same pointer as Dealer":      {Dealer: seat, Up: seat},
+	} {
+		assert.ErrorContains(t, codec.SettlerOf(reflect.TypeFor[game]()).Unsettled(&g), want)
 	}
 }

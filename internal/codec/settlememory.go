@@ -116,7 +116,11 @@ func (w *settling) meetAgain(r region) (own bool, err error) {
 	if w.repair == nil {
 		return false, w.collection.add(r)
 	}
-	return r.kind == reflect.Slice && !w.keep && w.repair.isCrowded(r), w.repair.look(r)
+	crowded := r.kind == reflect.Slice && w.repair.isCrowded(r)
+	if err = w.repair.look(r); err == nil && crowded && w.repair.fatal == nil {
+		err = w.wouldChange("shares memory with another slice")
+	}
+	return crowded && !w.keep, err
 }
 
 // A repair is the walk that copies shared slices, and returns an error where something is wrong. It knows where it is, so that the
