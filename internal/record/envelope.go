@@ -37,6 +37,7 @@ type Envelope struct {
 	Seed         []byte   // random, of the numbers that Apply has drawn; empty if it has drawn none
 	Joint        bool     // the transaction that wrote the record also wrote to another machine
 	Postponed    int64    // of a record that goes back to an earlier state; see Timing
+	Unwalked     bool     // the state was not normalized after the event's Apply
 	Payload      []byte
 }
 
@@ -63,7 +64,7 @@ func (e *Envelope) Append(dst []byte) []byte {
 	bit(e.Because != "", hasBecause)
 	bit(e.Report != "", hasReport)
 	bit(e.State != StateSum{}, hasState)
-	bit(len(e.Salt)+len(e.Seed) > 0 || e.Joint || e.Postponed != 0, hasFields)
+	bit(len(e.Salt)+len(e.Seed) > 0 || e.Joint || e.Postponed != 0 || e.Unwalked, hasFields)
 
 	b := binary.AppendUvarint(dst, set)
 	b = binary.AppendVarint(b, e.Time)
@@ -185,7 +186,7 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 	if e.Seed != nil {
 		e.Seed = nil
 	}
-	e.Joint, e.Postponed = false, 0
+	e.Joint, e.Postponed, e.Unwalked = false, 0, false
 	if set&hasFields != 0 {
 		if err := r.Fields(func(number uint64, value []byte) bool {
 			switch number {
@@ -193,6 +194,8 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 				e.Seed = bytes.Clone(value)
 			case fieldJoint:
 				e.Joint = true
+			case fieldUnwalked:
+				e.Unwalked = true
 			case fieldPostponed:
 				e.Postponed, _ = binary.Varint(value)
 			}

@@ -27,7 +27,7 @@ func TestEnvelope_RoundTrip(t *testing.T) {
 func TestEnvelope_EachFieldAlone(t *testing.T) {
 	for i, e := range []Envelope{{To: "x"}, {Actor: "x"}, {Origin: 1}, {Reason: "x"}, {Key: "x", KeySum: 1}, {Cause: "x"},
 		{Correlation: "x"}, {Tags: []string{"x"}}, {Revision: 1}, {RevisionName: "x"}, {Mark: 1}, {Error: "x"},
-		{Because: "x"}, {Report: "x"}, {State: StateSum{Shape: 1}}, {State: StateSum{Sum: 1}}} {
+		{Because: "x"}, {Report: "x"}, {State: StateSum{Shape: 1}}, {State: StateSum{Sum: 1}}, {Unwalked: true}} {
 		e.Payload = []byte("p")
 		var got Envelope
 		require.NoError(t, got.Parse(e.Append(nil), nil))

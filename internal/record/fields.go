@@ -11,6 +11,7 @@ const (
 	fieldSalt      = 3
 	fieldJoint     = 5
 	fieldPostponed = 7
+	fieldUnwalked  = 9
 )
 
 // The fields of a head. A snapshot may have fieldTiming too.
@@ -49,6 +50,9 @@ func (e *Envelope) appendFields(b []byte) []byte {
 	}
 	if e.Postponed != 0 {
 		list = list.add(fieldPostponed, binary.AppendVarint(nil, e.Postponed))
+	}
+	if e.Unwalked {
+		list = list.add(fieldUnwalked, nil)
 	}
 	return list.b
 }

@@ -37,6 +37,7 @@ const (
 	SnapshotEveryWrite      = "every write"
 	SnapshotRevision        = "revision"
 	SnapshotEvents          = "events"
+	SnapshotReplayTime      = "replay time"
 	SnapshotInterval        = "interval"
 	SnapshotPhase           = "phase"
 	SnapshotError           = "error"

@@ -34,6 +34,7 @@ var storedStrings = map[string]string{
 	"SnapshotBase":            "base",
 	"SnapshotCompacted":       "compacted",
 	"SnapshotRepaired":        "repaired",
+	"SnapshotReplayTime":      "replay time",
 	"SnapshotByHand":          "by hand",
 	"SnapshotEveryWrite":      "every write",
 	"SnapshotRevision":        "revision",

@@ -23,12 +23,14 @@ type Entry struct {
 	Taken   int64 // when, in microseconds since 1970
 	Pinned  bool
 	Saved   bool // see record.Snapshot
+	Costly  bool // it was stored because the records before it are slow to replay
 	Tags    []string
 }
 
 // EntryOf returns the entry of a stored snapshot.
 func EntryOf(s *record.Snapshot) Entry {
-	return Entry{Seq: s.Seq, Version: s.Version, Taken: s.Time, Pinned: s.Pinned, Saved: s.Saved, Tags: s.Tags}
+	return Entry{Seq: s.Seq, Version: s.Version, Taken: s.Time, Pinned: s.Pinned, Saved: s.Saved,
+		Costly: s.Reason == record.SnapshotReplayTime, Tags: s.Tags}
 }
 
 // Find returns the place in All of the entry with this seq, and whether there is one.
@@ -81,6 +83,7 @@ func (x *Index) Prune(p Policy, base uint64, now int64) (drop []uint64) {
 const (
 	shortestStretch = 1024 // records: a replay of so many takes a millisecond or two
 	stretchesBack   = 8    // a longer stretch is at least so many times its length before the newest snapshot
+	costlyBack      = 32   // the same for a costly snapshot, whose stretch has no minimum length
 )
 
 // opensStretch reports whether snapshot i is the first one in its stretch of the log. Stretches begin at multiples of their length, which is a
@@ -88,6 +91,10 @@ const (
 func (x *Index) opensStretch(i int) bool {
 	seq := x.All[i].Seq
 	back := x.All[len(x.All)-1].Seq - seq
-	shift := bits.Len64(max(shortestStretch, back/stretchesBack)) - 1
+	length := max(shortestStretch, back/stretchesBack)
+	if x.All[i].Costly {
+		length = max(1, back/costlyBack)
+	}
+	shift := bits.Len64(length) - 1
 	return i == 0 || x.All[i-1].Seq>>shift != seq>>shift
 }

@@ -44,3 +44,20 @@ func TestPrune_Limits(t *testing.T) {
 	assert.Equal(t, []uint64{2001}, x.Prune(Policy{Newest: 1, Spread: true}, 0, 10))
 	assert.Equal(t, []uint64{4000, 2001}, x.Prune(Policy{Newest: 1, Spread: true, MaxAge: 5 * time.Microsecond}, 0, 10), "the age counts for all but the newest")
 }
+
+// Snapshots that save a slow replay are thinned later and less than others, but still thinned.
+func TestPrune_Costly(t *testing.T) {
+	const every = 50
+	x := &Index{All: []Entry{{Pinned: true}}}
+	for seq := uint64(every); seq <= 2000*every; seq += every {
+		x = x.With(Entry{Seq: seq, Costly: true})
+		x = x.Without(x.Prune(Policy{Newest: 10, Spread: true}, 0, 0)...)
+		for i, e := range x.All[1:] {
+			if from := x.All[i].Seq; e.Seq-from > (seq-from)/32+every {
+				t.Fatalf("at record %d: no snapshot between %d and %d", seq, from, e.Seq)
+			}
+		}
+	}
+	assert.Less(t, len(x.All), 64+5*48)
+	assert.Len(t, x.Without(x.Prune(Policy{Newest: 3}, 0, 0)...).All, 1+3)
+}
