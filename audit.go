@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
@@ -18,7 +19,8 @@ import (
 //  2. A value that its own methods restore differently is reported, on every write.
 //  3. A value that loses its type inside an any is reported, in a sample of the writes.
 //
-// Other kinds have no auditors and pay nothing.
+// Other kinds have no auditors and pay nothing. An event that skips its walk because of
+// Kind.Normalized skips the audit of the state too.
 
 // The sample of writes in which the contents of interfaces are audited.
 const (
@@ -43,6 +45,7 @@ type eventAudit struct {
 // prepareAudit sets up the checks of a kind that is being registered, and returns a *KindError if
 // no machine of the kind could ever be created.
 func (db *DB) prepareAudit(k *kind) error {
+	k.normal.report = func(id, by string, problem error) { db.reportNotNormalized(k, id, by, problem) }
 	a := &k.mutations.audit
 	a.state, a.events = codec.AuditorOf(k.state), make([]eventAudit, len(k.types))
 	for _, t := range k.types {
@@ -117,7 +120,7 @@ func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) 
 	}
 	defer guard(t.encoding, &err)
 	scope := a.auditor.Scope()
-	if k.unsettles {
+	if !t.settled {
 		after = k.stateScope() & codec.Interfaces
 	}
 	if (scope|after)&codec.Interfaces != 0 {
@@ -143,22 +146,17 @@ func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) 
 	return after, nil
 }
 
-// applyAudited is like kind.apply, but audits the state while values in interfaces still have the
-// types that Apply gave them.
-func (d *draft) applyAudited(ev any, scope codec.Scope) (err error) {
+// normalizeAudited is like kind.normalize for the live state, but first audits it while values in
+// interfaces still have the types that Apply gave them.
+func (d *draft) normalizeAudited(t *eventType, scope codec.Scope) (err error) {
 	k := d.m.kind
 	if scope == 0 {
-		return k.apply(ev, d.value(), &d.meta)
-	}
-	if err := k.change(ev, d.value(), &d.meta); err != nil {
-		return err
+		return k.normalize(d.m.id, t, d.value())
 	}
 	defer guard("a method of the state", &err)
 	found := k.mutations.audit.state.Audit(d.value(), scope)
-	if k.settler != nil {
-		if err := k.settle(d.value()); err != nil { // Nothing is stored, so nothing is lost.
-			return err
-		}
+	if err := k.normalize(d.m.id, t, d.value()); err != nil { // Nothing is stored, so nothing is lost.
+		return err
 	}
 	d.db.reportLosses(k, d.m.id, nil, found)
 	return nil
@@ -261,6 +259,17 @@ type lossLog struct {
 	seen    sync.Map // keys of type lossKey
 	mu      sync.Mutex
 	reasons []string
+
+	notNormalized atomic.Int64 // kinds whose Kind.Normalized was disproved
+}
+
+// add adds a reason to the health report.
+func (l *lossLog) add(reason string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.reasons) < maxLossReasons {
+		l.reasons = append(l.reasons, reason)
+	}
 }
 
 type lossKey struct {
@@ -292,11 +301,7 @@ func (db *DB) reportLosses(k *kind, id string, t *eventType, found []codec.Findi
 			continue
 		}
 		db.log.Error(text, "kind", k.name, "id", id)
-		l.mu.Lock()
-		if len(l.reasons) < maxLossReasons {
-			l.reasons = append(l.reasons, text)
-		}
-		l.mu.Unlock()
+		l.add(text)
 	}
 }
 

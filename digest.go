@@ -18,12 +18,12 @@ import (
 // Digests of states are stored with the log, so that Verify finds an Apply that was
 // changed also where no snapshot is:
 //
-//   - in each record whose seq is a multiple of sumEvery, in each that holds a whole
+//   - in each record whose seq is a multiple of digestInterval, in each that contains a full
 //     state, and in each tombstone: of the state after the record;
 //   - in the head: the newest one. Close stores one of every machine in memory, and of
 //     every machine that was written to and has left the memory since (lateSums).
 
-// sumEvery is how many records share one digest. Each costs an encoding of the state.
+// sumEvery is how many records share one digest of a small state. Each digest encodes the state.
 const sumEvery = 64
 
 // sumState returns the digest of a state, which is encoded as this version of the kind has
@@ -45,7 +45,7 @@ func sumRecord(d *draft, env *record.Envelope) (err error) {
 	}
 	enc := env.Payload
 	if env.Name != replacedName {
-		if seq%sumEvery != 0 && env.Name != deletedName {
+		if seq&(digestInterval(d.stateSize())-1) != 0 && env.Name != deletedName {
 			return nil
 		}
 		if enc, err = encodeProven(d.db, d.m, d, env); err != nil {

@@ -204,6 +204,9 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 			err = k.apply(ev, k.value(st), &meta)
 		}
 		if err == nil {
+			err = k.normalize(h.ID, t, k.value(st))
+		}
+		if err == nil {
 			h.Phase, err = k.phaseOf(k.value(st))
 		}
 		if err != nil {

@@ -24,13 +24,15 @@ import (
 // than the rest of the write. What they change is a mutation. It is found by comparing
 // encoded states, undone, and told in the log and in Stats. These are compared:
 //
-//  1. the live state after each refused write that a function has seen it for;
+//  1. the live state after each rejected write in which a function has seen it; a large state only
+//     after the first such writes and a sample, but then always before it is stored;
 //  2. the state before and after each function, in the first writes with each type of
 //     event, the first Updates and Views, and later in a sample;
 //  3. the state that is to be stored with what the records lead to, in a sample;
 //  4. a rebuilt state before and after Validate, always, and Phase, in a sample.
 //
-// Once a kind had a mutation, each of its calls is compared.
+// The samples get smaller as states get larger; see weightOf. Once a kind had a mutation, each of its
+// calls is compared.
 
 const (
 	comparedFirst = 16   // calls of each sort
@@ -45,14 +47,33 @@ const (
 // sampler counts the first calls of one sort.
 type sampler struct{ calls atomic.Uint32 }
 
+// A weightedSampler samples calls with states whose size is unknown until they are encoded. Each
+// comparison pays for itself by making the next one rarer.
+type weightedSampler struct {
+	sampler
+	weight atomic.Uint32 // of the state that was compared last
+}
+
+// lend returns the encoded state if the call is to be compared, or nil.
+func (s *weightedSampler) lend(k *kind, st any) []byte {
+	if !s.due(k, comparedWrite*max(1, s.weight.Load())) {
+		return nil
+	}
+	before := encodeOrNil(k, st)
+	s.weight.Store(weightOf(len(before)))
+	return before
+}
+
 // kindMutations is what is known of the functions of a kind.
 type kindMutations struct {
-	updates, views, states, phases, timers, labels sampler
-	callbacks                                      sync.Map      // *sampler of each callback of an Update, by its code
-	found                                          atomic.Bool   // a function has changed a state: none is trusted any more
-	epoch                                          atomic.Uint32 // live states of an earlier epoch are made again from the records
-	unsteady                                       atomic.Bool   // an Apply gave another state at a second run: replays prove nothing
-	order                                          atomic.Int32  // of what is encoded; see changed
+	updates, views, states, rejected sampler
+	phases, timers, labels           weightedSampler
+	callbacks, rejecting             callbackSamplers // of all Updates, and of the rejected ones
+
+	found    atomic.Bool   // a function has changed a state: none is trusted any more
+	epoch    atomic.Uint32 // live states of an earlier epoch are made again from the records
+	unsteady atomic.Bool   // an Apply gave another state at a second run: replays prove nothing
+	order    atomic.Int32  // of what is encoded; see changed
 
 	unsteadyTypes atomic.Uint32 // how many event types are known to be nondeterministic
 	audit         kindAudit
@@ -69,15 +90,19 @@ func (s *sampler) due(k *kind, oneIn uint32) bool {
 	return k.mutations.found.Load() || rand.Uint32N(oneIn) == 0
 }
 
-// dueOf is due for one of the first calls of a callback, so that each place in a program that changes a state is found at once.
-func (m *kindMutations) dueOf(callback any) bool {
+// callbackSamplers holds a *sampler for each callback, by the address of its code.
+type callbackSamplers struct{ byCode sync.Map }
+
+// first reports whether a call is one of the first of its callback, so that every place in a program
+// that changes a state is found early.
+func (c *callbackSamplers) first(callback any) bool {
 	v := reflect.ValueOf(callback)
 	if v.Kind() != reflect.Func {
 		return false
 	}
-	s, known := m.callbacks.Load(v.Pointer())
+	s, known := c.byCode.Load(v.Pointer())
 	if !known {
-		s, _ = m.callbacks.LoadOrStore(v.Pointer(), new(sampler))
+		s, _ = c.byCode.LoadOrStore(v.Pointer(), new(sampler))
 	}
 	return s.(*sampler).first(comparedFirst)
 }
@@ -87,10 +112,11 @@ func (s *sampler) first(n uint32) bool { return s.calls.Load() < n && s.calls.Ad
 
 // checkEvent calls the Check of an event, if it has one.
 func checkEvent(d *draft, t *eventType, ev any) error {
-	d.state.compared = t.writes.due(d.m.kind, comparedWrite)
+	d.state.compared = t.writes.due(d.m.kind, comparedWrite*weightOf(d.stateSize()))
 	if !t.checks {
 		return nil
 	}
+	d.state.checked = t
 	before := lend(d)
 	err := d.m.kind.check(ev, d.value(), &d.meta)
 	takeBack(d, before, "Check", t.name)
@@ -233,14 +259,11 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 // readOnly calls fn, which calls Timer or Labels with a live state, and undoes what that changes in a sample of the
 // calls. It returns the error of fn.
 func (db *DB) readOnly(k *kind, id string, st *any, function string, fn func(st any) error) error {
-	var before []byte
 	calls := &k.mutations.timers
 	if function == "Labels" {
 		calls = &k.mutations.labels
 	}
-	if calls.due(k, comparedWrite) {
-		before = encodeOrNil(k, *st)
-	}
+	before := calls.lend(k, *st)
 	err := fn(*st)
 	if before != nil {
 		*st = db.undo(k, id, *st, before, function)
@@ -255,7 +278,7 @@ func lendToCallback(d *draft) {
 		return
 	}
 	if !s.asked {
-		s.asked, s.watched = true, k.mutations.updates.due(k, comparedWrite) || k.mutations.dueOf(s.callback)
+		s.asked, s.watched = true, k.mutations.updates.due(k, comparedWrite*weightOf(d.stateSize())) || k.mutations.callbacks.first(s.callback)
 	}
 	s.lent = true
 	if s.watched {
@@ -291,7 +314,7 @@ func inSource(callback any) string {
 // sampleViews.
 func lendToView(m *machine, measured bool) []byte {
 	s := &m.kind.mutations
-	if s.views.calls.Load() >= comparedFirst && !measured && !s.found.Load() || !s.views.due(m.kind, comparedView) {
+	if s.views.calls.Load() >= comparedFirst && !measured && !s.found.Load() || !s.views.due(m.kind, comparedView*weightOf(len(m.encoded.state))) {
 		return nil
 	}
 	return encodeOrNil(m.kind, m.live)
@@ -322,8 +345,8 @@ func (db *DB) validRebuilt(k *kind, id string, st *any) error {
 // compares a sample of the calls.
 func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 	var before []byte
-	if k.phases && k.mutations.phases.due(k, comparedWrite) {
-		before = encodeOrNil(k, *st)
+	if k.phases {
+		before = k.mutations.phases.lend(k, *st)
 	}
 	phase, err := k.phaseOf(k.value(*st))
 	if before != nil {
@@ -332,14 +355,28 @@ func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 	return phase, err
 }
 
-// restore undoes what the functions of a refused write have changed. The state is
-// compared with what the records lead to, which is then kept in encoded form: many refused
-// writes in a row cost one encoding each.
+// comparesRejected reports whether the live state is compared after the draft was rejected. A large
+// state is compared after the first rejections with each Check and each callback, and in a sample.
+func comparesRejected(d *draft) bool {
+	k, s, weight := d.m.kind, &d.state, weightOf(len(d.m.encoded.state))
+	return weight == 1 ||
+		s.checked != nil && s.checked.rejected.first(comparedFirst) ||
+		s.asked && k.mutations.rejecting.first(s.callback) ||
+		k.mutations.rejected.due(k, comparedWrite*weight)
+}
+
+// restore undoes what the functions of a rejected write have changed, or leaves that to
+// encodeProven. It compares the state with a replay, whose result it keeps in encoded form, so that
+// further rejected writes cost one encoding each.
 func restore(d *draft) {
 	m := d.m
 	if m.live == nil || !m.known {
 		return
 	}
+	if m.unproven = !comparesRejected(d); m.unproven {
+		return
+	}
+	m.checkSkipped() // The encoding may become the start of later replays.
 	live, err := appendState(d.made.payload[:0], m.kind.value(m.live))
 	if err != nil { // nobody can have changed it so that it was stored
 		m.live = nil
@@ -359,20 +396,21 @@ func restore(d *draft) {
 	}
 }
 
-// encodeProven returns the encoded live state, to be stored. In a sample it is compared
-// with what the records lead to, and a change that a function of the program has made is
-// undone. d is the draft whose records follow those of m, next the one that it is making; both
-// may be nil.
+// encodeProven returns the encoded live state, to be stored. In a sample, and whenever there is reason
+// for doubt, it compares the state with a replay, which wins if they differ. d is the draft whose
+// records follow those of m, and next is the record that it is adding; both may be nil.
 func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, error) {
 	k, oneIn := m.kind, provenState
 	if d != nil { // a long draft is compared less often, because each time all of its records are replayed
 		oneIn = max(oneIn, len(d.made.records)/4)
 	}
+	normalized := m.checkSkipped()
 	enc, err := k.encode(k.value(m.live))
 	// Package keep compares the result of each patch itself, and its states are immutable.
-	if err != nil || k.patched != nil || !k.mutations.states.due(k, uint32(oneIn)) {
+	if err != nil || k.patched != nil || normalized && !m.unproven && !k.mutations.states.due(k, uint32(oneIn)) {
 		return enc, err
 	}
+	m.unproven = false
 	replayed := replayedState(db, m, d, next, enc)
 	if replayed == nil || !changed(k, replayed, enc) {
 		return enc, nil
@@ -380,7 +418,9 @@ func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, 
 	if m.live, err = k.decode(replayed); err != nil {
 		return nil, err
 	}
-	db.mutated(m.kind, m.id, "a function that saw the state in an earlier call", changedField(k, replayed, enc))
+	if normalized { // Otherwise the false declaration explains the difference, and is reported.
+		db.mutated(m.kind, m.id, "a function that saw the state in an earlier call", changedField(k, replayed, enc))
+	}
 	return replayed, nil
 }
 

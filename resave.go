@@ -25,13 +25,7 @@ func (d *draft) noteSave(enc []byte) {
 	if len(enc) < largeState || !m.exists() || count.Load() >= wastefulSaves || k.state.PkgPath() == codec.KeepPackage {
 		return
 	}
-	if !similar(m.encoded.state, enc) {
-		if n := count.Load(); n > 0 && n < wastefulSaves {
-			count.CompareAndSwap(n, n-1)
-		}
-		return
-	}
-	if count.Add(1) == wastefulSaves {
+	if tally(count, similar(m.encoded.state, enc), wastefulSaves) {
 		d.db.log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: package %s stores only the changes, and so do events", len(enc), k.name, codec.KeepPackage),
 			"kind", k.name, "id", m.id)
 	}

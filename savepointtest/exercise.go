@@ -27,6 +27,7 @@ const replays = 4
 //   - each event and each state is unchanged after encoding and decoding it: no encoding method
 //     loses data, and no struct turns into a map inside an any (the contents of an any are checked
 //     in the first 256 writes with each event type, and in a sample of the rest);
+//   - if Kind.Normalized is set, every Apply leaves the state normalized, whatever its size;
 //   - no function but Apply changes a state: neither Check, Phase, Validate, SnapshotWhen, Timer and
 //     Labels, nor the callbacks of View and Update;
 //   - several replays result in the states that were stored. They do not if an Apply
@@ -64,18 +65,13 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 	if err != nil {
 		return err
 	}
+	testhook.CheckNormalized(db, k.Name)
 	const id = "exercise"
 	if err := play(ctx, s, id); err != nil {
 		return fmt.Errorf("play: %w", err)
 	}
 	if m := db.Stats().Mutations; m.Count > 0 {
 		return fmt.Errorf("%s changed a state that it may only read: only Apply may", m.Function)
-	}
-	var lost []error
-	for _, r := range db.Health().Reasons {
-		if r.What == "lossy" {
-			lost = append(lost, errors.New(r.Text))
-		}
 	}
 	missing := maps.Clone(k.Events)
 	for rec, err := range s.Events(ctx, id, savepoint.EventRange{}) {
@@ -90,8 +86,8 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 			return fmt.Errorf("record %d, event %q: %w", rec.Seq, rec.Name, err)
 		}
 	}
-	if len(lost) > 0 {
-		return errors.Join(lost...)
+	if err := losses(db); err != nil {
+		return err
 	}
 	if len(missing) > 0 {
 		return fmt.Errorf("play did not append the events %q: append each at least once", slices.Sorted(maps.Keys(missing)))
@@ -109,6 +105,17 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 		}
 	}
 	return nil
+}
+
+// losses returns an error for each value that was found to come back different from its encoding.
+func losses(db *savepoint.DB) error {
+	var lost []error
+	for _, r := range db.Health().Reasons {
+		if r.What == "lossy" {
+			lost = append(lost, errors.New(r.Text))
+		}
+	}
+	return errors.Join(lost...)
 }
 
 // askTimer calls the Timer of a kind, if there is one, with the state after a record: play runs no timers.

@@ -12,6 +12,8 @@ var (
 	EvictAll func(db any)
 	// ScrubOnce reads the whole file once, without any rest.
 	ScrubOnce func(db any)
+	// CheckNormalized makes a registered kind check Kind.Normalized after every event.
+	CheckNormalized func(db any, kind string)
 	// FixSeed derives the seeds of new records from seed. Nil makes them random again.
 	FixSeed func(db any, seed *uint64)
 )

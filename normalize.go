@@ -1,0 +1,201 @@
+package savepoint
+
+import (
+	"fmt"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/testhook"
+)
+
+// After each Apply the state is normalized: a walk gives it the form in which it comes back from its
+// encoding. Kind.Normalized lets most events on a large state skip the walk. The declaration may be
+// false, so the live state and its replays are kept equal without relying on it:
+//
+//  1. A record whose walk was skipped is marked with Envelope.Unwalked. Replays follow the marks,
+//     not the declaration, so they skip exactly the same walks in every process.
+//  2. An unmarked event that follows marked ones normalizes the state before Apply too. It therefore
+//     does not matter whether a replay starts from a snapshot between them.
+//  3. The first event after a state was rebuilt is never marked, since an earlier process may have
+//     stored a snapshot there and then stopped trusting the declaration.
+//  4. The declaration is checked by each walk that is not skipped, and before the state is encoded
+//     to be stored. After a failed check no more records are marked.
+
+// normalization is what a kind knows about the walk after Apply.
+type normalization struct {
+	declared  bool         // Kind.Normalized
+	disproved atomic.Bool  // an Apply has broken that promise
+	testing   atomic.Bool  // savepointtest checks it after every event, also in replays
+	slowWalks atomic.Int32 // up to hintAfter; see noteWalk
+
+	report func(id, by string, problem error) // set by Register
+}
+
+func init() {
+	testhook.CheckNormalized = func(db any, kind string) { db.(*DB).kinds.find(kind).normal.testing.Store(true) }
+}
+
+// trusted reports whether the kind has a declaration that no check has disproved.
+func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load() }
+
+// skipsWalk reports whether the draft's next event is applied without a walk.
+func (d *draft) skipsWalk() bool {
+	n := &d.m.kind.normal
+	return n.trusted() && d.m.walked && !d.state.compared && d.stateSize() > smallState && !n.testing.Load()
+}
+
+// normalize walks through a state, a *S, after an event of type t. It fails if encoding the state
+// would lose data.
+func (k *kind) normalize(id string, t *eventType, value any) (err error) {
+	if k.settler == nil || t.settled || k.normal.trusted() && k.checkDeclaration(id, t, value) {
+		return nil
+	}
+	defer guard("a method of the state", &err)
+	if err := k.settler.Settle(value); err != nil {
+		return fmt.Errorf("%w: Apply leaves a state that cannot be stored as it is: %w", ErrBadEvent, err)
+	}
+	return nil
+}
+
+// checkDeclaration reports whether a state, a *S, is normalized, and disproves Kind.Normalized if it
+// is not. t is the type of the event to blame, or nil if that is unknown.
+func (k *kind) checkDeclaration(id string, t *eventType, value any) bool {
+	if k.settler == nil {
+		return true
+	}
+	problem := func() (err error) {
+		defer guard("a method of the state", &err)
+		return k.settler.Unsettled(value)
+	}()
+	if problem != nil && k.normal.declared && !k.normal.disproved.Swap(true) {
+		by := "an Apply"
+		if t != nil {
+			by = "Apply of event " + t.name
+		}
+		k.normal.report(id, by, problem)
+	}
+	return problem == nil
+}
+
+// makeUpWalks normalizes a state, a *S, after events whose walks were skipped. They cannot be
+// rejected now, so a pointer or map that is reached twice becomes two, as it would in a snapshot. A
+// state that cannot be encoded is left unchanged for the next event to repair.
+func (k *kind) makeUpWalks(id string, value any) {
+	if k.checkDeclaration(id, nil, value) {
+		return
+	}
+	enc, err := k.encode(value)
+	if err != nil {
+		return
+	}
+	if st, err := k.decode(enc); err == nil {
+		reflect.ValueOf(value).Elem().Set(reflect.ValueOf(k.value(st)).Elem())
+	}
+}
+
+// checkSkipped checks the declaration for the events that have skipped their walks on the live
+// state, and reports whether it holds.
+func (m *machine) checkSkipped() bool {
+	if m.unwalked {
+		m.unwalked = !m.kind.checkDeclaration(m.id, nil, m.kind.value(m.live))
+	}
+	return !m.unwalked
+}
+
+// applyLive applies a decoded event to the live state, audits the result in the given scope and
+// normalizes it, unless the draft skips the walk.
+func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) error {
+	m, k := d.m, d.m.kind
+	d.state.touched = true
+	if m.unwalked && !d.state.skipsWalk {
+		k.makeUpWalks(m.id, d.value())
+	}
+	m.unwalked, m.walked = d.state.skipsWalk, true
+	var start time.Time
+	large := d.stateSize() > smallState
+	if large {
+		start = time.Now()
+	}
+	if err := k.apply(ev, d.value(), &d.meta); err != nil {
+		return err
+	}
+	var apply, walk time.Duration
+	if large {
+		apply = time.Since(start)
+	}
+	if !m.unwalked {
+		if err := d.normalizeAudited(t, scope); err != nil {
+			return err
+		}
+		if large {
+			walk = time.Since(start) - apply
+			d.noteWalk(t, apply, walk)
+		}
+	}
+	if large {
+		d.addReplayCost(apply, walk+time.Duration(size)*replayPerByte)
+	}
+	return nil
+}
+
+// applyEvent is like applyLive for a replay of an event of type r.typ.
+func (r *replay) applyEvent(ev any, unwalked bool) error {
+	k, value := r.kind, r.kind.value(r.st)
+	if r.unwalked && !unwalked {
+		k.makeUpWalks(r.id, value)
+	}
+	r.unwalked = unwalked
+	if err := k.apply(ev, value, &r.meta); err != nil {
+		return err
+	}
+	if !unwalked {
+		return k.normalize(r.id, r.typ, value)
+	}
+	if k.normal.testing.Load() && k.normal.trusted() {
+		k.checkDeclaration(r.id, r.typ, value)
+	}
+	return nil
+}
+
+// A kind gets a hint after it has had hintAfter more slow walks than other walks. A walk is slow if it
+// takes longer than Apply and than slowWalk, which is several times the rest of a write.
+const (
+	hintAfter = 256
+	slowWalk  = 50 * time.Microsecond
+)
+
+// noteWalk suggests Kind.Normalized, once per kind, if walks dominate the cost of its events.
+func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
+	k := d.m.kind
+	if k.settler == nil || t.settled || k.normal.declared {
+		return
+	}
+	if tally(&k.normal.slowWalks, walk > max(apply, slowWalk), hintAfter) {
+		d.db.log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
+			k.name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.name, "id", d.m.id)
+	}
+}
+
+// tally counts evidence for and against a warning. It returns true once, when count reaches limit.
+func tally(count *atomic.Int32, evidence bool, limit int32) bool {
+	n := count.Load()
+	switch {
+	case n >= limit:
+	case evidence:
+		return count.Add(1) == limit
+	case n > 0:
+		count.CompareAndSwap(n, n-1)
+	}
+	return false
+}
+
+// reportNotNormalized reports that Kind.Normalized is false.
+func (db *DB) reportNotNormalized(k *kind, id, by string, problem error) {
+	text := fmt.Sprintf("%s leaves a %s that is not normalized, so Kind.Normalized is ignored: %v; correct the Apply, or remove Kind.Normalized",
+		by, k.name, problem)
+	db.log.Error(text, "kind", k.name, "id", id)
+	db.metrics.losses.notNormalized.Add(1)
+	db.metrics.losses.add(text)
+}
