@@ -14,7 +14,8 @@ type Scrubber interface {
 
 // Pass is how a Scrub goes over the store.
 type Pass struct {
-	// From is a place that an earlier Rest got, from which to go on; "" = the beginning. What lies before it was read then.
+	// From is a place that an earlier scrub passed to Rest, or "" for the beginning. The scrub
+	// continues at about that place. It may start earlier, if it needs to in order to compare sums.
 	From string
 	// Rest is called after each piece, outside of all locks, with the place that was reached and the bytes that were read since the last
 	// call. It may sleep.

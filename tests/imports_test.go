@@ -35,7 +35,7 @@ const (
 var rules = []rule{
 	{"*.go", rootMay},
 	{"engine", nil},
-	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/origin", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice"}},
+	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/origin", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/testhook"}},
 	{"engine/bolt/internal/*", nil},
 	{"salvage", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/keystore"}},
 	{"engine/enginetest", list([]string{root + "/engine", root + "/internal/long"}, testify+"/*")},
@@ -50,7 +50,7 @@ var rules = []rule{
 	{"internal/wire", []string{root + "/engine"}},
 	{"internal/record", []string{root + "/engine", root + "/internal/wire", root + "/internal/advice"}},
 	{"internal/format", []string{root + "/engine", root + "/encryption", root + "/internal/wire", snappy}},
-	{"internal/crashload", []string{root}},
+	{"internal/crashload", []string{root, root + "/internal/testhook"}},
 	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keystore", root + "/mirror", root + "/project"}},
 	{"internal/compat/write", []string{root, root + "/internal/compat"}},
 	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},

@@ -5,30 +5,25 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-// scrub is one pass over all buckets, in rounds of some pages. It reads them from the disk: the page cache may still have good
-// bytes where the disk has none. A round is that of a bucketCheck, so that the sums of the buckets are compared as well; where
-// the pass starts in the middle of a bucket, or somebody asks for a Check meanwhile, those of one bucket are not.
+// scrub is one pass over all buckets, in rounds of a few pages. It reads from the disk, because the
+// page cache may hide corruption. Each round belongs to a bucketCheck, so the buckets are also
+// compared with their sums, except for a bucket during which another check runs.
 //
-// What only the journal holds is in memory too, and is not read: a checkpoint stores it in the buckets soon.
+// The groups in the journal are not read: they are in memory too, until the next checkpoint.
 type scrub struct {
 	e    *Engine
 	pass engine.Pass
 
-	disk   *journal.DirectReader
-	of     *os.File // that disk reads
+	reader *scrubReader
+	of     *os.File // that reader reads
 	found  []scrubbed
 	report engine.CheckReport
 }
@@ -47,11 +42,6 @@ const scrubBytes = 16 << 10
 
 func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 	began := time.Now()
-	defer func() {
-		if s.disk != nil {
-			s.disk.Close()
-		}
-	}()
 	all := newTxn(nil).summed()
 	name, key, _ := strings.Cut(s.pass.From, "/")
 	first := max(0, slices.IndexFunc(all, func(t *tree) bool { return string(t.name) == name }))
@@ -68,12 +58,13 @@ func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 	return s.report, err
 }
 
-// bucket reads bucket i of those that are summed, from a key on.
+// bucket reads bucket i of those that are summed. If from is not empty, an earlier scrub stopped
+// there.
 func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
-	c := &bucketCheck{upTo: from, some: len(from) > 0, scrub: s}
-	var name string
+	t := newTxn(nil).summed()[i]
+	c, name := &bucketCheck{number: t.number, scrub: s, scrubbed: true}, string(t.name)
 	var want bucketSum
-	checks, began := &s.e.checks, false
+	checks, began, compared := &s.e.checks, false, len(s.report.Differs)
 	for err == nil && !c.all {
 		if err = ctx.Err(); err != nil {
 			break
@@ -81,40 +72,67 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 		before := c.bytes
 		checks.running.Lock()
 		err = withoutWrites(s.e, func() error {
-			c.some = c.some || began && checks.current != c // a Check has come in between
-			return s.e.view(func(tx *txn) error {
-				t := tx.summed()[i]
-				c.number, name = t.number, string(t.name)
+			if began && checks.current != c { // Another check has run since the last round.
+				c.some = true
+			} else if !began && len(from) > 0 {
+				s.resume(c, from)
+			}
+			err := s.e.view(func(tx *txn) error {
 				if tx.sums.read(&tx.counters) != nil {
 					c.some = true // the file has no sums yet
 				}
-				want = tx.sums.of[t.number]
-				err := errors.Join(s.open(), c.part(s.e, tx, t))
-				if s.name(tx); !c.some {
-					if checks.current = c; c.all {
-						checks.current = nil
-					}
-				}
+				want = tx.sums.of[c.number]
+				err := c.part(s.e, tx, tx.summed()[i])
+				s.name(tx)
 				return err
 			})
+			c.scrubbed = c.scrubbed && err == nil && len(s.found) == 0
+			if checks.current == c {
+				checks.current = nil
+			}
+			if err == nil && !c.some && !c.all { // Writes keep it up to date, even after the scrub ends.
+				checks.current = c
+			}
+			return err
 		})
 		checks.running.Unlock()
 		if began = true; errors.Is(err, engine.ErrCorrupt) { // the root page of the bucket
 			s.found, err, c.all, c.some = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}}), nil, true, true
 		}
 		s.tell()
+		if c.all {
+			c.addTo(&s.report, name, want)
+			s.conclude(c, len(s.report.Differs) > compared)
+		}
 		if err == nil {
 			err = s.pass.Rest(placeAfter(i, name, c), c.bytes-before)
 		}
 	}
-	_ = withoutWrites(s.e, func() error {
-		if checks.current == c {
-			checks.current = nil
-		}
-		return nil
-	})
-	c.addTo(&s.report, name, want)
+	if !c.all {
+		c.addTo(&s.report, name, want)
+	}
 	return err
+}
+
+// resume makes c continue the check that an earlier scrub left at the key from, or a little later.
+// Without its partial sum the rest of the bucket is read but not compared. Heads that have not been
+// compared since Open are read from the start instead.
+func (s *scrub) resume(c *bucketCheck, from []byte) {
+	if left := s.e.checks.current; left.resumable() && left.number == c.number {
+		c.upTo, c.found = bytes.Clone(left.upTo), left.found
+	} else if c.number != sumMachines || !s.e.checks.guard.active() {
+		c.upTo, c.some = from, true
+	}
+}
+
+// conclude acts on the comparison of a bucket with its sum.
+func (s *scrub) conclude(c *bucketCheck, differs bool) {
+	if differs {
+		s.e.requestFullCheck()
+	}
+	if c.number == sumMachines && !c.some {
+		s.e.checks.guard.scrubbed(differs)
+	}
 }
 
 // placeAfter returns the place that a check of bucket i has reached: in it, or at the start of the next one.
@@ -134,37 +152,14 @@ func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) 
 	if !t.there() || t.root() == 0 {
 		return eachEntry(s.e, tx, t, from, see)
 	}
+	if s.of != s.e.file { // at first, and after a vacuum
+		s.reader, s.of = newScrubReader(s.e), s.e.file
+	}
+	s.reader.begin(tx.id())
 	f := s.e.pages(tx)
-	f.R = lostReader{s.disk, s.e.opt.seams.readPage}
+	f.R = s.reader
 	next, err = f.EachSound(t.root(), from, max(1, scrubBytes/int(f.Page)), see, s.page)
 	return next, pageError(err)
-}
-
-// lostReader reports what the disk cannot read as damage.
-type lostReader struct {
-	io.ReaderAt
-	read func(r io.ReaderAt, b []byte, at int64) (int, error)
-}
-
-func (r lostReader) ReadAt(b []byte, at int64) (int, error) {
-	n, err := r.read(r.ReaderAt, b, at)
-	if errors.Is(err, syscall.EIO) {
-		err = fmt.Errorf("%w: %w", pagecheck.ErrDamaged, err)
-	}
-	return n, err
-}
-
-// open opens the file that the engine has now.
-func (s *scrub) open() error {
-	if s.of == s.e.file {
-		s.disk.Forget()
-		return nil
-	}
-	if s.disk != nil {
-		s.disk.Close()
-	}
-	s.disk, s.of = journal.NewScatteredReader(s.e.file, s.e.disk), s.e.file
-	return nil
 }
 
 // value notes a damaged value.
@@ -206,12 +201,16 @@ func (s *scrub) name(tx *txn) {
 	}
 }
 
-// tell passes on what a round has found.
+// tell reports what a round has found. A corrupt event or snapshot affects only its machine; for
+// anything else, the next Open must decide whether to repair or reject the file.
 func (s *scrub) tell() {
 	for i := range s.found {
 		f := &s.found[i]
 		if f.damage.Why == nil {
 			f.damage.Why = f.why
+		}
+		if f.bucket != sumEvents && f.bucket != sumSnapshots && f.bucket != sumBases {
+			s.e.requestFullCheck()
 		}
 		s.pass.Found(&f.damage, f.value)
 	}

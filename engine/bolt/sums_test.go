@@ -263,61 +263,6 @@ func TestMachinesCheck_AtOpening(t *testing.T) {
 	}
 }
 
-// TestMachinesCheck_Later: with many machines the check runs in the background. Who finds
-// a machine does not wait for it; who finds none waits, and is told if machines are lost.
-func TestMachinesCheck_Later(t *testing.T) {
-	later := partlyChecked
-	later.machinesAtOnce, later.readBytes = 1, 1
-	for name, o := range map[string]config{"direct": later, "journal": {wholeCheck: 1, machinesAtOnce: 1, readBytes: 1, journalBytes: 64 << 10}} {
-		for what, lose := range machinesLost {
-			t.Run(name+"/"+what, func(t *testing.T) {
-				path := machinesFile(t)
-				e, err := openWith(path, o)
-				require.NoError(t, err)
-				require.Zero(t, e.report.Content.Entries)
-				load := func(ctx context.Context, m string) error {
-					_, err := e.Load(ctx, m, everything, func(engine.Item) error { return nil })
-					return err
-				}
-				require.NoError(t, load(t.Context(), "none"))
-				commitBolt(t, e, writeOf("new", 0, 1))
-				require.NoError(t, e.Close())
-				changeSummed(t, path, lose)
-				e, err = openWith(path, o)
-				require.NoError(t, err)
-				<-e.checks.later.done
-				require.ErrorIs(t, load(t.Context(), "none"), engine.ErrCorrupt)
-				require.NoError(t, load(t.Context(), "m08"))
-				require.ErrorIs(t, e.Scan(t.Context(), "", "", 0, func(string, engine.Head) error { return nil }), engine.ErrCorrupt)
-				require.ErrorIs(t, commitSteps(e, stepOf(writeOf("m08", 3, 1))), engine.ErrStopped)
-
-				// The same check again, held up before it begins.
-				lock := &e.writing
-				if e.journal != nil {
-					lock = &e.journal.checkpointing
-				}
-				lock.Lock()
-				e.checks.later = machinesCheck{}
-				e.checks.later.start(e)
-				require.NoError(t, load(t.Context(), "m08"), "it does not wait")
-				ended, cancel := context.WithCancel(t.Context())
-				cancel()
-				require.ErrorIs(t, load(ended, "none"), context.Canceled)
-				answer := make(chan error)
-				go func() { answer <- load(t.Context(), "none") }()
-				select {
-				case err := <-answer:
-					t.Fatal("it did not wait: ", err)
-				default:
-				}
-				lock.Unlock()
-				require.ErrorIs(t, <-answer, engine.ErrCorrupt)
-				require.NoError(t, e.Close())
-			})
-		}
-	}
-}
-
 // TestMachinesCheck_DamagedPage: a page that leads back to the one above it would end the
 // process if bbolt read it.
 func TestMachinesCheck_DamagedPage(t *testing.T) {

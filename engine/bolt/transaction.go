@@ -38,7 +38,7 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 		}
 		tx.keys = e.opt.keys
 		e.opt.seams.read()
-		tx.proof = e.proof.Load()
+		tx.proof, tx.guard = e.proof, e.checks.guard
 		return proved(tx, fn)
 	}))
 }
@@ -63,13 +63,17 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		}
 		tx.keys = e.opt.keys
 		e.opt.seams.write()
-		id, tx.check, tx.noted, tx.proof = tx.id(), e.checks.current, noted, e.proof.Load()
+		id, tx.check, tx.noted = tx.id(), e.checks.current, noted
+		tx.proof, tx.guard = e.proof, e.checks.guard
 		if e.journal != nil {
 			err = e.journal.checkNotMoved(tx)
 		}
 		if err == nil {
 			err = proved(tx, func(tx *txn) error {
 				if err := fn(tx); err != nil {
+					return err
+				}
+				if err := e.putSession(tx); err != nil {
 					return err
 				}
 				return tx.seal()

@@ -92,9 +92,9 @@ func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 }
 
 // pages returns the file's pages as they are in the transaction.
-func (e *Engine) pages(tx *txn) pagecheck.File {
-	size := e.handle.pageSize()
-	return pagecheck.File{R: e.file, Page: size, Pages: uint64(tx.size() / size)}
+func (f *openedFile) pages(tx *txn) pagecheck.File {
+	size := f.handle.pageSize()
+	return pagecheck.File{R: f.file, Page: size, Pages: uint64(tx.size() / size)}
 }
 
 // measureJournal counts what the entries after the checkpointed lsn hold.

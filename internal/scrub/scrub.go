@@ -54,7 +54,7 @@ const (
 
 const (
 	first      = time.Minute // from Open to the first read
-	saveEvery  = 10 * time.Minute
+	saveEvery  = time.Minute
 	slowest    = 1 << 20 // bytes a second that are read at least
 	shortest   = 100 * time.Millisecond
 	maxDamages = 100

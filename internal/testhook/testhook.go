@@ -20,3 +20,7 @@ var (
 
 // Variables returns the environment variables that set options, each with its key in a file of settings and with the option.
 var Variables func() [][3]string
+
+// DeferChecks makes Open treat every file like a large original whose process was killed or closed
+// it, so that crash tests reach the checks on first use. Set it before any file is opened.
+var DeferChecks bool

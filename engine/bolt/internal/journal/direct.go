@@ -35,8 +35,9 @@ const window = 1 << 20
 // NewDirectReader returns a reader of f. The caller closes f, and the reader.
 func NewDirectReader(f *os.File) *DirectReader { return newDirectReader(f, OpenDirect(f), window) }
 
-// NewScatteredReader returns a reader like NewDirectReader that is made for reading here and there: it reads less at once. direct is
-// what OpenDirect has returned for f, and stays open. A block that the disk cannot read is an error that matches syscall.EIO.
+// NewScatteredReader is like NewDirectReader, but for random access: it reads only the requested
+// blocks. direct is the result of OpenDirect for f, and stays open. The error for a block that the
+// disk cannot read matches syscall.EIO.
 func NewScatteredReader(f, direct *os.File) *DirectReader {
 	r := newDirectReader(f, direct, scattered)
 	r.lent = true
@@ -58,7 +59,7 @@ func OpenDirect(f *os.File) *os.File {
 	return direct
 }
 
-// scattered is the number of bytes that a scattered reader reads at once.
+// scattered is the most bytes that a scattered reader reads in one call.
 const scattered = 4 * Align
 
 func newDirectReader(f, direct *os.File, most int) *DirectReader {
@@ -80,7 +81,11 @@ func (r *DirectReader) ReadAt(p []byte, off int64) (n int, err error) {
 		at := off + int64(n)
 		if at < r.at || at >= r.at+int64(r.n) {
 			r.at = at / Align * Align
-			r.n, err = r.direct.ReadAt(r.window[:r.most], r.at)
+			size := r.most
+			if r.lent { // no read-ahead
+				size = min(size, (int(at-r.at)+len(p)-n+Align-1)/Align*Align)
+			}
+			r.n, err = r.direct.ReadAt(r.window[:size], r.at)
 			if r.lent && unreadable(err) { // perhaps of another block
 				if r.n, err = r.direct.ReadAt(r.window[:Align], r.at); unreadable(err) {
 					r.n = 0

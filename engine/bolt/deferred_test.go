@@ -1,0 +1,425 @@
+package bolt
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// deferredModes open a small file like a large one with many machines, whose checks are deferred.
+var deferredModes = map[string]config{"direct": deferred(0), "journal": deferred(64 << 10)}
+
+func deferred(journalBytes int64) config {
+	c := asLarge
+	c.journalBytes, c.resumeBytes, c.changeSlack = journalBytes, 1, time.Hour
+	c.seams.bootID = func() uint64 { return 7 }
+	return c
+}
+
+func machineName(i int) string { return fmt.Sprintf("m%06d", i) }
+
+// crowdedFile returns the path of a closed file with n machines, each with three events.
+func crowdedFile(t testing.TB, n int, c config) string {
+	t.Helper()
+	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), c)
+	require.NoError(t, err)
+	for from := 0; from < n; from += 5000 {
+		var steps []engine.Step
+		for i := from; i < min(n, from+5000); i++ {
+			steps = append(steps, stepOf(writeOf(machineName(i), 0, 3, 0)))
+		}
+		require.NoError(t, commitSteps(e, steps...))
+	}
+	require.NoError(t, e.Close())
+	return e.path
+}
+
+// writeAndKill appends a fourth event to the first ten machines, and abandons the file.
+func writeAndKill(t *testing.T, path string, c config) {
+	t.Helper()
+	if _, err := changeTime(os.Stdin); errors.Is(err, errors.ErrUnsupported) {
+		t.Skip("on this system a file that was not closed always gets a full check")
+	}
+	e, err := openWith(path, c)
+	require.NoError(t, err)
+	for i := range 10 {
+		require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(i), 3, 1))))
+	}
+	killBolt(e)
+}
+
+func seqOf(t *testing.T, e *Engine, machine string) (uint64, error) {
+	h, err := e.Load(t.Context(), machine, engine.LoadRange{}, nil)
+	return h.Seq, err
+}
+
+// scrubAll scrubs from a place to the end.
+func scrubAll(t *testing.T, e *Engine, from string) engine.CheckReport {
+	t.Helper()
+	rep, err := e.Scrub(t.Context(), engine.Pass{From: from, Rest: func(string, int64) error { return nil }, Found: func(*engine.Damage, []byte) {}})
+	require.NoError(t, err)
+	return rep
+}
+
+// pagesProven returns how many pages have been checked on first use.
+func pagesProven(e *Engine) (n int) {
+	for id := range e.proof.pages {
+		if e.proof.Has(id) {
+			n++
+		}
+	}
+	return n
+}
+
+// rollBackHead makes the head of a machine one event older, as a lost write of its page would.
+func rollBackHead(machine string) func(tx *bbolt.Tx) error {
+	return func(tx *bbolt.Tx) error {
+		b, key := tx.Bucket(bucketMachines), []byte(machine)
+		h, err := parseHead(b.Get(key), key, 1<<20)
+		h.seq--
+		return errors.Join(err, b.Put(key, h.append(nil, key, new([headPartLen]byte), nil)))
+	}
+}
+
+func dropHead(machine string) func(tx *bbolt.Tx) error {
+	return func(tx *bbolt.Tx) error { return tx.Bucket(bucketMachines).Delete([]byte(machine)) }
+}
+
+// openCorrupt is like openAt, but does not check the file when the test ends.
+func openCorrupt(t *testing.T, path string, c config) *Engine {
+	t.Helper()
+	e, err := openWith(path, c)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, e.Close()) })
+	return e
+}
+
+func requireStopped(t *testing.T, e *Engine) {
+	t.Helper()
+	require.Eventually(t, func() bool { return e.stopped.Load() != nil }, time.Minute, time.Millisecond)
+	require.ErrorIs(t, commitSteps(e, stepOf(writeOf("other", 0, 1))), engine.ErrStopped)
+}
+
+// requireRejected checks that Open finds the heads different from their sum.
+func requireRejected(t *testing.T, path string, c config) {
+	t.Helper()
+	_, err := openWith(path, c)
+	require.ErrorIs(t, err, engine.ErrCorrupt)
+	require.ErrorContains(t, err, "bucket machines")
+}
+
+// A start reads the branch pages, and otherwise as many pages for an old file as for a young one.
+func TestDeferred_PagesRead(t *testing.T) {
+	c := deferred(64 << 10)
+	for _, killed := range []bool{false, true} {
+		var proven []int
+		for _, machines := range []int{1000, 20_000} {
+			path := crowdedFile(t, machines, c)
+			if killed {
+				writeAndKill(t, path, c)
+			}
+			e := openAt(t, path, c)
+			rep := e.OpenReport()
+			require.Equal(t, !killed, rep.Clean)
+			require.Equal(t, killed, rep.Replay.Resumed)
+			require.False(t, rep.Check.Whole)
+			require.Zero(t, rep.Content)
+			require.Less(t, rep.Check.Bytes, 100<<10+int64(e.proof.pages)*e.handle.pageSize()/30)
+			seq, err := seqOf(t, e, "new")
+			require.NoError(t, err)
+			require.Zero(t, seq)
+			require.NoError(t, commitSteps(e, stepOf(writeOf("new", 0, 1), writeOf(machineName(500), 3, 1))))
+			require.NoError(t, makeCheckpoint(e, nil))
+			require.True(t, e.checks.guard.active(), "the heads were not summed")
+			proven = append(proven, pagesProven(e))
+		}
+		require.Less(t, proven[1], proven[0]*3, "killed: %v", killed)
+	}
+}
+
+// Only a file that a killed process left on this boot of the host skips the full check.
+func TestDeferred_AfterCrash(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(t *testing.T, path string, c *config)
+		full   bool
+	}{
+		"killed":   {func(*testing.T, string, *config) {}, false},
+		"rebooted": {func(_ *testing.T, _ string, c *config) { c.seams.bootID = func() uint64 { return 8 } }, true},
+		"copied": {func(_ *testing.T, _ string, c *config) {
+			c.seams.isOriginal = func([]byte, *os.File) (bool, bool) { return false, false }
+		}, true},
+		"overwritten":  {func(_ *testing.T, _ string, c *config) { c.changeSlack = -1 }, true},
+		"read-only":    {func(_ *testing.T, _ string, c *config) { c.readOnly = true }, true},
+		"accept lost":  {func(_ *testing.T, _ string, c *config) { c.acceptLostPages = true }, true},
+		"older writer": {func(t *testing.T, path string, _ *config) { change(t, path, func(*bbolt.Tx) error { return nil }) }, true},
+	} {
+		for mode, c := range deferredModes {
+			t.Run(name+"/"+mode, func(t *testing.T) {
+				path := crowdedFile(t, 20, c)
+				writeAndKill(t, path, c)
+				test.change(t, path, &c)
+				e := openAt(t, path, c)
+				require.False(t, e.report.Clean)
+				require.Equal(t, test.full, e.report.Check.Whole)
+				seq, err := seqOf(t, e, machineName(9))
+				require.NoError(t, err)
+				require.EqualValues(t, 4, seq)
+			})
+		}
+	}
+	t.Run("boot unknown", func(t *testing.T) {
+		c := deferred(0)
+		c.seams.bootID = func() uint64 { return 0 }
+		path := crowdedFile(t, 20, c)
+		writeAndKill(t, path, c)
+		require.True(t, openAt(t, path, c).report.Check.Whole)
+	})
+}
+
+// A server can go for hours without a transaction. The time of its latest event then accounts for
+// the file's change time.
+func TestSession_ChangedLast(t *testing.T) {
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), deferred(64<<10))
+	changed, err := changeTime(e.file)
+	if err != nil {
+		t.Skip(err)
+	}
+	old := session{time: changed.Add(-5 * time.Hour).UnixMicro()}
+	for seq, age := range []time.Duration{3 * time.Hour, 0} {
+		w := writeOf("a", uint64(seq), 1)
+		w.Events[0].Terms.Time = changed.Add(-age).UnixMicro()
+		require.NoError(t, commitSteps(e, stepOf(w)))
+		require.NoError(t, commitSteps(e, stepOf(writeOf("a", w.Seq, 0, w.Seq))))
+		require.Equal(t, age == 0, old.changedLast(e.file, e.memtable.all(), time.Hour))
+	}
+}
+
+// A head that is corrupt after a kill is repaired from the journal, as with a full check.
+func TestDeferred_CorruptionAfterKill(t *testing.T) {
+	c := deferred(64 << 10)
+	path := crowdedFile(t, 500, c)
+	writeAndKill(t, path, c)
+	require.Positive(t, damageAt(t, path, []byte("head of "+machineName(3)+machineName(4)), func(at int64) int64 { return at }))
+	e := openAt(t, path, c)
+	require.True(t, e.report.Check.Whole)
+	require.Equal(t, 1, e.report.DamagedHeads)
+	seq, err := seqOf(t, e, machineName(3))
+	require.NoError(t, err)
+	require.EqualValues(t, 4, seq)
+}
+
+// The first read or write of a stale head fails, before a write can replace acknowledged data.
+func TestDeferred_StaleHead(t *testing.T) {
+	stale := machineName(7)
+	for name, use := range map[string]func(t *testing.T, e *Engine) error{
+		"read":  func(t *testing.T, e *Engine) error { _, err := seqOf(t, e, stale); return err },
+		"write": func(_ *testing.T, e *Engine) error { return commitSteps(e, stepOf(writeOf(stale, 3, 1))) },
+	} {
+		for lost, w := range map[string]engine.Write{
+			"event":    writeOf(stale, 3, 1),
+			"snapshot": {Machine: stale, Kind: 1, Expect: 3, Seq: 4, Snapshots: []engine.Snapshot{{Seq: 4, Bytes: []byte("state")}}},
+		} {
+			for mode, c := range deferredModes {
+				t.Run(name+"/"+lost+"/"+mode, func(t *testing.T) {
+					path := crowdedFile(t, 500, c)
+					e := openCorrupt(t, path, c)
+					require.NoError(t, commitSteps(e, stepOf(w)))
+					require.NoError(t, e.Close())
+					changeSummed(t, path, rollBackHead(stale))
+					e = openCorrupt(t, path, c)
+					require.ErrorIs(t, use(t, e), engine.ErrCorrupt)
+					requireStopped(t, e)
+					_, err := seqOf(t, e, machineName(8))
+					require.NoError(t, err, "other machines can be read")
+					_, err = seqOf(t, e, "none")
+					require.ErrorIs(t, err, engine.ErrCorrupt)
+					require.NoError(t, e.Close())
+					requireRejected(t, path, c)
+				})
+			}
+		}
+	}
+}
+
+// After AcceptLostPages a head may have events beyond it. That costs one comparison, not an error.
+func TestDeferred_AcceptedLoss(t *testing.T) {
+	c := deferred(0)
+	path := crowdedFile(t, 500, c)
+	changeSummed(t, path, rollBackHead(machineName(7)))
+	accept := c
+	accept.acceptLostPages = true
+	require.NoError(t, openAt(t, path, accept).Close())
+	e := openAt(t, path, c)
+	require.True(t, e.checks.guard.active())
+	require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(7), 2, 1))))
+	require.False(t, e.checks.guard.active())
+}
+
+// Open notices that a recently created machine is missing.
+func TestDeferred_RecentHeadMissing(t *testing.T) {
+	c := deferred(0)
+	path := crowdedFile(t, 500, c)
+	changeSummed(t, path, dropHead(machineName(500-recentMachines)))
+	requireRejected(t, path, c)
+}
+
+// An old machine whose head is missing can be created again. Its events stay in the file, and the
+// scrub stops all writing.
+func TestDeferred_OldHeadMissing(t *testing.T) {
+	for mode, c := range deferredModes {
+		t.Run(mode, func(t *testing.T) {
+			path := crowdedFile(t, 500, c)
+			changeSummed(t, path, dropHead(machineName(7)))
+			e := openCorrupt(t, path, c)
+			firstEvents := func() (block []byte) {
+				require.NoError(t, e.view(func(tx *txn) error { block = bytes.Clone(tx.events.get(appendValueKey(nil, 8, 1))); return nil }))
+				return block
+			}
+			before := firstEvents()
+			require.NotEmpty(t, before)
+			require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(7), 0, 1))))
+			require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
+			require.Equal(t, before, firstEvents())
+
+			require.Equal(t, []engine.Difference{{Bucket: "machines", Entries: 500, Written: 501}}, scrubAll(t, e, "").Differs)
+			requireStopped(t, e)
+			require.ErrorIs(t, e.Scan(t.Context(), "", "", 0, func(string, engine.Head) error { return nil }), engine.ErrCorrupt)
+			require.NoError(t, e.Close())
+			requireRejected(t, path, c)
+		})
+	}
+}
+
+// What a scrub finds outside of single events makes the next Open check, and repair or reject, the
+// entire file.
+func TestDeferred_ScrubRequestsFullCheck(t *testing.T) {
+	c := deferred(0)
+	dropFirst := func(bucket []byte) func(t *testing.T, path string) {
+		return func(t *testing.T, path string) {
+			changeSummed(t, path, func(tx *bbolt.Tx) error {
+				k, _ := tx.Bucket(bucket).Cursor().First()
+				return tx.Bucket(bucket).Delete(k)
+			})
+		}
+	}
+	inKey := func(offset int64) func(t *testing.T, path string) {
+		return func(t *testing.T, path string) {
+			require.Positive(t, damageAt(t, path, append(appendValueKey(nil, 2000, 1), "SvPt"...), func(at int64) int64 { return at + offset }))
+		}
+	}
+	for name, test := range map[string]struct {
+		damage func(t *testing.T, path string)
+		next   string
+	}{
+		"lost events":      {dropFirst(bucketEvents), "rejected"},
+		"lost index page":  {dropFirst(bucketPositions), "repaired"},
+		"key out of order": {inKey(0), "rejected"},
+		"corrupt event":    {inKey(valueKeyLen + 60), "deferred"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := crowdedFile(t, 5000, c)
+			test.damage(t, path)
+			e := openCorrupt(t, path, c)
+			require.False(t, scrubAll(t, e, "").OK())
+			require.NoError(t, commitSteps(e, stepOf(writeOf("new", 0, 1))))
+			require.NoError(t, e.Close())
+			e, err := openWith(path, c)
+			if test.next == "rejected" {
+				require.ErrorIs(t, err, engine.ErrCorrupt)
+				return
+			}
+			require.NoError(t, err)
+			require.Equal(t, test.next == "repaired", e.report.Check.Whole)
+			require.Equal(t, test.next == "repaired", scrubAll(t, e, "").OK())
+			require.NoError(t, e.Close())
+			require.False(t, reportOf(t, path, c).Check.Whole)
+		})
+	}
+}
+
+// A scrub that restarts interrupt, with writes in between, compares every bucket with its sum and
+// does not read any of it twice.
+func TestScrub_ComparesAcrossRestarts(t *testing.T) {
+	const machines = 1500
+	for mode, c := range deferredModes {
+		for _, lost := range []int{0, 1} {
+			t.Run(fmt.Sprint(mode, "/", lost, " lost"), func(t *testing.T) {
+				path := crowdedFile(t, machines, c)
+				if lost > 0 {
+					changeSummed(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketSnapshots).Delete(appendValueKey(nil, 9, 0)) })
+				}
+				enough := errors.New("enough")
+				var total engine.CheckReport
+				from := ""
+				for run := 0; len(total.Differs) == 0 && (run == 0 || from != ""); run++ {
+					require.Less(t, run, 100, "the scrub makes no progress")
+					e := openCorrupt(t, path, c)
+					write := func(i int) { require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(i), 3, 1, 4)))) }
+					write(20 + run)
+					rounds := 0
+					rep, err := e.Scrub(t.Context(), engine.Pass{From: from, Found: func(d *engine.Damage, _ []byte) { t.Error(d) }, Rest: func(place string, _ int64) error {
+						if from, rounds = place, rounds+1; rounds == 5 {
+							return enough
+						}
+						return nil
+					}})
+					require.True(t, err == nil || errors.Is(err, enough), err)
+					total.Entries, total.Differs = total.Entries+rep.Entries, append(total.Differs, rep.Differs...)
+					require.NoError(t, e.SetNote(t.Context(), "place", []byte(from)))
+					write(machines - 1 - run)
+					if run%2 == 0 {
+						require.NoError(t, e.Close())
+					} else {
+						killBolt(e)
+					}
+				}
+				require.Len(t, total.Differs, lost)
+				if lost == 0 {
+					require.InDelta(t, 4*machines, total.Entries, 100, "a head, a block, a snapshot and a number for each machine")
+				}
+			})
+		}
+	}
+}
+
+// An older release does not keep the partial sum up to date. The scrub then starts over with the
+// heads, and finds no false difference.
+func TestScrub_ProgressAfterOlderWriter(t *testing.T) {
+	c := deferred(0)
+	path := crowdedFile(t, 1500, c)
+	e := openAt(t, path, c)
+	from, enough := "", errors.New("enough")
+	_, err := e.Scrub(t.Context(), engine.Pass{Rest: func(place string, _ int64) error {
+		if from = place; len(place) > len("machines/") {
+			return enough
+		}
+		return nil
+	}})
+	require.ErrorIs(t, err, enough)
+	require.NoError(t, e.Close())
+	change(t, path, rollBackHead(machineName(0)))
+	e = openAt(t, path, c)
+	require.True(t, scrubAll(t, e, from).OK())
+	require.False(t, e.checks.guard.active())
+}
+
+func TestScrub_ReadsEachPageOnce(t *testing.T) {
+	c, read := deferred(0), int64(0)
+	c.seams.readPage = func(r io.ReaderAt, b []byte, at int64) (int, error) {
+		read += int64(len(b))
+		return r.ReadAt(b, at)
+	}
+	e := openAt(t, crowdedFile(t, 20_000, c), c)
+	require.True(t, scrubAll(t, e, "").OK())
+	require.InEpsilon(t, e.reserve.content(), read, 0.02)
+}

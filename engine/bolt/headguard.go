@@ -1,0 +1,174 @@
+package bolt
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+// A page of heads that the disk failed to write can show an older, valid version of itself, with
+// stale heads and without the latest machines. Only the sum of all heads proves that this has not
+// happened. With more than machinesAtOnce machines Open does not compute that sum. Instead:
+//
+//   - Open looks up the heads of the most recently created machines.
+//   - The first read or write of each machine looks for events and snapshots beyond its head, which
+//     a write would overwrite.
+//   - A scrub computes the sum.
+//
+// The first two only raise a suspicion, which the sum then confirms or clears. Until a scrub has
+// run, an older machine whose head is missing counts as not found. Creating it again gives it a new
+// number, so its stored events and snapshots are not overwritten.
+
+const (
+	machinesAtOnce = 100_000 // the default of config.machinesAtOnce
+	recentMachines = 256     // whose heads Open looks up
+)
+
+// hasRecentHeads reports whether each of the most recently created machines has its head.
+func hasRecentHeads(tx *txn) bool {
+	if !tx.numbers.there() {
+		return false
+	}
+	cur := tx.numbers.cursor()
+	k, v := cur.last()
+	for range recentMachines {
+		if k == nil {
+			break
+		}
+		h, key, err := format.ParseValue(v, maxKey)
+		if err != nil {
+			return false
+		}
+		if head := tx.machines.get(key); len(head) < format.HeaderLen || format.PeekHeader(head).Number != h.Number {
+			return false
+		}
+		k, v = cur.prev()
+	}
+	return true
+}
+
+// headGuard checks heads on first use, until their sum has been compared. A nil guard accepts
+// every head.
+type headGuard struct {
+	e    *Engine
+	last uint64 // the highest machine number at Open
+
+	mu        sync.Mutex
+	confirmed map[uint64]uint64 // a bit for each machine number, by number/64
+
+	comparing sync.Mutex
+	matched   atomic.Bool           // the heads match their sum
+	lost      atomic.Pointer[error] // they do not
+}
+
+func newHeadGuard(e *Engine) *headGuard {
+	return &headGuard{e: e, last: e.counters.number, confirmed: map[uint64]uint64{}}
+}
+
+// active reports whether the heads have yet to be matched with their sum.
+func (g *headGuard) active() bool { return g != nil && !g.matched.Load() }
+
+// confirm returns an error that matches engine.ErrCorrupt if h, the head that tx has for a machine,
+// is stale.
+func (g *headGuard) confirm(tx *txn, machine string, h *storedHead) error {
+	if !g.active() || h.number > g.last {
+		return nil
+	}
+	word, bit := h.number/64, uint64(1)<<(h.number%64)
+	g.mu.Lock()
+	known := g.confirmed[word]&bit != 0
+	g.mu.Unlock()
+	if known {
+		return nil
+	}
+	if !g.inMemtable(machine) && hasItemsAfter(tx, h, g.e.opt.maxValue()) {
+		return g.compare(tx)
+	}
+	g.mu.Lock()
+	g.confirmed[word] |= bit
+	g.mu.Unlock()
+	return nil
+}
+
+// inMemtable reports whether the journal has writes of a machine. They were checked against its
+// head, and a checkpoint may have stored their events ahead of the new head.
+func (g *headGuard) inMemtable(machine string) bool {
+	if g.e.memtable == nil {
+		return false
+	}
+	_, ok := g.e.memtable.newest(machine)
+	return ok
+}
+
+// hasItemsAfter reports whether the buckets contain an event or a snapshot beyond a head.
+func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
+	end := appendValueAfter(nil, h.number, engine.All)
+	latest := func(t *tree) (seq uint64, ok bool) {
+		k, v := t.cursor().before(end)
+		number, seq, _, _ := splitValueKey(k)
+		return seq, number == h.number && confirmed(k, v)
+	}
+	if seq, ok := latest(&tx.snapshots); ok && seq > h.seq {
+		return true
+	}
+	first, ok := latest(&tx.events)
+	if !ok {
+		return false
+	}
+	r := blockReader{limit: limit}
+	block, err := r.read(tx, h.number, first)
+	return first > h.seq || err == nil && block.Last > h.seq
+}
+
+// compare compares all heads with their sum, once. A difference stops all writing.
+func (g *headGuard) compare(tx *txn) error {
+	g.comparing.Lock()
+	defer g.comparing.Unlock()
+	if err := g.err(); err != nil || g.matched.Load() {
+		return err
+	}
+	if err := tx.sums.read(&tx.counters); err != nil {
+		return err
+	}
+	var r engine.CheckReport
+	c := bucketCheck{number: sumMachines}
+	c.round(&tx.machines, 0)
+	if c.addTo(&r, string(bucketMachines), tx.sums.of[sumMachines]); len(r.Differs) == 0 {
+		g.matched.Store(true)
+		return nil
+	}
+	err := lostPages(g.e, r.Differs[0].String())
+	g.lost.Store(&err)
+	g.e.checks.recheck.Store(true)
+	go func() { // The caller is in a transaction.
+		g.e.flushSession()
+		g.e.halt(err)
+	}()
+	return err
+}
+
+// scrubbed takes the result of a scrub of all heads. A scrub reads the disk, so a difference stops
+// writing only if the heads in use, which may come from the page cache, differ too.
+func (g *headGuard) scrubbed(differs bool) {
+	switch {
+	case g == nil:
+	case !differs:
+		g.matched.Store(true)
+	default:
+		if err := g.e.view(g.compare); errors.Is(err, engine.ErrCorrupt) {
+			g.e.halt(err)
+		}
+	}
+}
+
+// err returns why a machine that was not found may nevertheless exist, or nil.
+func (g *headGuard) err() error {
+	if g == nil || g.lost.Load() == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: machines may be missing", *g.lost.Load())
+}

@@ -1,0 +1,79 @@
+package bolt
+
+import (
+	"bytes"
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+)
+
+// proof tracks which pages are known to be valid in a file that was opened without a full check.
+// Given a corrupt leaf page, bbolt may return wrong keys or free pages that are in use. So each
+// page is checked once, before bbolt first reaches it. The neighbors of a leaf are checked with it,
+// because bbolt reads them when it moves a cursor or merges pages.
+type proof struct {
+	file  *openedFile
+	pages uint64          // at Open; later pages were written by this process
+	sound []atomic.Uint64 // a bit for each of those pages
+}
+
+// unproven is the panic value of an access to a corrupt page; see proved.
+type unproven struct{ err error }
+
+func newProof(f *openedFile) *proof {
+	all, _ := f.handle.space()
+	pages := uint64(all / f.handle.pageSize())
+	return &proof{file: f, pages: pages, sound: make([]atomic.Uint64, pages/64+1)}
+}
+
+// Has reports whether a page is known to be valid.
+func (p *proof) Has(id uint64) bool {
+	return id >= p.pages || p.sound[id/64].Load()&(1<<(id%64)) != 0
+}
+
+// Add records that a page is valid.
+func (p *proof) Add(id uint64) { p.sound[id/64].Or(1 << (id % 64)) }
+
+// around checks the pages around a key of a bucket, unless the key is in the same leaf as the last
+// one. It panics with an *unproven if a page is corrupt.
+func (p *proof) around(t *tree, key []byte) {
+	if l := t.proven; l != nil && bytes.Compare(key, l.Lo) >= 0 && (l.Hi == nil || bytes.Compare(key, l.Hi) < 0) {
+		return
+	}
+	root := t.root()
+	if root == 0 { // The bucket is inline, in a page that Open has checked.
+		return
+	}
+	prover := provers.Get().(*pagecheck.Prover)
+	defer provers.Put(prover)
+	prover.File, prover.Map, prover.Sound = p.file.pages(t.tx), t.tx.mapped(), p
+	leaf, err := prover.Around(root, key)
+	if err != nil {
+		panic(&unproven{pageError(err)})
+	}
+	if t.proven == nil {
+		t.proven = new(pagecheck.Leaf)
+	}
+	*t.proven = leaf
+}
+
+var provers = sync.Pool{New: func() any { return new(pagecheck.Prover) }}
+
+// proved runs fn in a transaction, and returns an ordinary error for a corrupt page that bbolt has
+// not reached.
+func proved(tx *txn, fn func(tx *txn) error) (err error) {
+	if tx.proof == nil {
+		return fn(tx)
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			u, ok := v.(*unproven)
+			if !ok {
+				panic(v)
+			}
+			tx.unsound, err = true, u.err
+		}
+	}()
+	return fn(tx)
+}

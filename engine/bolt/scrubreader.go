@@ -1,0 +1,96 @@
+package bolt
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"syscall"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+)
+
+// scrubReader reads each block of the file from the disk once. Every round of a scrub descends
+// from the root of its bucket, so the reader keeps the blocks of the previous round for as long as
+// no transaction is committed.
+type scrubReader struct {
+	disk *journal.DirectReader
+	read func(r io.ReaderAt, b []byte, at int64) (int, error)
+
+	transaction       uint64
+	current, previous map[int64][]byte // blocks by offset
+	spare             [][]byte
+}
+
+func newScrubReader(e *Engine) *scrubReader {
+	return &scrubReader{disk: journal.NewScatteredReader(e.file, e.disk), read: e.opt.seams.readPage,
+		current: map[int64][]byte{}, previous: map[int64][]byte{}}
+}
+
+// begin starts a round in a transaction.
+func (r *scrubReader) begin(transaction uint64) {
+	r.rotate()
+	if transaction != r.transaction {
+		r.rotate()
+	}
+	r.transaction = transaction
+	r.disk.Forget()
+}
+
+// rotate drops the blocks that the last round did not use.
+func (r *scrubReader) rotate() {
+	for _, b := range r.previous {
+		r.spare = append(r.spare, b)
+	}
+	clear(r.previous)
+	r.current, r.previous = r.previous, r.current
+}
+
+// ReadAt implements io.ReaderAt. An I/O error matches pagecheck.ErrDamaged.
+func (r *scrubReader) ReadAt(p []byte, at int64) (n int, err error) {
+	if len(p) > scrubBytes { // a long value, which is read only once
+		return r.readDisk(p, at)
+	}
+	for n < len(p) {
+		inside := (at + int64(n)) % journal.Align
+		b, err := r.block(at + int64(n) - inside)
+		if err != nil {
+			return n, err
+		}
+		if inside >= int64(len(b)) {
+			return n, io.EOF
+		}
+		n += copy(p[n:], b[inside:])
+	}
+	return n, nil
+}
+
+// block returns the block at an offset. It is short at the end of the file.
+func (r *scrubReader) block(at int64) ([]byte, error) {
+	if b, ok := r.current[at]; ok {
+		return b, nil
+	}
+	b, ok := r.previous[at]
+	if delete(r.previous, at); !ok {
+		if n := len(r.spare); n > 0 {
+			b, r.spare = r.spare[n-1][:journal.Align], r.spare[:n-1]
+		} else {
+			b = make([]byte, journal.Align)
+		}
+		n, err := r.readDisk(b, at)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return nil, err
+		}
+		b = b[:n]
+	}
+	r.current[at] = b
+	return b, nil
+}
+
+func (r *scrubReader) readDisk(p []byte, at int64) (int, error) {
+	n, err := r.read(r.disk, p, at)
+	if errors.Is(err, syscall.EIO) {
+		err = fmt.Errorf("%w: %w", pagecheck.ErrDamaged, err)
+	}
+	return n, err
+}

@@ -1,0 +1,149 @@
+package bolt
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+// session is what each write transaction leaves for the next Open. It is stored as an optional
+// field of the counters, which older releases skip and may drop. The zero value stands for a
+// missing field, and makes Open check all of a file that was not closed.
+type session struct {
+	transaction uint64 // that stored it
+	boot        uint64 // identifies the boot of the host; 0 if unknown
+	time        int64  // in microseconds since 1970
+	recheck     bool   // corruption was found: the next Open for writing checks everything
+	scrub       scrubProgress
+}
+
+// scrubProgress is the partial sum of the bucket that a scrub is reading. With it a scrub that
+// resumes after a restart can still compare the bucket with its sum.
+type scrubProgress struct {
+	bucket int       // number of the bucket; 0 if there is no progress
+	total  bucketSum // the bucket's stored sum; found is obsolete if that has changed
+	found  bucketSum // of the entries before upTo
+	upTo   []byte
+}
+
+const (
+	fieldSession = 1  // number of the field
+	sessionLen   = 58 // without scrubProgress.upTo
+
+	// longestProgressKey keeps the counters below longestMeta, the limit of all releases.
+	longestProgressKey = 900
+)
+
+// append appends the stored form, big-endian: transaction 8, boot 8, time 8, recheck 1, number of
+// the bucket 1, its total and partial sum as entries 8 and sum 8 each, and the key.
+func (s *session) append(b []byte) []byte {
+	for _, n := range []uint64{s.transaction, s.boot, uint64(s.time)} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	recheck := byte(0)
+	if s.recheck {
+		recheck = 1
+	}
+	p := &s.scrub
+	b = append(b, recheck, byte(p.bucket))
+	for _, n := range []uint64{p.total.entries, p.total.sum, p.found.entries, p.found.sum} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return append(b, p.upTo...)
+}
+
+// parseSession returns the session in the stored counters, or the zero value.
+func parseSession(counters []byte) session {
+	_, payload, err := format.ParseValue(counters, longestMeta)
+	if err != nil || len(payload) < countersLen {
+		return session{}
+	}
+	b, err := format.Field(payload[countersLen:], fieldSession)
+	if err != nil || len(b) < sessionLen || b[25] >= sumLen {
+		return session{}
+	}
+	at := func(i int) uint64 { return binary.BigEndian.Uint64(b[i:]) }
+	return session{transaction: at(0), boot: at(8), time: int64(at(16)), recheck: b[24] != 0, scrub: scrubProgress{
+		bucket: int(b[25]), total: bucketSum{at(26), at(34)}, found: bucketSum{at(42), at(50)}, upTo: bytes.Clone(b[sessionLen:])}}
+}
+
+// putSession stores the session at the end of a write transaction. It leaves missing or corrupt
+// counters as they are.
+func (e *Engine) putSession(tx *txn) error {
+	h, payload, err := format.ParseValue(tx.counters.get(countersLast), longestMeta)
+	if err != nil || len(payload) < countersLen {
+		return nil
+	}
+	if err := tx.sums.read(&tx.counters); err != nil {
+		return err
+	}
+	s := session{transaction: tx.id(), boot: e.opt.seams.bootID(), time: time.Now().UnixMicro(), recheck: e.checks.recheck.Load()}
+	if c := tx.check; c.resumable() && len(c.upTo) <= longestProgressKey {
+		s.scrub = scrubProgress{bucket: c.number, total: tx.sums.of[c.number], found: c.found.plus(tx.checked), upTo: c.upTo}
+	}
+	payload = format.AppendField(slices.Clip(payload[:countersLen]), fieldSession, s.append(nil))
+	h.Raw = uint32(len(payload))
+	return tx.counters.put(countersLast, format.AppendValue(nil, &h, payload, nil))
+}
+
+// flushSession stores the session in a transaction of its own. If that fails, the next transaction
+// stores it.
+func (e *Engine) flushSession() {
+	_ = withoutWrites(e, func() error { return e.update(func(*txn) error { return nil }) })
+}
+
+// requestFullCheck makes the next Open for writing check the entire file. It must not be called in
+// a transaction.
+func (e *Engine) requestFullCheck() {
+	if !e.checks.recheck.Swap(true) {
+		e.flushSession()
+	}
+}
+
+// resume returns the check that the progress belongs to, or nil if it is obsolete.
+func (p *scrubProgress) resume(tx *txn) *bucketCheck {
+	if p.bucket == 0 || tx.sums.read(&tx.counters) != nil || tx.sums.of[p.bucket] != p.total {
+		return nil
+	}
+	return &bucketCheck{number: p.bucket, upTo: p.upTo, found: p.found, scrubbed: true}
+}
+
+// sameBoot reports whether the file's latest transaction stored s, and the host has not restarted
+// since. Every write of that process is then in the page cache or on the disk, however it ended.
+func (s *session) sameBoot(latest uint64, o *config) bool {
+	return s.transaction == latest && s.boot != 0 && s.boot == o.seams.bootID()
+}
+
+// changeSlack is the default of config.changeSlack.
+const changeSlack = time.Minute
+
+// changedLast reports whether the file last changed at about the time of the session's latest
+// transaction or event. If not, it may be a copy that was made during writes and then copied over
+// the original, which keeps the original's inode.
+func (s *session) changedLast(f *os.File, entries []journalEntry, slack time.Duration) bool {
+	changed, err := changeTime(f)
+	if err != nil {
+		return false
+	}
+	near := func(micros int64) bool { return changed.Sub(time.UnixMicro(micros)).Abs() <= slack }
+	if near(s.time) {
+		return true
+	}
+	for _, entry := range slices.Backward(entries) {
+		events, found := 0, false
+		err := eachWrite(entry.payload, func(w *format.StepWrite) bool {
+			for i := range w.Events {
+				events, found = events+1, found || near(w.Events[i].Time)
+			}
+			return true
+		})
+		if err != nil || events > 0 {
+			return found
+		}
+	}
+	return false
+}
