@@ -36,6 +36,7 @@ postgres = host=127.0.0.1 port=%d
 listen_addr = 127.0.0.1
 listen_port = %d
 unix_socket_dir =
+server_tls_sslmode = prefer
 auth_type = trust
 auth_file = %s
 pool_mode = %s
@@ -55,7 +56,7 @@ default_pool_size = %d
 		c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 		return err == nil && c.Close() == nil
 	}, time.Minute, 10*time.Millisecond)
-	return (&cluster{port: port}).url("")
+	return fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres?sslmode=disable", port)
 }
 
 // TestBouncer opens a shard several times through a pgbouncer, which passes the sessions of one engine on to the next one, and ends its connections. A follower

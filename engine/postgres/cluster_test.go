@@ -44,11 +44,22 @@ func TestMain(m *testing.M) {
 	if shared.cluster != nil {
 		shared.remove()
 	}
+	os.RemoveAll(certificatesDir)
 	os.Exit(code)
 }
 
-// binaries returns the directory with the programs of the newest PostgreSQL that is installed, "" if there is none.
+// Environment variables that select the server for all tests.
+const (
+	binVariable = "SAVEPOINT_POSTGRES_BIN" // the directory that contains initdb
+	tlsVariable = "SAVEPOINT_POSTGRES_TLS" // if set, servers accept only TLS and clients use verify-full
+)
+
+// binaries returns the directory with PostgreSQL's programs, by default of the latest installed
+// version. It returns "" if there is none.
 func binaries() string {
+	if dir := os.Getenv(binVariable); dir != "" {
+		return dir
+	}
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	version := func(path string) int {
 		n, _ := strconv.Atoi(filepath.Base(filepath.Dir(filepath.Dir(path))))
@@ -102,11 +113,11 @@ func (c *cluster) empty() error {
 	if err := os.Mkdir(c.data(), 0o700); err != nil {
 		return err
 	}
-	return c.own(c.data())
+	return own(c.data())
 }
 
 // own makes the server the owner of files: it refuses to run as root.
-func (c *cluster) own(paths ...string) error {
+func own(paths ...string) error {
 	if os.Getuid() != 0 {
 		return nil
 	}
@@ -128,10 +139,21 @@ func newCluster(parent string) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	return c, c.create()
+}
+
+// create initializes the data directory and starts the server.
+func (c *cluster) create() error {
 	if err := c.run("initdb", "-U", "savepoint", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync", "-D", c.data()); err != nil {
-		return nil, err
+		return err
 	}
-	return c, c.start()
+	if os.Getenv(tlsVariable) != "" {
+		const rules = "hostssl all all 127.0.0.1/32 trust\nhostssl replication all 127.0.0.1/32 trust\n"
+		if err := os.WriteFile(filepath.Join(c.data(), "pg_hba.conf"), []byte(rules), 0o600); err != nil {
+			return err
+		}
+	}
+	return c.start()
 }
 
 // run runs a program of PostgreSQL, as the user postgres if the tests run as root.
@@ -156,6 +178,9 @@ func (c *cluster) run(program string, args ...string) error {
 
 func (c *cluster) start() error {
 	options := fmt.Sprintf("-c listen_addresses=127.0.0.1 -c port=%d -c unix_socket_directories= %s", c.port, c.options)
+	if os.Getenv(tlsVariable) != "" {
+		options += fmt.Sprintf(" -c ssl=on -c ssl_cert_file=%s -c ssl_key_file=%s", certificates().cert, certificates().key)
+	}
 	return c.run("pg_ctl", "-D", c.data(), "-l", filepath.Join(c.data(), "log"), "-w", "-t", "60", "-o", options, "start")
 }
 
@@ -171,9 +196,20 @@ func (c *cluster) remove() {
 
 func (c *cluster) address() string { return fmt.Sprintf("127.0.0.1:%d", c.port) }
 
-// url returns the URL of the server with more settings.
-func (c *cluster) url(settings string) string {
-	return fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres?sslmode=disable%s", c.port, settings)
+// url returns the administrator's URL with additional settings.
+func (c *cluster) url(settings string) string { return c.urlAs("savepoint", "postgres", settings) }
+
+// urlAs returns the URL for a role and a database.
+func (c *cluster) urlAs(role, database, settings string) string {
+	return fmt.Sprintf("postgres://%s@%s/%s?%s%s", role, c.address(), database, security(), settings)
+}
+
+// security returns the TLS settings for a URL.
+func security() string {
+	if os.Getenv(tlsVariable) == "" {
+		return "sslmode=disable"
+	}
+	return "sslmode=verify-full&sslrootcert=" + certificates().cert
 }
 
 // server returns the server that all tests use, or skips the test.

@@ -62,7 +62,7 @@ func (w *writer) send(ctx context.Context, c *pgx.Conn, p *plan) (r receipt, err
 	}
 	var b pgx.Batch
 	w.fence(&b, p.positions, p.numbers, &r)
-	w.shard.queue(&b, p)
+	w.shard.queue(&b, p, w.tracking)
 	return r, c.SendBatch(ctx, &b).Close()
 }
 
@@ -84,7 +84,7 @@ func (w *writer) examineAndSend(ctx context.Context, c *pgx.Conn, steps []engine
 	}
 	var b pgx.Batch
 	w.fence(&b, p.positions, p.numbers, &r)
-	w.shard.queue(&b, p)
+	w.shard.queue(&b, p, w.tracking)
 	b.Queue("COMMIT")
 	return r, p, c.SendBatch(ctx, &b).Close()
 }

@@ -1,12 +1,16 @@
 package postgres_test
 
 import (
+	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -14,12 +18,18 @@ import (
 	"github.com/liap-tui/savepoint/internal/compat/shardtest"
 )
 
-// TestReleases_Shards: a dump of a shard that a release has written opens, whole.
+// TestReleases_Shards checks that the dump of each release opens, is upgraded, and remains intact.
 func TestReleases_Shards(t *testing.T) {
 	url := server(t).url("")
 	shardtest.Store{
 		Name: "postgres",
-		Open: func(t *testing.T) engine.Engine { return open(t, postgres.Options{Shard: "compat"}) },
+		Open: func(t *testing.T) engine.Engine {
+			e := open(t, postgres.Options{Shard: "compat"})
+			if os.Getenv(shardtest.Variable) == "" { // Otherwise this file is compiled with an earlier release.
+				awaitUpgrade(t, "compat")
+			}
+			return e
+		},
 		Dump: func(t *testing.T) []byte {
 			dump, err := exec.Command(filepath.Join(binaries(), "pg_dump"), "--schema=compat", "--inserts", "--no-owner", url).Output()
 			require.NoError(t, err)
@@ -33,4 +43,22 @@ func TestReleases_Shards(t *testing.T) {
 			require.NoError(t, err)
 		},
 	}.Run(t, "../../testdata/compat")
+}
+
+// awaitRow waits until a query returns true.
+func awaitRow(t *testing.T, sql string, args ...any) {
+	t.Helper()
+	admin := administrator(t)
+	require.Eventually(t, func() (is bool) {
+		assert.NoError(t, admin.QueryRow(t.Context(), sql, args...).Scan(&is))
+		return is
+	}, time.Minute, 5*time.Millisecond, sql)
+}
+
+// awaitUpgrade waits until a shard has its last index, and checks that earlier releases can open it.
+func awaitUpgrade(t *testing.T, shard string) {
+	t.Helper()
+	awaitRow(t, `SELECT count(*) = 2 FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE nspname = $1 AND relname IN ('events_by_time', 'machines_by_change') AND indisvalid`, shard)
+	awaitRow(t, fmt.Sprintf("SELECT format = 1 FROM %q.state", shard))
 }

@@ -35,9 +35,14 @@
 //
 // # Followers
 //
-// A follower (Options.ReadOnly) needs ReadOnly and Shared in savepoint.Options, and has Feed, Watch, Load and queries.
-// Its URL may lead to a standby, which is a little late. There it looks for news ten times a second; otherwise writers
-// notify it.
+// A follower (Options.ReadOnly) needs ReadOnly and Shared in savepoint.Options, and supports Feed,
+// Watch, Load, List and queries. Its URL may lead to a standby, which lags slightly. There it polls
+// for changes ten times a second; otherwise writers notify it.
+//
+// The first List by label, phase or time reads all heads of the kind. Later ones read only the heads
+// that have changed, and the same holds with Options.Shared. All heads are read again after a new
+// owner has opened the shard or the server has restarted, and for as long as a release without
+// [Engine.Changes] writes to it.
 //
 // # Rights
 //
@@ -47,17 +52,28 @@
 //
 // # Connections
 //
-// Each engine has one connection that writes, up to 4 that read (pool_max_conns in the URL; more if the database is far
-// away), and a shared one or a follower has one that listens: up to 6 for each shard, so 64 shards need max_connections
-// above 384. TLS, timeouts and several servers are settings of the URL, as for psql:
+// A process has one connection for each shard that it writes to. All its engines with the same URL
+// share the rest: one connection for reads, and one for notifications if any of them is a follower or
+// uses Options.Shared. So 64 shards on up to 16 servers fit the default max_connections of 100.
+// docs/SCALING.md has a table.
+//
+// While reads are waiting, a process opens up to 16 connections for them, of which one shard can use
+// 4. Set pool_max_conns in the URL to change the 4, and the 16 with it, if the database is far away.
+// The processes divide what is free below four fifths of max_connections among themselves, and exceed
+// that only if no read has finished for a second. Additional connections are closed after 10 idle
+// seconds (pool_max_conn_idle_time). If the server has no connection left, reads use those that are
+// open, and Open returns ErrUnavailable after Options.Timeout.
+//
+// TLS, timeouts and several servers are settings of the URL, as for psql:
 //
 //	postgres://game@db1.example,db2.example/games?sslmode=verify-full&sslrootcert=/etc/ca.pem&target_session_attrs=read-write&pool_max_conns=32
 //
-// pgbouncer has to be in session mode (pool_mode = session), because the engine uses prepared statements, settings of
-// the session and LISTEN. Open refuses other modes before it sets anything. The pool of a database (default_pool_size,
-// 20 unless it is set) needs 6 connections for each shard. Where it has fewer, connections wait: Open returns
-// ErrUnavailable after Options.Timeout, and an owner that has lost its connection may not get one back in the time of
-// its lease.
+// pgbouncer must be in session mode (pool_mode = session), because the engine uses prepared
+// statements, session settings and LISTEN. Open rejects other modes before it sets anything. The
+// engine cannot see the size of pgbouncer's pool (default_pool_size, 20 by default), so allow for the
+// maximum: one connection for each shard and 18 for each process, or 6 for each shard if that is
+// fewer. In a smaller pool connections wait: Open returns ErrUnavailable after Options.Timeout, and an
+// owner that has lost its connection may not get another one within its lease.
 //
 // # Standby
 //
@@ -89,8 +105,22 @@
 //
 // # Queries
 //
-// Queries by actor or name read the records in the order of their positions. If they are frequent in a large shard, add
-// an index, which the engine's statements use: CREATE INDEX CONCURRENTLY ON "eu-17".events (actor, pos).
+// Queries by time use an index, whatever the order of the timestamps. Queries by actor or name read
+// the records in the order of their positions, within the query's times if it has any. If they are
+// frequent in a large shard, add an index, which the engine's statements will use:
+//
+//	CREATE INDEX CONCURRENTLY ON "eu-17".events (actor, pos);
+//
+// # Upgrading
+//
+// If a shard from an earlier release lacks them, its next writer adds two columns and two indexes in
+// the background, using one more connection and one shard of the database at a time. Writes continue,
+// except for up to 100 ms in each attempt to add a column. The indexes wait for older transactions,
+// such as a running pg_dump. Until they exist, queries by time read all records and a follower's List
+// reads all heads. Earlier releases can still read and write the shard, also concurrently.
+//
+// The upgrade needs the role that owns the tables. With any other role the shard works without the
+// indexes, and the engine logs a warning to slog.Default.
 //
 // # Limits
 //

@@ -10,14 +10,15 @@ import (
 )
 
 var (
-	_ engine.Feeder     = (*Engine)(nil)
-	_ engine.Querier    = (*Engine)(nil)
-	_ engine.HeadReader = (*Engine)(nil)
-	_ engine.Reporter   = (*Engine)(nil)
-	_ engine.Bucketer   = (*Engine)(nil)
-	_ engine.Contents   = (*Engine)(nil)
-	_ engine.Listener   = (*Shared)(nil)
-	_ engine.Owner      = (*Owned)(nil)
+	_ engine.Feeder        = (*Engine)(nil)
+	_ engine.Querier       = (*Engine)(nil)
+	_ engine.HeadReader    = (*Engine)(nil)
+	_ engine.ChangeTracker = (*Engine)(nil)
+	_ engine.Reporter      = (*Engine)(nil)
+	_ engine.Bucketer      = (*Engine)(nil)
+	_ engine.Contents      = (*Engine)(nil)
+	_ engine.Listener      = (*Shared)(nil)
+	_ engine.Owner         = (*Owned)(nil)
 )
 
 // Engine is what engines on a shard have in common. Open returns a *Shared or an *Owned.
@@ -79,6 +80,12 @@ func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn f
 // Heads implements engine.HeadReader.
 func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	return e.heads(ctx, machines, fn)
+}
+
+// Changes implements engine.ChangeTracker. The changes are unknown after a new owner has opened the
+// shard, after the server has restarted, and after a write by a release without this method.
+func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
+	return e.changes(ctx, prefix, since)
 }
 
 // Note implements engine.Engine.
@@ -165,7 +172,10 @@ func (e *Engine) Close() error {
 			e.writer.close()
 		}
 		e.tasks.Wait()
-		e.pool.Close()
+		for range cap(e.slots) { // Wait for the reads in progress.
+			e.slots <- struct{}{}
+		}
+		e.pool.leave()
 		e.endReads()
 	})
 	return nil

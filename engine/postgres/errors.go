@@ -26,11 +26,12 @@ const (
 	codeForbidden = "42501"
 	codeNoTable   = "42P01"
 	codeDiskFull  = "53100"
+	codeTooMany   = "53300" // connections
 	codeProtocol  = "08P01" // also what pgbouncer says
 )
 
 // away are the SQLSTATEs, or the classes of them, with which a server ends or refuses connections for some time.
-var away = []string{"08", "53300", "57P01", "57P02", "57P03", "57P05"}
+var away = []string{"08", "57P01", "57P02", "57P03", "57P05"}
 
 // codeOf returns the SQLSTATE of an error of the server, "" of other errors.
 func codeOf(err error) string {
@@ -60,6 +61,12 @@ func (s *shard) explain(err error) error {
 		err = fmt.Errorf("%w: the role needs the schema and all that is in it: %w", fs.ErrPermission, err)
 	case is("28"):
 		err = fmt.Errorf("%w: set a role and a password in the URL that the server accepts: %w", fs.ErrPermission, err)
+	case code == codeTooMany:
+		if !errors.Is(err, engine.ErrUnavailable) {
+			err = fmt.Errorf("%w: %w", engine.ErrUnavailable, err)
+		}
+		err = fmt.Errorf("%w (raise max_connections, or the CONNECTION LIMIT of the role or database: "+
+			"each process needs one connection per shard that it writes to, one for reads, and one if it follows or shares shards)", err)
 	case errors.Is(err, engine.ErrUnavailable):
 	case code == codeProtocol:
 		err = fmt.Errorf("%w: %s: %w", engine.ErrUnavailable, s.needs(), err)
@@ -69,9 +76,10 @@ func (s *shard) explain(err error) error {
 	return fmt.Errorf("shard %q: %w", s.name, err)
 }
 
-// needs says how many connections a pgbouncer has to have for the shard.
+// needs describes how many connections a pgbouncer must provide.
 func (s *shard) needs() string {
-	return fmt.Sprintf("if the URL leads to pgbouncer, its pool (default_pool_size) needs %d connections for each shard", s.conns)
+	return fmt.Sprintf("if the URL leads to pgbouncer, its pool (default_pool_size) needs %d connections for each shard, or one for each shard and %d for each process",
+		s.reads+2, poolFactor*s.reads+2)
 }
 
 // behind is the error of an owner whose server has gone back to an earlier moment. What the owner has in memory is not in the store any more.

@@ -41,7 +41,7 @@ func TestFailover(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, standby.follow(primary)) // with the settings of the primary: it will be one
-	url := fmt.Sprintf("postgres://savepoint@127.0.0.1:%d,127.0.0.1:%d/postgres?sslmode=disable&target_session_attrs=read-write", primary.port, standby.port)
+	url := fmt.Sprintf("postgres://savepoint@127.0.0.1:%d,127.0.0.1:%d/postgres?%s&target_session_attrs=read-write", primary.port, standby.port, security())
 	e, err := postgres.Open(t.Context(), url, postgres.Options{Shard: "games"})
 	require.NoError(t, err)
 	db, s := tallies(t, e, savepoint.Options{})

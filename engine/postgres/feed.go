@@ -3,8 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -107,64 +105,4 @@ func (r *reader) feed(ctx context.Context, after uint64, limit int, fn func(engi
 			return max(o.last, uint64(upTo)), nil
 		}
 	}
-}
-
-// query implements Query of engine.Querier.
-func (r *reader) query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
-	o := newRecording(q.Limit, fn)
-	for {
-		want := 0
-		err := r.read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-			if o.last > 0 && q.Newest {
-				q.Before = o.last
-			} else if o.last > 0 {
-				q.After = o.last
-			}
-			where, args := conditions(&q)
-			order := ""
-			if q.Newest {
-				order = " DESC"
-			}
-			want = o.page()
-			args = append(args, want)
-			rows, err := c.Query(ctx, r.shard.sql(fmt.Sprintf("SELECT m.key, e.seq, e.pos, e.bytes, e.crc FROM @.events e JOIN @.machines m ON m.number = e.number WHERE %s ORDER BY e.pos%s LIMIT $%d", where, order, len(args))), args...)
-			if err != nil {
-				return err
-			}
-			defer rows.Close()
-			return o.take(rows)
-		})
-		if err != nil || o.ended != nil || o.n < want {
-			return errors.Join(err, o.err())
-		}
-	}
-}
-
-// conditions returns the SQL for what q selects.
-func conditions(q *engine.Query) (where string, args []any) {
-	var all []string
-	and := func(condition string, arg any) {
-		args = append(args, arg)
-		all = append(all, fmt.Sprintf(condition, len(args)))
-	}
-	and("e.pos > $%d", stored(q.After))
-	if q.Before > 0 {
-		and("e.pos < $%d", stored(q.Before))
-	}
-	if q.Kind != 0 {
-		and("e.kind = $%d", int64(q.Kind))
-	}
-	if q.MinTime != 0 || q.MaxTime != 0 {
-		and("e.at >= $%d", q.MinTime)
-		and("e.at <= $%d", q.MaxTime)
-	}
-	for _, term := range []struct{ column, value string }{{"name", q.Name}, {`"from"`, q.From}, {`"to"`, q.To}, {"actor", q.Actor}} {
-		if term.value != "" {
-			and("e."+term.column+" = $%d", []byte(term.value))
-		}
-	}
-	if q.Origin != 0 {
-		and("e.origin = $%d", int16(q.Origin))
-	}
-	return strings.Join(all, " AND "), args
 }

@@ -20,7 +20,7 @@ type RowQuerier interface {
 //
 // The error matches fs.ErrNotExist if there is no such shard.
 func OwnerOf(ctx context.Context, db RowQuerier, shardName string) (addr string, until time.Time, err error) {
-	s := &shard{name: shardName, quoted: pgx.Identifier{shardName}.Sanitize(), conns: poolSize + 2}
+	s := &shard{name: shardName, quoted: pgx.Identifier{shardName}.Sanitize(), reads: defaultReads}
 	h, err := s.holding(ctx, db)
 	switch code := codeOf(err); {
 	case code == codeNoTable:

@@ -97,91 +97,91 @@ const (
 	listenAgain = listenedFor / 3
 )
 
-// listen implements Listen of engine.Listener.
+// listen implements Listen of engine.Listener. It passes on what the pool's listener receives, and
+// polls the number of writes: rarely while writers notify it, and often otherwise.
 func (e *Engine) listen(ctx context.Context, heard func(machine string)) error {
+	if e.isClosed() {
+		return engine.ErrClosed
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.background, cancel)()
-	for wait := firstWait; ; wait = min(2*wait, maxWait) {
-		began := time.Now()
-		if err := e.listenOnce(ctx, heard); err == nil || time.Since(began) > maxWait {
-			wait = firstWait
-		}
-		if e.isClosed() {
-			return engine.ErrClosed
-		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		sleep(ctx, wait)
-	}
-}
-
-// listenOnce listens until the connection is lost.
-func (e *Engine) listenOnce(ctx context.Context, heard func(machine string)) error {
-	c, err := e.shard.connect(ctx, with(everySetting, map[string]string{"synchronous_commit": "off"}))
-	if err != nil {
-		return err
-	}
-	defer closeConn(c)
-	every := lookEvery
-	if _, err := c.Exec(ctx, "LISTEN "+e.shard.channel()); err != nil || e.announce(ctx, c) != nil {
-		if c.IsClosed() {
-			return err
-		}
-		every = lookOften
-	}
-	var seen, writes int64
-	announced := time.Now()
-	for first := true; ; first = false {
-		if err := c.QueryRow(ctx, e.shard.sql("SELECT writes FROM @.state")).Scan(&writes); err != nil {
-			return err
-		}
-		if first || writes != seen {
-			heard("")
-		}
-		seen = writes
-		if err := e.hear(ctx, c, every, heard); err != nil {
-			return err
-		}
-		if every == lookEvery && time.Since(announced) > listenAgain {
-			announced = time.Now()
-			if err := e.announce(ctx, c); err != nil {
-				return err
+	sub := e.pool.listener.subscribe(e.shard.channel())
+	defer e.pool.listener.unsubscribe(sub)
+	var w watch
+	for poll := time.NewTimer(lookEvery); ctx.Err() == nil; {
+		select {
+		case <-ctx.Done():
+		case <-poll.C:
+			poll.Reset(e.look(ctx, &w, heard))
+		case <-sub.signal:
+			in := e.pool.listener.take(sub)
+			e.hear(in.payloads, heard)
+			if in.missed {
+				w = watch{listening: in.listening}
+				poll.Reset(0)
 			}
 		}
 	}
+	if e.isClosed() {
+		return engine.ErrClosed
+	}
+	return ctx.Err()
 }
 
-// announce makes writers notify.
+// A watch is what a call of Listen has learned since it last may have missed a notification.
+type watch struct {
+	listening bool      // the pool's listener receives the shard's notifications
+	announced time.Time // when writers were last asked to notify
+	polled    bool
+	writes    int64 // at the last poll
+}
+
+// look reports writes since the last poll, and returns the time until the next one.
+func (e *Engine) look(ctx context.Context, w *watch, heard func(machine string)) time.Duration {
+	if w.listening && time.Since(w.announced) > listenAgain {
+		if lost, err := e.once(ctx, e.announce); err == nil {
+			w.announced = time.Now()
+		} else if !lost { // The role may only read.
+			w.listening = false
+		}
+	}
+	var writes int64
+	if e.one(ctx, "SELECT writes FROM @.state", nil, &writes) != nil {
+		return maxWait
+	}
+	if !w.polled || writes != w.writes {
+		heard("")
+	}
+	w.polled, w.writes = true, writes
+	if !w.listening || time.Since(w.announced) > listenAgain+lookEvery {
+		return lookOften
+	}
+	return lookEvery
+}
+
+// announce asks writers to send notifications. It gives up if a writer holds the row for long,
+// because other shards need the connection.
 func (e *Engine) announce(ctx context.Context, c *pgx.Conn) error {
-	_, err := c.Exec(ctx, e.shard.sql("UPDATE @.state SET listened = now() + $1::bigint * interval '1 microsecond'"), listenedFor.Microseconds())
+	_, err := c.PgConn().Exec(ctx, e.shard.sql(fmt.Sprintf(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE; SET LOCAL lock_timeout = '1s';
+		UPDATE @.state SET listened = now() + interval '%d microseconds'`, listenedFor.Microseconds()))).ReadAll()
 	return err
 }
 
-// hear passes on notifications for some time.
-func (e *Engine) hear(ctx context.Context, c *pgx.Conn, during time.Duration, heard func(machine string)) error {
-	within, cancel := context.WithTimeout(ctx, during)
-	defer cancel()
+// hear passes on the machines in the notifications from other processes.
+func (e *Engine) hear(payloads []string, heard func(machine string)) {
 	own := ""
 	if e.writer != nil {
 		own = fmt.Sprintf("%x", e.writer.node)
 	}
-	for {
-		n, err := c.WaitForNotification(within)
-		if err != nil {
-			if ctx.Err() == nil && within.Err() != nil && !c.IsClosed() {
-				return nil
-			}
-			return err
-		}
-		from, keys, _ := strings.Cut(n.Payload, ",")
+	for _, payload := range payloads {
+		from, keys, _ := strings.Cut(payload, ",")
 		if from == own {
 			continue
 		}
 		for coded := range strings.SplitSeq(keys, ",") {
 			key, err := base64.RawURLEncoding.DecodeString(coded)
-			if err != nil { // among them anyMachine
+			if err != nil { // as for anyMachine
 				key = nil
 			}
 			heard(string(key))

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Open opens a shard of the database at url, and creates it if it does not exist. The url is a PostgreSQL URL or a list of settings, as
-// psql takes it: it has the servers, the role, TLS (sslmode, sslrootcert) and target_session_attrs. pool_max_conns is the most
-// connections that read, 4 without it; each engine has one more to write, and one to listen.
+// Open opens a shard of the database at url, and creates it if it does not exist. The url is a
+// PostgreSQL URL or a list of settings, as psql accepts them: the servers, the role, TLS (sslmode,
+// sslrootcert) and target_session_attrs. Engines with the same url share their connections for
+// reads; pool_max_conns limits the concurrent reads of each shard, and defaults to 4.
 //
 // The engine is passed to savepoint.Open as Options.Engine, which then closes it; otherwise the caller must close it. It is an *Owned,
 // or a *Shared with Options.Shared and Options.ReadOnly.
@@ -32,11 +32,12 @@ func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
 	e := &Engine{
-		reader: &reader{shard: s, timeout: o.Timeout, closed: make(chan struct{})},
+		reader: &reader{shard: s, pool: joinPool(url, s.config), slots: make(semaphore, s.reads), timeout: o.Timeout, closed: make(chan struct{})},
 		limits: engine.Limits{AtomicAcross: true, MaxStep: o.MaxStep, MaxKey: maxKey},
 	}
 	e.reading, e.endReads = context.WithCancel(context.Background())
 	if err := e.open(ctx, &o); err != nil {
+		e.pool.leave()
 		return nil, fmt.Errorf("postgres: open %w", s.explain(err))
 	}
 	if o.Shared || o.ReadOnly {
@@ -51,24 +52,29 @@ const maxKey = 2000
 func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 	began := time.Now()
 	w := newWriter(e.shard, o)
-	var c *pgx.Conn
-	err = w.within(ctx, 0, func(ctx context.Context) (err error) {
-		c, err = w.dial(ctx, true)
-		return err
-	})
+	if o.ReadOnly { // Opening many followers concurrently must not take a connection for each.
+		if err := w.within(ctx, 0, e.pool.probing.acquire); err != nil {
+			return err
+		}
+		defer e.pool.probing.release()
+	}
+	c, err := w.dialFirst(ctx)
 	if err != nil {
 		return err
 	}
-	if e.report.Created, err = e.shard.migrate(ctx, c, o.ReadOnly); err != nil || o.ReadOnly {
+	if e.report.Created, err = e.shard.migrate(ctx, c, o.ReadOnly); err == nil {
+		err = e.shard.findAdditions(ctx, c)
+	}
+	if err == nil {
+		err = e.pool.connect(e.shard.config) // It connects while the writer waits for the shard.
+	}
+	if err != nil || o.ReadOnly {
 		closeConn(c)
 	}
 	if err != nil {
 		return err
 	}
-	if e.pool, err = pgxpool.NewWithConfig(ctx, e.shard.config); err != nil { // it connects while the writer waits for the shard
-		closeConn(c)
-		return err
-	}
+	w.tracking = e.shard.added[changedColumn].Load() && e.shard.added[trackedColumn].Load()
 	e.report.Clean = true
 	if o.ReadOnly {
 		e.report.ReadOnly = fmt.Errorf("%w: it was opened with Options.ReadOnly", engine.ErrReadOnly)
@@ -76,7 +82,6 @@ func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 		e.report.Clean, err = w.open(ctx, c, o)
 		return err
 	}); err != nil {
-		e.pool.Close()
 		return err
 	} else {
 		e.writer, e.reader.writer = w, w
@@ -86,9 +91,30 @@ func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 	if e.writer != nil {
 		e.tasks.Go(func() { e.writer.keep(e.background) })
 		e.tasks.Go(func() { e.news.run(e.background, e.writer.node) })
+		if !e.shard.upgraded() {
+			e.tasks.Go(func() { e.upgrade(e.background) })
+		}
 	}
 	e.report.Time = time.Since(began)
 	return nil
+}
+
+// dialFirst opens the first connection. If the server is full it retries, because the pools of
+// other processes close their additional connections within seconds.
+func (w *writer) dialFirst(ctx context.Context) (c *pgx.Conn, err error) {
+	until := time.Now().Add(w.timeout)
+	for wait := firstWait; ; wait = min(2*wait, maxWait) {
+		err = w.within(ctx, 0, func(ctx context.Context) (err error) {
+			c, err = w.dial(ctx, true)
+			return err
+		})
+		if codeOf(err) != codeTooMany {
+			return c, err
+		}
+		if sleep(ctx, min(wait, time.Until(until))); w.over(ctx, until) != nil {
+			return nil, err
+		}
+	}
 }
 
 // within calls a step of Open with the time limit of calls, and a bit more. A pgbouncer whose pool is used up takes connections, and does not answer.

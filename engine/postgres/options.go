@@ -32,8 +32,8 @@ type Options struct {
 	Addr string
 	// Timeout is how long a call tries again while the database does not respond. After that it
 	// returns an error that matches engine.ErrUnavailable, and the next call tries again. Open
-	// waits as long for its first connection, and at least for the connect_timeout of the URL (5 seconds).
-	// Default 30 seconds.
+	// waits as long for its first connection, also while the server has none left, and at least for
+	// the connect_timeout of the URL (5 seconds). Default 30 seconds.
 	Timeout time.Duration
 	// MaxStep is the most bytes of one step. All writes wait while a large one is on its way.
 	// At most 256 MiB, default 64 MiB.

@@ -53,7 +53,7 @@ type change struct {
 	from    assumption
 	last    *engine.Write // with the head
 	offset  uint64        // of the head's position, 0 = it stays
-	added   []addition
+	added   []addedEvent
 	drops   []uint64
 	puts    []engine.Snapshot
 	trimTo  uint64
@@ -61,7 +61,7 @@ type change struct {
 	purge   bool
 }
 
-type addition struct {
+type addedEvent struct {
 	seq, offset uint64
 	write       *engine.Write
 	event       *engine.Event
@@ -178,7 +178,7 @@ func (p *plan) add(w *engine.Write) place {
 	}
 	for i := range w.Events {
 		back := uint64(len(w.Events) - 1 - i)
-		c.added = append(c.added, addition{w.Seq - back, p.positions - back, w, &w.Events[i]})
+		c.added = append(c.added, addedEvent{w.Seq - back, p.positions - back, w, &w.Events[i]})
 		p.bytes += len(w.Events[i].Bytes)
 	}
 	p.addSnapshots(c, w)

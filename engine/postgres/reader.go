@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/liap-tui/savepoint/engine"
 )
@@ -16,8 +15,9 @@ import (
 // reader runs all statements that only read, on connections of a pool. The statements of one batch see one moment.
 type reader struct {
 	shard   *shard
-	pool    *pgxpool.Pool
-	writer  *writer // nil if the engine is read only
+	pool    *pool
+	slots   semaphore // limits the shard's reads, so that it cannot occupy the entire pool
+	writer  *writer   // nil if the engine is read only
 	timeout time.Duration
 	closed  chan struct{}
 
@@ -66,18 +66,26 @@ func (r *reader) read(ctx context.Context, do func(ctx context.Context, c *pgx.C
 	}
 }
 
-// once calls do, and reports whether an error is one of the connection.
+// once calls do with a connection. lost reports whether another attempt may succeed.
 func (r *reader) once(ctx context.Context, do func(ctx context.Context, c *pgx.Conn) error) (lost bool, err error) {
 	if r.writer != nil {
 		if err := r.writer.settle(ctx); err != nil {
 			return true, err
 		}
 	}
-	c, err := r.pool.Acquire(ctx)
+	select {
+	case r.slots <- struct{}{}:
+		defer r.slots.release()
+	case <-r.closed:
+		return false, engine.ErrClosed
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	c, err := r.pool.acquire(ctx)
 	if err != nil {
 		return true, err
 	}
-	defer c.Release()
+	defer r.pool.release(c)
 	err = do(ctx, c.Conn())
 	return c.Conn().IsClosed() || temporary(err), err
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // migrations change the tables of a shard. The format of a shard is the number of those that were run. One that was
-// released never changes.
+// released never changes. Earlier releases reject a later format, so prefer an addition (upgrade.go).
 //
 // Keys, terms and names are bytea, because text has no zero bytes. Integers without a sign are stored as bigint with the
 // same bits.
@@ -172,6 +172,11 @@ func (s *shard) migrate(ctx context.Context, c *pgx.Conn, readOnly bool) (create
 	for i := format; i < len(migrations); i++ {
 		if _, err := c.PgConn().Exec(ctx, s.sql(migrations[i])).ReadAll(); err != nil {
 			return false, fmt.Errorf("migration %d: %w", i+1, err)
+		}
+	}
+	for i := 0; format == 0 && i < len(additions); i++ {
+		if _, err := tx.Exec(ctx, s.sql(additions[i].create())); err != nil {
+			return false, err
 		}
 	}
 	if _, err := tx.Exec(ctx, s.sql("UPDATE @.state SET format = $1"), len(migrations)); err != nil {

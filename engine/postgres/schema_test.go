@@ -31,9 +31,9 @@ func TestOpen_Refuses(t *testing.T) {
 	}{
 		"no URL":                {"what is this", postgres.Options{}, nil, "parse"},
 		"nobody listens":        {fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres", free.port()), postgres.Options{}, engine.ErrUnavailable, "refused"},
-		"no such database":      {fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/nowhere?sslmode=disable", c.port), postgres.Options{}, nil, `"nowhere" does not exist`},
-		"no such role":          {fmt.Sprintf("postgres://me@127.0.0.1:%d/postgres?sslmode=disable", c.port), postgres.Options{}, nil, `"me" does not exist`},
-		"no rights":             {fmt.Sprintf("postgres://nobody@127.0.0.1:%d/postgres?sslmode=disable", c.port), postgres.Options{}, fs.ErrPermission, "the role needs"},
+		"no such database":      {c.urlAs("savepoint", "nowhere", ""), postgres.Options{}, nil, `"nowhere" does not exist`},
+		"no such role":          {c.urlAs("me", "postgres", ""), postgres.Options{}, nil, `"me" does not exist`},
+		"no rights":             {c.urlAs("nobody", "postgres", ""), postgres.Options{}, fs.ErrPermission, "the role needs"},
 		"tables of others":      {c.url(""), postgres.Options{Shard: "foreigner"}, engine.ErrForeign, `"foreigner"`},
 		"another table state":   {c.url(""), postgres.Options{Shard: "other"}, engine.ErrForeign, `"other"`},
 		"nothing to read":       {c.url(""), postgres.Options{Shard: "new", ReadOnly: true}, fs.ErrNotExist, "nobody has opened it"},
@@ -84,7 +84,7 @@ func TestOpen_Role(t *testing.T) {
 		require.NoError(t, err)
 	}
 	defer admin.Exec(context.Background(), `GRANT TEMPORARY ON DATABASE postgres TO PUBLIC`)
-	e, err := postgres.Open(t.Context(), fmt.Sprintf("postgres://game@%s/postgres?sslmode=disable", c.address()), postgres.Options{Shard: newShard()})
+	e, err := postgres.Open(t.Context(), c.urlAs("game", "postgres", ""), postgres.Options{Shard: newShard()})
 	require.NoError(t, err)
 	_, s := tallies(t, e, savepoint.Options{})
 	for n := range 3 {
@@ -150,7 +150,7 @@ func TestFollower_NotNotified(t *testing.T) {
 	defer e.Close()
 	_, err := admin.Exec(t.Context(), fmt.Sprintf(`CREATE ROLE follower LOGIN; GRANT USAGE ON SCHEMA %[1]q TO follower; GRANT SELECT ON ALL TABLES IN SCHEMA %[1]q TO follower`, shard))
 	require.NoError(t, err)
-	f, err := postgres.Open(t.Context(), fmt.Sprintf("postgres://follower@%s/postgres?sslmode=disable", c.address()), postgres.Options{Shard: shard, ReadOnly: true})
+	f, err := postgres.Open(t.Context(), c.urlAs("follower", "postgres", ""), postgres.Options{Shard: shard, ReadOnly: true})
 	require.NoError(t, err)
 	defer f.Close()
 	heard := make(chan string, 100)

@@ -47,9 +47,9 @@ func set(ctx context.Context, c *pgx.Conn, settings map[string]string) error {
 	return err
 }
 
-// connect returns a connection of its own, beside the pool.
-func (s *shard) connect(ctx context.Context, settings map[string]string) (*pgx.Conn, error) {
-	c, err := pgx.ConnectConfig(ctx, s.config.ConnConfig.Copy())
+// connect opens a connection outside the pool.
+func connect(ctx context.Context, config *pgx.ConnConfig, settings map[string]string) (*pgx.Conn, error) {
+	c, err := pgx.ConnectConfig(ctx, config.Copy())
 	if err != nil {
 		return nil, err
 	}

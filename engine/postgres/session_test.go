@@ -160,7 +160,7 @@ func TestErrors(t *testing.T) {
 	run(`CREATE TABLE refusing.code (code text); INSERT INTO refusing.code VALUES (''); GRANT SELECT ON refusing.code TO refused`)
 	run(`CREATE FUNCTION refusing.passes() RETURNS boolean LANGUAGE plpgsql VOLATILE AS $$ DECLARE c text; BEGIN
 		SELECT code INTO c FROM refusing.code; IF c <> '' THEN RAISE 'refused' USING ERRCODE = c; END IF; RETURN true; END $$`)
-	e, err := postgres.Open(t.Context(), fmt.Sprintf("postgres://refused@%s/postgres?sslmode=disable", server(t).address()), postgres.Options{Shard: shard, Timeout: 50 * time.Millisecond})
+	e, err := postgres.Open(t.Context(), server(t).urlAs("refused", "postgres", ""), postgres.Options{Shard: shard, Timeout: 50 * time.Millisecond})
 	require.NoError(t, err)
 	defer e.Close()
 	writes := func(seq uint64) []engine.Step {
@@ -171,7 +171,7 @@ func TestErrors(t *testing.T) {
 	for _, table := range []string{"state", "machines", "events", "snapshots", "notes", "counts", "eras"} {
 		run(fmt.Sprintf(`ALTER TABLE %q.%s ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY; CREATE POLICY refusing ON %[1]q.%[2]s USING (refusing.passes())`, shard, table))
 	}
-	gateway, err := pgx.Connect(t.Context(), fmt.Sprintf("postgres://refused@%s/postgres?sslmode=disable", server(t).address()))
+	gateway, err := pgx.Connect(t.Context(), server(t).urlAs("refused", "postgres", ""))
 	require.NoError(t, err)
 	defer gateway.Close(t.Context())
 	record := func(engine.Record) error { return nil }

@@ -1,32 +1,34 @@
 package postgres
 
 import (
-	"context"
 	"fmt"
 	"hash/fnv"
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// shard is a schema of a database, and the way to it.
+// A shard is a schema of a database, with the settings for connecting to it.
 type shard struct {
 	name   string
 	quoted string
 	config *pgxpool.Config
-	texts  sync.Map // statements, by their text with an @ for the schema
-	conns  int32    // the most connections of an engine
+	texts  sync.Map                    // statements, by their text with an @ for the schema
+	reads  int                         // limit of concurrent reads
+	added  [len(additions)]atomic.Bool // the additions that are known to exist
 }
 
 const (
 	connectTimeout = 5 * time.Second
 	deadAfter      = 20 * time.Second // a connection whose other end is silent, in both directions
-	statementCache = 512
-	poolSize       = 4 // connections that read, if the URL does not say how many; players wait while a new owner opens them, each for about 30 ms
+	statementCache = 2048             // per connection; each shard has its own statements
+	defaultReads   = 4                // concurrent reads of a shard, unless the URL has pool_max_conns
+	idleTime       = 10 * time.Second // after which the pool closes an additional connection
 )
 
 func newShard(url, name string) (*shard, error) {
@@ -35,8 +37,12 @@ func newShard(url, name string) (*shard, error) {
 		return nil, err // without the password
 	}
 	if !strings.Contains(url, "pool_max_conns") {
-		config.MaxConns = poolSize
+		config.MaxConns = defaultReads
 	}
+	if !strings.Contains(url, "pool_max_conn_idle_time") {
+		config.MaxConnIdleTime = idleTime
+	}
+	config.HealthCheckPeriod = min(config.HealthCheckPeriod, idleTime/2)
 	config.MinConns = max(config.MinConns, 1)
 	if config.ConnConfig.ConnectTimeout == 0 {
 		config.ConnConfig.ConnectTimeout = connectTimeout
@@ -47,17 +53,10 @@ func newShard(url, name string) (*shard, error) {
 		Control:         limitSilence,
 	}
 	config.ConnConfig.DialFunc = dialer.DialContext
-	s := &shard{name: name, quoted: pgx.Identifier{name}.Sanitize(), config: config, conns: config.MaxConns + 2}
-	config.ShouldPing = func(ctx context.Context, _ pgxpool.ShouldPingParams) bool { return ctx.Value(again{}) != nil }
-	config.AfterConnect = func(ctx context.Context, c *pgx.Conn) error { return set(ctx, c, readingSettings) }
 	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement // the others cannot encode all parameters
 	config.ConnConfig.StatementCacheCapacity = max(config.ConnConfig.StatementCacheCapacity, statementCache)
-	return s, nil
+	return &shard{name: name, quoted: pgx.Identifier{name}.Sanitize(), config: config, reads: int(config.MaxConns)}, nil
 }
-
-// again marks the context of a call whose connection was lost: the other connections of the pool may be lost too, and have to be
-// tested before they are used. The first time that would only cost a round trip.
-type again struct{}
 
 // sql returns the statement with the name of the schema in the place of each @.
 func (s *shard) sql(text string) string {

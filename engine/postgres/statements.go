@@ -8,11 +8,11 @@ import (
 )
 
 // queue adds the statements of a plan to a transaction that has started with fence.
-func (s *shard) queue(b *pgx.Batch, p *plan) {
+func (s *shard) queue(b *pgx.Batch, p *plan, tracking bool) {
 	for _, stage := range p.stages {
 		s.queuePurges(b, stage)
 		s.queueNew(b, p, stage)
-		s.queueHeads(b, p, stage)
+		s.queueHeads(b, p, stage, tracking)
 		s.queueEvents(b, p, stage)
 		s.queueTrims(b, stage)
 		s.queueRestored(b, stage)
@@ -86,11 +86,12 @@ func (s *shard) queueNew(b *pgx.Batch, p *plan, stage []*change) {
 }
 
 // queueHeads updates the heads of machines that exist, and refuses the transaction unless each of them is what the writer expects.
-func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change) {
+func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change, tracking bool) {
 	var h heads
 	var expects []int64
 	var was column
 	var cuts, drops []int32
+	var withEvent []bool
 	for _, c := range stage {
 		if c.create > 0 || c.purge {
 			continue
@@ -104,16 +105,21 @@ func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change) {
 		}
 		cuts = append(cuts, number(c.trimTo > 0 || c.restore != nil))
 		drops = append(drops, number(len(c.drops)+len(c.puts) > 0))
+		withEvent = append(withEvent, c.leavesEvent())
 	}
 	if expects == nil {
 		return
 	}
+	track := ""
+	if tracking {
+		track = ", changed = CASE WHEN t.with_event THEN m.changed ELSE s.writes END"
+	}
 	b.Queue(s.sql(`WITH u AS (
 			UPDATE @.machines m SET token = t.token, phase = t.phase, head = t.head, seq = t.seq, pos = CASE WHEN t.off > 0 THEN s.pos - $15 + t.off ELSE m.pos END,
-				kind = t.kind, schema = t.schema, deleted = t.deleted, crc = t.crc, cuts = m.cuts + t.cut, drops = m.drops + t.dropped
+				kind = t.kind, schema = t.schema, deleted = t.deleted, crc = t.crc, cuts = m.cuts + t.cut, drops = m.drops + t.dropped`+track+`
 			FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::boolean[], $10::integer[],
-					$11::bigint[], $12::bytea[], $13::integer[], $14::integer[])
-				AS t(key, token, phase, head, seq, off, kind, schema, deleted, crc, expect, was, cut, dropped)
+					$11::bigint[], $12::bytea[], $13::integer[], $14::integer[], $16::boolean[])
+				AS t(key, token, phase, head, seq, off, kind, schema, deleted, crc, expect, was, cut, dropped, with_event)
 				JOIN @.machines o ON o.key = t.key, @.state s
 			WHERE m.key = t.key AND o.seq = t.expect AND (t.was = '' OR t.was = o.token)
 			RETURNING ROW(o.kind, o.schema, o.phase, o.deleted) IS DISTINCT FROM ROW(m.kind, m.schema, m.phase, m.deleted) AS moved,
@@ -125,7 +131,7 @@ func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change) {
 			ON CONFLICT (kind, schema, phase, deleted) DO UPDATE SET machines = c.machines + EXCLUDED.machines
 		)
 		SELECT @.refuse('SV001', 'a machine is not where the writer expects it') WHERE (SELECT count(*) FROM u) <> cardinality($1::bytea[])`),
-		h.keys, h.tokens, h.phases, h.heads, h.seqs, h.offsets, h.kinds, h.schemas, h.deleted, h.crcs, expects, was, cuts, drops, int64(p.positions))
+		h.keys, h.tokens, h.phases, h.heads, h.seqs, h.offsets, h.kinds, h.schemas, h.deleted, h.crcs, expects, was, cuts, drops, int64(p.positions), withEvent)
 }
 
 func number(is bool) int32 {

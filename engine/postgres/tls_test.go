@@ -6,11 +6,13 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,32 +21,46 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// certificate makes the files of a server's certificate and of its key, and a certificate that does not belong to it.
-func certificate(t *testing.T, dir string) (cert, key, other string) {
+// certificateFiles are the paths of a server's certificate and key, and of an unrelated certificate.
+type certificateFiles struct{ cert, key, other string }
+
+var certificatesDir string // removed by TestMain
+
+// certificates creates the files that all servers of the tests use.
+var certificates = sync.OnceValue(func() (f certificateFiles) {
+	check := func(err error) {
+		if err != nil {
+			panic(err)
+		}
+	}
+	dir, err := os.MkdirTemp("", "savepoint-certificates-")
+	check(err)
+	certificatesDir = dir
 	write := func(name, kind string, der []byte) string {
 		path := filepath.Join(dir, name)
-		require.NoError(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		check(os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 		return path
 	}
 	for _, name := range []string{"other.crt", "server.crt"} {
 		private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		require.NoError(t, err)
-		c := x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true}
+		check(err)
+		c := x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(0, 0, 7),
+			IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true}
 		der, err := x509.CreateCertificate(rand.Reader, &c, &c, private.Public(), private)
-		require.NoError(t, err)
-		other, cert = cert, write(name, "CERTIFICATE", der)
+		check(err)
+		f.other, f.cert = f.cert, write(name, "CERTIFICATE", der)
 		der, err = x509.MarshalECPrivateKey(private)
-		require.NoError(t, err)
-		key = write("server.key", "EC PRIVATE KEY", der)
+		check(err)
+		f.key = write("server.key", "EC PRIVATE KEY", der)
 	}
-	return cert, key, other
-}
+	check(own(dir, f.cert, f.key))
+	return f
+})
 
 // TestTLS opens a shard of a server with TLS, as the URL asks for it.
 func TestTLS(t *testing.T) {
 	c, admin := server(t), administrator(t)
-	cert, key, other := certificate(t, c.dir)
-	require.NoError(t, c.own(cert, key))
+	cert, key, other := certificates().cert, certificates().key, certificates().other
 	set := func(all ...string) {
 		for _, sql := range append(all, "SELECT pg_reload_conf()") {
 			_, err := admin.Exec(context.Background(), sql)

@@ -33,11 +33,13 @@ type writer struct {
 	// unsettled is set while a transaction may still be stored whose callers have got ErrInDoubt.
 	unsettled atomic.Bool
 
-	lock   chan struct{} // holds one value while the fields below are in use
+	lock   semaphore // holds one value while the fields below are in use
 	conn   *pgx.Conn
 	append *pgconn.StatementDescription // of sendSingle, on conn
 	epoch  int64                        // of conn
 	writes int64                        // transactions that have written
+
+	tracking bool // the shard has the columns described in changes.go
 }
 
 // receipt is the server's response to a transaction.
@@ -55,7 +57,7 @@ const (
 )
 
 func newWriter(s *shard, o *Options) *writer {
-	w := &writer{shard: s, timeout: o.Timeout, durable: !o.AcceptLoss && !o.ReadOnly, closing: make(chan struct{}), lock: make(chan struct{}, 1)}
+	w := &writer{shard: s, timeout: o.Timeout, durable: !o.AcceptLoss && !o.ReadOnly, closing: make(chan struct{}), lock: make(semaphore, 1)}
 	_, _ = rand.Read(w.node[:])
 	w.node[6], w.node[8] = w.node[6]&0x0f|0x40, w.node[8]&0x3f|0x80 // a random UUID
 	if !o.Shared {
@@ -66,16 +68,9 @@ func newWriter(s *shard, o *Options) *writer {
 }
 
 // acquire locks the connection, unless ctx ends first.
-func (w *writer) acquire(ctx context.Context) error {
-	select {
-	case w.lock <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func (w *writer) acquire(ctx context.Context) error { return w.lock.acquire(ctx) }
 
-func (w *writer) release() { <-w.lock }
+func (w *writer) release() { w.lock.release() }
 
 // attempt runs one transaction on the connection. It returns an error of the server, after which nothing is stored, or loses
 // the connection.
@@ -273,17 +268,22 @@ func (w *writer) settle(ctx context.Context) error {
 	return err
 }
 
-// fenceText returns how each statement starts with which a transaction writes first. It takes positions ($1) and machine numbers ($2), renews the lease
-// ($3), and counts the transaction. s has one row, or none if the node ($4) or its epoch ($5) may not write.
+// fenceText returns the start of the first statement of each write transaction. It allocates
+// positions ($1) and machine numbers ($2), renews the lease ($3), and counts the transaction. s has
+// one row, or none if the node ($4) or its epoch ($5) may not write.
 func (w *writer) fenceText() string {
+	update := "UPDATE @.state SET pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'"
+	if w.tracking {
+		update += ", tracked = tracked + 1"
+	}
 	if w.lease != nil {
 		return `WITH s AS (
-			UPDATE @.state SET pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'
+			` + update + `
 			WHERE owner = $4 AND epoch = $5 RETURNING pos, listened > now() AS heard
 		)`
 	}
 	return `WITH f AS (
-			UPDATE @.state SET pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'
+			` + update + `
 			WHERE owner IS NULL RETURNING pos, listened > now() AS heard
 		), s AS (
 			UPDATE @.nodes SET writes = writes + 1, last_pos = f.pos, seen = now() FROM f WHERE node = $4 AND epoch = $5 RETURNING f.pos, f.heard

@@ -1,0 +1,119 @@
+package postgres_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/postgres"
+)
+
+// labeled registers a kind whose machines have their last addition as a label.
+func labeled(t *testing.T, e engine.Engine, o savepoint.Options, strategy savepoint.Strategy) *savepoint.Store[tally] {
+	o.Engine, o.NoVerify = e, true
+	db, err := savepoint.Open("postgres", &o)
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Strategy: strategy,
+		Events: savepoint.Events[tally]{"added": added{}}, Labels: func(t *tally) []string { return []string{t.Last} }})
+	require.NoError(t, err)
+	return s
+}
+
+func setLabel(t *testing.T, s *savepoint.Store[tally], id, label string) {
+	t.Helper()
+	_, err := s.Append(t.Context(), id, added{label})
+	require.NoError(t, err)
+}
+
+func expectLabeled(t *testing.T, s *savepoint.Store[tally], label string, want ...string) {
+	t.Helper()
+	var got []string
+	for h, err := range s.List(t.Context(), savepoint.ListOptions{Label: label}) {
+		require.NoError(t, err)
+		got = append(got, h.ID)
+	}
+	require.Equal(t, want, got)
+}
+
+var following = savepoint.Options{ReadOnly: true, Shared: true}
+
+func TestFollower_List(t *testing.T) {
+	const games = 3000
+	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
+		e, shard := measured(t)
+		s := labeled(t, e, savepoint.Options{}, strategy)
+		for i := range games {
+			s.Go(t.Context(), fmt.Sprint("old", i), added{"bob"})
+		}
+		setLabel(t, s, "a", "ann")
+		f := labeled(t, open(t, postgres.Options{Shard: shard, ReadOnly: true}), following, strategy)
+		expectLabeled(t, f, "ann", "a")
+		cheaply := func(want ...string) {
+			t.Helper()
+			var heads int
+			events := pagesOf(t, e, "events", func() {
+				heads = pagesOf(t, e, "machines", func() { expectLabeled(t, f, "ann", want...) })
+			})
+			require.Less(t, heads+events, 60, strategy)
+		}
+		cheaply("a")
+		setLabel(t, s, "old7", "ann")
+		setLabel(t, s, "b", "ann")
+		setLabel(t, s, "a", "bob")
+		cheaply("b", "old7")
+		_, err := s.Delete(t.Context(), "b")
+		require.NoError(t, err)
+		require.NoError(t, s.Purge(t.Context(), "old7"))
+		cheaply()
+		execute(t, shard, "ANALYZE @.machines, @.events")
+		setLabel(t, s, "old7", "ann")
+		cheaply("old7")
+
+		setLabel(t, s, "old8", "ann")
+		require.NoError(t, s.DB().Close())
+		e = open(t, postgres.Options{Shard: shard}).(*postgres.Owned)
+		s = labeled(t, e, savepoint.Options{}, strategy)
+		setLabel(t, s, "old9", "ann")
+		for range 2 {
+			expectLabeled(t, f, "ann", "old7", "old8", "old9")
+		}
+		cheaply("old7", "old8", "old9")
+	}
+}
+
+// An append must not update an indexed column of the machine's row.
+func TestChanges_AppendsStayInPage(t *testing.T) {
+	e, _ := measured(t)
+	for seq := range uint64(11) {
+		require.NoError(t, commit(t.Context(), e, appendTo("a", seq, 1), appendTo("b", seq, 1)))
+	}
+	hot, err := e.Statistic(t.Context(), "n_tup_hot_upd FROM pg_stat_user_tables", "machines")
+	require.NoError(t, err)
+	require.Equal(t, 20, hot)
+}
+
+func TestChanges_Unknown(t *testing.T) {
+	for name, sql := range map[string]string{
+		"a write by an earlier release": "UPDATE @.state SET writes = writes + 1",
+		"lost writes":                   "UPDATE @.state SET writes = writes - 1, tracked = tracked - 1",
+		"a new owner":                   "INSERT INTO @.eras (id, after, place) VALUES (1, 0, '')",
+		"a restored dump":               "ALTER TABLE @.state RENAME TO old; CREATE TABLE @.state AS TABLE @.old",
+		"far more events than machines": "UPDATE @.state SET pos = pos + 1000000",
+	} {
+		e, shard := measured(t)
+		require.NoError(t, commit(t.Context(), e, appendTo("m", 0, 1)))
+		first, err := e.Changes(t.Context(), "", "")
+		require.NoError(t, err)
+		execute(t, shard, sql)
+		next, err := e.Changes(t.Context(), "", first.Mark)
+		require.NoError(t, err, name)
+		require.True(t, next.Unknown, name)
+		next, err = e.Changes(t.Context(), "", next.Mark)
+		require.NoError(t, err, name)
+		require.False(t, next.Unknown, name)
+	}
+}

@@ -1,0 +1,186 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// A listener receives the notifications for all shards of a pool on one connection. It is connected
+// only while it has subscriptions.
+type listener struct {
+	config *atomic.Pointer[pgx.ConnConfig]
+
+	mu        sync.Mutex
+	byChannel map[string][]*subscription
+	stop      context.CancelFunc // stops run
+	stopped   chan struct{}      // closed when run has returned
+	interrupt context.CancelFunc // tells run that byChannel has changed
+}
+
+// A subscription is one call of Listen.
+type subscription struct {
+	channel string
+	signal  chan struct{} // receives a value when inbox has changed
+	inbox   inbox         // guarded by listener.mu
+	known   bool          // inbox.listening has been set; guarded by listener.mu
+}
+
+// An inbox contains what a listener has received for a subscription.
+type inbox struct {
+	payloads  []string
+	listening bool // the server sends the channel's notifications
+	missed    bool // notifications may have been missed
+}
+
+const (
+	maxPayloads  = 1000             // in an inbox
+	refusedAgain = 30 * time.Second // until the next attempt, if the server rejects LISTEN
+)
+
+// subscribe starts to collect a channel's notifications. The first signal reports whether that works.
+func (l *listener) subscribe(channel string) *subscription {
+	s := &subscription{channel: channel, signal: make(chan struct{}, 1)}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.byChannel) == 0 {
+		ctx, cancel := context.WithCancel(context.Background())
+		stopped := make(chan struct{})
+		l.byChannel, l.stop, l.stopped, l.interrupt = map[string][]*subscription{}, cancel, stopped, func() {}
+		go func() {
+			defer close(stopped)
+			l.run(ctx)
+		}()
+	}
+	l.byChannel[channel] = append(l.byChannel[channel], s)
+	l.interrupt()
+	return s
+}
+
+// unsubscribe ends a subscription, and closes the connection after the last one.
+func (l *listener) unsubscribe(s *subscription) {
+	l.mu.Lock()
+	rest := slices.DeleteFunc(l.byChannel[s.channel], func(o *subscription) bool { return o == s })
+	if l.byChannel[s.channel] = rest; len(rest) == 0 {
+		delete(l.byChannel, s.channel)
+	}
+	l.interrupt()
+	last, stopped := len(l.byChannel) == 0, l.stopped
+	if last {
+		l.stop()
+	}
+	l.mu.Unlock()
+	if last {
+		<-stopped
+	}
+}
+
+// take returns the inbox of a subscription and empties it.
+func (l *listener) take(s *subscription) inbox {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	in := s.inbox
+	s.inbox = inbox{listening: in.listening}
+	return in
+}
+
+func (s *subscription) wake() {
+	select {
+	case s.signal <- struct{}{}:
+	default:
+	}
+}
+
+// publish tells the subscriptions which channels are being listened to. It returns the channels
+// that are wanted, and a context that is canceled when they change.
+func (l *listener) publish(ctx context.Context, listening map[string]bool) (wanted map[string]bool, unchanged context.Context) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if ctx.Err() != nil { // Another run may have started.
+		return nil, ctx
+	}
+	wanted = map[string]bool{}
+	for channel, all := range l.byChannel {
+		wanted[channel] = true
+		for _, s := range all {
+			// A new subscription waits for its LISTEN, unless there is no connection.
+			if is := listening[channel]; is != s.inbox.listening || !s.known && listening == nil {
+				s.known, s.inbox.listening, s.inbox.missed = true, is, true
+				s.wake()
+			}
+		}
+	}
+	l.interrupt()
+	unchanged, l.interrupt = context.WithCancel(ctx)
+	return wanted, unchanged
+}
+
+// run listens until ctx is canceled, and reconnects when necessary.
+func (l *listener) run(ctx context.Context) {
+	for wait := firstWait; ctx.Err() == nil; wait = min(2*wait, maxWait) {
+		began := time.Now()
+		if codeOf(l.listen(ctx)) == codeReadOnly { // A standby does not notify.
+			wait = refusedAgain
+		} else if time.Since(began) > maxWait {
+			wait = firstWait
+		}
+		for until := time.Now().Add(wait); ctx.Err() == nil && time.Now().Before(until); {
+			_, unchanged := l.publish(ctx, nil)
+			sleep(unchanged, time.Until(until))
+		}
+	}
+}
+
+// listen delivers notifications until the connection fails or ctx is canceled.
+func (l *listener) listen(ctx context.Context) error {
+	c, err := connect(ctx, l.config.Load(), with(everySetting, map[string]string{"synchronous_commit": "off"}))
+	if err != nil {
+		return err
+	}
+	defer closeConn(c)
+	for listening := map[string]bool{}; ctx.Err() == nil; {
+		wanted, unchanged := l.publish(ctx, listening)
+		sql := commands("LISTEN ", wanted, listening) + commands("UNLISTEN ", listening, wanted)
+		if sql != "" {
+			if _, err := c.Exec(ctx, sql); err != nil {
+				return err
+			}
+			listening = wanted
+		} else if err := l.deliver(unchanged, c); unchanged.Err() == nil || c.IsClosed() {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// commands returns a statement for each channel that is in some but not in except.
+func commands(verb string, some, except map[string]bool) (sql string) {
+	for channel := range some {
+		if !except[channel] {
+			sql += verb + channel + ";"
+		}
+	}
+	return sql
+}
+
+// deliver passes notifications to the subscriptions until there is an error.
+func (l *listener) deliver(ctx context.Context, c *pgx.Conn) error {
+	for {
+		n, err := c.WaitForNotification(ctx)
+		if err != nil {
+			return err
+		}
+		l.mu.Lock()
+		for _, s := range l.byChannel[n.Channel] {
+			if s.inbox.payloads = append(s.inbox.payloads, n.Payload); len(s.inbox.payloads) > maxPayloads {
+				s.inbox.payloads, s.inbox.missed = nil, true
+			}
+			s.wake()
+		}
+		l.mu.Unlock()
+	}
+}

@@ -1,0 +1,253 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// A pool contains the connections that all engines of this process with the same URL share: those
+// for reads, and the listener. Only the connection for writes belongs to a single engine.
+//
+// The pool keeps one connection for reads, and adds more while reads are waiting. It stays within
+// its share of the server, which is what other connections leave of four fifths of max_connections,
+// divided by the number of pools.
+type pool struct {
+	key     string
+	engines int // guarded by pools.mu
+	name    string
+	config  atomic.Pointer[pgx.ConnConfig] // from the latest Open, which may have read new certificates
+
+	least, most int // connections for reads
+
+	start    sync.Once
+	conns    *pgxpool.Pool // set by connect
+	startErr error
+
+	listener  listener
+	probing   semaphore // held while Open has a temporary connection for a follower
+	upgrading semaphore // held while a shard has a temporary connection for its upgrade
+
+	mu       sync.Mutex
+	busy     int             // reads that have been admitted
+	waiting  []chan struct{} // closed to admit a read, first come first served
+	share    int             // current limit of busy
+	measured time.Time       // when share was set
+	advanced time.Time       // when a read was last admitted
+}
+
+const (
+	poolFactor   = 4                // a pool has up to this many times the connections of one shard
+	readerPrefix = "savepoint-read" // of application_name
+	measureEvery = 5 * time.Second  // while reads are concurrent
+	stalledAfter = time.Second
+)
+
+var pools = struct {
+	mu    sync.Mutex
+	byKey map[string]*pool
+}{byKey: map[string]*pool{}}
+
+// joinPool returns the pool for a URL, without connecting. The caller must call leave.
+func joinPool(url string, config *pgxpool.Config) *pool {
+	c := config.ConnConfig // The environment can change what a URL means.
+	key := fmt.Sprintf("%q", []string{url, c.Host, fmt.Sprint(c.Port), c.Database, c.User, c.Password})
+	pools.mu.Lock()
+	defer pools.mu.Unlock()
+	p := pools.byKey[key]
+	if p == nil {
+		p = &pool{
+			key:   key,
+			name:  fmt.Sprintf("%s %08x %s", readerPrefix, rand.Uint32(), c.RuntimeParams["application_name"]),
+			least: int(config.MinConns), most: poolFactor * int(config.MaxConns), share: 1,
+			probing: make(semaphore, defaultReads), upgrading: make(semaphore, 1),
+		}
+		p.listener.config = &p.config
+		pools.byKey[key] = p
+	}
+	p.engines++
+	p.config.Store(c)
+	return p
+}
+
+// leave closes the pool if the caller was its last user. The caller's reads must have finished.
+func (p *pool) leave() {
+	pools.mu.Lock()
+	p.engines--
+	last := p.engines == 0
+	if last {
+		delete(pools.byKey, p.key)
+	}
+	pools.mu.Unlock()
+	if last && p.conns != nil {
+		p.conns.Close()
+	}
+}
+
+// connect opens the first connection in the background. Only the first call has an effect.
+func (p *pool) connect(config *pgxpool.Config) error {
+	p.start.Do(func() {
+		config = config.Copy()
+		config.MaxConns = int32(p.most)
+		config.ShouldPing = func(ctx context.Context, _ pgxpool.ShouldPingParams) bool { return ctx.Value(again{}) != nil }
+		config.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
+			*c = *p.config.Load().Copy()
+			return nil
+		}
+		config.AfterConnect = func(ctx context.Context, c *pgx.Conn) error {
+			if err := set(ctx, c, with(readingSettings, map[string]string{"application_name": p.name})); err != nil {
+				return err
+			}
+			p.measure(ctx, c)
+			return nil
+		}
+		p.conns, p.startErr = pgxpool.NewWithConfig(context.Background(), config)
+	})
+	return p.startErr
+}
+
+// again marks the context of a read that has lost its connection. The pool's other connections may
+// be lost too, so they are pinged before use. On a first attempt that would waste a round trip.
+type again struct{}
+
+// measure sets the pool's share. If the server does not reveal its connections, there is no limit.
+func (p *pool) measure(ctx context.Context, c *pgx.Conn) {
+	var share int
+	err := c.QueryRow(ctx, `SELECT (current_setting('max_connections')::int * 4 / 5 - count(*) FILTER (WHERE reader IS NOT TRUE))
+			/ greatest(count(DISTINCT application_name) FILTER (WHERE reader), 1)
+		FROM (SELECT application_name, starts_with(application_name, $1) AS reader FROM pg_stat_activity WHERE datid IS NOT NULL) a`, readerPrefix).Scan(&share)
+	if c.IsClosed() {
+		return
+	} else if err != nil {
+		share = p.most
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.setShare(share)
+}
+
+// setShare changes the limit of concurrent reads. The caller holds p.mu.
+func (p *pool) setShare(n int) {
+	p.share, p.measured = min(max(n, p.least), p.most), time.Now()
+	p.admit()
+}
+
+// established returns the number of connections for reads that are ready for use.
+func (p *pool) established() int {
+	s := p.conns.Stat()
+	return int(s.TotalConns() - s.ConstructingConns())
+}
+
+// admit lets waiting reads proceed. The caller holds p.mu.
+//
+// The pool grows by one connection at a time, because each new one corrects an outdated share.
+func (p *pool) admit() {
+	for len(p.waiting) > 0 && p.busy < p.share {
+		if n := p.established(); n > 0 && p.busy > n {
+			return
+		}
+		close(p.waiting[0])
+		p.waiting, p.advanced = p.waiting[1:], time.Now()
+		p.busy++
+	}
+}
+
+// enter waits until a read is admitted.
+func (p *pool) enter(ctx context.Context) error {
+	p.mu.Lock()
+	if p.busy == 0 {
+		p.busy, p.advanced = 1, time.Now()
+		p.mu.Unlock()
+		return nil
+	}
+	turn := make(chan struct{})
+	p.waiting = append(p.waiting, turn)
+	p.admit()
+	p.mu.Unlock()
+	for {
+		select {
+		case <-turn:
+			return nil
+		case <-time.After(stalledAfter):
+			p.mu.Lock()
+			if time.Since(p.advanced) >= stalledAfter { // A slow read must not block other shards.
+				p.setShare(p.busy + 1)
+			}
+			p.mu.Unlock()
+		case <-ctx.Done():
+			p.mu.Lock()
+			if i := slices.Index(p.waiting, turn); i >= 0 {
+				p.waiting = slices.Delete(p.waiting, i, i+1)
+			} else {
+				p.busy--
+				p.admit()
+			}
+			p.mu.Unlock()
+			return ctx.Err()
+		}
+	}
+}
+
+// acquire returns a connection for a read. The caller must pass it to release.
+func (p *pool) acquire(ctx context.Context) (*pgxpool.Conn, error) {
+	if err := p.enter(ctx); err != nil {
+		return nil, err
+	}
+	c, err := p.conns.Acquire(ctx)
+	p.mu.Lock()
+	if err != nil {
+		p.busy--
+	}
+	if codeOf(err) == codeTooMany {
+		p.setShare(p.established())
+	}
+	p.admit()
+	outdated := err == nil && p.busy+len(p.waiting) > 1 && time.Since(p.measured) > measureEvery
+	if outdated {
+		p.measured = time.Now()
+	}
+	p.mu.Unlock()
+	if outdated {
+		p.measure(ctx, c.Conn())
+	}
+	return c, err
+}
+
+// release returns a connection to the pool, or closes it if the pool exceeds its share.
+func (p *pool) release(c *pgxpool.Conn) {
+	var surplus *pgx.Conn
+	p.mu.Lock()
+	if p.established() > p.share {
+		surplus = c.Hijack()
+	} else {
+		c.Release()
+	}
+	p.busy--
+	p.admit()
+	p.mu.Unlock()
+	if surplus != nil {
+		closeConn(surplus)
+	}
+}
+
+// A semaphore limits concurrency to its capacity.
+type semaphore chan struct{}
+
+// acquire takes a slot, unless ctx is done first.
+func (s semaphore) acquire(ctx context.Context) error {
+	select {
+	case s <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s semaphore) release() { <-s }

@@ -1,0 +1,167 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// An addition is a column or an index that makes reads cheaper. Unlike a migration, it does not
+// change the format: every release works on a shard with or without it. A new shard has all
+// additions from the start, and a writer adds missing ones in the background.
+type addition struct {
+	table      string
+	name       string
+	definition string
+	index      bool
+}
+
+// The indexes of additions, in the order in which they are added.
+const (
+	changedColumn = iota
+	trackedColumn
+	changedIndex
+	timeIndex
+)
+
+// The first three are explained in changes.go.
+var additions = [...]addition{
+	changedColumn: {table: "machines", name: "changed", definition: "bigint"},
+	trackedColumn: {table: "state", name: "tracked", definition: "bigint NOT NULL DEFAULT 0"},
+	changedIndex:  {table: "machines", name: "machines_by_change", definition: "(changed) WHERE changed IS NOT NULL", index: true},
+	timeIndex:     {table: "events", name: "events_by_time", definition: "(at, pos)", index: true},
+}
+
+// create returns the statement for an addition to a table that is not in use yet.
+func (a *addition) create() string {
+	if a.index {
+		return fmt.Sprintf("CREATE INDEX %s ON @.%s %s", a.name, a.table, a.definition)
+	}
+	return fmt.Sprintf("ALTER TABLE @.%s ADD COLUMN %s %s", a.table, a.name, a.definition)
+}
+
+// createOnline returns the statements for an addition to a table that is in use.
+func (a *addition) createOnline() []string {
+	if a.index { // An interrupted build leaves an invalid index behind.
+		return []string{
+			"DROP INDEX CONCURRENTLY IF EXISTS @." + a.name,
+			fmt.Sprintf("CREATE INDEX CONCURRENTLY %s ON @.%s %s", a.name, a.table, a.definition),
+		}
+	}
+	// This rewrites no row, but writers queue up behind it while it waits for the table's lock.
+	return []string{"SET LOCAL lock_timeout = '100ms'; " + a.create()}
+}
+
+// findAdditions updates s.added from the catalog.
+func (s *shard) findAdditions(ctx context.Context, c *pgx.Conn) error {
+	var b pgx.Batch
+	for i, a := range additions {
+		sql := "SELECT EXISTS (SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname = $2)"
+		args := []any{s.quoted + "." + a.table, a.name}
+		if a.index {
+			sql = "SELECT EXISTS (SELECT 1 FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid)"
+			args = []any{s.quoted + "." + a.name}
+		}
+		b.Queue(sql, args...).QueryRow(func(row pgx.Row) error {
+			var exists bool
+			err := row.Scan(&exists)
+			if err == nil {
+				s.added[i].Store(exists)
+			}
+			return err
+		})
+	}
+	return c.SendBatch(ctx, &b).Close()
+}
+
+// has reports whether the shard has an addition. Another process may add it at any time.
+func (s *shard) has(ctx context.Context, c *pgx.Conn, addition int) (bool, error) {
+	if s.added[addition].Load() {
+		return true, nil
+	}
+	err := s.findAdditions(ctx, c)
+	return s.added[addition].Load(), err
+}
+
+// upgraded reports whether the shard is known to have all additions.
+func (s *shard) upgraded() bool {
+	for i := range s.added {
+		if !s.added[i].Load() {
+			return false
+		}
+	}
+	return true
+}
+
+var errUpgradeBusy = errors.New("another process is upgrading a shard")
+
+// upgrade adds the missing additions. It retries until it succeeds or ctx is canceled, unless the
+// role lacks the privilege.
+func (e *Engine) upgrade(ctx context.Context) {
+	warned := false
+	for wait := 100 * time.Millisecond; ; wait = min(2*wait, time.Minute) {
+		err := e.tryUpgrade(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		forbidden := codeOf(err) == codeForbidden
+		if forbidden {
+			err = fmt.Errorf("open the shard with the role that owns its tables, until they are added: %w", err)
+		}
+		if forbidden || wait == time.Minute && !warned && !errors.Is(err, errUpgradeBusy) {
+			slog.Warn("postgres: cannot add indexes to the shard; queries by time and followers' lists remain slow", "shard", e.shard.name, "error", err)
+			warned = true
+		}
+		if forbidden {
+			return
+		}
+		sleep(ctx, wait)
+	}
+}
+
+// tryUpgrade makes one attempt to add the missing additions. Only one shard of a database is
+// upgraded at a time, which limits the connections and the load that a deploy causes.
+func (e *Engine) tryUpgrade(ctx context.Context) error {
+	if err := e.pool.upgrading.acquire(ctx); err != nil {
+		return err
+	}
+	defer e.pool.upgrading.release()
+	s := e.shard
+	c, err := connect(ctx, s.config.ConnConfig, writingSettings)
+	if err != nil {
+		return err
+	}
+	defer closeConn(c)
+	// A statement that waited for the lock would hold a snapshot, and the other build would wait for that.
+	const key = "(hashtext('savepoint-upgrade'))"
+	var locked bool
+	if err := c.QueryRow(ctx, "SELECT pg_try_advisory_lock"+key).Scan(&locked); err != nil {
+		return err
+	} else if !locked {
+		return errUpgradeBusy
+	}
+	defer c.Exec(ctx, "SELECT pg_advisory_unlock"+key) // The server ends the session only after Close has returned.
+	if err := s.findAdditions(ctx, c); err != nil {
+		return err
+	}
+	for i, a := range additions {
+		if !s.added[i].Load() {
+			for _, sql := range a.createOnline() {
+				if _, err := c.PgConn().Exec(ctx, s.sql(sql)).ReadAll(); err != nil {
+					return fmt.Errorf("add %s to table %s: %w", a.name, a.table, err)
+				}
+			}
+			s.added[i].Store(true)
+		}
+		if i == trackedColumn {
+			if err := e.writer.startTracking(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
