@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"io"
 	"time"
 )
 
@@ -23,6 +24,11 @@ type BackupOptions struct {
 	Rate int64 // how many bytes a second are copied at most, 0 = no limit
 	// Temporary is a copy that is read and removed: it is not made durable.
 	Temporary bool
+	// Stream, if not nil, allows the engine to write the copy to it instead of creating the file,
+	// which saves the disk space. The report's Path is then empty. The bytes are checked only after
+	// they were written, so discard them if Backup returns an error. A vacuum waits for the last
+	// Write. An engine may ignore Stream.
+	Stream io.Writer
 }
 
 // BackupReport describes a backup.

@@ -43,11 +43,13 @@ type backup struct {
 // backupChunk is how many bytes are read at once.
 const backupChunk = 1 << 20
 
-// make makes the backup and reports it.
+// make creates the backup and returns its report.
 func (b *backup) make(ctx context.Context) (engine.BackupReport, error) {
 	start := time.Now()
 	err := b.run(ctx)
-	b.report.Path, b.report.Took = b.path, time.Since(start)
+	if b.report.Took = time.Since(start); b.opt.Stream == nil {
+		b.report.Path = b.path
+	}
 	if err != nil && (fullDisk(err) || fullAtWrite(err)) {
 		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
 	}
@@ -75,6 +77,9 @@ func (b *backup) run(ctx context.Context) error {
 	temp := filepath.Join(hidden.Path, "backup.db")
 	if b.file, err = e.opt.seams.openFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, e.opt.mode); err != nil {
 		return errors.Join(err, hidden.Remove())
+	}
+	if b.opt.Stream != nil {
+		return errors.Join(b.stream(ctx), hidden.Remove())
 	}
 	if err = b.fill(ctx, temp); err == nil {
 		err = ctx.Err()
@@ -224,7 +229,8 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 	return end, err
 }
 
-// copyMoment makes the copy that of one moment. It has the pages of before, but for those that were written since.
+// copyMoment brings the copy to one point in time. The first round copied the pages in use in
+// before, so only the pages written since then are copied again.
 func (b *backup) copyMoment(ctx context.Context, w *writtenPages, before pagecheck.Pages) error {
 	e := b.e
 	resume, err := b.storeAll(ctx)
@@ -239,16 +245,10 @@ func (b *backup) copyMoment(ctx context.Context, w *writtenPages, before pageche
 		return err
 	}
 	return e.view(func(tx *txn) error {
-		metas := pagecheck.ReadMetas(e.file)
-		newest := metas.Newest()
-		if newest == nil || newest.Tx != tx.id() {
-			return fmt.Errorf("%w: the meta page of transaction %d is not in the file", engine.ErrCorrupt, tx.id())
-		}
-		c, err := parseCounters(tx.counters.get(countersLast))
+		meta, err := b.describe(tx)
 		if err != nil {
 			return err
 		}
-		b.report.Pos, b.report.Machines = c.pos, int64(c.machines)
 		release()
 		for at := uint64(0); at < pages.End; {
 			at, err = b.copyChunk(at, pages, func(id uint64) bool { return w.has(id) || pages.Free(id) && !before.Free(id) })
@@ -256,8 +256,21 @@ func (b *backup) copyMoment(ctx context.Context, w *writtenPages, before pageche
 				return err
 			}
 		}
-		return errors.Join(b.file.Truncate(tx.size()), b.putMetas(newest))
+		return errors.Join(b.file.Truncate(tx.size()), b.putMetas(meta))
 	})
+}
+
+// describe fills in the report's counters from tx, and returns the meta page of tx. No write
+// transaction may be running.
+func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
+	metas := pagecheck.ReadMetas(b.e.file)
+	meta := metas.Newest()
+	if meta == nil || meta.Tx != tx.id() {
+		return nil, fmt.Errorf("%w: the meta page of transaction %d is not in the file", engine.ErrCorrupt, tx.id())
+	}
+	c, err := parseCounters(tx.counters.get(countersLast))
+	b.report.Pos, b.report.Machines = c.pos, int64(c.machines)
+	return meta, err
 }
 
 // storeAll stores everything that was committed in the buckets, and keeps transactions from running until resume is called. Writers go on with
@@ -328,9 +341,15 @@ func (b *backup) check() error {
 	if err := c.Close(); err != nil {
 		return err
 	}
-	b.report.Damaged = found.Content.Damaged
-	if !found.Check.Whole || len(found.Content.Differs) > 0 {
-		return fmt.Errorf("%w: the file does not hold what was written to it: %v", engine.ErrCorrupt, found.Content.Differs)
+	return b.accept(found.Check.Whole, found.Content)
+}
+
+// accept returns an error unless all pages of the copy were checked and its buckets match their
+// checksums. Single corrupt values are only counted in the report.
+func (b *backup) accept(allPages bool, content engine.CheckReport) error {
+	b.report.Damaged = content.Damaged
+	if !allPages || len(content.Differs) > 0 {
+		return fmt.Errorf("%w: the file does not hold what was written to it: %v", engine.ErrCorrupt, content.Differs)
 	}
 	return nil
 }
@@ -341,6 +360,7 @@ type writtenPages struct {
 	pages   *pagecheck.Written
 	first   pagecheck.Pages // those of the file when the notes began
 	unknown bool            // the pages of a transaction could not be read: all count as written
+	after   func()          // called after each transaction; may be nil
 }
 
 // followPages begins to note pages. It calls also at the same moment. The caller calls end, or moment.
@@ -370,10 +390,15 @@ func (w *writtenPages) fileSize() int64 {
 	return info.Size()
 }
 
-// follow is called after each transaction, also without a backup.
+// follow is called after each transaction, before the next one begins. w is nil if no backup is
+// running.
 func (w *writtenPages) follow() {
-	if w != nil && !w.unknown {
-		w.unknown = w.pages.Follow(w.e.file, w.fileSize()) != nil
+	if w == nil || w.unknown {
+		return
+	}
+	w.unknown = w.pages.Follow(w.e.file, w.fileSize()) != nil
+	if w.after != nil {
+		w.after()
 	}
 }
 

@@ -1,0 +1,288 @@
+package bolt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/pace"
+)
+
+// An image is the file as it was at one point in time, marked as a backup. It is read in place and
+// holds no transaction, so the file does not grow however slowly it is read.
+//
+// bbolt reuses a page only in a transaction after the one that freed it. In between, the image saves
+// the page to the overlay, a sparse file with the same offsets. The overlay also holds the pages
+// that the mark changes, and its holes supply zeros for free pages and for the journal's records.
+type image struct {
+	b       *backup
+	overlay *os.File
+	read    func(p []byte, at int64) (int, error) // reads the database's file; tests replace it
+	pages   pagecheck.Pages                       // at the image's point in time
+	saved   []atomic.Uint64                       // a bit for each of these pages that is in the overlay
+	lost    atomic.Pointer[error]                 // why a page could not be saved
+}
+
+// stream writes the backup to b.opt.Stream and then checks it. b.file becomes the overlay, and is
+// closed on return.
+func (b *backup) stream(ctx context.Context) error {
+	overlay, err := os.OpenFile(b.file.Name(), os.O_RDWR, 0) // mark closes b.file.
+	if err != nil {
+		return errors.Join(err, b.file.Close())
+	}
+	defer overlay.Close()
+	m := &image{b: b, overlay: overlay}
+	w := &writtenPages{e: b.e}
+	defer w.end()
+	if err = lockFile(b.file, true); err == nil {
+		err = m.begin(ctx, w)
+	}
+	if err != nil {
+		return errors.Join(err, b.file.Close())
+	}
+	if err := b.mark(); err != nil {
+		return err
+	}
+	metas := pagecheck.ReadMetas(overlay)
+	meta := metas.Newest()
+	if meta == nil {
+		return fmt.Errorf("%w: the copy has no meta page", engine.ErrCorrupt)
+	}
+	b.report.Bytes = int64(meta.Pages) * b.size
+	if err := m.writeTo(ctx, b.opt.Stream); err != nil {
+		return err
+	}
+	return m.check(ctx, &metas)
+}
+
+// begin fixes the image's point in time, saves the pages that bbolt needs to store the mark in the
+// overlay, and makes w save the pages that later transactions free.
+func (m *image) begin(ctx context.Context, w *writtenPages) error {
+	b, e := m.b, m.b.e
+	resume, err := b.storeAll(ctx)
+	if err != nil {
+		return err
+	}
+	defer resume()
+	b.findRing()
+	return e.view(func(tx *txn) error {
+		meta, err := b.describe(tx)
+		if err != nil {
+			return err
+		}
+		metas := pagecheck.ReadMetas(e.file)
+		top, _, err := readTop(e.file, w.fileSize(), &metas)
+		if err == nil {
+			err = w.begin()
+		}
+		if err != nil {
+			return pageError(err)
+		}
+		b.size = e.handle.pageSize()
+		b.buf = make([]byte, max(backupChunk, b.size))
+		m.pages, m.read = w.pages.Now(), e.file.ReadAt
+		m.saved = make([]atomic.Uint64, m.pages.End/64+1)
+		m.saved[0].Store(0b11) // the meta pages
+		w.after, e.vacuums.written = func() { m.saveFreed(w) }, w
+		return errors.Join(m.overlay.Truncate(tx.size()), b.putMetas(meta), m.save(top.Reached()))
+	})
+}
+
+// saveFreed saves the pages that the last transaction freed. A failure fails the backup, not the
+// transaction.
+func (m *image) saveFreed(w *writtenPages) {
+	if m.lost.Load() != nil {
+		return
+	}
+	err := errors.New("the list of free pages cannot be read")
+	if !w.unknown {
+		err = m.save(w.pages.Now().FreedSince(m.pages))
+	}
+	if err != nil {
+		m.lost.Store(&err)
+	}
+}
+
+// save copies pages from the file to the overlay, unless they are in it. ids must be ascending.
+func (m *image) save(ids iter.Seq[uint64]) error {
+	b := m.b
+	var first, end uint64 // a run of adjacent pages that have yet to be copied
+	flush := func() error {
+		if first == end {
+			return nil
+		}
+		run, at := b.buf[:int64(end-first)*b.size], int64(first)*b.size
+		if _, err := b.e.file.ReadAt(run, at); err != nil {
+			return fmt.Errorf("read %s at %d: %w", b.e.path, at, err)
+		}
+		if _, err := b.e.opt.seams.writeCopy(m.overlay, run, at); err != nil {
+			return err
+		}
+		for id := first; id < end; id++ {
+			m.saved[id/64].Or(1 << (id % 64))
+		}
+		return nil
+	}
+	for id := range ids {
+		if m.inOverlay(id) {
+			continue
+		}
+		if id != end || int64(end-first+1)*b.size > int64(len(b.buf)) {
+			if err := flush(); err != nil {
+				return err
+			}
+			first = id
+		}
+		end = id + 1
+	}
+	return flush()
+}
+
+// inOverlay reports whether a page has to be read from the overlay.
+func (m *image) inOverlay(id uint64) bool {
+	return m.pages.Free(id) || m.saved[id/64].Load()&(1<<(id%64)) != 0 || m.b.inRing(id)
+}
+
+// run returns how many of the n bytes at offset at are in the same file as the first one, and
+// whether that is the overlay.
+func (m *image) run(at int64, n int) (length int, inOverlay bool) {
+	size := m.b.size
+	inOverlay = m.inOverlay(uint64(at / size))
+	end := at - at%size + size
+	for end < at+int64(n) && m.inOverlay(uint64(end/size)) == inOverlay {
+		end += size
+	}
+	return int(min(end-at, int64(n))), inOverlay
+}
+
+// ReadAt implements io.ReaderAt.
+func (m *image) ReadAt(p []byte, off int64) (n int, err error) {
+	for n < len(p) {
+		at := off + int64(n)
+		length, inOverlay := m.run(at, len(p)-n)
+		if inOverlay {
+			_, err = m.overlay.ReadAt(p[n:n+length], at)
+		} else if err = m.readFile(p[n:n+length], at); err == nil {
+			// A page that was saved during the read may also have been overwritten.
+			if length, inOverlay = m.run(at, length); inOverlay {
+				length = 0
+			}
+		}
+		if err != nil {
+			return n, err
+		}
+		n += length
+	}
+	return n, nil
+}
+
+// readFile reads from the database's file.
+func (m *image) readFile(p []byte, at int64) error {
+	e := m.b.e
+	e.open.RLock()
+	defer e.open.RUnlock()
+	if err := e.usable(); err != nil {
+		return err
+	}
+	if _, err := m.read(p, at); err != nil {
+		return fmt.Errorf("read %s at %d: %w", e.path, at, err)
+	}
+	if lost := m.lost.Load(); lost != nil {
+		return fmt.Errorf("save the pages that changed during the backup: %w", *lost)
+	}
+	return nil
+}
+
+// writeTo writes the image to w, no faster than the backup's rate.
+func (m *image) writeTo(ctx context.Context, w io.Writer) error {
+	buf, began := make([]byte, backupChunk), time.Now()
+	for at, size := int64(0), m.b.report.Bytes; at < size; {
+		chunk := buf[:min(backupChunk, size-at)]
+		if _, err := m.ReadAt(chunk, at); err != nil {
+			return err
+		}
+		if _, err := w.Write(chunk); err != nil {
+			return err
+		}
+		at += int64(len(chunk))
+		runtime.Gosched() // Writers should not have to wait for a time slice.
+		if err := pace.Rest(ctx, pace.Due(m.b.opt.Rate, at, began)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check checks all pages of the image, and compares its buckets with their checksums.
+func (m *image) check(ctx context.Context, metas *pagecheck.Metas) error {
+	b := m.b
+	_, top, err := readTop(m.overlay, b.report.Bytes, metas)
+	if err != nil {
+		return pageError(err)
+	}
+	if _, err := parseFile(top.file, func() bool { return true }); err != nil {
+		return err
+	}
+	content, err := m.checkPages(ctx, metas)
+	if err != nil {
+		return pageError(err)
+	}
+	return guarded(func() error {
+		// The overlay contains the checksums and the list of buckets, but not the buckets.
+		h, err := openHandle(m.overlay.Name(), true, &b.e.opt, 0, os.OpenFile)
+		if err != nil {
+			return err
+		}
+		defer h.close()
+		tx, err := h.begin(false)
+		if err != nil {
+			return err
+		}
+		defer tx.rollback()
+		if name := tx.missing(); name != "" {
+			return fmt.Errorf("%w: bucket %s is missing", engine.ErrCorrupt, name)
+		}
+		return b.accept(true, content.end(tx))
+	})
+}
+
+// checkPages checks all pages of the image, and returns a pass that has seen every value that a
+// checksum covers. If one is too long for the buffer, it starts again with a larger buffer.
+func (m *image) checkPages(ctx context.Context, metas *pagecheck.Metas) (*contentPass, error) {
+	pages, err := pagecheck.New(cancelableReader{ctx, m}, m.b.report.Bytes, metas)
+	if err != nil {
+		return nil, err
+	}
+	for longest := backupChunk; ; longest *= 8 {
+		content, complete := newContentPass(), true
+		pages.ReadUpTo(longest)
+		err := pages.Whole(func(bucket string, key, value []byte) {
+			complete = complete && (value != nil || content.checks[bucket] == nil)
+			content.see(bucket, key, value)
+		})
+		if err != nil || complete {
+			return content, err
+		}
+	}
+}
+
+// cancelableReader fails once its context is canceled.
+type cancelableReader struct {
+	ctx context.Context
+	r   io.ReaderAt
+}
+
+func (c cancelableReader) ReadAt(p []byte, off int64) (int, error) {
+	if err := context.Cause(c.ctx); err != nil {
+		return 0, err
+	}
+	return c.r.ReadAt(p, off)
+}

@@ -1,0 +1,39 @@
+package pagecheck
+
+import (
+	"iter"
+	"math/bits"
+)
+
+// This file supports a backup that reads the pages of an open file in place.
+
+// FreedSince returns the pages that were in use in before and are free in p, in ascending order.
+func (p Pages) FreedSince(before Pages) iter.Seq[uint64] { return p.free.except(before.Free) }
+
+// Reached returns the pages that the last walk reached, in ascending order. They include overflow
+// pages and the free list.
+func (c *Check) Reached() iter.Seq[uint64] { return c.used.except(c.free.has) }
+
+// except returns the members for which skip is false, in ascending order.
+func (b *bitmap) except(skip func(uint64) bool) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for i, part := range b.parts {
+			for k, word := range part {
+				for ; word != 0; word &= word - 1 {
+					n := uint64(i)*partBits + uint64(k*64+bits.TrailingZeros64(word))
+					if !skip(n) && !yield(n) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// ReadUpTo makes later walks pass all values to their Visit, provided that a page and its overflow
+// pages take at most n bytes.
+func (c *Check) ReadUpTo(n int) {
+	if n > len(c.buf) {
+		c.buf = make([]byte, n)
+	}
+}
