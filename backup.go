@@ -150,14 +150,15 @@ func (db *DB) closeContinuous(ctx context.Context) error {
 	return err
 }
 
-// countContinuous adds the counts of the continuous backup. Its full copies are backups.
+// countContinuous adds the statistics of the continuous backup. Each of its periods counts as a
+// backup, also if the full copy was postponed.
 func (db *DB) countContinuous(s *report.Stats) {
 	if db.continuous == nil {
 		return
 	}
 	s.Continuous = db.continuous.Stats()
-	if s.Continuous.Copies > 0 && s.Continuous.Copy.After(s.Backup) {
-		s.Backup = s.Continuous.Copy
+	if s.Continuous.Checked.After(s.Backup) {
+		s.Backup = s.Continuous.Checked
 	}
 }
 

@@ -249,6 +249,16 @@ func (g *generation) readFrom(ctx context.Context, c *client, change uint64) ([]
 	return nil, err
 }
 
+// readCurrent is like readFrom, but also finds a change whose segment has been joined with others
+// since the generation was listed.
+func (g *generation) readCurrent(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
+	changes, err := g.readFrom(ctx, c, change)
+	if errors.Is(err, fs.ErrNotExist) && g.refresh(ctx, c) {
+		return g.readFrom(ctx, c, change)
+	}
+	return changes, err
+}
+
 // gaps finds the changes that no segment has, up to the last segment or full copy.
 func (g *generation) gaps() (gaps []Gap) {
 	all := slices.Clone(g.log)

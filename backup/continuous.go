@@ -23,8 +23,10 @@ type Options struct {
 	Directory string
 	// Target is where the backup is stored instead: a store of the program, or [Dir]. Default nil.
 	Target Target
-	// Every is the time between two full copies. A restore applies the changes since the newest one, so more copies make it
-	// faster; each stores only what has changed. Default 1 hour.
+	// Every is the shortest time between two scheduled full copies. A restore applies the changes
+	// since the latest copy. While those are less than 1/32 of the file, the next copy is postponed:
+	// for at most 24 times Every, a day, a seventh of KeepFor, or KeepFor/Keep, whichever is least.
+	// Default 1 hour.
 	Every time.Duration
 	// Keep is how many of the newest full copies are kept in any case. Default 3.
 	Keep int
@@ -289,8 +291,9 @@ func (k *Continuous) Stats() report.ContinuousStats {
 	return s
 }
 
-// Run stores what the store commits, and full copies of it, until ctx ends. The copies are made beside the file first, which
-// takes as much space as the file; rate limits how many bytes a second are copied, 0 = no limit.
+// Run stores the store's changes and full copies until ctx is done. The chunks of a copy that the
+// target lacks wait in a temporary file next to the database. rate limits how many bytes a second
+// are copied; 0 means no limit.
 func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64) {
 	beside := filepath.Dir(k.path)
 	atomicfile.RemoveTemp(beside)

@@ -1,8 +1,13 @@
 // Package backup keeps a continuous backup of a database, and restores any moment of it.
 //
-// Options.Backup of package savepoint switches it on: full copies are stored on a schedule, in chunks that are named by their
-// content, so that the next copy stores only what has changed. Between them each change is stored within a second. So the
-// loss of the machine costs at most that second, and every moment since the oldest full copy can be restored.
+// Options.Backup of package savepoint turns it on. Each change is stored within a second, so losing
+// the host costs at most that second. Full copies are stored in chunks named by their content, so a
+// copy stores only the chunks that have changed. Every moment since the oldest full copy can be
+// restored.
+//
+// A full copy reads the entire file, so it is postponed while few changes have followed the last
+// one; see [Options].Every. A period without a copy reads its own changes back from the target, and
+// a full copy follows immediately if they are missing or corrupt.
 //
 //	Restore  writes a moment to a new file
 //	List     says which moments there are
@@ -23,6 +28,7 @@
 //   - generations/.../copies/CHANGE-pPOSITION-TIME: a full copy: its last change, position and time; then a line for
 //     each chunk with its SHA-256. "tail" is "edit" if something was removed or
 //     rewritten since the copy's position was taken, "record" if not, and absent if that is unknown.
+//     "lsn", if present, is the LSN of its last change, from which the next generation can continue.
 //   - chunks/9f/9f86...: a chunk of 131,072 bytes or less, under its SHA-256. The chunks of a copy, in order, are the
 //     file.
 //   - busy/9f3c5a1200b7d4e8: a full copy is being made: all chunks stay.

@@ -24,9 +24,9 @@ const (
 // tails tracks the tail of the stream of changes. A full copy learns which change it ends with only
 // after later ones have been committed, so every switch is remembered while a copy is being made.
 type tails struct {
-	last, pos uint64 // the number and position of the latest change
-	switches  []tailSwitch
-	copying   bool
+	last, pos, lsn uint64 // the number, position and LSN of the latest change
+	switches       []tailSwitch
+	copying        bool
 }
 
 // tailSwitch is a change after which the tail is different.
@@ -39,7 +39,7 @@ type tailSwitch struct {
 // them, do not reveal the tail.
 func (t *tails) add(c *engine.Change, repeated uint64) {
 	advanced := c.Pos > t.pos
-	t.last, t.pos = c.Number, c.Pos
+	t.last, t.pos, t.lsn = c.Number, c.Pos, c.LSN
 	if c.Number <= repeated+1 || !advanced && !c.Edit {
 		return
 	}
@@ -76,10 +76,13 @@ func (k *Continuous) trackTails() (stop func()) {
 	return func() { set(false) }
 }
 
-func (k *Continuous) tailAfter(change uint64) tail {
+// describeEnd sets the tail of a full copy and, if it ends with the latest change, its LSN.
+func (k *Continuous) describeEnd(h *copyHead) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.tails.after(change)
+	if h.Tail = k.tails.after(h.Change); h.Change == k.tails.last {
+		h.LSN = k.tails.lsn
+	}
 }
 
 // groupChange is the first byte of a change that writes to machines rather than to notes.

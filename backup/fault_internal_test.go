@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -75,26 +76,43 @@ func TestDir_Faults(t *testing.T) {
 
 func copierTo(t Target) *copier { return newCopier(New("x.db", Options{Target: t}, nil), nil, "", 0) }
 
-// TestStoreChunks_Damaged: a chunk that all full copies have, and that is damaged, is found and stored again by one of the next copies.
-func TestStoreChunks_Damaged(t *testing.T) {
-	m := copierTo(Dir(t.TempDir()))
-	c := m.c
-	file := bytes.Repeat([]byte("savepoint"), minChunk)
-	h := copyHead{Bytes: int64(len(file)), Chunk: minChunk}
-	chunks, stored, err := m.storeChunks(t.Context(), bytes.NewReader(file), &h, map[string]bool{})
+// storeFile stores the chunks of a file as a full copy does, but in the smallest size.
+func storeFile(t *testing.T, m *copier, file []byte, reread sample) (s *spool, stored int64, err error) {
+	known, err := m.knownChunks(t.Context(), reread)
 	require.NoError(t, err)
-	assert.EqualValues(t, len(file), stored)
-	require.NoError(t, c.put(t.Context(), chunkName(chunks[3]), []byte("damaged")))
-	for ; h.Turn < checkEvery; h.Turn++ {
-		known := map[string]bool{}
-		for _, hash := range chunks {
-			known[chunkName(hash)] = true
-		}
-		_, _, err = m.storeChunks(t.Context(), bytes.NewReader(file), &h, known)
+	f, err := os.Create(filepath.Join(t.TempDir(), "chunks"))
+	require.NoError(t, err)
+	defer f.Close()
+	s = newSpool(f, minChunk, known)
+	for part := range slices.Chunk(file, 5*minChunk/2) {
+		_, err := s.Write(part)
 		require.NoError(t, err)
 	}
-	for i, hash := range chunks {
-		_, err := readChunk(t.Context(), c, hash, h.length(i))
+	stored, err = m.storeChunks(t.Context(), s)
+	return s, stored, err
+}
+
+// TestStoreChunks_Damaged checks that a corrupt chunk that all full copies share is stored again,
+// by the copy whose sample contains it.
+func TestStoreChunks_Damaged(t *testing.T) {
+	m := copierTo(&Memory{})
+	m.k.writer.g = generation{name: generationName(1, 1)}
+	file := bytes.Repeat([]byte("savepoint"), minChunk+1)
+	s, stored, err := storeFile(t, m, file, sample{})
+	require.NoError(t, err)
+	assert.EqualValues(t, len(file), stored)
+	h := copyHead{Object: objectFor + "copy" + format, Time: firstTime, Bytes: s.bytes, Chunk: minChunk}
+	require.NoError(t, m.storeManifest(t.Context(), &h, s.chunks))
+	require.NoError(t, m.c.put(t.Context(), chunkName(s.chunks[3]), []byte("corrupt")))
+	var again int64
+	for turn := range uint64(checkEvery) {
+		_, stored, err := storeFile(t, m, file, sample{first: turn, groups: 1})
+		require.NoError(t, err)
+		again += stored
+	}
+	assert.EqualValues(t, minChunk, again)
+	for i, hash := range s.chunks {
+		_, err := readChunk(t.Context(), m.c, hash, h.length(i))
 		assert.NoError(t, err)
 	}
 }
@@ -104,12 +122,12 @@ func TestKnownChunks(t *testing.T) {
 	m := copierTo(Dir(t.TempDir()))
 	c := m.c
 	madeUp(t, c, rand.New(rand.NewPCG(1, 0)))
-	known, err := m.knownChunks(t.Context())
+	known, err := m.knownChunks(t.Context(), sample{})
 	require.NoError(t, err)
 	require.NotEmpty(t, known)
 	half := chunkName(sha256.Sum256([]byte("whole")))
 	require.NoError(t, c.put(t.Context(), half, []byte("who")))
-	again, err := m.knownChunks(t.Context())
+	again, err := m.knownChunks(t.Context(), sample{})
 	require.NoError(t, err)
 	known[half] = false
 	assert.Equal(t, known, again)

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -22,7 +21,7 @@ type copier struct {
 	k        *Continuous
 	c        *client
 	store    engine.Backuper
-	beside   string // the directory in which the file is copied before it is read into the target
+	beside   string // the directory for temporary files
 	rate     int64
 	awaitLog func(ctx context.Context, change uint64) error // returns when the target has the log up to a change
 	busy     string                                         // the object that says that a copy is being made; "" if there is none
@@ -45,50 +44,6 @@ func (k *Continuous) copyFailed(err error) {
 // copyWorkers is how many chunks are stored at once.
 const copyWorkers = 8
 
-// runCopies makes full copies when they are due, until ctx ends.
-func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
-	select {
-	case <-k.started:
-	case <-ctx.Done():
-		return
-	}
-	k.mu.Lock()
-	wait := k.opt.Every - time.Since(k.stats.Copy)
-	if !k.writer.linked || k.stats.Copy.IsZero() || wait > k.opt.Every { // or the clock was set back
-		wait = 0
-	}
-	k.mu.Unlock()
-	for pause := shipEvery; ; {
-		select {
-		case <-time.After(wait):
-		case <-k.copyNow:
-		case <-ctx.Done():
-			return
-		}
-		err := copies.make(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		if err == nil {
-			wait, pause = k.opt.Every, shipEvery
-			continue
-		}
-		k.log.Warn("a full copy for the continuous backup has failed: it is tried again", "error", err)
-		k.copyFailed(err)
-		k.mu.Lock()
-		k.stats.FailedCopies++
-		k.mu.Unlock()
-		pause = min(2*pause, 10*longestWait)
-		wait = pause
-		select { // a request does not make the pause shorter
-		case <-time.After(pause):
-			wait = 0
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // removeOldCopies removes what a process of release 0.1 that was killed has left of full copies. Nobody else makes one of a file that this process has open.
 func removeOldCopies(path string) {
 	dir, name := filepath.Dir(path), "."+filepath.Base(path)+".savepoint-copy"
@@ -103,7 +58,7 @@ func removeOldCopies(path string) {
 	}
 }
 
-// make makes a full copy, and removes what is not kept any more.
+// make stores a full copy, and then prunes the backup.
 func (m *copier) make(ctx context.Context) error {
 	k := m.k
 	began := time.Now()
@@ -119,7 +74,7 @@ func (m *copier) make(ctx context.Context) error {
 	k.mu.Lock()
 	k.copied = max(k.copied, report.Change)
 	k.stats.Copies++
-	k.stats.Copy, k.stats.CopyError = report.Time, ""
+	k.stats.Copy, k.stats.Checked, k.stats.CopyError = report.Time, report.Time, ""
 	if k.broken <= k.copied {
 		select {
 		case <-k.copyNow: // this copy has what was asked for meanwhile
@@ -129,13 +84,17 @@ func (m *copier) make(ctx context.Context) error {
 	k.mu.Unlock()
 	k.log.Info("stored a full copy for the continuous backup", "bytes", report.Bytes, "new", stored, "took", time.Since(began))
 	m.end(ctx)
-	pruned, err := prune(ctx, m.c.telling(nil), k.opt.Keep, k.opt.KeepFor, 2)
-	if err != nil && ctx.Err() == nil { // If Close interrupted it, the next prune finishes the work.
-		k.log.Warn("old parts of the continuous backup were not removed", "error", err)
-	} else if pruned.Copies > 0 {
-		k.log.Info("removed old parts of the continuous backup", "report", pruned)
-	}
+	pruned, err := prune(ctx, m.c.telling(nil), k.opt.Keep, k.opt.KeepFor, mostPruned)
+	m.logPruned(ctx, pruned, err)
 	return nil
+}
+
+func (m *copier) logPruned(ctx context.Context, pruned Pruned, err error) {
+	if err != nil && ctx.Err() == nil { // If Close interrupted it, the next prune finishes the work.
+		m.k.log.Warn("old parts of the continuous backup were not removed", "error", err)
+	} else if pruned.Copies > 0 {
+		m.k.log.Info("removed old parts of the continuous backup", "report", pruned)
+	}
 }
 
 // end notes in the target that no full copy is being made any more.
@@ -152,65 +111,73 @@ func (m *copier) end(ctx context.Context) {
 	m.busy = ""
 }
 
-// copy copies the file, stores the copy, and returns how many bytes of it were new.
+// copy stores a full copy, and returns how many of its bytes were new to the target.
 func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored int64, err error) {
+	reread := m.nextSample()
+	known, err := m.knownChunks(ctx, reread)
+	if err != nil {
+		return report, 0, err
+	}
 	hidden, err := atomicfile.NewTempDir(m.beside)
 	if err != nil {
 		return report, 0, err
 	}
 	defer hidden.Remove()
+	file, err := os.OpenFile(filepath.Join(hidden.Path, "chunks"), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return report, 0, err
+	}
+	defer file.Close()
 	defer m.k.trackTails()()
-	path := filepath.Join(hidden.Path, "copy.db")
-	if report, err = m.store.Backup(ctx, path, engine.BackupOptions{Rate: m.rate, Temporary: true}); err != nil {
+	s, path := newSpool(file, chunkSize, known), filepath.Join(hidden.Path, "copy.db")
+	if report, err = m.store.Backup(ctx, path, engine.BackupOptions{Rate: m.rate, Temporary: true, Stream: s}); err != nil {
 		return report, 0, err
 	}
-	f, err := os.Open(path)
+	if s.bytes == 0 && len(s.partial) == 0 { // The store ignores Stream.
+		err = s.writeFile(path)
+	}
+	if err == nil {
+		stored, err = m.storeChunks(ctx, s)
+	}
 	if err != nil {
 		return report, 0, err
-	}
-	defer f.Close()
-	stored, err = m.storeCopy(ctx, f, &report)
-	return report, stored, err
-}
-
-// storeCopy stores the copy that was made, and returns how many bytes of it were new.
-func (m *copier) storeCopy(ctx context.Context, f io.ReaderAt, report *engine.BackupReport) (stored int64, err error) {
-	known, err := m.knownChunks(ctx)
-	if err != nil {
-		return 0, err
 	}
 	h := copyHead{Object: objectFor + "copy" + format, Change: report.Change, Pos: report.Pos, Time: storedTime(report.Time),
-		Machines: report.Machines, Bytes: report.Bytes, Chunk: chunkSize, Turn: rand.Uint64N(checkEvery)}
-	chunks, stored, err := m.storeChunks(ctx, f, &h, known)
-	if err != nil {
-		return 0, err
-	}
+		Machines: report.Machines, Bytes: s.bytes, Chunk: chunkSize, Turn: reread.first}
+	return report, stored, m.storeManifest(ctx, &h, s.chunks)
+}
+
+// storeManifest completes a full copy, once the target contains all its chunks and the log up to it.
+func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha256.Size]byte) error {
 	there, err := readChunks(ctx, m.c)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	for i := range chunks {
 		if name := chunkName(chunks[i]); !there[name] {
 			delete(m.sure, name)
-			return 0, fmt.Errorf("%w: the target does not have %s, which was stored", engine.ErrCorrupt, name)
+			return fmt.Errorf("%w: the target does not have %s, which was stored", engine.ErrCorrupt, name)
 		}
 	}
-	h.Tail = m.k.tailAfter(h.Change)
-	manifest, err := seal(&h, appendHashes(nil, chunks))
+	m.k.describeEnd(h)
+	manifest, err := seal(h, appendHashes(nil, chunks))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	if err := m.awaitLog(ctx, h.Change); err != nil {
-		return 0, err
+		return err
 	}
 	at := full{h.Change, h.Pos, h.Time}
-	return stored, m.c.put(ctx, m.k.writer.g.object(at.name()), manifest)
+	return m.c.put(ctx, m.k.writer.g.object(at.name()), manifest)
 }
 
-// knownChunks returns the chunks that the target has, true for those that a full copy names, or that this process has stored or read. Others may be half of
-// what a killed process was storing.
-func (m *copier) knownChunks(ctx context.Context) (map[string]bool, error) {
-	there, err := readChunks(ctx, m.c)
+// knownChunks returns the chunks in the target. The value is true for those that need not be stored
+// again: a full copy lists them, or this process has stored or read them. Others may have been left
+// incomplete by a killed process.
+//
+// One corrupt chunk would ruin every copy that shares it, so a sample of the latest copy is read.
+func (m *copier) knownChunks(ctx context.Context, reread sample) (map[string]bool, error) {
+	known, err := readChunks(ctx, m.c)
 	if err != nil {
 		return nil, err
 	}
@@ -218,74 +185,97 @@ func (m *copier) knownChunks(ctx context.Context) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	for name := range there {
-		there[name] = m.sure[name]
+	for name := range known {
+		known[name] = m.sure[name]
 	}
+	var head copyHead
+	var latest [][sha256.Size]byte
 	for _, g := range all {
 		for i := range g.copies {
-			_, chunks, err := g.readCopy(ctx, m.c, &g.copies[i])
+			h, chunks, err := g.readCopy(ctx, m.c, &g.copies[i])
 			if ctx.Err() != nil {
-				return nil, err
+				return nil, context.Cause(ctx)
 			}
-			for _, hash := range chunks { // none if the manifest is damaged
-				if name := chunkName(hash); !there[name] {
-					if _, ok := there[name]; ok {
-						there[name] = true
-					}
+			if err != nil {
+				continue
+			}
+			head, latest = h, chunks
+			for _, hash := range chunks {
+				name := chunkName(hash)
+				if _, ok := known[name]; ok {
+					known[name] = true
 				}
 			}
 		}
 	}
-	return there, nil
-}
-
-// checkEvery is how many full copies it takes until each chunk that they have in common was read.
-const checkEvery = 24
-
-// sound reports whether a chunk that the target has need not be stored again. It is read if nothing says that it is whole. Of the others each full
-// copy reads some: one damaged chunk would be the end of all copies that have it.
-func sound(ctx context.Context, c *client, hash [sha256.Size]byte, h *copyHead, i int, known bool) bool {
-	if known && (uint64(hash[0])+h.Turn)%checkEvery != 0 {
-		return true
+	var sampled []int
+	seen := map[[sha256.Size]byte]bool{}
+	for i, hash := range latest {
+		if reread.contains(hash) && !seen[hash] {
+			sampled, seen[hash] = append(sampled, i), true
+		}
 	}
-	_, err := readChunk(ctx, c, hash, h.length(i))
-	return err == nil || known && !isMissing(err)
-}
-
-// storeChunks stores those chunks of a file that the target does not have, and returns the hashes of all. known is what knownChunks returns.
-func (m *copier) storeChunks(ctx context.Context, f io.ReaderAt, h *copyHead, known map[string]bool) (chunks [][sha256.Size]byte, stored int64, err error) {
-	chunks = make([][sha256.Size]byte, (h.Bytes+h.Chunk-1)/h.Chunk)
-	begun := map[string]bool{} // the file may have a chunk twice
-	err = inParallel(ctx, len(chunks), func(ctx context.Context, i int) error {
-		b := make([]byte, h.length(i)) // the target may keep it
-		if _, err := f.ReadAt(b, int64(i)*h.Chunk); err != nil {
-			return err
-		}
-		chunks[i] = sha256.Sum256(b)
-		name := chunkName(chunks[i])
-		m.mu.Lock()
-		whole, there := known[name]
-		again := begun[name]
-		begun[name] = true
-		m.mu.Unlock()
-		if again {
-			return nil
-		}
-		if !there || !sound(ctx, m.c, chunks[i], h, i, whole) {
-			if err := m.c.put(ctx, name, b); err != nil {
-				return err
-			}
-			there = false
-		}
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if !there {
-			stored += int64(len(b))
-		}
-		if !whole || !there {
-			m.sure[name] = true
+	return known, inParallel(ctx, len(sampled), func(ctx context.Context, n int) error {
+		i := sampled[n]
+		if _, err := readChunk(ctx, m.c, latest[i], head.length(i)); isMissing(err) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			delete(known, chunkName(latest[i]))
+			delete(m.sure, chunkName(latest[i]))
 		}
 		return nil
 	})
-	return chunks, stored, err
+}
+
+// checkEvery is the number of groups into which the chunks are divided for sampling.
+const checkEvery = 24
+
+// A sample selects consecutive groups of chunks.
+type sample struct{ first, groups uint64 }
+
+func (s sample) contains(hash [sha256.Size]byte) bool {
+	return (uint64(hash[0])+s.first)%checkEvery < s.groups
+}
+
+// nextSample returns the chunks that the next full copy reads back: one group for each period since
+// the last copy, so that postponing copies does not reduce how often a chunk is read. A copy that
+// closes a gap in the log is urgent, and reads one group.
+func (m *copier) nextSample() sample {
+	s := sample{first: rand.Uint64N(checkEvery), groups: 1}
+	if now := m.k.Stats(); !now.Incomplete && !now.Copy.IsZero() {
+		s.groups = uint64(max(1, time.Since(now.Copy)/m.k.opt.Every))
+	}
+	return s
+}
+
+// storeChunks stores the chunks that a spool has kept, except those that are intact in the target,
+// and returns the number of bytes stored.
+func (m *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err error) {
+	if err := s.flush(); err != nil {
+		return 0, err
+	}
+	err = inParallel(ctx, len(s.kept), func(ctx context.Context, i int) error {
+		chunk, name := s.kept[i], chunkName(s.kept[i].hash)
+		_, intact := s.known[name]
+		if intact {
+			_, err := readChunk(ctx, m.c, chunk.hash, int64(chunk.length))
+			intact = err == nil
+		}
+		if !intact {
+			b, err := s.read(i)
+			if err == nil {
+				err = m.c.put(ctx, name, b)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.sure[name] = true; !intact {
+			stored += int64(chunk.length)
+		}
+		return nil
+	})
+	return stored, err
 }

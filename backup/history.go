@@ -314,7 +314,7 @@ func (f *finder) newestOf(to target) Moment {
 // copied returns the time of the newest full copy that can be read and from which the log leads to a change, the zero time if there is none.
 func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time.Time, error) {
 	for _, way := range f.routes(target{g: g, change: change}) {
-		if slices.ContainsFunc(way.log, func(s stretch) bool { return s.g.reach(s.first-1) < s.last }) {
+		if !way.complete() {
 			continue
 		}
 		_, _, err := way.g.readCopy(ctx, f.c, &way.copy)

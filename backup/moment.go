@@ -108,6 +108,11 @@ func (r *route) segments() (n int) {
 	return n
 }
 
+// complete reports whether the names of the segments cover the route's log without a gap.
+func (r *route) complete() bool {
+	return !slices.ContainsFunc(r.log, func(s stretch) bool { return s.g.reach(s.first-1) < s.last })
+}
+
 // reached reports whether the way ends at a position.
 func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until }
 

@@ -68,8 +68,9 @@ type copyHead struct {
 	Machines int64     `json:"machines"`
 	Bytes    int64     `json:"bytes"`
 	Chunk    int64     `json:"chunk"` // bytes of each chunk but the last
-	Turn     uint64    `json:"turn"`  // which of the chunks that the target had were read
+	Turn     uint64    `json:"turn"`  // selects the chunks that were read back; see sample
 	Tail     tail      `json:"tail,omitempty"`
+	LSN      uint64    `json:"lsn,omitempty"` // of the last change; 0 if a later one was committed during the copy
 }
 
 // seal returns an object. head is one of the structs above.

@@ -25,8 +25,8 @@ type Pruned struct {
 // day are thinned to one a day if the log can reconstruct the others.
 //
 // The latest keep copies of every history (see [HistoriesError]) stay until it has not been
-// continued for 30 days, and so do the last ones before a salvage. A continuous backup prunes after
-// each full copy.
+// continued for 30 days, and so do the last ones before a salvage. A continuous backup prunes
+// once in each period of Options.Every.
 func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy has to stay", keep)
@@ -47,20 +47,52 @@ type placed struct {
 // thinAfter is the age from which on there is no more than one full copy for as long a time. The log leads to the moments of the others.
 const thinAfter = 24 * time.Hour
 
-// follows reports whether the log leads from another full copy, which is less than thinAfter older, to this one.
-func (p *placed) follows(other *placed) bool {
-	if other == nil || other.g != p.g || p.time.Sub(other.time).Abs() >= thinAfter {
+// longestThinned is the longest gap that thinning may leave. The copy before a gap stays until the
+// one after it expires, and so does any data that was purged in between.
+const longestThinned = thinAfter + time.Hour
+
+// redundant reports whether p can be thinned out. before is the last earlier copy that stays, and
+// next is the copy after p.
+func (p *placed) redundant(before, next *placed) bool {
+	if before == nil || before.g != p.g || p.time.Sub(before.time).Abs() >= thinAfter {
 		return false
 	}
-	return p.g.reach(other.change) >= p.change
+	return next.time.Sub(before.time) <= longestThinned && p.g.reach(before.change) >= p.change
 }
 
-// prune removes at most most full copies, 0 = no limit. So a clock that jumps does not empty a target at once.
+// mostPruned is how many full copies a continuous backup removes at a time, so that a clock that
+// jumps does not empty the target immediately.
+const mostPruned = 2
+
+// prune is like Prune, but removes no more than most full copies unless that is 0.
 func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most int) (p Pruned, err error) {
 	f, err := newFinder(ctx, c)
-	if err != nil {
-		return p, err
+	if err == nil {
+		err = pruneCopies(ctx, f, keep, keepFor, most, &p)
 	}
+	if err == nil {
+		err = pruneUnused(ctx, f, &p)
+	}
+	return p, err
+}
+
+// pruneExpired prunes between two full copies. It measures keepFor from the present, and looks at
+// the chunks only if it has removed a copy.
+func pruneExpired(ctx context.Context, f *finder, keep int, keepFor time.Duration) (p Pruned, err error) {
+	idle := keepFor // since the latest copy
+	for _, g := range f.all {
+		for _, at := range g.copies {
+			idle = min(idle, max(0, time.Since(at.time)))
+		}
+	}
+	if err = pruneCopies(ctx, f, keep, keepFor-idle, mostPruned, &p); err == nil && p.Copies > 0 {
+		err = pruneUnused(ctx, f, &p)
+	}
+	return p, err
+}
+
+// pruneCopies removes the manifests of the full copies that are no longer kept.
+func pruneCopies(ctx context.Context, f *finder, keep int, keepFor time.Duration, most int, p *Pruned) error {
 	var copies []placed
 	for _, g := range f.all {
 		for _, at := range g.copies {
@@ -84,24 +116,29 @@ func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most
 			return least
 		}
 		needed := min(age(i), age(i+1)) <= keepFor // also for the moments before the next one
-		if stays[old.g.object(old.name())] || needed && !(age(i) > thinAfter && old.follows(before)) {
+		if stays[old.g.object(old.name())] || needed && !(age(i) > thinAfter && old.redundant(before, &copies[i+1])) {
 			before = &copies[i]
 			continue
 		}
-		if err := c.delete(ctx, old.g.object(old.name())); err != nil {
-			return p, err
+		if err := f.c.delete(ctx, old.g.object(old.name())); err != nil {
+			return err
 		}
 		old.g.copies = slices.DeleteFunc(old.g.copies, func(at full) bool { return at == old.full })
 		p.Copies++
 	}
-	busy, err := c.list(ctx, busyIn)
+	return nil
+}
+
+// pruneUnused removes the segments and chunks that no full copy needs.
+func pruneUnused(ctx context.Context, f *finder, p *Pruned) error {
+	busy, err := f.c.list(ctx, busyIn)
 	if err != nil {
-		return p, err
+		return err
 	}
-	if err := pruneLogs(ctx, f, busy, &p); err != nil {
-		return p, err
+	if err := pruneLogs(ctx, f, busy, p); err != nil {
+		return err
 	}
-	return p, pruneChunks(ctx, c, &p)
+	return pruneChunks(ctx, f.c, p)
 }
 
 // forgetAfter is how long the end of a history stays that nobody continues.

@@ -156,6 +156,32 @@ func TestPrune_Random(t *testing.T) {
 	}
 }
 
+// TestPrune_Thinning checks that thinning keeps about one copy a day, also if they are irregular.
+func TestPrune_Thinning(t *testing.T) {
+	for _, test := range []struct{ hours, want []int }{
+		{[]int{0, 1, 2, 23, 24, 25, 48, 100}, []int{0, 24, 48, 100}},
+		{[]int{0, 12, 24, 36, 48, 100}, []int{0, 24, 48, 100}},
+		{[]int{0, 22, 23, 47, 48, 72, 100}, []int{0, 23, 47, 72, 100}},
+	} {
+		at := func(hour int) time.Time { return firstTime.Add(time.Duration(hour) * time.Hour) }
+		g := generation{name: generationName(1, 1)}
+		log := segment{first: 1, last: 101, pos: 101, from: at(0), to: at(100)}
+		target := &Memory{Objects: map[string][]byte{g.object(log.name()): nil}}
+		for _, hour := range test.hours {
+			c := full{uint64(hour + 1), uint64(hour + 1), at(hour)}
+			target.Objects[g.object(c.name())] = nil
+		}
+		f, err := newFinder(t.Context(), newClient(target))
+		require.NoError(t, err)
+		require.NoError(t, pruneCopies(t.Context(), f, 1, 1000*time.Hour, 0, new(Pruned)))
+		var left []int
+		for _, c := range f.all[0].copies {
+			left = append(left, int(c.change-1))
+		}
+		assert.Equal(t, test.want, left)
+	}
+}
+
 // TestPrune_Busy: while a full copy is made, chunks that no copy names yet stay. What a killed process has left goes a day later.
 func TestPrune_Busy(t *testing.T) {
 	c := newClient(Dir(t.TempDir()))

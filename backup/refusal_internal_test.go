@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io/fs"
@@ -68,11 +67,8 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	for i := range file {
 		file[i] = byte(i / minChunk)
 	}
-	h := copyHead{Bytes: int64(len(file)), Chunk: minChunk, Turn: 1}
 	store := func(m *copier) error {
-		known, err := m.knownChunks(t.Context())
-		require.NoError(t, err)
-		_, _, err = m.storeChunks(t.Context(), bytes.NewReader(file), &h, known)
+		_, _, err := storeFile(t, m, file, sample{groups: 1})
 		return err
 	}
 	refuseFrom := func(put int) {
@@ -105,7 +101,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 		return b, nil
 	})
 	require.NoError(t, store(m))
-	assert.LessOrEqual(t, reads, 60/checkEvery+2, "the process knows what it has stored")
+	assert.LessOrEqual(t, reads, 4, "the process knows what it has stored")
 
 	half, again := "", 0
 	for name := range target.Objects {

@@ -250,10 +250,7 @@ func (r *restorer) changes(ctx context.Context, way *route) iter.Seq2[engine.Cha
 	return func(yield func(engine.Change, error) bool) {
 		for i, part := range way.log {
 			for next := part.first; next <= part.last && !way.reached(r.last.Pos); {
-				changes, err := part.g.readFrom(ctx, r.c, next)
-				if errors.Is(err, fs.ErrNotExist) && part.g.refresh(ctx, r.c) { // segments were joined meanwhile
-					changes, err = part.g.readFrom(ctx, r.c, next)
-				}
+				changes, err := part.g.readCurrent(ctx, r.c, next)
 				if errors.Is(err, errIncomplete) && r.when == (Moment{}) && i == len(way.log)-1 && part.g.endsWith(next) {
 					r.report.Missing = err.Error()
 					return

@@ -133,19 +133,32 @@ func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era)
 	return nil
 }
 
-// followed returns the end of the log of g, if the changes of a store that was opened now continue it.
+// followed returns the end of g if the changes of a store that has just been opened continue it, and
+// nil otherwise.
 func followed(ctx context.Context, c *client, g *generation, o *engine.Origin) *link {
-	log := slices.Clone(g.log)
-	slices.SortFunc(log, func(a, b segment) int { return cmp.Compare(b.last, a.last) })
-	for i := range log {
-		h, _, err := g.readSegment(ctx, c, &log[i])
-		if errors.Is(err, errIncomplete) { // the process was killed while it was stored
-			continue
-		}
-		if err != nil || h.LSN < o.LSN || h.LSN == 0 || h.LSN-o.LSN > o.Repeated {
+	after := func(change, lsn uint64) *link {
+		if lsn < o.LSN || lsn == 0 || lsn-o.LSN > o.Repeated {
 			return nil
 		}
-		return &link{Generation: g.name, Change: log[i].last, First: h.LSN - o.LSN + 1}
+		return &link{Generation: g.name, Change: change, First: lsn - o.LSN + 1}
+	}
+	log := slices.Clone(g.log)
+	slices.SortFunc(log, func(a, b segment) int { return cmp.Compare(b.last, a.last) })
+	// If nothing followed the last full copy, the log up to it may have been pruned or dropped.
+	if n := len(g.copies); n > 0 && (len(log) == 0 || log[0].last < g.copies[n-1].change) {
+		if h, _, err := g.readCopy(ctx, c, &g.copies[n-1]); err == nil && h.LSN > 0 {
+			return after(h.Change, h.LSN)
+		}
+	}
+	for i := range log {
+		h, _, err := g.readSegment(ctx, c, &log[i])
+		if errors.Is(err, errIncomplete) { // The process was killed while storing it.
+			continue
+		}
+		if err != nil {
+			return nil
+		}
+		return after(log[i].last, h.LSN)
 	}
 	return nil
 }

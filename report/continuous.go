@@ -15,4 +15,7 @@ type ContinuousStats struct {
 	Copy         time.Time // the moment of the newest full copy
 	Error        string    // why changes cannot be stored now; "" if they can
 	CopyError    string    // why the last full copy has failed; "" if it has not
+	// Checked is the latest time, since Open, up to which the backup was found complete: by a full
+	// copy or, if that was postponed, by reading back the log. It is zero before the first check.
+	Checked time.Time
 }
