@@ -22,7 +22,8 @@
 // The notation is that of docs/FORMAT.md. A generation is named after its number and the id of the era.
 //
 //   - generations/000012-9f3c5a1200b7d4e8/start: id of the file, position, which change of which generation it
-//     continues, and "made", the file's creation time, which a salvage changes; then a line for each era: id and the last position before.
+//     continues, "copied", the time of the full copy before that change, and "made", the file's creation time, which a
+//     salvage changes; then a line for each era: id and the last position before.
 //   - generations/.../log/FIRST-LAST-pPOSITION-TIME-TIME: a segment: the changes FIRST to LAST, the position after
 //     them, the earliest and latest time.
 //   - generations/.../copies/CHANGE-pPOSITION-TIME: a full copy: its last change, position and time; then a line for

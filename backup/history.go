@@ -311,11 +311,15 @@ func (f *finder) newestOf(to target) Moment {
 	return *g.newest(math.MaxUint64)
 }
 
-// copied returns the time of the newest full copy that can be read and from which the log leads to a change, the zero time if there is none.
+// copied returns the time of the latest full copy whose manifest is intact and from which the log
+// reaches a change, or the zero time if there is none.
 func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time.Time, error) {
 	for _, way := range f.routes(target{g: g, change: change}) {
 		if !way.complete() {
 			continue
+		}
+		if s := f.starts[g]; s != nil && s.Copied.Equal(way.copy.time) {
+			return s.Copied, nil
 		}
 		_, _, err := way.g.readCopy(ctx, f.c, &way.copy)
 		if err == nil {

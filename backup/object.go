@@ -37,6 +37,9 @@ type startHead struct {
 	Pos     uint64    `json:"pos"`
 	Follows *link     `json:"follows,omitempty"`
 	Made    time.Time `json:"made,omitzero"` // engine.Origin.Made; zero if release 0.2 or earlier wrote it
+	// Copied is the time of the full copy that this generation continues, whose manifest was found
+	// intact. The next start need not read that manifest again.
+	Copied time.Time `json:"copied,omitzero"`
 
 	eras []engine.Era // of the file; a line for each follows the head. Generations of release 0.1 have none
 }

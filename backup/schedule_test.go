@@ -35,6 +35,7 @@ const (
 type traffic struct {
 	put, got   int64 // bytes
 	chunkCalls int64 // requests of any kind that concern chunks
+	manifests  int64 // requests for the chunk lists of full copies
 }
 
 // metered is a target that counts its traffic.
@@ -56,6 +57,8 @@ func newMetered() *metered {
 		}
 		if strings.HasPrefix(name, "chunks/") {
 			m.used.chunkCalls++
+		} else if strings.Contains(name, "/copies/") {
+			m.used.manifests++
 		}
 		return b, nil
 	})
@@ -144,7 +147,7 @@ func TestSchedule_CostFollowsChanges(t *testing.T) {
 		})
 	}
 	for _, cost := range costs {
-		assert.Zero(t, cost.chunkCalls)
+		assert.Zero(t, cost.chunkCalls+cost.manifests)
 		assert.InEpsilon(t, costs[0].put, cost.put, 0.25)
 		assert.InEpsilon(t, costs[0].put, cost.got, 0.5, "each period reads its own changes only")
 	}
@@ -213,9 +216,10 @@ func TestSchedule_Restart(t *testing.T) {
 			g.play(t, 1)
 			time.Sleep(hour)
 		}
-		for range 7 {
+		for n := range 7 {
 			cost := target.during(restart)
 			require.Zero(t, cost.chunkCalls)
+			require.Equal(t, n == 0, cost.manifests > 0, "only the first start reads the list of chunks")
 			require.False(t, g.db.Stats().Backup.IsZero())
 		}
 		restart()

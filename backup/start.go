@@ -18,7 +18,7 @@ import (
 // ErrOther means that a target has the backup of another database. Nothing is stored then; the log and Stats.Continuous have the error.
 var ErrOther = errors.New("the target has the backup of another database: name another one, or remove what is there")
 
-// start begins a generation. It continues the log of the last opening, if that has all changes up to those of this opening.
+// start begins a generation. It continues the previous one if no change is missing in between.
 func (w *logWriter) start(ctx context.Context) error {
 	if w.g.name != "" {
 		return nil
@@ -39,13 +39,12 @@ func (w *logWriter) start(ctx context.Context) error {
 	if !f.belongsTo(s.Store) {
 		return ErrOther
 	}
-	var recent time.Time
 	for _, g := range slices.Backward(f.all) {
 		if o.Before == 0 || g.opening != o.Before {
 			continue
 		}
 		if s.Follows = followed(ctx, k.c, g, &o); s.Follows != nil {
-			if recent, err = f.copied(ctx, g, s.Follows.Change); err != nil {
+			if s.Copied, err = f.copied(ctx, g, s.Follows.Change); err != nil {
 				return err
 			}
 		}
@@ -69,7 +68,7 @@ func (w *logWriter) start(ctx context.Context) error {
 	if s.Follows != nil {
 		w.linked, w.skip = true, s.Follows.First-1
 	}
-	if k.stats.Copy = recent; recent.IsZero() {
+	if k.stats.Copy = s.Copied; s.Copied.IsZero() {
 		k.needCopy(max(k.broken, 1))
 	}
 	k.mu.Unlock()
