@@ -215,20 +215,18 @@ func TestBackupStream_OverwrittenDuringRead(t *testing.T) {
 	want := make([]byte, int64(m.pages.End)*m.b.size)
 	_, err = m.ReadAt(want, 0)
 	require.NoError(t, err)
+	overwritten := false
 	m.read = func(p []byte, at int64) (int, error) {
-		m.read = e.file.ReadAt
-		for seq := range uint64(3) {
-			var steps []engine.Step
-			for i := range streamGames {
-				steps = append(steps, stepOf(writeOf(fmt.Sprint("game-", i), streamEvents+seq, 1)))
-			}
-			require.NoError(t, commitSteps(e, steps...))
+		if len(p) > len(want)/4 {
+			m.read, overwritten = e.file.ReadAt, true
+			replaceStreamed(t, e)
 		}
-		return m.read(p, at)
+		return e.file.ReadAt(p, at)
 	}
 	got := make([]byte, len(want))
 	_, err = m.ReadAt(got, 0)
 	require.NoError(t, err)
+	require.True(t, overwritten)
 	assert.True(t, bytes.Equal(want, got))
 }
 
