@@ -53,6 +53,7 @@ func benchmarkBackup(b *testing.B, path string, finished int) {
 		}
 	}
 	copied := func(s report.ContinuousStats) bool { return s.Copies > 0 }
+	stored := func(s report.ContinuousStats) bool { return !s.Incomplete && s.Waiting == 0 }
 	defer func() { require.NoError(b, games.DB().Shutdown(context.Background())) }()
 
 	open(time.Hour)
@@ -60,21 +61,34 @@ func benchmarkBackup(b *testing.B, path string, finished int) {
 	await(copied)
 	first := games.DB().Stats().Continuous.Copy
 
-	open(time.Hour)
-	reportCost(b, "restart", costOf(b, func() {
-		target.gate.Unlock()
-		await(func(s report.ContinuousStats) bool { return !s.Incomplete && s.Waiting == 0 })
-	}))
+	var restart cost
+	for range 2 { // Only the first start after a full copy reads its list of chunks.
+		open(time.Hour)
+		restart = costOf(b, func() {
+			target.gate.Unlock()
+			await(stored)
+		})
+	}
+	reportCost(b, "restart", restart)
 
-	// The first copy must be younger than 24 periods, however long it took.
-	open(max(time.Second, time.Since(first)/4))
+	// The first copy must be younger than 24 periods, however long it took. So the length of the
+	// period varies, and its idle time is not measured.
+	every := max(2*time.Second, time.Since(first)/8)
+	open(every)
 	target.gate.Unlock()
 	await(func(s report.ContinuousStats) bool { return !s.Checked.IsZero() })
-	reportCost(b, "period", costOf(b, func() {
+	target.gate.Lock()
+	moves := costOf(b, func() {
 		moveInPlay(b, games, finished)
-		moved := time.Now()
+		await(stored)
+	})
+	moved := time.Now()
+	time.Sleep(every)
+	check := costOf(b, func() {
+		target.gate.Unlock()
 		await(func(s report.ContinuousStats) bool { return s.Checked.After(moved) })
-	}))
+	})
+	reportCost(b, "period", cost{moves.cpu + check.cpu, moves.read + check.read, moves.written + check.written})
 	require.Zero(b, games.DB().Stats().Continuous.Copies)
 
 	open(time.Since(first) / 24)
