@@ -16,8 +16,9 @@ const (
 
 // The fields of a head. A snapshot may have fieldTiming too.
 const (
-	fieldLabels = 7
-	fieldTiming = 9
+	fieldLabels  = 7
+	fieldTiming  = 9
+	fieldDerived = 11
 )
 
 // A fieldList is an encoding that ends with a list of fields.

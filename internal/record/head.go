@@ -30,12 +30,13 @@ type Head struct {
 	StateSeq     uint64
 	Labels       []string // what the machine is found by; nil if the program that wrote the head did not know any
 	Timing       Timing
+	Derived      *Derived // nil unless another version has cached its phase and labels
 }
 
 // Follow updates h by the next record, of size bytes. Digest, snapshots and gaps stay as they are.
 func (h *Head) Follow(e *Envelope, size int) {
 	h.FollowTime(e)
-	h.Phase, h.Version = e.To, e.Version
+	h.Phase, h.Version, h.Derived = e.To, e.Version, nil
 	h.Bytes += uint64(size)
 	h.FollowLife(e)
 	if e.Revision != 0 {
@@ -92,7 +93,7 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	if h.Labels != nil {
 		list = list.add(fieldLabels, appendStrings(nil, h.Labels))
 	}
-	return seal(h.Timing.appendField(list).b, from, owner)
+	return seal(h.Derived.appendField(h.Timing.appendField(list)).b, from, owner)
 }
 
 // Parse reads the head of owner, the machine's key. It keeps nothing of b.
@@ -135,8 +136,10 @@ func (h *Head) Parse(b []byte, owner string) error {
 				h.Labels = labels.Strings()
 			case fieldTiming:
 				h.Timing = parseTiming(value)
+			case fieldDerived:
+				h.Derived = parseDerived(value)
 			}
-			return false // Both are odd.
+			return false // All are odd.
 		}); err != nil {
 			return fmt.Errorf("head: %w", err)
 		}

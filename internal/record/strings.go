@@ -102,6 +102,9 @@ const (
 	NotePurges      = "purges"
 	NoteTimeline    = "timeline"
 	NoteLease       = "lease/" // followed by the name of a projection
+
+	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind
+	NoteProgress = "progress/" // followed by the name of the kind
 )
 
 // Names of the events of package document.

@@ -79,6 +79,8 @@ var storedStrings = map[string]string{
 	"NotePurges":      "purges",
 	"NoteTimeline":    "timeline",
 	"NoteLease":       "lease/",
+	"NotePlay":        "play/",
+	"NoteProgress":    "progress/",
 	"NoteMirrors":     "mirrors",
 	"NoteOutside":     "outside",
 	"NoteScrub":       "scrub",
