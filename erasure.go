@@ -113,7 +113,7 @@ func (db *DB) purgeOutside(ctx context.Context, k *kind, id string, h *outsideHi
 	if err := errors.Join(db.purgeArchive(ctx, k, id, h), db.forgetMirroredBefore(ctx, k.keyOf(id), h)); err != nil {
 		return err
 	}
-	if err := db.forgetDamagesOf(ctx, k, id); err != nil {
+	if err := errors.Join(db.forgetDamagesOf(ctx, k, id), db.forgetPurged(ctx, k, id)); err != nil {
 		return err
 	}
 	if !db.opt.VacuumAtPurge {

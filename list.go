@@ -39,14 +39,21 @@ type ListOptions struct {
 // after it. That error is a *CorruptError, or matches ErrNewer or keystore.ErrNoKey. An error that
 // ends the list comes with the zero Head.
 //
-// The first List with a Label, a Phase, Since or Until reads the heads of all machines of the kind: of a million in about 2 seconds. From then on
-// an index in memory finds those that match, however few they are. It takes 100 to 200 bytes for each machine and some processor time at each write; a
-// program that never lists in this way does not have it. If other processes write to the store, each List first reads
-// the heads that they have changed, or all heads if the engine is not an [engine.ChangeTracker].
+// A List with a Phase that is not in Kind.Final, such as a lobby, does not depend on the number of
+// finished machines: a kind with more than 1,000 of them keeps an index of the others in the store.
+// Such a List may omit the errors about finished machines.
 //
-// A migration may rename phases, so List rebuilds each machine that has not been migrated yet, once
-// per process, and reports the same phase as Load. If Kind.Phase or Kind.Labels changes without a
-// new version, List uses the stored values; [Store.Verify] and [DB.Health] report the difference.
+// Any other List with a Label, a Phase, Since or Until uses an index of all machines in memory. The
+// first one builds it by reading all heads, which takes about 2 seconds for a million. It needs 100
+// to 200 bytes per machine and some CPU time at each write; a program that never lists in this way
+// does not have it. If other processes write to the store, each List first reads the heads that they
+// have changed, or all heads if the engine is not an [engine.ChangeTracker].
+//
+// List reports the same phase and labels as the current version of the kind computes. So it rebuilds
+// a machine that an older version wrote, if it needs values that a version bump may have changed.
+// For a kind with 1,000 machines or more the results are stored, and computed in the background
+// beforehand; otherwise each process computes them once. If Kind.Phase or Kind.Labels changes
+// without a new version, List uses the stored values; [Store.Verify] and [DB.Health] report that.
 func (s *Store[S]) List(ctx context.Context, o ListOptions) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) { s.db.list(ctx, s.kind, o, yield) }
 }
@@ -79,10 +86,7 @@ func (o *ListOptions) query() heads.Query {
 }
 
 func (db *DB) list(ctx context.Context, k *kind, o ListOptions, yield func(Head, error) bool) {
-	l := listing{db: db, kind: k, o: o, size: listPage}
-	if err := l.run(ctx, yield); err != nil {
-		yield(Head{}, outwardf("list %s: %w", k.name, err))
-	}
+	(&listing{db: db, kind: k, o: o, size: listPage}).all(ctx, yield)
 }
 
 // listPage is how many heads List reads from the engine at a time.
@@ -90,10 +94,14 @@ const listPage = 256
 
 // listing is a List.
 type listing struct {
-	db    *DB
-	kind  *kind
-	o     ListOptions
+	db     *DB
+	kind   *kind
+	o      ListOptions
+	inPlay bool // only machines that are not in a final phase
+	soFar  bool // do not wait for a survey; see inPlaySoFar
+
 	index *heads.Index // nil if all heads are read
+	play  bool         // index contains only the machines in play
 	query heads.Query
 	size  int    // of a page
 	last  string // id of the last machine of the page before, or key if all heads are read
@@ -111,6 +119,16 @@ type listed struct {
 
 // pending reports whether the machine's state is needed before it can be listed.
 func (m *listed) pending() bool { return m.unasked || m.upcast }
+
+// has reports whether a machine matches, apart from its labels.
+func (l *listing) has(h *Head) bool { return l.o.has(h) && !(l.inPlay && l.kind.final[h.Phase]) }
+
+// all yields the machines, and then the error that has ended the list, if any.
+func (l *listing) all(ctx context.Context, yield func(Head, error) bool) {
+	if err := l.run(ctx, yield); err != nil {
+		yield(Head{}, outwardf("list %s: %w", l.kind.name, err))
+	}
+}
 
 // run yields the machines. It returns an error that ends the list.
 func (l *listing) run(ctx context.Context, yield func(Head, error) bool) error {
@@ -162,11 +180,17 @@ func (l *listing) begin(ctx context.Context) (err error) {
 	if o.Limit > 0 && (o.Deleted || o.indexed()) { // few are left out
 		l.size = min(l.size, o.Limit)
 	}
-	if o.indexed() && l.kind.machines != noMachines {
-		if l.index, err = l.kind.heads.get(ctx, l.db, l.kind); l.index != nil || err != nil {
-			l.query, l.last = o.query(), o.After
-			return err
-		}
+	k := l.kind
+	if l.inPlay || o.Phase != "" && !k.final[o.Phase] && !o.Deleted && !k.heads.inUse() {
+		l.index, err = l.playIndex(ctx)
+		l.play = l.index != nil
+	}
+	if l.index == nil && err == nil && o.indexed() && k.machines != noMachines {
+		l.index, err = k.heads.get(ctx, l.db, k)
+	}
+	if l.index != nil || err != nil {
+		l.query, l.last = o.query(), o.After
+		return err
 	}
 	if o.indexed() {
 		l.size = listPage
@@ -175,6 +199,25 @@ func (l *listing) begin(ctx context.Context) (err error) {
 		l.last = l.kind.keyOf(o.After)
 	}
 	return nil
+}
+
+// playIndex returns the index of the machines in play, or nil if the kind has none.
+func (l *listing) playIndex(ctx context.Context) (*heads.Index, error) {
+	for {
+		if l.db.closed.Load() {
+			return nil, ErrClosed
+		}
+		s, err := l.db.playSetOf(ctx, l.kind)
+		if s == nil {
+			return nil, err
+		}
+		if l.soFar || !s.isPartial() {
+			return s.index, nil
+		}
+		if err := l.db.finishSurvey(ctx, l.kind, s); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // scan reads the next page of all heads.
@@ -200,6 +243,9 @@ func (l *listing) find(ctx context.Context) (more bool, err error) {
 	for i, id := range ids {
 		keys[i] = l.kind.keyOf(id)
 	}
+	if l.play {
+		return len(ids) == l.size, l.db.headsOf(ctx, keys, l.add)
+	}
 	return len(ids) == l.size, l.kind.heads.followed.headsOf(ctx, l.db, keys, l.add)
 }
 
@@ -217,20 +263,18 @@ func (l *listing) add(key string, stored *engine.Head) {
 	}
 	m := listed{Head: publicHead(l.kind, id, stored.Seq, &h)}
 	m.Pos = stored.Pos
-	o := l.o
-	if !phaseKnown(l.kind, &h) {
-		if phase, ok := l.kind.upcastPhases.get(id, h.Digest); ok {
-			m.Phase = phase
-			l.learnPhase(&m.Head)
-		} else {
-			m.upcast, o.Phase = true, ""
-		}
+	values := l.kind.valuesOf(id, &h)
+	m.Phase, m.upcast = values.phase, values.noPhase
+	anyPhase := l.o
+	anyPhase.Phase = ""
+	if !m.upcast && !phaseKnown(l.kind, &h) {
+		l.learnPhase(&m.Head)
 	}
-	if !o.has(&m.Head) {
+	if !anyPhase.has(&m.Head) || !m.upcast && !l.has(&m.Head) {
 		return
 	}
 	if l.o.Label != "" {
-		if m.unasked = !labelsKnown(l.kind, &h); !m.unasked && !slices.Contains(h.Labels, l.o.Label) {
+		if m.unasked = values.noLabel; !m.unasked && !slices.Contains(values.labels, l.o.Label) {
 			return
 		}
 	}
@@ -268,7 +312,7 @@ func (l *listing) ask(ctx context.Context, machines []listed) error {
 			pending = append(pending, &machines[i])
 		}
 	}
-	if l.o.Label != "" { // labelsOf locks machines, and its goroutines cannot detect a callback.
+	if l.o.Label != "" { // Kind.Labels runs in other goroutines, which cannot detect a callback.
 		if err := l.db.callbacks.Check(); err != nil {
 			return err
 		}
@@ -284,20 +328,25 @@ func (l *listing) ask(ctx context.Context, machines []listed) error {
 }
 
 // resolve completes a pending machine and decides whether it matches.
-func (l *listing) resolve(ctx context.Context, m listed) (_ listed, err error) {
-	if m.upcast {
-		if m.Head, err = l.db.upcastHead(ctx, l.kind, m.Head); err != nil {
-			return m, err
+func (l *listing) resolve(ctx context.Context, m listed) (listed, error) {
+	h, labels, err := l.db.derive(ctx, l.kind, m.ID)
+	switch {
+	case err == nil:
+		if m.upcast {
+			m.Head = h
 		}
+	case !unreadable(err) && !errors.Is(err, ErrNotFound):
+		return m, err
+	}
+	if m.upcast { // If the machine cannot be rebuilt, its stored phase counts.
 		l.learnPhase(&m.Head)
-		m.without = !l.o.has(&m.Head)
+		m.without = !l.has(&m.Head)
 	}
 	if m.unasked && !m.without {
-		labels, err := l.db.labelsOf(ctx, l.kind, m.ID)
 		if damaged(err) {
 			return listed{Head: Head{Kind: m.Kind, ID: m.ID}, problem: err}, nil
-		} else if err != nil {
-			return m, err
+		} else if unreadable(err) {
+			l.db.warnUnlabeled(l.kind, m.ID, err)
 		}
 		m.without = !slices.Contains(labels, l.o.Label)
 		if l.index != nil {
@@ -338,7 +387,7 @@ func checkLabels(labels []string) ([]string, error) {
 // another version has written the state, and where Labels fails on a state that was there before: this write is not to blame.
 func label(d *draft) error {
 	k := d.m.kind
-	d.h.Labels = nil
+	d.h.Labels, d.h.Derived = nil, nil
 	if k.labels == nil || d.m.live == nil || d.h.Version != k.packed {
 		return nil
 	}
@@ -359,36 +408,6 @@ func (db *DB) labelsOfState(k *kind, id string, st *any) (labels []string, err e
 	return labels, err
 }
 
-// labelsOf asks the program for the labels of a machine. It has none if that fails, which the log says.
-func (db *DB) labelsOf(ctx context.Context, k *kind, id string) (labels []string, err error) {
-	var fails error
-	m, err := db.acquireExisting(ctx, k.at(id), time.Now())
-	if err == nil {
-		err = db.whileHeld(m, func() error {
-			labels, fails = db.labelsOfState(k, id, &m.live)
-			return nil
-		})
-	}
-	if err == nil {
-		err = db.releaseWhenDurable(ctx, m)
-	}
-	switch {
-	case errors.Is(err, ErrNotFound):
-		return nil, nil
-	case errors.Is(err, ErrQuarantined), isProgramError(err), errors.Is(err, keystore.ErrNoKey):
-		fails, err = err, nil
-	}
-	if fails != nil {
-		db.log.Warn("a machine is not found by its labels: they are not known", "kind", k.name, "id", id, "error", fails)
-	}
-	return labels, err
-}
-
-// labelsKnown reports whether a stored head has the labels that the state has by this program.
-func labelsKnown(k *kind, h *record.Head) bool {
-	return h.Labels != nil && h.Version == k.packed || h.Deleted
-}
-
 // headIndex is the index of a kind's machines. It is in memory, made from the stored heads when a List needs it first, and a hint: what counts is the stored head.
 type headIndex struct {
 	reading callback.Lock // held while the heads are read
@@ -398,6 +417,9 @@ type headIndex struct {
 
 	followed followedIndex // used instead if other processes write
 }
+
+// inUse reports whether a List has already paid for the index.
+func (i *headIndex) inUse() bool { return i.known.Load() || i.followed.started.Load() > 0 }
 
 // get returns the index when it has all machines. If ctx ends before, the next call goes on.
 func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, error) {
@@ -438,10 +460,12 @@ func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, err
 	return x, err
 }
 
+// indexHead returns what an index needs to know about the machine with the stored head h.
 func indexHead(k *kind, id string, h *record.Head) *heads.Head {
-	out := &heads.Head{ID: id, Phase: h.Phase, AnyPhase: !phaseKnown(k, h), Deleted: h.Deleted, Updated: h.Active()}
+	v := k.valuesOf(id, h)
+	out := &heads.Head{ID: id, Phase: v.phase, AnyPhase: v.noPhase, Deleted: h.Deleted, Updated: h.Active()}
 	if k.labels != nil {
-		out.Labels, out.Unasked = h.Labels, !labelsKnown(k, h)
+		out.Labels, out.Unasked = v.labels, v.noLabel
 	}
 	return out
 }
@@ -449,6 +473,7 @@ func indexHead(k *kind, id string, h *record.Head) *heads.Head {
 // followHeads updates the indexes and the sets of stale heads after a Commit, before the writes
 // return.
 func (db *DB) followHeads(steps []engine.Step, results []engine.Result, err error) {
+	defer db.countWrites(steps)
 	if !db.kinds.indexed.Load() && !db.kinds.stale.Load() {
 		return
 	}
@@ -476,16 +501,29 @@ func (db *DB) followHead(w *engine.Write, doubt bool) {
 	if !doubt {
 		k.stale.follow(k, id, w.Seq, w.Head)
 	}
-	x := k.heads.made.Load()
-	var h record.Head
+	x, play := k.heads.made.Load(), k.play.set.Load()
+	if x == nil && play == nil {
+		return
+	}
+	purged, h := w.Purge && !doubt, new(record.Head)
+	if doubt || purged || h.Parse(w.Head, w.Machine) != nil {
+		h = nil
+	}
 	switch {
 	case x == nil:
-	case doubt || !w.Purge && h.Parse(w.Head, w.Machine) != nil:
-		x.Doubt(id)
-	case w.Purge:
+	case purged:
 		x.Remove(id)
+	case h == nil:
+		x.Doubt(id)
 	default:
-		x.Put(indexHead(k, id, &h))
+		x.Put(indexHead(k, id, h))
+	}
+	if play == nil || db.othersWrite() && !purged { // The feed has the writes of all processes in order.
+		return
+	}
+	// After a crash, the feed does not show which machines without records came into play.
+	if play.follow(k, id, h, purged) && !k.strategy.keepsEvents() {
+		db.savePlaySoon()
 	}
 }
 

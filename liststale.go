@@ -68,15 +68,15 @@ func (l *listedAs) problem(k *kind, h *record.Head) string {
 	return strings.Join(found, "; ") + ": " + remedy
 }
 
-// listedAs calls Phase and Labels for st, the state after record seq.
-func (db *DB) listedAs(k *kind, id string, seq uint64, st *any) (l listedAs, err error) {
+// listedAs calls Phase for st, the state after record seq, and Labels if h has labels to compare.
+func (db *DB) listedAs(k *kind, id string, seq uint64, h *record.Head, st *any) (l listedAs, err error) {
 	if k.patched != nil { // The document contains what the functions returned when it was saved.
 		if st, err = k.redescribed(*st); err != nil {
 			return l, err
 		}
 	}
 	l.seq = seq
-	if l.phase, err = db.phaseOfRebuilt(k, id, st); err == nil && k.labels != nil {
+	if l.phase, err = db.phaseOfRebuilt(k, id, st); err == nil && k.labels != nil && labelsKnown(k, h) {
 		l.labels, _ = db.labelsOfState(k, id, st) // If it fails, the next write reports that.
 	}
 	return l, err
@@ -105,6 +105,7 @@ func canBeStale(k *kind, h *record.Head) bool {
 // checkRebuilt calls checkHead for a machine's latest state. For package keep that means decoding
 // and encoding the game once more, so only the first rebuilds are checked.
 func (db *DB) checkRebuilt(k *kind, id string, r *rebuiltState) {
+	db.checkDerived(k, id, &r.newest, &r.st)
 	if k.stale.watching.Load() && canBeStale(k, &r.newest) && (k.patched == nil || k.stale.rebuilds.first(keepChecks)) {
 		db.checkHead(k, id, r.seq, &r.newest, &r.st)
 	}
@@ -116,7 +117,7 @@ func (db *DB) checkHead(k *kind, id string, seq uint64, h *record.Head, st *any)
 	if !canBeStale(k, h) {
 		return ""
 	}
-	want, err := db.listedAs(k, id, seq, st)
+	want, err := db.listedAs(k, id, seq, h, st)
 	if err != nil {
 		return ""
 	}
@@ -200,7 +201,7 @@ func (db *DB) sampleStale(ctx context.Context, k *kind) {
 	perPhase := map[string]int{}
 	err := db.eng.Scan(ctx, k.keyOf(""), "", sampleHeads, func(key string, stored engine.Head) error {
 		var h record.Head
-		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil && canBeStale(k, &h) && perPhase[h.Phase] < samplePerPhase && len(ids) < sampleSize {
+		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil && (canBeStale(k, &h) || k.derivedIn(&h) != nil) && perPhase[h.Phase] < samplePerPhase && len(ids) < sampleSize {
 			_, id, _ := splitKey(key)
 			ids = append(ids, id)
 			perPhase[h.Phase]++

@@ -30,6 +30,9 @@ func init() {
 	carry.Options = func(db any) any { return &db.(*DB).opt }
 	carry.Logger = func(db any) *slog.Logger { return db.(*DB).log }
 	carry.Closing = func(db any) <-chan struct{} { return db.(*DB).background.Done() }
+	carry.InPlay = func(ctx context.Context, db any, kind string) any {
+		return db.(*DB).inPlay(ctx, db.(*DB).kinds.any(kind))
+	}
 	carry.RunTimers = func(ctx context.Context, db any, kind string, expire func(context.Context, string) error) error {
 		return db.(*DB).runTimers(ctx, db.(*DB).kinds.any(kind), expire)
 	}

@@ -179,7 +179,7 @@ func (db *DB) readEras() error {
 		return nil
 	}
 	h, err := f.History(context.Background())
-	db.eras = h.Eras
+	db.eras, db.upkeep.opened = h.Eras, h.Last
 	db.metrics.recorded.Store(h.Last)
 	if c, ok := db.eng.(*contract.Checked); ok {
 		c.Begin(h.Last)

@@ -138,7 +138,7 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 		return w, err
 	}
 	h := r.head
-	h.Labels = nil // they may name what is redacted: if it has no others, List asks for them
+	h.Labels, h.Derived = nil, nil // they may name what is redacted: if it has no others, List asks for them
 	h.Bytes = 0
 	r.replay.chainFrom(r.base.Seq, r.base.Digest)
 	r.outcomes.log = log

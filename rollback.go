@@ -283,19 +283,22 @@ func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint,
 // A rollback cannot compute the digest of the older state either, so only heads without that
 // digest are corrected, and the correction adds it.
 func (db *DB) correctPhases(ctx context.Context, k *kind) error {
+	last, err := db.lastPosition(ctx)
+	if err != nil {
+		return err
+	}
 	var ids []string
-	if err := db.eng.Scan(ctx, k.keyOf(""), "", 0, func(key string, stored engine.Head) error {
+	if err := db.eachUncorrected(ctx, k, func(key string, stored *engine.Head) {
 		var h record.Head
 		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil && !h.Deleted && headNeedsSum(k, stored.Seq, &h) {
 			_, id, _ := splitKey(key)
 			ids = append(ids, id)
 		}
-		return nil
 	}); err != nil {
 		return err
 	}
 	var first error
-	err := parallel.Do(ctx, migrateWorkers, len(ids), func(i int) (Head, error) {
+	err = parallel.Do(ctx, migrateWorkers, len(ids), func(i int) (Head, error) {
 		return waitForWrite(ctx, func() *Ack { // Loading the machine computes its phase.
 			return db.write(ctx, request{k.at(ids[i]), opFlush, defaultWriteOptions}, func(d *draft) error {
 				if !d.m.exists() || !d.m.sumAtClose() {
@@ -310,5 +313,8 @@ func (db *DB) correctPhases(ctx context.Context, k *kind) error {
 		}
 		return db.writable()
 	})
-	return errors.Join(err, first)
+	if err = errors.Join(err, first); err != nil {
+		return err
+	}
+	return db.setCorrected(ctx, k, last)
 }

@@ -40,7 +40,8 @@ import (
 // When 64 events of a machine have followed each other immediately, RunTimers applies the next ones
 // to a copy of the state. If they do not end within 100,000 events, it rejects the write.
 //
-// At its start RunTimers reads the machines that are not in a Final phase, bypassing the cache. With
+// At its start RunTimers reads the machines that are not in a Final phase, bypassing the cache. If a
+// new migration reopens finished machines of a large kind, it finds those in the background. With
 // Options.Shared any number of processes may run the timers, and one or two are enough: each reads
 // what the others write, under SnapshotOnly once a minute.
 //
@@ -196,31 +197,24 @@ func (r *timerRun) read(ctx context.Context) error {
 	}
 }
 
-// readAll notes when the timers of all stored machines are due.
+// readAll schedules the timers of all machines in play. If a migration reopens a finished machine,
+// the survey schedules it later.
 func (r *timerRun) readAll(ctx context.Context) error {
-	for after, more := "", true; more; {
+	return r.patiently(ctx, func() error {
 		var ids []string
-		if err := r.patiently(ctx, func() error {
-			ids, more = ids[:0], false
-			next := after
-			for h, err := range r.db.List(ctx, r.kind.name, ListOptions{After: after, Limit: timersPage}) {
-				if err != nil && h.ID == "" { // An error with an ID is about that machine only.
+		for h, err := range r.db.inPlaySoFar(ctx, r.kind) {
+			if h.ID == "" { // An error with an ID is about that machine only.
+				return err
+			}
+			if ids = append(ids, h.ID); len(ids) == timersPage {
+				if err := r.look(ctx, ids); err != nil {
 					return err
 				}
-				if next, more = h.ID, true; err != nil || !r.kind.final[h.Phase] {
-					ids = append(ids, h.ID)
-				}
+				ids = ids[:0]
 			}
-			after = next
-			return nil
-		}); err != nil {
-			return err
 		}
-		if err := r.look(ctx, ids); err != nil {
-			return err
-		}
-	}
-	return nil
+		return r.look(ctx, ids)
+	})
 }
 
 // look notes when the timers of stored machines are due. It rebuilds their states beside the cache, so that players keep theirs there.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/graph"
 )
 
@@ -29,12 +30,10 @@ func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepo
 // still follow. An error without an ID ends the sequence.
 func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
-		for head, err := range s.machines.List(ctx, savepoint.ListOptions{}) {
+		inPlay := carry.InPlay(ctx, s.machines.DB(), s.typ.Name).(iter.Seq2[savepoint.Head, error])
+		for head, err := range inPlay {
 			var state savepoint.State[*T]
 			if err == nil {
-				if !head.Upcast && slices.Contains(s.typ.Final, head.Phase) { // A migration may rename phases.
-					continue
-				}
 				state, err = s.Load(ctx, head.ID)
 				if errors.Is(err, savepoint.ErrNotFound) || err == nil && slices.Contains(s.typ.Final, state.Phase) {
 					continue

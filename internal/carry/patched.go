@@ -45,6 +45,9 @@ var (
 	Errorf func(format string, args ...any) error
 	// FailedAck returns a *savepoint.Ack that has failed with err.
 	FailedAck func(err error) any
+	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor in a
+	// final phase. Its errors are the same as for Store.List.
+	InPlay func(ctx context.Context, db any, kind string) any
 	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed deadline.
 	RunTimers func(ctx context.Context, db any, kind string, expire func(ctx context.Context, id string) error) error
 	// LogStart returns the encoded state at which the log of a game starts, even if the game was

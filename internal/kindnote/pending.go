@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // Pending holds the notes of kinds that have changed since they were stored. Each is stored
@@ -50,6 +51,9 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 	}
 	for i := range steps {
 		for j := range steps[i].Writes {
+			if onlyDerives(&steps[i].Writes[j]) {
+				continue
+			}
 			err := u.storeLocked(ctx, eng, eng.SwapNote, steps[i].Writes[j].Kind)
 			switch {
 			case errors.Is(err, engine.ErrInDoubt): // the note is, and no step
@@ -60,6 +64,13 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 		}
 	}
 	return nil
+}
+
+// onlyDerives reports whether a write just caches derived values in a head. It stores nothing in a
+// new shape, so it must not keep an older program from registering the kind.
+func onlyDerives(w *engine.Write) bool {
+	var h record.Head
+	return w.Seq == w.Expect && len(w.Snapshots) == 0 && len(w.Restore) == 0 && h.Parse(w.Head, w.Machine) == nil && h.Derived != nil
 }
 
 // StoreKind stores the note of a kind if it has changed. The error matches ErrChanged if

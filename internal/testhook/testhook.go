@@ -14,6 +14,9 @@ var (
 	ScrubOnce func(db any)
 	// CheckNormalized makes a registered kind check Kind.Normalized after every event.
 	CheckNormalized func(db any, kind string)
+	// SetLargeKind sets the number of machines from which a kind gets the bookkeeping of a large one.
+	// Call it before Register.
+	SetLargeKind func(db any, machines int64)
 	// FixSeed derives the seeds of new records from seed. Nil makes them random again.
 	FixSeed func(db any, seed *uint64)
 )

@@ -1,0 +1,504 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/heads"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A machine is in play unless it is deleted or in a phase of Kind.Final. A kind with many finished
+// machines keeps the others in a playSet, and stores their IDs from time to time (inplaynote.go).
+//
+// The stored IDs are only a hint. They are combined with the machines in the feed since then, and
+// the result is compared with the engine's counts of machines per version and phase. If a machine is
+// missing, for whatever reason, all heads are read once.
+
+const (
+	maxInPlay  = 1 << 18         // a kind with more machines in play has no playSet
+	censusWait = 2 * time.Second // for the commit in progress
+)
+
+// inPlay returns the heads of the machines in play, with the same errors as List. Its cost does not
+// depend on the number of finished machines, except that the first call after a new migration has to
+// find out whether that reopens any. The order is that of List or, with HideIDs, unspecified.
+func (db *DB) inPlay(ctx context.Context, k *kind) iter.Seq2[Head, error] {
+	return func(yield func(Head, error) bool) {
+		(&listing{db: db, kind: k, size: listPage, inPlay: true}).all(ctx, yield)
+	}
+}
+
+// inPlaySoFar is like inPlay, but omits the machines that an older version has finished and a
+// migration reopens, unless the survey has already found them.
+func (db *DB) inPlaySoFar(ctx context.Context, k *kind) iter.Seq2[Head, error] {
+	return func(yield func(Head, error) bool) {
+		(&listing{db: db, kind: k, size: listPage, inPlay: true, soFar: true}).all(ctx, yield)
+	}
+}
+
+// playIndex holds the playSet of a kind.
+type playIndex struct {
+	reading callback.Lock           // held while stored heads are read into a set
+	set     atomic.Pointer[playSet] // receives all commits; nil if there is none
+	tooMany atomic.Bool             // a set has grown beyond maxInPlay
+}
+
+// A phaseGroup is the machines that were last written by one version, in one stored phase.
+type phaseGroup struct {
+	Version uint64
+	Phase   string
+}
+
+// renames reports whether Load may report a different phase for the machines in g.
+func (k *kind) renames(g phaseGroup) bool {
+	return !phaseKnown(k, &record.Head{Version: g.Version, Phase: g.Phase})
+}
+
+// A playSet contains the machines in play, and those whose phase is unknown.
+type playSet struct {
+	index  *heads.Index
+	loaded atomic.Bool // nothing is missing, except as described by partial
+
+	mu      sync.Mutex
+	members map[string]playMember
+	touched map[string]bool // written while heads are being read, so the head read may be outdated
+	partial bool            // unmigrated machines with a stored phase in Final have not been surveyed
+	playStored
+
+	// These are guarded by playIndex.reading.
+	pos     uint64               // the feed has been read up to here
+	settled map[phaseGroup]int64 // unmigrated machines that are known to be finished
+}
+
+type playMember struct {
+	phaseGroup
+	unreadable bool // the group is unknown
+	based      bool // the ID is in the stored base
+}
+
+func (s *playSet) ids() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.members))
+}
+
+func (s *playSet) isPartial() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.partial
+}
+
+func (s *playSet) setPartial(partial bool) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.partial = partial
+}
+
+// put adds or removes a machine according to its head, which is nil if it is unreadable. It reports
+// whether the machine was added. s.mu is held.
+func (s *playSet) put(k *kind, id string, h *record.Head) (added bool) {
+	m, known := s.members[id]
+	if h == nil {
+		m.unreadable = true
+		s.index.Doubt(id)
+	} else {
+		listed := indexHead(k, id, h)
+		if h.Deleted || !listed.AnyPhase && k.final[listed.Phase] {
+			s.remove(id)
+			return false
+		}
+		m.phaseGroup, m.unreadable = phaseGroup{h.Version, h.Phase}, false
+		s.index.Put(listed)
+	}
+	if !known || m != s.members[id] {
+		s.members[strings.Clone(id)] = m
+	}
+	if len(s.members) > maxInPlay && k.play.set.CompareAndSwap(s, nil) {
+		k.play.tooMany.Store(true)
+	}
+	return !known
+}
+
+// remove removes a machine, if it is a member. s.mu is held.
+func (s *playSet) remove(id string) {
+	if _, known := s.members[id]; known {
+		delete(s.members, id)
+		s.index.Remove(id)
+	}
+}
+
+// follow applies a committed write, and reports whether it has added a machine. h is nil for a purge
+// and if the outcome is unknown.
+func (s *playSet) follow(k *kind, id string, h *record.Head, purged bool) (added bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.touched != nil {
+		s.touched[strings.Clone(id)] = true
+	}
+	if purged {
+		s.remove(id)
+		return false
+	}
+	return s.put(k, id, h)
+}
+
+// watch records the machines that are written until stop is called.
+func (s *playSet) watch() (stop func()) {
+	set := func(touched map[string]bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.touched = touched
+	}
+	set(map[string]bool{})
+	return func() { set(nil) }
+}
+
+// playSetOf returns the up-to-date playSet of a kind, or nil if the kind is better off without one.
+func (db *DB) playSetOf(ctx context.Context, k *kind) (*playSet, error) {
+	p := &k.play
+	if s := p.set.Load(); s != nil && s.loaded.Load() && !db.othersWrite() {
+		return s, nil
+	}
+	if k.machines == noMachines || k.untyped() || p.tooMany.Load() ||
+		db.othersWrite() && (!db.feeds(k) || db.eng.Limits().Unordered) {
+		return nil, nil
+	}
+	if err := p.reading.Acquire(ctx, db.callbacks, callback.Call); err != nil {
+		return nil, err
+	}
+	defer p.reading.Release()
+	s := p.set.Load()
+	var err error
+	switch {
+	case s == nil || !s.loaded.Load():
+		s, err = db.loadPlaySet(ctx, k)
+	case db.othersWrite():
+		s, err = db.refreshPlaySet(ctx, k, s)
+	}
+	if err != nil {
+		if s := p.set.Load(); s != nil && !s.loaded.Load() {
+			p.set.Store(nil)
+		}
+		return nil, err
+	}
+	if s == nil || p.set.Load() != s {
+		return nil, nil
+	}
+	if !s.loaded.Swap(true) && s.scanned {
+		db.savePlaySoon()
+	}
+	if s.isPartial() {
+		db.startSurvey(k)
+	}
+	return s, nil
+}
+
+// newPlaySet replaces the set of a kind by an empty one.
+func (db *DB) newPlaySet(k *kind) *playSet {
+	s := &playSet{index: heads.New(db.opt.Now().UnixMicro()), members: map[string]playMember{}}
+	s.index.Complete()
+	db.kinds.indexed.Store(true)
+	k.play.set.Store(s)
+	return s
+}
+
+// loadPlaySet builds the set of a kind, from the stored IDs if possible.
+func (db *DB) loadPlaySet(ctx context.Context, k *kind) (*playSet, error) {
+	counts, err := db.eng.Counts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var finished, unfinished int64
+	for _, c := range counts {
+		switch {
+		case c.Kind != k.number:
+		case c.Deleted || k.final[c.Phase] || len(k.final) > 0 && k.renames(phaseGroup{c.Schema, c.Phase}):
+			finished += c.Machines
+		default:
+			unfinished += c.Machines
+		}
+	}
+	if finished < db.largeKind() || unfinished > maxInPlay {
+		return nil, nil
+	}
+	note, base, stored, err := db.readPlayNotes(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(note.Final, slices.Sorted(maps.Keys(k.final))) {
+		note = playNote{IDs: note.IDs}
+	}
+	s := db.newPlaySet(k)
+	s.pos = note.Pos
+	if note.Version == k.packed {
+		s.settled = map[phaseGroup]int64{}
+		for _, g := range note.Settled {
+			s.settled[phaseGroup{g.Version, g.Phase}] = g.Machines
+		}
+	}
+	vanished, err := db.readInto(ctx, k, s, slices.Concat(base, note.IDs))
+	if err != nil {
+		return nil, err
+	}
+	s.setStored(stored, base, vanished || note.Version != k.packed)
+	if vanished { // An older release has purged a machine, and left its ID.
+		defer db.savePlaySoon()
+	}
+	if complete, err := db.catchUp(ctx, k, s, finished+unfinished); complete || err != nil {
+		return s, err
+	}
+	return db.scanPlaySet(ctx, k)
+}
+
+// refreshPlaySet brings s up to date with what other processes have written.
+func (db *DB) refreshPlaySet(ctx context.Context, k *kind, s *playSet) (*playSet, error) {
+	complete, err := db.catchUp(ctx, k, s, maxInPlay)
+	if !complete && err == nil { // Purges do not appear in the feed.
+		if _, err = db.readInto(ctx, k, s, s.ids()); err == nil {
+			complete, err = db.catchUp(ctx, k, s, maxInPlay)
+		}
+	}
+	if complete || err != nil {
+		return s, err
+	}
+	return db.scanPlaySet(ctx, k)
+}
+
+// catchUp reads the machines that were written after s.pos, unless that is more work than reading
+// the given number of heads. It reports whether s is then complete.
+func (db *DB) catchUp(ctx context.Context, k *kind, s *playSet, machines int64) (complete bool, err error) {
+	last, err := db.lastPosition(ctx)
+	if err != nil {
+		return false, err
+	}
+	caughtUp := db.feeds(k) && s.pos <= last && last-s.pos <= uint64(machines+db.savePlayEvery())
+	if caughtUp {
+		w, err := db.writtenBetween(ctx, k, s.pos, last)
+		if err == nil {
+			_, err = db.readInto(ctx, k, s, w.ids)
+		}
+		if err != nil {
+			return false, err
+		}
+	} else if db.feeds(k) {
+		s.settled = nil // An older version may have changed those machines.
+	}
+	s.pos = last
+
+	c, err := db.takeCensus(ctx, k, s)
+	if errors.Is(err, errCommitting) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	missing, unsurveyed := c.compare(k, s.settled, caughtUp)
+	if missing > 0 && caughtUp && db.othersWrite() {
+		// Each machine that was written during the census can explain a difference in two groups.
+		if last, err = db.lastPosition(ctx); err != nil {
+			return false, err
+		}
+		w, err := db.writtenBetween(ctx, k, s.pos, last)
+		if err != nil {
+			return false, err
+		}
+		missing -= 2 * int64(len(w.ids))
+	}
+	if !s.loaded.Load() {
+		s.setPartial(unsurveyed)
+	}
+	return missing <= 0 && !c.corrupt, nil
+}
+
+// scanPlaySet builds the set of a kind from all heads.
+func (db *DB) scanPlaySet(ctx context.Context, k *kind) (s *playSet, err error) {
+	s = db.newPlaySet(k)
+	defer s.watch()()
+	if s.pos, err = db.lastPosition(ctx); err != nil {
+		return nil, err
+	}
+	partial := false
+	err = db.eng.Scan(ctx, k.keyOf(""), "", 0, func(key string, stored engine.Head) error {
+		_, id, _ := splitKey(key)
+		var h record.Head
+		switch {
+		case stored.Err != nil || h.Parse(stored.Bytes, key) != nil:
+			s.read(k, id, nil)
+		case !k.final[h.Phase]:
+			s.read(k, id, &h)
+		case phaseKnown(k, &h):
+		case k.valuesOf(id, &h).noPhase:
+			partial = true
+		default:
+			s.read(k, id, &h)
+		}
+		if k.play.set.Load() != s {
+			return engine.Stop
+		}
+		return nil
+	})
+	s.setPartial(partial)
+	s.setScanned()
+	return s, err
+}
+
+// read is put for a head that was read from the store.
+func (s *playSet) read(k *kind, id string, h *record.Head) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.touched[id] {
+		s.put(k, id, h)
+	}
+}
+
+// readInto updates s from the stored heads of some machines, and reports whether any of them does
+// not exist. k.play.reading is held.
+func (db *DB) readInto(ctx context.Context, k *kind, s *playSet, ids []string) (vanished bool, err error) {
+	defer s.watch()()
+	absent := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		absent[id] = true
+	}
+	err = db.headsOfIDs(ctx, k, ids, func(key string, stored *engine.Head) {
+		_, id, _ := splitKey(key)
+		delete(absent, id)
+		h := new(record.Head)
+		if stored.Err != nil || h.Parse(stored.Bytes, key) != nil {
+			h = nil
+		}
+		s.read(k, id, h)
+	})
+	if err != nil {
+		return false, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id := range absent {
+		if !s.touched[id] {
+			s.remove(id)
+		}
+	}
+	return len(absent) > 0, nil
+}
+
+// reclassify is readInto for machines whose phases have been derived.
+func (db *DB) reclassify(ctx context.Context, k *kind, s *playSet, ids []string) error {
+	if err := k.play.reading.Acquire(ctx, db.callbacks, callback.Library); err != nil {
+		return err
+	}
+	defer k.play.reading.Release()
+	_, err := db.readInto(ctx, k, s, ids)
+	return err
+}
+
+// A census compares a playSet with the engine's counts.
+type census struct {
+	pos     uint64
+	outside map[phaseGroup]int64 // machines that are neither deleted nor in the set
+	partial bool                 // as in the set
+	corrupt bool                 // the engine has heads of an unknown kind
+}
+
+var errCommitting = errors.New("a commit is taking long")
+
+// takeCensus counts the machines outside s, between two commits of this process. It fails with
+// errCommitting rather than wait for a commit that is blocked, for example by DB.Pause.
+func (db *DB) takeCensus(ctx context.Context, k *kind, s *playSet) (census, error) {
+	var c census
+	done := make(chan error, 1)
+	count := func() {
+		defer db.storing.Unlock()
+		done <- c.take(ctx, db, k, s)
+	}
+	if db.storing.TryLock() {
+		count()
+		return c, <-done
+	}
+	go func() {
+		db.storing.Lock()
+		count()
+	}()
+	select {
+	case err := <-done:
+		return c, err
+	case <-time.After(censusWait):
+		return census{}, errCommitting
+	case <-ctx.Done():
+		return census{}, context.Cause(ctx)
+	}
+}
+
+func (c *census) take(ctx context.Context, db *DB, k *kind, s *playSet) (err error) {
+	if !db.othersWrite() {
+		if c.pos, err = db.lastPosition(ctx); err != nil {
+			return err
+		}
+	}
+	counts, err := db.eng.Counts(ctx)
+	c.outside = map[phaseGroup]int64{}
+	for _, n := range counts {
+		if c.corrupt = c.corrupt || n.Kind == 0; n.Kind == k.number && !n.Deleted {
+			c.outside[phaseGroup{n.Schema, n.Phase}] = n.Machines
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.members {
+		g := m.phaseGroup
+		if _, counted := c.outside[g]; !counted {
+			g.Phase = engine.OtherPhases
+		}
+		if !m.unreadable {
+			c.outside[g]--
+		}
+	}
+	c.partial = s.partial
+	return err
+}
+
+// compare returns how many machines that may be in play are unaccounted for. unsurveyed means that
+// a migration may also reopen machines that were stored as finished.
+//
+// An unmigrated machine is accounted for if it is among the settled ones. Their number drops as they
+// are migrated or purged. That could hide a new machine of an older version, so it is accepted only
+// if all writes were seen in the feed.
+func (c *census) compare(k *kind, settled map[phaseGroup]int64, sawWrites bool) (missing int64, unsurveyed bool) {
+	for g, n := range c.outside {
+		renames := k.renames(g)
+		if renames && n > 0 {
+			if n -= settled[g]; sawWrites {
+				n = max(n, 0)
+			}
+		}
+		switch {
+		case n == 0:
+		case !k.final[g.Phase]:
+			missing += max(n, -n)
+		case renames:
+			unsurveyed = true
+		}
+	}
+	return missing, unsurveyed
+}
+
+// feeds reports whether the records of a kind appear in the engine's feed.
+func (db *DB) feeds(k *kind) bool {
+	_, ok := contract.As[engine.Feeder](db.eng)
+	return ok && k.strategy.keepsEvents()
+}

@@ -1,0 +1,312 @@
+package savepoint
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A playSet is stored in numbered notes. Notes 1 and up are the base, which is rewritten only when
+// much of it is outdated. Note 0 lists the machines that came into play since, so the usual save
+// writes one small note however many machines are in play. The notes are not written atomically:
+// an ID that a crash loses is noticed like any other.
+
+const (
+	playNoteBytes = 256 << 10   // of the IDs in one note
+	savePlayRest  = time.Second // at least, between two saves
+	savePlayShare = 50          // saving takes at most one part in so many of the time
+)
+
+// playNote is one of those notes. The notes of the base contain only IDs.
+type playNote struct {
+	IDs     []string
+	Pos     uint64         // all writes up to this position are reflected
+	Version uint64         // of the kind
+	Final   []string       // sorted
+	Settled []settledGroup // see playSet.settled
+}
+
+type settledGroup struct {
+	Version  uint64
+	Phase    string
+	Machines int64
+}
+
+// playStored describes the stored form of a playSet.
+type playStored struct {
+	note    []byte // note 0
+	baseLen int    // IDs in the base
+	rebase  bool   // the base must be rewritten
+	scanned bool   // the stored form was useless; constant once the set is loaded
+}
+
+func playNoteName(k *kind, i int) string { return fmt.Sprintf("%s%d/%s", record.NotePlay, i, k.stored) }
+
+// setStored records what was read from the notes.
+func (s *playSet) setStored(note []byte, base []string, rebase bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.note, s.baseLen, s.rebase = note, len(base), rebase
+	for _, id := range base {
+		if m, ok := s.members[id]; ok {
+			m.based = true
+			s.members[id] = m
+		}
+	}
+}
+
+func (s *playSet) setScanned() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rebase, s.scanned = true, true
+}
+
+// eachPlayNote calls fn for each stored note. value is empty if the note is corrupt.
+func (db *DB) eachPlayNote(ctx context.Context, k *kind, fn func(i int, value []byte) error) error {
+	for i := 0; ; i++ {
+		value, err := db.eng.Note(ctx, playNoteName(k, i))
+		switch {
+		case isCorruptNote(err):
+			err = fn(i, []byte{})
+		case err == nil && value != nil:
+			err = fn(i, value)
+		case i > 0:
+			return err
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// readPlayNotes returns note 0, also as it is stored, and the IDs in the base. It treats a corrupt
+// note as empty.
+func (db *DB) readPlayNotes(ctx context.Context, k *kind) (first playNote, base []string, stored []byte, err error) {
+	err = db.eachPlayNote(ctx, k, func(i int, value []byte) error {
+		var n playNote
+		switch {
+		case codec.Unmarshal(value, &n) != nil:
+		case i == 0:
+			first, stored = n, value
+		default:
+			base = append(base, n.IDs...)
+		}
+		return nil
+	})
+	return first, base, stored, err
+}
+
+// savePlayEvery returns after how many records the sets are stored again. It bounds the part of the
+// feed that a start reads after a crash.
+func (db *DB) savePlayEvery() int64 { return 4 * db.largeKind() }
+
+// countWrites schedules a save after every savePlayEvery records.
+func (db *DB) countWrites(steps []engine.Step) {
+	var n int64
+	for i := range steps {
+		for j := range steps[i].Writes {
+			n += max(1, int64(len(steps[i].Writes[j].Events)))
+		}
+	}
+	if total, every := db.upkeep.writes.Add(n), db.savePlayEvery(); total/every != (total-n)/every {
+		db.savePlaySoon()
+	}
+}
+
+// savePlaySoon stores the sets of all kinds in the background.
+func (db *DB) savePlaySoon() {
+	db.upkeep.start(db, upkeepTask{nil, "store the list of machines in play"}, func(ctx context.Context) error {
+		if db.writable() != nil {
+			return nil
+		}
+		start := time.Now()
+		if err := db.savePlay(ctx, false); err != nil && !errors.Is(err, errCommitting) {
+			return err
+		}
+		return pace.Rest(ctx, max(savePlayRest, min(time.Minute, pace.Share(time.Since(start), savePlayShare))))
+	})
+}
+
+// savePlay stores the sets of all kinds. At Close it builds a missing set only for a kind whose
+// machines were all written by this process: then they are few, or the set would exist.
+func (db *DB) savePlay(ctx context.Context, closing bool) error {
+	kinds, _ := db.kinds.named(nil) // It only fails for a name.
+	var errs []error
+	for _, k := range kinds {
+		errs = append(errs, db.extendCorrected(ctx, k))
+		s := k.play.set.Load()
+		if closing && (s == nil || !s.loaded.Load()) && (!k.isNew || db.upkeep.writes.Load() < db.largeKind()) {
+			continue
+		}
+		s, err := db.playSetOf(ctx, k)
+		if s != nil {
+			err = db.savePlaySet(ctx, k, s, closing)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (db *DB) savePlaySet(ctx context.Context, k *kind, s *playSet, closing bool) error {
+	if err := k.noting.Acquire(ctx, db.callbacks, callback.Library); err != nil {
+		return err
+	}
+	defer k.noting.Release()
+	note, err := db.describePlaySet(ctx, k, s)
+	if err != nil || k.play.set.Load() != s { // A replaced set may contain purged machines.
+		return err
+	}
+
+	s.mu.Lock()
+	size := 0
+	for id, m := range s.members {
+		if !m.based {
+			note.IDs, size = append(note.IDs, id), size+len(id)
+		}
+	}
+	outdated := len(note.IDs) + s.baseLen - (len(s.members) - len(note.IDs))
+	tolerated := int(db.largeKind()) + len(s.members)/4
+	if closing {
+		tolerated += len(s.members)
+	}
+	rebase := s.rebase || size > db.playNoteLimit() || outdated > tolerated
+	var base []string
+	if rebase {
+		base, note.IDs = slices.Collect(maps.Keys(s.members)), nil
+	}
+	old := s.note
+	s.mu.Unlock()
+
+	if rebase {
+		if err := db.storeBase(ctx, k, base); err != nil {
+			s.mu.Lock()
+			s.rebase = true
+			s.mu.Unlock()
+			return err
+		}
+		s.setStored(old, base, false)
+	}
+	slices.Sort(note.IDs)
+	value, err := codec.Marshal(&note)
+	if err != nil || bytes.Equal(value, old) {
+		return err
+	}
+	if err := db.setNote(ctx, playNoteName(k, 0), value); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.note = value
+	s.mu.Unlock()
+	return nil
+}
+
+// describePlaySet returns note 0 without its IDs.
+func (db *DB) describePlaySet(ctx context.Context, k *kind, s *playSet) (note playNote, err error) {
+	if err := k.play.reading.Acquire(ctx, db.callbacks, callback.Library); err != nil {
+		return note, err
+	}
+	defer k.play.reading.Release()
+	if db.othersWrite() { // They may have purged a member, whose ID must not be stored again.
+		if _, err := db.readInto(ctx, k, s, s.ids()); err != nil {
+			return note, err
+		}
+	}
+	c, err := db.takeCensus(ctx, k, s)
+	if err != nil {
+		return note, err
+	}
+	note = playNote{Pos: max(c.pos, s.pos), Version: k.packed, Final: slices.Sorted(maps.Keys(k.final))}
+	s.settled = map[phaseGroup]int64{}
+	for g, n := range c.outside {
+		if n > 0 && k.renames(g) && !(c.partial && k.final[g.Phase]) {
+			note.Settled, s.settled[g] = append(note.Settled, settledGroup{g.Version, g.Phase, n}), n
+		}
+	}
+	slices.SortFunc(note.Settled, func(a, b settledGroup) int {
+		return cmp.Or(cmp.Compare(a.Version, b.Version), cmp.Compare(a.Phase, b.Phase))
+	})
+	return note, nil
+}
+
+// playNoteLimit returns how many bytes of IDs one note may contain. The margin is for their encoding.
+func (db *DB) playNoteLimit() int {
+	if limit := db.eng.Limits().MaxStep; limit > 0 {
+		return min(playNoteBytes, limit/4)
+	}
+	return playNoteBytes
+}
+
+// storeBase replaces the base.
+func (db *DB) storeBase(ctx context.Context, k *kind, ids []string) error {
+	last := 0
+	if err := db.eachPlayNote(ctx, k, func(i int, _ []byte) error {
+		last = i
+		return nil
+	}); err != nil {
+		return err
+	}
+	i, limit := 1, db.playNoteLimit()
+	for ; len(ids) > 0; i++ {
+		n := 0
+		for size := 0; n < len(ids) && size < limit; n++ {
+			size += len(ids[n])
+		}
+		value, err := codec.Marshal(&playNote{IDs: ids[:n]})
+		if err == nil {
+			err = db.setNote(ctx, playNoteName(k, i), value)
+		}
+		if err != nil {
+			return err
+		}
+		ids = ids[n:]
+	}
+	for ; last >= i; last-- { // from the end, because readers stop at the first missing note
+		if err := db.setNote(ctx, playNoteName(k, last), nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forgetPurged removes the ID of a purged machine from all notes of its kind.
+func (db *DB) forgetPurged(ctx context.Context, k *kind, id string) error {
+	if err := k.noting.Acquire(ctx, db.callbacks, callback.Library); err != nil {
+		return err
+	}
+	defer k.noting.Release()
+	if err := db.moveSweepsPast(ctx, k, id); err != nil {
+		return err
+	}
+	for again := true; again; {
+		again = false
+		err := db.eachPlayNote(ctx, k, func(i int, old []byte) error {
+			var n playNote
+			if !bytes.Contains(old, []byte(id)) || codec.Unmarshal(old, &n) != nil || !slices.Contains(n.IDs, id) {
+				return nil
+			}
+			n.IDs = slices.DeleteFunc(n.IDs, func(other string) bool { return other == id })
+			value, err := codec.Marshal(&n)
+			if err != nil {
+				return err
+			}
+			swapped, err := db.swapNote(ctx, playNoteName(k, i), old, value)
+			again = again || !swapped
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

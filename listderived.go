@@ -1,0 +1,300 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A head contains the phase and the labels as the version that wrote it computed them. After a
+// version bump they have to be derived from the state again. The result is cached in memory and,
+// for a large kind, stored in a field of the head that other versions ignore. Storing it adds no
+// record and migrates nothing.
+
+const (
+	derivedBatch   = 1024     // heads that are queued before waiting for them
+	derivedAtClose = 16 << 10 // the most that Close stores
+)
+
+// phaseKnown reports whether Head.Phase is the phase that Load would report. Otherwise the machine
+// has not been migrated yet, and a migration may rename its phase.
+func phaseKnown(k *kind, h *record.Head) bool {
+	return !k.upcasts(h.Version) || h.Deleted || k.untyped() || !k.phases && h.Phase == ""
+}
+
+// labelsKnown reports whether Head.Labels was computed by this version of the kind.
+func labelsKnown(k *kind, h *record.Head) bool {
+	return h.Labels != nil && h.Version == k.packed || h.Deleted
+}
+
+// headValues is what is known about a machine's phase and labels without rebuilding its state.
+type headValues struct {
+	phase            string // as stored, if noPhase is set
+	labels           []string
+	noPhase, noLabel bool // the value has to be derived
+}
+
+// valuesOf returns the phase and the labels of the machine with the stored head h.
+func (k *kind) valuesOf(id string, h *record.Head) headValues {
+	v := headValues{h.Phase, h.Labels, !phaseKnown(k, h), k.labels != nil && !labelsKnown(k, h)}
+	if !v.noPhase && !v.noLabel {
+		return v
+	}
+	d := k.derived.get(id, h.Digest)
+	if d == nil {
+		d = k.derivedIn(h)
+	}
+	if d != nil && v.noPhase {
+		v.phase, v.noPhase = d.Phase, false
+	}
+	if d != nil && v.noLabel && d.Labels != nil {
+		v.labels, v.noLabel = d.Labels, false
+	}
+	return v
+}
+
+// derivedIn returns the values that this version of the kind has stored in h, or nil.
+func (k *kind) derivedIn(h *record.Head) *record.Derived {
+	if h.Derived == nil || h.Derived.Version != k.packed || k.untyped() {
+		return nil
+	}
+	return h.Derived
+}
+
+// derivedCache holds the derived values that are not stored in heads.
+type derivedCache struct {
+	mu       sync.Mutex
+	byID     map[string]derivedEntry
+	unstored []string // IDs that have not been considered for storing
+}
+
+// A derivedEntry contains the values after the records with the given digest.
+type derivedEntry struct {
+	digest record.Digest
+	values *record.Derived
+}
+
+func (c *derivedCache) get(id string, digest record.Digest) *record.Derived {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.byID[id]; e.digest == digest {
+		return e.values
+	}
+	return nil
+}
+
+func (c *derivedCache) add(id string, e derivedEntry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byID == nil {
+		c.byID = map[string]derivedEntry{}
+	}
+	id = strings.Clone(id)
+	c.byID[id], c.unstored = e, append(c.unstored, id)
+}
+
+// next returns the first n IDs in c.unstored, or all if there are fewer.
+func (c *derivedCache) next(n int) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.unstored[:min(n, len(c.unstored))])
+}
+
+// done removes the first n IDs from c.unstored, and the given entries from the cache.
+func (c *derivedCache) done(n int, stored map[string]*record.Derived) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unstored = c.unstored[min(n, len(c.unstored)):]
+	for id, values := range stored {
+		if c.byID[id].values == values {
+			delete(c.byID, id)
+		}
+	}
+	if len(c.byID) == 0 {
+		c.byID, c.unstored = nil, nil // A map never shrinks.
+	}
+}
+
+// derive rebuilds a machine outside the cache, and returns its head as Load would, and its labels.
+// The labels are nil if the kind has none or Kind.Labels fails.
+func (db *DB) derive(ctx context.Context, k *kind, id string) (h Head, labels []string, err error) {
+	r, err := db.reach(ctx, k, id, Latest())
+	if err != nil {
+		return h, nil, err
+	}
+	h = publicHead(k, id, r.seq, &r.head)
+	h.Pos = r.pos
+	if h.Deleted {
+		return h, r.newest.Labels, nil
+	}
+	d, labelsErr := db.deriveFrom(k, id, &r.head, &r.st)
+	if labelsErr != nil {
+		db.warnUnlabeled(k, id, labelsErr)
+	}
+	if !phaseKnown(k, &r.newest) || k.labels != nil && !labelsKnown(k, &r.newest) {
+		db.remember(k, id, &r.newest, d)
+	}
+	h.Phase = d.Phase
+	return h, d.Labels, nil
+}
+
+// deriveFrom computes the values for st, the state at head h. An error means that only the labels
+// are missing.
+func (db *DB) deriveFrom(k *kind, id string, h *record.Head, st *any) (d *record.Derived, err error) {
+	named := publicHead(k, id, 0, h)
+	db.renamePhase(k, &named, st)
+	d = &record.Derived{Version: k.packed, Phase: named.Phase}
+	if k.labels != nil {
+		err = db.callbacks.Run(func() (err error) {
+			d.Labels, err = db.labelsOfState(k, id, st)
+			return err
+		})
+	}
+	return d, err
+}
+
+func (db *DB) warnUnlabeled(k *kind, id string, why error) {
+	db.log.Warn("a machine is not found by its labels: they are not known", "kind", k.name, "id", id, "error", why)
+}
+
+// remember caches the values for head h, and has them stored in the background.
+func (db *DB) remember(k *kind, id string, h *record.Head, d *record.Derived) {
+	if d.Equal(k.derivedIn(h)) {
+		return
+	}
+	k.derived.add(id, derivedEntry{h.Digest, d})
+	db.upkeep.start(db, upkeepTask{k, "store derived values"}, func(ctx context.Context) error {
+		return db.storeDerived(ctx, k, -1)
+	})
+}
+
+// checkDerived compares the derived values in head h with st, the machine's latest state. They
+// differ if a release has changed Phase, Labels or a migration but kept its version, typically to
+// replace a faulty one. The other machines are probably affected too, so all are derived again.
+func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
+	stored := k.derivedIn(h)
+	if stored == nil || h.Deleted {
+		return
+	}
+	d, err := db.deriveFrom(k, id, h, st)
+	samePhase := phaseKnown(k, h) || d.Phase == stored.Phase
+	if err != nil || samePhase && (d.Labels == nil || stored.Labels == nil || slices.Equal(d.Labels, stored.Labels)) {
+		return
+	}
+	db.remember(k, id, h, d)
+	if !k.survey.distrust.Swap(true) {
+		db.log.Warn("the phase or the labels of an older machine differ from what another release of this version has computed: computing them again for all older machines",
+			"kind", k.name, "id", id)
+		db.startSurvey(k)
+	}
+}
+
+// storeDerived stores up to limit cached values in their heads, or all if limit is negative.
+// Reading a small kind writes nothing, so its values stay in the cache.
+func (db *DB) storeDerived(ctx context.Context, k *kind, limit int) error {
+	if err := k.derivedStoring.Acquire(ctx, db.callbacks, callback.Library); err != nil {
+		return err
+	}
+	defer k.derivedStoring.Release()
+	for n := 0; limit < 0 || n < limit; n += derivedBatch {
+		ids := k.derived.next(derivedBatch)
+		if len(ids) == 0 {
+			break
+		}
+		var stored map[string]*record.Derived
+		if db.writable() == nil {
+			size, err := db.machinesOf(ctx, k)
+			if err == nil && size >= db.largeKind() {
+				stored, err = db.storeDerivedOf(ctx, k, ids)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		k.derived.done(len(ids), stored)
+	}
+	return nil
+}
+
+// storeDerivedOf stores the cached values of some machines, and returns those that it has stored.
+func (db *DB) storeDerivedOf(ctx context.Context, k *kind, ids []string) (stored map[string]*record.Derived, err error) {
+	type queued struct {
+		machine *machine
+		ack     *Ack
+		values  *record.Derived
+	}
+	var writes []queued
+	for _, id := range ids {
+		var w queued
+		w.machine, w.ack, err = db.amendHead(ctx, k.at(id), func(h *record.Head) bool {
+			w.values = k.derived.get(id, h.Digest)
+			if w.values == nil || w.values.Equal(h.Derived) {
+				return false
+			}
+			h.Derived = w.values
+			return true
+		})
+		if err != nil {
+			break
+		}
+		if w.ack != nil {
+			writes = append(writes, w)
+		}
+	}
+	stored = map[string]*record.Derived{}
+	for _, w := range writes {
+		switch _, failed := w.ack.Wait(ctx); {
+		case failed == nil:
+			stored[w.machine.id] = w.values
+		case err == nil && !(w.ack.resolved() && w.ack.retry()): // not a conflict with another process
+			err = failed
+		}
+		_ = db.dropUnused(ctx, w.machine) // It only fails when ctx is done.
+	}
+	return stored, err
+}
+
+// amendHead queues a write that changes nothing but a machine's stored head, if amend returns true.
+// It returns no Ack if the machine is missing, unreadable or has unsaved writes. Otherwise the caller
+// must wait for the Ack and call dropUnused.
+func (db *DB) amendHead(ctx context.Context, at address, amend func(*record.Head) bool) (*machine, *Ack, error) {
+	for {
+		m, err := db.locked(ctx, at, callback.Library)
+		if err != nil {
+			return nil, nil, err
+		}
+		ack, err := db.amendHeld(ctx, m, amend)
+		db.release(m)
+		if !errors.Is(err, ErrBusy) {
+			return m, ack, err
+		}
+		if err := db.awaitPlace(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+func (db *DB) amendHeld(ctx context.Context, m *machine, amend func(*record.Head) bool) (*Ack, error) {
+	if err := m.awaitQueued(ctx); err != nil || !m.idle() || m.failed.Load() {
+		return nil, err
+	}
+	var h record.Head
+	stored, err := db.logAt(m.key).Head(ctx)
+	if unreadable(err) || errors.Is(err, engine.ErrDamaged) {
+		return nil, nil
+	}
+	if err != nil || stored.Number == 0 || h.Parse(stored.Bytes, m.key) != nil || !amend(&h) {
+		return nil, err
+	}
+	if err := db.reserve(ctx); err != nil {
+		return nil, err
+	}
+	return db.pushHead(m, &h, writeInPlace(&stored, &h), newAck(opFlush, time.Now())), nil
+}

@@ -1,0 +1,176 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+const (
+	surveyDelay = 5 * time.Second // from the reason for a survey to its start
+	surveyShare = 4               // a survey in the background works for one part in so many of the time
+)
+
+// A survey derives the phases and labels of all machines that an older version of a large kind has
+// written. It runs once per version, in the background unless a List needs its result. After a
+// restart it reads the heads again, but rebuilds only the machines that have no derived values yet.
+type survey struct {
+	distrust atomic.Bool // stored values may be wrong; see checkDerived
+
+	stepping callback.Lock // guards the fields below
+	set      *playSet      // that the pages so far were reported to, or nil
+	again    bool          // the pages so far were checked despite their stored values
+	after    string        // key of the last machine
+	done     bool
+}
+
+// startSurvey surveys a kind in the background, if that is necessary.
+func (db *DB) startSurvey(k *kind) {
+	if db.opt.ReadOnly {
+		return
+	}
+	db.upkeep.start(db, upkeepTask{k, "derive the phases and labels of older machines"}, func(ctx context.Context) error {
+		if err := pace.Rest(ctx, surveyDelay); err != nil {
+			return err
+		}
+		if needed, err := db.needsSurvey(ctx, k); !needed {
+			return err
+		}
+		for done := false; !done; {
+			start := time.Now()
+			var err error
+			if done, err = db.surveyPage(ctx, k, 1); err != nil {
+				return err
+			}
+			if err := pace.Rest(ctx, pace.Share(time.Since(start), surveyShare)); err != nil {
+				return err
+			}
+		}
+		if err := db.storeDerived(ctx, k, -1); err != nil {
+			return err
+		}
+		return db.updateProgress(ctx, k, func(p *kindProgress) { p.Surveyed = k.packed })
+	})
+}
+
+// needsSurvey reports whether many machines of k may lack derived values.
+func (db *DB) needsSurvey(ctx context.Context, k *kind) (bool, error) {
+	counts, err := db.eng.Counts(ctx)
+	if err != nil {
+		return false, err
+	}
+	var older int64
+	for _, c := range counts {
+		if c.Kind == k.number && !c.Deleted && c.Schema != k.packed && (k.labels != nil || k.renames(phaseGroup{c.Schema, c.Phase})) {
+			older += c.Machines
+		}
+	}
+	if k.survey.distrust.Load() || older > 0 && k.play.set.Load().isPartial() {
+		return true, nil
+	}
+	if older < db.largeKind() {
+		return false, nil
+	}
+	p, _, err := db.readProgress(ctx, k)
+	return err == nil && p.Surveyed != k.packed, err
+}
+
+// finishSurvey continues the survey without rests until s contains all machines in play.
+func (db *DB) finishSurvey(ctx context.Context, k *kind, s *playSet) error {
+	for s.isPartial() && k.play.set.Load() == s {
+		if db.closed.Load() {
+			return ErrClosed
+		}
+		if _, err := db.surveyPage(ctx, k, runtime.GOMAXPROCS(0)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// surveyPage surveys the next few machines, and reports whether the survey is complete.
+func (db *DB) surveyPage(ctx context.Context, k *kind, workers int) (done bool, err error) {
+	v := &k.survey
+	if err := v.stepping.Acquire(ctx, db.callbacks, callback.Library); err != nil {
+		return false, err
+	}
+	defer v.stepping.Release()
+	set, again := k.play.set.Load(), v.distrust.Load()
+	if again != v.again || set.isPartial() && (set != v.set || v.done) {
+		v.set, v.again, v.after, v.done = set, again, "", false
+	}
+	if v.done {
+		return true, nil
+	}
+
+	last, n, err := db.surveyNext(ctx, k, set, workers)
+	if err != nil {
+		return false, err
+	}
+	if v.after, v.done = last, n < listPage; v.done {
+		if set == v.set {
+			set.setPartial(false)
+		}
+		k.play.tooMany.Store(false) // Machines with an unknown phase were counted as in play.
+		db.savePlaySoon()
+	}
+	return v.done, nil
+}
+
+// surveyNext derives what is missing for the next page of machines, and tells the timers and set,
+// which may be nil, about their phases. It returns the last key and the number of machines.
+func (db *DB) surveyNext(ctx context.Context, k *kind, set *playSet, workers int) (last string, n int, err error) {
+	type surveyed struct {
+		id, phase string
+		derive    bool
+		renamed   bool // the stored phase may differ from the one that Load reports
+		final     bool // the stored phase is in Final
+	}
+	var page []surveyed
+	last = k.survey.after
+	err = db.eng.Scan(ctx, k.keyOf(""), last, listPage, func(key string, stored engine.Head) error {
+		last, n = key, n+1
+		var h record.Head
+		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
+			_, id, _ := splitKey(key)
+			v := k.valuesOf(id, &h)
+			derive := v.noPhase || v.noLabel || k.survey.again && k.derivedIn(&h) != nil
+			page = append(page, surveyed{id, v.phase, derive, !phaseKnown(k, &h), k.final[h.Phase]})
+		}
+		return nil
+	})
+	if err != nil {
+		return "", 0, err
+	}
+	var changed []string
+	err = parallel.Do(ctx, workers, len(page), func(i int) (h Head, err error) {
+		if h.Phase = page[i].phase; page[i].derive {
+			h, _, err = db.derive(ctx, k, page[i].id)
+		}
+		return h, err
+	}, func(i int, h Head, err error) error {
+		if err != nil && !unreadable(err) && !errors.Is(err, ErrNotFound) { // Those are left to the calls that need it.
+			return err
+		}
+		m, inPlay := &page[i], err != nil || !k.final[h.Phase]
+		if m.renamed && (inPlay || !m.final || m.derive) {
+			changed = append(changed, m.id)
+		}
+		if m.renamed && m.final && inPlay && err == nil {
+			k.timers.Recheck(m.id)
+		}
+		return nil
+	})
+	if err == nil && set != nil {
+		err = db.reclassify(ctx, k, set, changed)
+	}
+	return last, n, err
+}

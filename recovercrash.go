@@ -1,0 +1,108 @@
+package savepoint
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// checkAfterCrash rebuilds the machines of a kind once after an unclean close, to find those that
+// cannot be rebuilt. After a clean close it resumes a check that an earlier process has left.
+func (db *DB) checkAfterCrash(ctx context.Context, k *kind) {
+	partial := db.opt.RecoverPartial
+	c := crashCheck{allRecoverer: allRecoverer{db: db, opt: RecoverAllOptions{Workers: 1, Partial: partial, DryRun: !partial}}, kind: k}
+	start := time.Now()
+	switch checked, err := c.run(ctx); {
+	case err != nil && ctx.Err() == nil && !db.closed.Load():
+		db.log.Warn("not all machines were rebuilt after an unclean close", "kind", k.name, "error", err)
+	case err == nil && checked:
+		db.log.Info("rebuilt all machines after an unclean close", "kind", k.name, "machines", c.rep.Machines,
+			"failed", len(c.rep.Failed), "took", time.Since(start))
+	}
+}
+
+type crashCheck struct {
+	allRecoverer
+	kind *kind
+	rep  report.RecoverAll
+}
+
+// run reports whether there was anything to check. It checks a large kind in two parts: the machines
+// in play and those written last immediately, and the others in a sweep at the pace of the
+// verification. With RecoverPartial the sweep does not pause between its passes, because a corrupt
+// machine is unusable until the sweep reaches it.
+func (c *crashCheck) run(ctx context.Context) (checked bool, err error) {
+	db, k := c.db, c.kind
+	if db.report.Clean {
+		if err := pace.Rest(ctx, firstVerify); err != nil {
+			return false, err
+		}
+		if p, _, err := db.readProgress(ctx, k); p.Crash.Laps == 0 {
+			return false, err
+		}
+	} else if more, err := c.begin(ctx); !more {
+		return true, err
+	}
+	for {
+		ended, err := db.continueSweep(ctx, k, crashSweep, func(ids []string) error {
+			for page := range slices.Chunk(ids, verifyMachines) {
+				start := time.Now()
+				if err := c.rebuildIDs(ctx, page); err != nil {
+					return err
+				}
+				if err := pace.Rest(ctx, pace.Share(time.Since(start), verifyShare)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err == nil && !ended && !c.opt.Partial {
+			err = pace.Rest(ctx, verifyEvery)
+		}
+		if ended || err != nil {
+			return true, err
+		}
+	}
+}
+
+// begin does the immediate part of the check, and reports whether a sweep has to follow.
+func (c *crashCheck) begin(ctx context.Context) (more bool, err error) {
+	db, k := c.db, c.kind
+	large, err := db.needsSweep(ctx, k)
+	if err != nil {
+		return false, err
+	}
+	if !large || db.updateProgress(ctx, k, func(p *kindProgress) { p.Crash.renew() }) != nil { // The disk may be full.
+		all, err := c.machines(ctx, []*kind{k})
+		if err == nil {
+			err = c.rebuild(ctx, all, &c.rep)
+		}
+		return false, err
+	}
+	ids, err := db.activeIDs(ctx, k)
+	if err != nil {
+		return false, err
+	}
+	recent, err := db.writtenBetween(ctx, k, db.recentFrom(db.upkeep.opened), db.upkeep.opened)
+	if err == nil {
+		err = c.rebuildIDs(ctx, slices.Compact(slices.Sorted(slices.Values(append(ids, recent.ids...)))))
+	}
+	if err != nil {
+		return false, err
+	}
+	db.log.Info("rebuilt the machines in play after an unclean close; the others follow in the background", "kind", k.name,
+		"machines", c.rep.Machines, "failed", len(c.rep.Failed))
+	err = pace.Rest(ctx, firstVerify)
+	return err == nil, err
+}
+
+func (c *crashCheck) rebuildIDs(ctx context.Context, ids []string) error {
+	machines := make([]machineID, len(ids))
+	for i, id := range ids {
+		machines[i] = machineID{c.kind, id}
+	}
+	return c.rebuild(ctx, machines, &c.rep)
+}

@@ -1,0 +1,116 @@
+package savepoint
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// A machine can only come to exceed a limit if it is written to, or if one of its records reaches an
+// age. Both are ranges of the feed, so a background pass over a large kind examines just the machines
+// in those ranges. A sweep finds the rare changes that the feed does not show, such as an Unarchive.
+
+// retainedUpTo describes the last pass that left no machine of a kind over a limit.
+type retainedUpTo struct {
+	Policy   string // the limits and Kind.Final
+	Written  uint64 // the last position when the pass began
+	Aged     uint64 // the last position that was older than MaxAge
+	Archived uint64 // the last position that was older than ArchiveAfter
+}
+
+// examineLarge examines the machines of a large kind, and raises top as examineKind does.
+func (p *retentionPass) examineLarge(k *kind, top *uint64) (err error) {
+	db, r := p.db, &k.retention
+	now := retainedUpTo{Policy: fmt.Sprintf("%d %d %d %d %d %q", r.MaxRecords, r.Batch, r.MaxBytes, r.MaxAge, r.ArchiveAfter, slices.Sorted(maps.Keys(k.final)))}
+	if now.Written, err = db.lastPosition(p.ctx); err != nil {
+		return err
+	}
+	if r.MaxAge > 0 {
+		now.Aged = db.retention.ages.older(r.MaxAge)
+	}
+	if r.ArchiveAfter > 0 {
+		now.Archived = db.retention.ages.older(r.ArchiveAfter)
+	}
+	p.reached[k] = now
+
+	progress, _, err := db.readProgress(p.ctx, k)
+	if err != nil {
+		return err
+	}
+	machines, err := db.machinesOf(p.ctx, k)
+	if err != nil {
+		return err
+	}
+	was := progress.Retained
+	ranges := [][2]uint64{{was.Written, now.Written}, {was.Aged, now.Aged}, {was.Archived, now.Archived}}
+	var records uint64
+	for _, r := range ranges {
+		records += max(r[0], r[1]) - r[0]
+	}
+	if !p.gentle || was.Policy != now.Policy || was.Written > now.Written || records > uint64(machines) {
+		return p.examineKind(k, top)
+	}
+
+	ids := db.retention.everSpared(k)
+	for _, r := range ranges {
+		w, err := db.writtenBetween(p.ctx, k, r[0], r[1])
+		if err != nil {
+			return err
+		}
+		ids = append(ids, w.ids...)
+	}
+	*top = max(*top, now.Written)
+	if err := p.examineIDs(k, ids); err != nil {
+		return err
+	}
+	if err := db.updateProgress(p.ctx, k, func(p *kindProgress) { p.Retain.Laps = 1 }); err != nil {
+		return err
+	}
+	_, err = db.continueSweep(p.ctx, k, retainSweep, func(ids []string) error { return p.examineIDs(k, ids) })
+	return err
+}
+
+// examineIDs examines some machines, and finishes their compactions.
+func (p *retentionPass) examineIDs(k *kind, ids []string) error {
+	var due []overdue
+	if err := p.db.headsOfIDs(p.ctx, k, ids, func(key string, stored *engine.Head) {
+		p.rep.Machines++
+		due = p.appendOverdue(due, k, key, stored)
+	}); err != nil {
+		return err
+	}
+	for _, d := range due {
+		if err := p.compact(k, d); err != nil {
+			return err
+		}
+	}
+	return p.flush()
+}
+
+// storeReached lets later passes skip what this one has examined, unless it has left work undone.
+func (p *retentionPass) storeReached() error {
+	if p.rep.Waiting > 0 || p.incomplete {
+		return nil
+	}
+	for k, now := range p.reached {
+		if err := p.db.updateProgress(p.ctx, k, func(p *kindProgress) { p.Retained = now }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// everSpared returns the machines of a kind that passes skip, or have skipped until recently.
+func (r *retention) everSpared(k *kind) (ids []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for key := range r.spared {
+		if id, ok := strings.CutPrefix(key, k.keyOf("")); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
