@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -138,7 +139,7 @@ func (w *world) copyFile(from, to string) {
 
 // restoreContinuous restores a moment of the timeline that the database is on.
 func (w *world) restoreContinuous(at backup.Moment) {
-	target := backup.Dir(w.file("backup/games.db"))
+	target := backup.Dir(filepath.Join(w.file("backup"), filepath.Base(w.path())))
 	checked, err := backup.Check(ctx, target)
 	w.must("backup.Check", err)
 	w.same("backup.Check: problems", "", []backup.Problem{}, checked.Problems)

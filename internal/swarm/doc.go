@@ -26,6 +26,12 @@
 // that records are removed before they are read. Watchers and streams of View.Serve must reach the
 // model's current state (watch.go).
 //
+// # Size
+//
+// The library treats large states, kinds and files differently from small ones. The feature
+// "streak" makes many moves on a large state (large.go), and "manygames" and "largefile" lower the
+// thresholds for kinds and files.
+//
 // # Running
 //
 // [Run] is the entry point. This package calls it for the file and the memory engine, and the

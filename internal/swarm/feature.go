@@ -39,6 +39,8 @@ var features = []feature{
 	{"hideids", 35, []string{"encryption"}, fileOnly},
 	{"erasable", 30, nil, anywhere},
 	{"mirrors", 30, nil, anywhere},
+	{"manygames", 50, nil, anywhere},
+	{"largefile", 40, nil, fileOnly},
 
 	// Strategies. A run has one kind for each that is on.
 	{"hybrid", 50, nil, anywhere},
@@ -58,6 +60,9 @@ var features = []feature{
 	{"rand", 50, nil, anywhere},
 	{"fixedseed", 30, []string{"rand"}, anywhere},
 	{"big", 15, nil, anywhere},
+	{"streak", 25, nil, anywhere},
+	{"normalized", 70, []string{"streak"}, anywhere},
+	{"misdeclared", 50, []string{"normalized"}, anywhere},
 	{"undecodable", 30, nil, anywhere},
 	{"save", 50, nil, anywhere},
 	{"undo", 50, nil, anywhere},

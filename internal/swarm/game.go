@@ -48,7 +48,7 @@ func newGame() game { return game{Gold: 1} }
 
 // A move is an event of any version.
 type move struct {
-	Name string // join, stage, roll, arm, sit, timeout, pad, fail, spoil, add or idle
+	Name string // join, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add or idle
 	N    int64
 	Who  string
 }

@@ -14,6 +14,7 @@ type index struct {
 	Tallies map[tally]bool
 	Seats   map[handle]int
 	Pending pending // nil, a thrown or an *armed
+	Zoned   zoned
 }
 
 // A tally is a struct key.

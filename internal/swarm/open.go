@@ -19,6 +19,9 @@ const (
 	warnSameDisk = "stores its changes in the same" // the backup is next to the file
 	warnUnclean  = "not closed"                     // after a kill
 	warnSetBack  = "backup has newer records"       // after a restore
+
+	warnNotNormalized = "that is not normalized" // after the move "stamp"
+	warnSlowWalk      = "normalizing the state"  // on a busy host
 )
 
 // warnErased is expected while the file still holds a game whose key a Purge has deleted.
@@ -40,7 +43,10 @@ func (w *world) prepareDir() {
 func (w *world) options(warnings ...string) *sp.Options {
 	o := w.setup.options()
 	o.Now = func() time.Time { return time.UnixMicro(w.now.Load()) }
-	warnings = append(warnings, warnSameDisk)
+	warnings = append(warnings, warnSameDisk, warnSlowWalk)
+	if w.on("misdeclared") {
+		warnings = append(warnings, warnNotNormalized)
+	}
 	if w.Restored {
 		warnings = append(warnings, warnSetBack)
 	}
@@ -69,6 +75,9 @@ func (w *world) connect(path string, o *sp.Options) {
 	w.now.Store(w.Clock)
 	w.db, err = sp.Open(path, o)
 	w.must("Open", err)
+	if w.on("manygames") {
+		testhook.SetLargeKind(w.db, 1)
+	}
 	if w.on("fixedseed") {
 		testhook.FixSeed(w.db, new(uint64(1)))
 	}
@@ -94,6 +103,9 @@ func (w *world) disconnect() {
 	db := w.db
 	w.db = nil
 	w.must("Close", db.Close())
+	if db.Stats().NotNormalized > 0 {
+		w.use("misdeclared")
+	}
 	if db.Stats().Mirrors.Stored > 0 {
 		w.use("mirrors")
 	}
@@ -180,6 +192,10 @@ func (w *world) opReopen(n name) {
 		w.log("the kinds become erasable")
 		w.Erasable = true
 	}
+	if w.on("normalized") && w.chance(3) {
+		w.Normalized = !w.Normalized
+		w.log("Kind.Normalized becomes %t", w.Normalized)
+	}
 	if to := pick(w.rng, strategies[:]); w.on("restrategy") && to != w.Strategies[n.Kind] {
 		w.log("kind %d becomes %v", n.Kind, to)
 		w.Strategies = slices.Clone(w.Strategies)
@@ -189,7 +205,7 @@ func (w *world) opReopen(n name) {
 		}
 	}
 	w.open()
-	w.use("reopen")
+	w.use("reopen", "largefile")
 	w.maybeCheckAll()
 }
 

@@ -34,6 +34,7 @@ func init() {
 		{"save", "save", 5, true, (*world).opSave},
 		{"send", "send", 8, true, (*world).opSend},
 		{"spoil", "undecodable", 5, true, (*world).opSpoil},
+		{"streak", "streak", 3, true, (*world).opStreak},
 		{"undo", "undo", 9, true, (*world).opUndo},
 		{"redo", "undo", 4, true, (*world).opRedo},
 		{"preview", "preview", 6, true, (*world).opPreview},

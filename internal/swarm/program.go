@@ -75,6 +75,7 @@ func (e gain3) Apply(g *game3, m sp.Meta) error {
 
 func apply(mv move, c *core, x *index, m sp.Meta) error {
 	defer x.update(c)
+	x.Zoned.apply(mv, m.Time)
 	if mv.Name == "roll" {
 		c.Die = 1 + m.Rand().Int64N(1<<40)
 	}
@@ -191,16 +192,17 @@ var programs = map[int]interface {
 func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 	phase := func(stage int64) string { return s.phase(p.version, stage) }
 	kind := sp.Kind[S]{
-		Version:   schemaVersion(p.version),
-		Events:    p.events,
-		Strategy:  s.Strategies[k],
-		Snapshot:  s.Snapshots,
-		Retention: s.retentionPolicy(k),
-		Erasable:  s.Erasable,
-		New:       func() S { return p.state(newGame()) },
-		Phase:     func(st *S) string { return phase(p.game(st).Core.Stage) },
-		Legal:     s.legal(p.version),
-		Final:     []string{phase(stageOver)},
+		Version:    schemaVersion(p.version),
+		Events:     p.events,
+		Strategy:   s.Strategies[k],
+		Snapshot:   s.Snapshots,
+		Retention:  s.retentionPolicy(k),
+		Erasable:   s.Erasable,
+		Normalized: s.Normalized,
+		New:        func() S { return p.state(newGame()) },
+		Phase:      func(st *S) string { return phase(p.game(st).Core.Stage) },
+		Legal:      s.legal(p.version),
+		Final:      []string{phase(stageOver)},
 		Validate: func(st *S) error {
 			if p.game(st).Gold < 0 {
 				return errRule

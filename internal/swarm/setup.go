@@ -28,6 +28,7 @@ type setup struct {
 	Cache      sp.CacheOptions
 	Keys       int // the number of encryption keys; 0 means no encryption
 	Erasable   bool
+	Normalized bool
 	Naming     naming
 }
 
@@ -78,6 +79,7 @@ func newSetup(seed uint64, on featureSet, dir string) setup {
 	}
 	s.Erasable = rng.IntN(4) > 0 && s.on("erasable")
 	s.KeepKind = rng.IntN(len(s.Strategies))
+	s.Normalized = s.on("normalized")
 	return s
 }
 
@@ -85,8 +87,15 @@ func newSetup(seed uint64, on featureSet, dir string) setup {
 func (s *setup) on(feature string) bool { return s.On[mustFeature(feature).name] }
 
 func (s *setup) file(name string) string  { return filepath.Join(s.Dir, name) }
-func (s *setup) path() string             { return s.file("games.db") }
 func (s *setup) snapshotOnly(n name) bool { return s.Strategies[n.Kind] == sp.SnapshotOnly }
+
+// path returns the path of the database.
+func (s *setup) path() string {
+	if s.on("largefile") {
+		return s.file(largeFile)
+	}
+	return s.file("games.db")
+}
 
 // phase returns what a version of the program calls a stage.
 func (s *setup) phase(version int, stage int64) string {

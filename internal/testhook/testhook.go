@@ -27,3 +27,7 @@ var Variables func() [][3]string
 // DeferChecks makes Open treat every file like a large original whose process was killed or closed
 // it, so that crash tests reach the checks on first use. Set it before any file is opened.
 var DeferChecks bool
+
+// IsLarge, if set, reports whether Open treats the file at a path as large. Set it before any file
+// is opened.
+var IsLarge func(path string) bool
