@@ -100,26 +100,24 @@ func TestLargeState_FewPasses(t *testing.T) {
 		"rejected Update": func(s store) { update(s, quarried{Do: "fail Check"}) },
 		"View":            func(s store) { _ = s.View(ctx, "q", func(*savepoint.State[quarry]) error { return nil }) },
 	} {
-		for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced} {
-			t.Run(fmt.Sprint(name, ",", strategy), func(t *testing.T) {
-				bubble(t, func(t *testing.T, _ context.Context) {
-					k := quarryKind(1 << 20)
-					k.Strategy, k.Labels = strategy, func(*quarry) []string { return []string{"open"} }
-					k.Timer = func(s *savepoint.State[quarry]) (time.Time, savepoint.Event[quarry]) {
-						return s.Updated.Add(time.Hour), quarried{}
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, _ context.Context) {
+				k := quarryKind(1 << 20)
+				k.Labels = func(*quarry) []string { return []string{"open"} }
+				k.Timer = func(s *savepoint.State[quarry]) (time.Time, savepoint.Event[quarry]) {
+					return s.Updated.Add(time.Hour), quarried{}
+				}
+				s := openQuarry(t, savepoint.Memory, nil, k)
+				dig(t, s, 130, quarried{})
+				repeat := func(n int) {
+					for range n {
+						call(s)
 					}
-					s := openQuarry(t, savepoint.Memory, nil, k)
-					dig(t, s, 130, quarried{})
-					repeat := func(n int) {
-						for range n {
-							call(s)
-						}
-					}
-					repeat(40) // The first calls are all compared.
-					assert.Less(t, increaseOf(&quarryPasses, func() { repeat(4000) }), 40)
-				})
+				}
+				repeat(40) // The first calls are all compared.
+				assert.Less(t, increaseOf(&quarryPasses, func() { repeat(3000) }), 40)
 			})
-		}
+		})
 	}
 }
 

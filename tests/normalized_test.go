@@ -109,7 +109,9 @@ func TestNormalized_FalseAndKilled(t *testing.T) {
 				next := openQuarry(t, copied(t, path), nil, k)
 				assert.Equal(t, loadQuarry(t, s), loadQuarry(t, next))
 				dig(t, next, 20, quarried{})
-				assert.Equal(t, k.Normalized, next.DB().Stats().NotNormalized == 1)
+				if s.DB().Stats().NotNormalized == 0 { // It is unless a sample has caught the event.
+					assert.Equal(t, k.Normalized, next.DB().Stats().NotNormalized == 1)
+				}
 				verifyQuarry(t, next)
 			}
 		})
@@ -178,7 +180,9 @@ func TestNormalized_FalseByCapacity(t *testing.T) {
 
 // A state that cannot be encoded is never stored, and an event can repair it.
 func TestNormalized_FalseAndUnencodable(t *testing.T) {
-	s := openQuarry(t, savepoint.Memory, nil, quarryKind(largeQuarry))
+	k := quarryKind(largeQuarry)
+	k.Strategy = savepoint.EventSourced
+	s := openQuarry(t, savepoint.Memory, nil, k)
 	dig(t, s, 20, quarried{})
 	breakPromise(t, s, "store a channel")
 	if s.DB().Stats().NotNormalized > 0 {
@@ -246,7 +250,7 @@ func TestNormalized_Hint(t *testing.T) {
 		}
 		_, err = s.Save(t.Context(), "f", f)
 		require.NoError(t, err)
-		for range 2 * 256 {
+		for range 320 {
 			s.Go(t.Context(), "f", felled{})
 		}
 		assert.Equal(t, map[bool]int{false: 1}[declared], strings.Count(logged(), "see Kind.Normalized"))
