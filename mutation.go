@@ -356,13 +356,14 @@ func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 }
 
 // comparesRejected reports whether the live state is compared after the draft was rejected. A large
-// state is compared after the first rejections with each Check and each callback, and in a sample.
+// state is compared only if the rejection is among the first with its Check or callback, counting
+// those of small states, or in a sample.
 func comparesRejected(d *draft) bool {
 	k, s, weight := d.m.kind, &d.state, weightOf(len(d.m.encoded.state))
-	return weight == 1 ||
-		s.checked != nil && s.checked.rejected.first(comparedFirst) ||
-		s.asked && k.mutations.rejecting.first(s.callback) ||
-		k.mutations.rejected.due(k, comparedWrite*weight)
+	sampled := k.mutations.rejected.due(k, comparedWrite*weight)
+	newCheck := s.checked != nil && s.checked.rejected.first(comparedFirst)
+	newCallback := s.asked && k.mutations.rejecting.first(s.callback)
+	return weight == 1 || sampled || newCheck || newCallback
 }
 
 // restore undoes what the functions of a rejected write have changed, or leaves that to

@@ -121,6 +121,21 @@ func TestLargeState_FewPasses(t *testing.T) {
 	}
 }
 
+// The rejections on small states count as the first ones, which are always compared.
+func TestLargeState_RejectedAfterSmall(t *testing.T) {
+	s := openQuarry(t, savepoint.Memory, nil, quarryKind(10))
+	reject := func() {
+		for range 16 {
+			require.ErrorIs(t, s.Go(t.Context(), "q", quarried{Do: "fail Check"}).Err(), errNoDigging)
+		}
+	}
+	dig(t, s, 1, quarried{})
+	reject()
+	_, err := s.Save(t.Context(), "q", quarryKind(largeQuarry).New())
+	require.NoError(t, err)
+	assert.Less(t, increaseOf(&quarryPasses, reject), 16)
+}
+
 // With a slow Apply, every move is a short replay away, also where older snapshots were thinned.
 func TestLargeState_ShortReplays(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {

@@ -38,6 +38,15 @@ func breakPromise(t *testing.T, s *savepoint.Store[quarry], do string) {
 	}
 }
 
+// warmUpQuarry uses up the first events of a process, which are all checked, on another machine.
+func warmUpQuarry(t *testing.T, s *savepoint.Store[quarry]) {
+	t.Helper()
+	for range 20 {
+		_, err := s.Append(t.Context(), "warm-up", quarried{})
+		require.NoError(t, err)
+	}
+}
+
 func TestNormalized_SkipsWalks(t *testing.T) {
 	for name, c := range map[string]struct {
 		size            int
@@ -87,7 +96,8 @@ func TestNormalized_FalseIsReported(t *testing.T) {
 					dig(t, s, 1, quarried{})
 					after := loadQuarry(t, s)
 					assert.Equal(t, []any{before.Digs + 1, before.Hand, before.B}, []any{after.Digs, after.Hand, after.B}, "it was normalized")
-					assert.ErrorIs(t, s.Go(t.Context(), "q", quarried{Do: "share a pointer"}).Err(), savepoint.ErrBadEvent)
+					_, err = s.Append(t.Context(), "q", quarried{Do: "share a pointer"})
+					assert.ErrorIs(t, err, savepoint.ErrBadEvent)
 					assert.Equal(t, 1, strings.Count(logged(), "Kind.Normalized is ignored: "+want))
 				})
 			}
@@ -118,6 +128,21 @@ func TestNormalized_FalseAndKilled(t *testing.T) {
 	}
 }
 
+// A snapshot normalizes the state. The next process, which trusts the declaration again, must write
+// records that do the same in a replay from an earlier snapshot.
+func TestNormalized_FalseAndClosed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	s := openQuarry(t, path, nil, quarryKind(largeQuarry))
+	dig(t, s, 20, quarried{})
+	breakPromise(t, s, "set a zone")
+	require.NoError(t, s.DB().Close())
+
+	s = openQuarry(t, path, nil, quarryKind(largeQuarry))
+	warmUpQuarry(t, s)
+	dig(t, s, 5, quarried{})
+	verifyQuarry(t, s)
+}
+
 // Whatever mixture of false declarations, snapshots, evictions and processes a log has seen, replays
 // agree with the live state and with every snapshot.
 func TestNormalized_LiveEqualsReplay(t *testing.T) {
@@ -130,11 +155,8 @@ func TestNormalized_LiveEqualsReplay(t *testing.T) {
 			k.Normalized, k.Snapshot.Keep = rng.IntN(5) > 0, -1
 			k.Strategy = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}[round%3]
 			s := openQuarry(t, "shared", &savepoint.Options{Engine: store.Share(), Shared: true}, k)
+			warmUpQuarry(t, s)
 			var err error
-			for range 20 { // The first events are all checked.
-				_, err = s.Append(t.Context(), "warm-up", quarried{})
-				require.NoError(t, err)
-			}
 			for range 10 {
 				switch dig(t, s, 1+rng.IntN(3), quarried{}); rng.IntN(8) {
 				case 0:
@@ -208,8 +230,8 @@ func (f *failures) Errorf(format string, args ...any) { f.text += fmt.Sprintf(fo
 func TestNormalized_Savepointtest(t *testing.T) {
 	k, do := quarryKind(largeQuarry), ""
 	play := func(_ context.Context, s *savepoint.Store[quarry], id string) error {
-		for i := range 30 {
-			if _, err := s.Append(t.Context(), id, quarried{Do: map[int]string{24: do, 25: "clean up"}[i]}); err != nil {
+		for i := range 80 {
+			if _, err := s.Append(t.Context(), id, quarried{Do: map[int]string{72: do, 73: "clean up"}[i]}); err != nil {
 				return err
 			}
 		}
