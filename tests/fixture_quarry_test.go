@@ -125,9 +125,14 @@ func increaseOf(counter *atomic.Int64, fn func()) int {
 	return int(counter.Load() - before)
 }
 
+// verifyQuarry compares the state with replays from each snapshot to the next, and with one replay
+// of the entire log.
 func verifyQuarry(t *testing.T, s *savepoint.Store[quarry]) {
 	t.Helper()
 	rep, err := s.Verify(context.Background(), "q")
 	require.NoError(t, err)
 	require.Empty(t, rep.Divergences)
+	rebuilt, err := s.Rebuild(context.Background(), "q", savepoint.RebuildOptions{DryRun: true})
+	require.NoError(t, err)
+	require.Empty(t, rebuilt.Differences)
 }
