@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
 // deferredModes open a small file like a large one with many machines, whose checks are deferred.
@@ -47,7 +49,7 @@ func crowdedFile(t testing.TB, n int, c config) string {
 // writeAndKill appends a fourth event to the first ten machines, and abandons the file.
 func writeAndKill(t *testing.T, path string, c config) {
 	t.Helper()
-	if _, err := changeTime(os.Stdin); errors.Is(err, errors.ErrUnsupported) {
+	if runtime.GOOS != "linux" {
 		t.Skip("on this system a file that was not closed always gets a full check")
 	}
 	e, err := openWith(path, c)
@@ -190,17 +192,14 @@ func TestDeferred_AfterCrash(t *testing.T) {
 // the file's change time.
 func TestSession_ChangedLast(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), deferred(64<<10))
-	changed, err := changeTime(e.file)
-	if err != nil {
-		t.Skip(err)
-	}
+	changed := time.Now()
 	old := session{time: changed.Add(-5 * time.Hour).UnixMicro()}
 	for seq, age := range []time.Duration{3 * time.Hour, 0} {
 		w := writeOf("a", uint64(seq), 1)
 		w.Events[0].Terms.Time = changed.Add(-age).UnixMicro()
 		require.NoError(t, commitSteps(e, stepOf(w)))
 		require.NoError(t, commitSteps(e, stepOf(writeOf("a", w.Seq, 0, w.Seq))))
-		require.Equal(t, age == 0, old.changedLast(e.file, e.memtable.all(), time.Hour))
+		require.Equal(t, age == 0, old.changedLast(changed, e.memtable.all(), time.Hour))
 	}
 }
 
@@ -389,6 +388,24 @@ func TestScrub_ComparesAcrossRestarts(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A corrupt leaf affects only the machines in and next to it, and is found when they are used.
+func TestDeferred_CorruptLeaf(t *testing.T) {
+	for mode, c := range deferredModes {
+		t.Run(mode, func(t *testing.T) {
+			path := crowdedFile(t, 1500, c)
+			keyLength := func(at int64) int64 { return at/4096*4096 + 16 + 8 }
+			require.Positive(t, damageAt(t, path, append(appendValueKey(nil, 701, 1), "SvPt"...), keyLength))
+			e := openCorrupt(t, path, c)
+			_, err := readAll(e, machineName(700))
+			require.ErrorIs(t, err, pagecheck.ErrDamaged)
+			require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(100), 3, 1))))
+			err = commitSteps(e, stepOf(writeOf(machineName(700), 3, 1)))
+			require.ErrorIs(t, err, pagecheck.ErrDamaged)
+			require.ErrorIs(t, err, engine.ErrNothingStored)
+		})
 	}
 }
 

@@ -3,7 +3,6 @@ package bolt
 import (
 	"bytes"
 	"encoding/binary"
-	"os"
 	"slices"
 	"time"
 
@@ -121,14 +120,10 @@ func (s *session) sameBoot(latest uint64, o *config) bool {
 // changeSlack is the default of config.changeSlack.
 const changeSlack = time.Minute
 
-// changedLast reports whether the file last changed at about the time of the session's latest
-// transaction or event. If not, it may be a copy that was made during writes and then copied over
-// the original, which keeps the original's inode.
-func (s *session) changedLast(f *os.File, entries []journalEntry, slack time.Duration) bool {
-	changed, err := changeTime(f)
-	if err != nil {
-		return false
-	}
+// changedLast reports whether the file's change time is close to the session's latest transaction
+// or event. If not, the file may be a copy that was made during writes and then copied over the
+// original, which keeps the original's inode.
+func (s *session) changedLast(changed time.Time, entries []journalEntry, slack time.Duration) bool {
 	near := func(micros int64) bool { return changed.Sub(time.UnixMicro(micros)).Abs() <= slack }
 	if near(s.time) {
 		return true

@@ -4,9 +4,8 @@ import (
 	"hash/fnv"
 	"os"
 	"sync"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // bootID returns a number that changes when the host restarts, or 0 if it is unknown.
@@ -22,8 +21,6 @@ var bootID = sync.OnceValue(func() uint64 {
 
 // changeTime returns when the file's content or attributes last changed. Unlike the modification
 // time, it cannot be set by the program that copies a file.
-func changeTime(f *os.File) (time.Time, error) {
-	var s unix.Stat_t
-	err := unix.Fstat(int(f.Fd()), &s)
-	return time.Unix(s.Ctim.Unix()), err
+func changeTime(info os.FileInfo) time.Time {
+	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
 }

@@ -3,7 +3,6 @@
 package bolt
 
 import (
-	"errors"
 	"os"
 	"time"
 )
@@ -11,5 +10,5 @@ import (
 // bootID is unknown on this system, so a file that was not closed always gets a full check.
 func bootID() uint64 { return 0 }
 
-// changeTime is not implemented on this system.
-func changeTime(*os.File) (time.Time, error) { return time.Time{}, errors.ErrUnsupported }
+// changeTime returns the zero time, because it is not implemented on this system.
+func changeTime(os.FileInfo) time.Time { return time.Time{} }
