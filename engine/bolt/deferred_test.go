@@ -75,8 +75,8 @@ func scrubAll(t *testing.T, e *Engine, from string) engine.CheckReport {
 
 // pagesProven returns how many pages have been checked on first use.
 func pagesProven(e *Engine) (n int) {
-	for id := range e.proof.pages {
-		if e.proof.Has(id) {
+	for id := range e.proof.leaves.end {
+		if e.proof.leaves.Has(id) || e.proof.branches.Has(id) {
 			n++
 		}
 	}
@@ -136,7 +136,7 @@ func TestDeferred_PagesRead(t *testing.T) {
 			require.Equal(t, killed, rep.Replay.Resumed)
 			require.False(t, rep.Check.Whole)
 			require.Zero(t, rep.Content)
-			require.Less(t, rep.Check.Bytes, 100<<10+int64(e.proof.pages)*e.handle.pageSize()/30)
+			require.Less(t, rep.Check.Bytes, 100<<10+int64(e.proof.leaves.end)*e.handle.pageSize()/30)
 			seq, err := seqOf(t, e, "new")
 			require.NoError(t, err)
 			require.Zero(t, seq)
@@ -439,4 +439,25 @@ func TestScrub_ReadsEachPageOnce(t *testing.T) {
 	e := openAt(t, crowdedFile(t, 20_000, c), c)
 	require.True(t, scrubAll(t, e, "").OK())
 	require.InEpsilon(t, e.reserve.content(), read, 0.02)
+}
+
+// Transactions between two rounds reuse the numbers of pages that the scrub has just read.
+func TestScrub_PagesReusedBetweenRounds(t *testing.T) {
+	const machines = 400
+	c := config{firstFit: true}
+	e := openAt(t, crowdedFile(t, machines, c), c)
+	seq := uint64(3)
+	rep, err := e.Scrub(t.Context(), engine.Pass{Found: func(d *engine.Damage, _ []byte) { t.Error(d) }, Rest: func(string, int64) error {
+		for range 2 + seq%3 {
+			var steps []engine.Step
+			for i := 0; i < machines; i += 20 {
+				steps = append(steps, stepOf(writeOf(machineName(i), seq, 1)))
+			}
+			require.NoError(t, commitSteps(e, steps...))
+			seq++
+		}
+		return nil
+	}})
+	require.NoError(t, err)
+	require.True(t, rep.OK(), "%+v", rep)
 }

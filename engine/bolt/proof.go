@@ -13,9 +13,8 @@ import (
 // page is checked once, before bbolt first reaches it. The neighbors of a leaf are checked with it,
 // because bbolt reads them when it moves a cursor or merges pages.
 type proof struct {
-	file  *openedFile
-	pages uint64          // at Open; later pages were written by this process
-	sound []atomic.Uint64 // a bit for each of those pages
+	file             *openedFile
+	branches, leaves *validPages
 }
 
 // unproven is the panic value of an access to a corrupt page; see proved.
@@ -24,16 +23,26 @@ type unproven struct{ err error }
 func newProof(f *openedFile) *proof {
 	all, _ := f.handle.space()
 	pages := uint64(all / f.handle.pageSize())
-	return &proof{file: f, pages: pages, sound: make([]atomic.Uint64, pages/64+1)}
+	return &proof{file: f, branches: newValidPages(pages), leaves: newValidPages(pages)}
+}
+
+// validPages is a pagecheck.PageSet that is safe for concurrent use.
+type validPages struct {
+	end  uint64          // the number of pages at Open; this process wrote all later ones
+	bits []atomic.Uint64 // one for each page before end
+}
+
+func newValidPages(end uint64) *validPages {
+	return &validPages{end: end, bits: make([]atomic.Uint64, end/64+1)}
 }
 
 // Has reports whether a page is known to be valid.
-func (p *proof) Has(id uint64) bool {
-	return id >= p.pages || p.sound[id/64].Load()&(1<<(id%64)) != 0
+func (v *validPages) Has(id uint64) bool {
+	return id >= v.end || v.bits[id/64].Load()&(1<<(id%64)) != 0
 }
 
 // Add records that a page is valid.
-func (p *proof) Add(id uint64) { p.sound[id/64].Or(1 << (id % 64)) }
+func (v *validPages) Add(id uint64) { v.bits[id/64].Or(1 << (id % 64)) }
 
 // around checks the pages around a key of a bucket, unless the key is in the same leaf as the last
 // one. It panics with an *unproven if a page is corrupt.
@@ -47,7 +56,8 @@ func (p *proof) around(t *tree, key []byte) {
 	}
 	prover := provers.Get().(*pagecheck.Prover)
 	defer provers.Put(prover)
-	prover.File, prover.Map, prover.Sound = p.file.pages(t.tx), t.tx.mapped(), p
+	prover.File, prover.Map = p.file.pages(t.tx), t.tx.mapped()
+	prover.Branches, prover.Leaves = p.branches, p.leaves
 	leaf, err := prover.Around(root, key)
 	if err != nil {
 		panic(&unproven{pageError(err)})

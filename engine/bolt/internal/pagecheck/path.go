@@ -23,8 +23,8 @@ type PageSet interface {
 // page in Map. It is not safe for concurrent use, and may be reused for other files.
 type Prover struct {
 	File
-	Map   []byte  // the pages of File in memory
-	Sound PageSet // the pages that are known to be valid
+	Map              []byte  // the pages of File in memory
+	Branches, Leaves PageSet // the pages that are known to be valid
 
 	steps [deepest]branchStep
 }
@@ -57,10 +57,14 @@ func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
 
 // beside checks the leaf before (by is -1) or after (by is 1) the key's leaf, which is at level.
 func (p *Prover) beside(level, by int) error {
-	for level--; level >= 0; level-- {
-		step := &p.steps[level]
+	for above := level - 1; above >= 0; above-- {
+		step := &p.steps[above]
 		if h, i := readHeader(step.page), step.i+by; i >= 0 && i < h.count {
-			return p.edge(childOf(step.page, h, step.at, i), by)
+			l := childOf(step.page, h, step.at, i)
+			if above == level-1 && l.ID < p.Pages && p.Leaves.Has(l.ID) { // saves a cache miss
+				return nil
+			}
+			return p.edge(l, by)
 		}
 	}
 	return nil
@@ -84,19 +88,20 @@ func (p *Prover) edge(l Leaf, by int) error {
 
 // page checks a page unless it is known to be valid, and returns Map from that page on.
 func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
-	if l.ID >= p.Pages || !p.Sound.Has(l.ID) {
+	if l.ID >= p.Pages || !p.Leaves.Has(l.ID) && !p.Branches.Has(l.ID) {
 		if h, err = p.header(l.ID); err != nil {
 			return h, nil, err
 		}
+		valid := p.Leaves
 		if h.flags == flagBranch {
-			err = p.checkBranch(h, l.Lo, l.Hi)
+			valid, err = p.Branches, p.checkBranch(h, l.Lo, l.Hi)
 		} else {
 			err = p.checkLeaf(h, l)
 		}
 		if err != nil {
 			return h, nil, err
 		}
-		p.Sound.Add(l.ID)
+		valid.Add(l.ID)
 	}
 	b = p.Map[int64(l.ID)*p.Page:]
 	return readHeader(b), b, nil
