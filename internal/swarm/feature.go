@@ -114,6 +114,7 @@ var features = []feature{
 	{"kill", 35, nil, durable},
 	{"corrupt", 60, []string{"mirrors"}, fileOnly},
 	{"continuous", 25, nil, fileOnly},
+	{"recopy", 50, []string{"continuous"}, fileOnly},
 	{"backupfile", 30, nil, fileOnly},
 	{"restore", 60, nil, fileOnly},
 	{"export", 35, nil, fileOnly},

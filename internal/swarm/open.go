@@ -106,6 +106,9 @@ func (w *world) disconnect() {
 	if db.Stats().NotNormalized > 0 {
 		w.use("misdeclared")
 	}
+	if db.Stats().Continuous.Copies > 1 {
+		w.use("recopy")
+	}
 	if db.Stats().Mirrors.Stored > 0 {
 		w.use("mirrors")
 	}

@@ -206,5 +206,8 @@ func (s *setup) options() *sp.Options {
 	if s.on("continuous") {
 		o.Backup = backup.Options{Directory: s.file("backup")}
 	}
+	if s.on("recopy") {
+		o.Backup.Every = 30 * time.Millisecond
+	}
 	return o
 }
