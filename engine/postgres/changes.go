@@ -60,7 +60,7 @@ func (r *reader) changes(ctx context.Context, prefix, since string) (out engine.
 		if err != nil {
 			return err
 		}
-		untracked := "writes"
+		untracked := "-writes" // Never equal to the difference below, unless nothing was written.
 		if indexed {
 			untracked = "writes - tracked"
 		}

@@ -1,8 +1,10 @@
 package postgres_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -63,4 +65,34 @@ func TestFailover(t *testing.T) {
 	}
 	require.NoError(t, db.Close())
 	t.Logf("%d acknowledged", w.acked.Load())
+}
+
+// A standby sends no notifications and accepts no writes, so its followers poll.
+func TestFollower_Standby(t *testing.T) {
+	server(t) // or skip
+	primary, err := newCluster(inMemory())
+	require.NoError(t, err)
+	t.Cleanup(primary.remove)
+	e, err := postgres.Open(t.Context(), primary.url(""), postgres.Options{})
+	require.NoError(t, err)
+	s := labeled(t, e, savepoint.Options{}, savepoint.Hybrid)
+	setLabel(t, s, "a", "ann")
+	standby, err := place(inMemory())
+	require.NoError(t, err)
+	t.Cleanup(standby.remove)
+	require.NoError(t, standby.follow(primary))
+	e, err = postgres.Open(t.Context(), standby.url(""), postgres.Options{ReadOnly: true})
+	require.NoError(t, err)
+	f := labeled(t, e, following, savepoint.Hybrid)
+	expectLabeled(t, f, "ann", "a")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for r, err := range f.DB().Feed(ctx, 0) {
+		require.NoError(t, err)
+		if r.ID == "b" {
+			break
+		}
+		setLabel(t, s, "b", "ann")
+	}
+	expectLabeled(t, f, "ann", "a", "b")
 }
