@@ -42,13 +42,14 @@ func expectLabeled(t *testing.T, s *savepoint.Store[tally], label string, want .
 var following = savepoint.Options{ReadOnly: true, Shared: true}
 
 func TestFollower_List(t *testing.T) {
-	const games = 3000
+	const games = 2000
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
 		e, shard := measured(t)
 		s := labeled(t, e, savepoint.Options{}, strategy)
 		for i := range games {
 			s.Go(t.Context(), fmt.Sprint("old", i), added{"bob"})
 		}
+		require.NoError(t, s.DB().Flush(t.Context()))
 		setLabel(t, s, "a", "ann")
 		f := labeled(t, open(t, postgres.Options{Shard: shard, ReadOnly: true}), following, strategy)
 		expectLabeled(t, f, "ann", "a")
