@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
@@ -41,6 +44,7 @@ func (e *followedStore) Changes(ctx context.Context, prefix, since string) (engi
 	if e.unknown.Load() {
 		since = ""
 	}
+	defer runtime.Gosched() // so that other Lists begin during the update
 	return e.Engine.Changes(ctx, prefix, since)
 }
 
@@ -192,4 +196,26 @@ func TestListFollower_Random(t *testing.T) {
 			compareLists(t, r, time.Now(), f.follower, f.follower.DB())
 		}
 	}
+}
+
+// Concurrent Lists share updates, but each must see the writes that returned before it began.
+func TestListFollower_Concurrent(t *testing.T) {
+	f := followRooms(t, room(0), room(0), 0)
+	var players sync.WaitGroup
+	for p := range 8 {
+		players.Go(func() {
+			for i := range 100 {
+				id, player := fmt.Sprint("g", p, "-", i), fmt.Sprint("p", p, "-", i)
+				_, err := f.writer.Append(t.Context(), id, entered{player})
+				assert.NoError(t, err)
+				var got []string
+				for h, err := range f.follower.List(t.Context(), savepoint.ListOptions{Label: "player:" + player}) {
+					assert.NoError(t, err)
+					got = append(got, h.ID)
+				}
+				assert.Equal(t, []string{id}, got)
+			}
+		})
+	}
+	players.Wait()
 }
