@@ -39,9 +39,9 @@
 // Watch, Load, List and queries. Its URL may lead to a standby, which lags slightly. There it polls
 // for changes ten times a second; otherwise writers notify it.
 //
-// The first List by label, phase or time reads all heads of the kind. Later ones read only the heads
-// that have changed, and the same holds with Options.Shared. All heads are read again after a new
-// owner has opened the shard or the server has restarted, and for as long as a release without
+// The first List by label, phase or time reads all heads of the kind. Later ones read only the
+// heads that have changed, and the same holds with Options.Shared. All heads are read again after a
+// new owner has opened the shard or the server has restarted, and for as long as a release without
 // [Engine.Changes] writes to it.
 //
 // # Rights
@@ -53,16 +53,16 @@
 // # Connections
 //
 // A process has one connection for each shard that it writes to. All its engines with the same URL
-// share the rest: one connection for reads, and one for notifications if any of them is a follower or
-// uses Options.Shared. So 64 shards on up to 16 servers fit the default max_connections of 100.
+// share the rest: one connection for reads, and one for notifications if any of them is a follower
+// or uses Options.Shared. So 64 shards on up to 16 servers fit the default max_connections of 100.
 // docs/SCALING.md has a table.
 //
-// While reads are waiting, a process opens up to 16 connections for them, of which one shard can use
-// 4. Set pool_max_conns in the URL to change the 4, and the 16 with it, if the database is far away.
-// The processes divide what is free below four fifths of max_connections among themselves, and exceed
-// that only if no read has finished for a second. Additional connections are closed after 10 idle
-// seconds (pool_max_conn_idle_time). If the server has no connection left, reads use those that are
-// open, and Open returns ErrUnavailable after Options.Timeout.
+// While reads are waiting, a process opens up to 16 connections for them, of which one shard can
+// use 4. Set pool_max_conns in the URL to change the 4, and the 16 with it, if the database is far
+// away. The processes divide what is free below four fifths of max_connections among themselves,
+// and exceed that only if no read has finished for a second. Additional connections are closed
+// after 10 idle seconds (pool_max_conn_idle_time). If the server has no connection left, reads use
+// those that are open, and Open returns ErrUnavailable after Options.Timeout.
 //
 // TLS, timeouts and several servers are settings of the URL, as for psql:
 //
@@ -70,10 +70,10 @@
 //
 // pgbouncer must be in session mode (pool_mode = session), because the engine uses prepared
 // statements, session settings and LISTEN. Open rejects other modes before it sets anything. The
-// engine cannot see the size of pgbouncer's pool (default_pool_size, 20 by default), so allow for the
-// maximum: one connection for each shard and 18 for each process, or 6 for each shard if that is
-// fewer. In a smaller pool connections wait: Open returns ErrUnavailable after Options.Timeout, and an
-// owner that has lost its connection may not get another one within its lease.
+// engine cannot see the size of pgbouncer's pool (default_pool_size, 20 by default), so allow for
+// the maximum: one connection for each shard and 18 for each process, or 6 for each shard if that
+// is fewer. In a smaller pool connections wait: Open returns ErrUnavailable after Options.Timeout,
+// and an owner that has lost its connection may not get another one within its lease.
 //
 // # Standby
 //
@@ -113,11 +113,12 @@
 //
 // # Upgrading
 //
-// If a shard from an earlier release lacks them, its next writer adds two columns and two indexes in
-// the background, using one more connection and one shard of the database at a time. Writes continue,
-// except for up to 100 ms in each attempt to add a column. The indexes wait for older transactions,
-// such as a running pg_dump. Until they exist, queries by time read all records and a follower's List
-// reads all heads. Earlier releases can still read and write the shard, also concurrently.
+// If a shard from an earlier release lacks them, its next writer adds two columns and two indexes
+// in the background, using one more connection and one shard of the database at a time. Writes
+// continue, except for up to 100 ms in each attempt to add a column. The indexes wait for older
+// transactions, such as a running pg_dump. Until they exist, queries by time read all records and a
+// follower's List reads all heads. Earlier releases can still read and write the shard, also
+// concurrently.
 //
 // The upgrade needs the role that owns the tables. With any other role the shard works without the
 // indexes, and the engine logs a warning to slog.Default.

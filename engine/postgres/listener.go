@@ -42,7 +42,8 @@ const (
 	refusedAgain = 30 * time.Second // until the next attempt, if the server rejects LISTEN
 )
 
-// subscribe starts to collect a channel's notifications. The first signal reports whether that works.
+// subscribe starts to collect a channel's notifications. The first signal reports whether that
+// works.
 func (l *listener) subscribe(channel string) *subscription {
 	s := &subscription{channel: channel, signal: make(chan struct{}, 1)}
 	l.mu.Lock()

@@ -10,8 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// migrations change the tables of a shard. The format of a shard is the number of those that were run. One that was
-// released never changes. Earlier releases reject a later format, so prefer an addition (upgrade.go).
+// migrations change the tables of a shard. The format of a shard is the number of those that were
+// run. One that was released never changes. Earlier releases reject a later format, so prefer an
+// addition (upgrade.go).
 //
 // Keys, terms and names are bytea, because text has no zero bytes. Integers without a sign are stored as bigint with the
 // same bits.

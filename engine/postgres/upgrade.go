@@ -136,7 +136,8 @@ func (e *Engine) tryUpgrade(ctx context.Context) error {
 		return err
 	}
 	defer closeConn(c)
-	// A statement that waited for the lock would hold a snapshot, and the other build would wait for that.
+	// A statement that waited for the lock would hold a snapshot, and the other build would wait
+	// for that.
 	const key = "(hashtext('savepoint-upgrade'))"
 	var locked bool
 	if err := c.QueryRow(ctx, "SELECT pg_try_advisory_lock"+key).Scan(&locked); err != nil {
