@@ -40,7 +40,7 @@ type ListOptions struct {
 // ends the list comes with the zero Head.
 //
 // A List with a Phase that is not in Kind.Final, such as a lobby, does not depend on the number of
-// finished machines: a kind with more than 1,000 of them keeps an index of the others in the store.
+// finished machines: a kind with 1,000 or more of them keeps an index of the others in the store.
 // Such a List may omit the errors about finished machines.
 //
 // Any other List with a Label, a Phase, Since or Until uses an index of all machines in memory. The

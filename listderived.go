@@ -210,8 +210,8 @@ func (db *DB) storeDerived(ctx context.Context, k *kind, limit int) error {
 		}
 		var stored map[string]*record.Derived
 		if db.writable() == nil {
-			size, err := db.machinesOf(ctx, k)
-			if err == nil && size >= db.largeKind() {
+			large, err := db.isLarge(ctx, k)
+			if large {
 				stored, err = db.storeDerivedOf(ctx, k, ids)
 			}
 			if err != nil {

@@ -41,15 +41,8 @@ func (s *sweep) renew() {
 	}
 }
 
-// sweepSize returns how many machines a sweep visits per pass. A kind that has no more than that
-// needs no sweep.
+// sweepSize returns how many machines a sweep visits per pass.
 func (db *DB) sweepSize() int64 { return 4 * db.largeKind() }
-
-// needsSweep reports whether a kind has too many machines to visit all in one pass.
-func (db *DB) needsSweep(ctx context.Context, k *kind) (bool, error) {
-	n, err := db.machinesOf(ctx, k)
-	return n > db.sweepSize(), err
-}
 
 // readProgress returns the progress of a kind, and its stored form. If the note is corrupt, the
 // progress is zero and stored is empty but not nil.

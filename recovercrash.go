@@ -40,8 +40,8 @@ func (c *crashCheck) run(ctx context.Context) (checked bool, err error) {
 		if err := pace.Rest(ctx, firstVerify); err != nil {
 			return false, err
 		}
-		if p, _, err := db.readProgress(ctx, k); p.Crash.Laps == 0 {
-			return false, err
+		if p, _, _ := db.readProgress(ctx, k); p.Crash.Laps == 0 { // After an error, the next start resumes.
+			return false, nil
 		}
 	} else if more, err := c.begin(ctx); !more {
 		return true, err
@@ -71,7 +71,7 @@ func (c *crashCheck) run(ctx context.Context) (checked bool, err error) {
 // begin does the immediate part of the check, and reports whether a sweep has to follow.
 func (c *crashCheck) begin(ctx context.Context) (more bool, err error) {
 	db, k := c.db, c.kind
-	large, err := db.needsSweep(ctx, k)
+	large, err := db.isLarge(ctx, k)
 	if err != nil {
 		return false, err
 	}

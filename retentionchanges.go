@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -66,10 +67,12 @@ func (p *retentionPass) examineLarge(k *kind, top *uint64) (err error) {
 	if err := p.examineIDs(k, ids); err != nil {
 		return err
 	}
-	if err := db.updateProgress(p.ctx, k, func(p *kindProgress) { p.Retain.Laps = 1 }); err != nil {
-		return err
+	if err = db.updateProgress(p.ctx, k, func(p *kindProgress) { p.Retain.Laps = 1 }); err == nil {
+		_, err = db.continueSweep(p.ctx, k, retainSweep, func(ids []string) error { return p.examineIDs(k, ids) })
 	}
-	_, err = db.continueSweep(p.ctx, k, retainSweep, func(ids []string) error { return p.examineIDs(k, ids) })
+	if errors.Is(err, ErrDiskFull) { // The other kinds may have something to remove.
+		return nil
+	}
 	return err
 }
 

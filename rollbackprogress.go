@@ -43,7 +43,7 @@ func (db *DB) eachUncorrected(ctx context.Context, k *kind, fn func(key string, 
 
 // setCorrected records that no machine written up to pos needs correcting.
 func (db *DB) setCorrected(ctx context.Context, k *kind, pos uint64) error {
-	if n, err := db.machinesOf(ctx, k); err != nil || n < db.largeKind() || k.untyped() {
+	if large, err := db.isLarge(ctx, k); !large || k.untyped() {
 		return err
 	}
 	k.corrected.Store(true)

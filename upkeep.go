@@ -61,6 +61,12 @@ func (db *DB) largeKind() int64 {
 	return defaultLargeKind
 }
 
+// isLarge reports whether a kind has at least largeKind machines.
+func (db *DB) isLarge(ctx context.Context, k *kind) (bool, error) {
+	n, err := db.machinesOf(ctx, k)
+	return n >= db.largeKind(), err
+}
+
 // machinesOf returns the number of stored machines of a kind, including deleted ones.
 func (db *DB) machinesOf(ctx context.Context, k *kind) (n int64, err error) {
 	byVersion, err := engine.Versions(ctx, db.eng, k.number, engine.All)
