@@ -211,11 +211,13 @@ func (l *listing) playIndex(ctx context.Context) (*heads.Index, error) {
 		if s == nil {
 			return nil, err
 		}
-		if l.soFar || !s.isPartial() {
-			return s.index, nil
+		if !l.soFar {
+			if err := l.db.finishSurvey(ctx, l.kind, s); err != nil {
+				return nil, err
+			}
 		}
-		if err := l.db.finishSurvey(ctx, l.kind, s); err != nil {
-			return nil, err
+		if l.soFar || !s.isPartial() { // Otherwise the set has been replaced.
+			return s.index, nil
 		}
 	}
 }
