@@ -319,6 +319,9 @@ func (l *listing) ask(ctx context.Context, machines []listed) error {
 			return err
 		}
 	}
+	if len(pending) > listPage/2 {
+		l.kind.survey.listing.Store(true)
+	}
 	return parallel.Do(ctx, runtime.GOMAXPROCS(0), len(pending), func(i int) (listed, error) {
 		return l.resolve(ctx, *pending[i])
 	}, func(i int, m listed, err error) error {

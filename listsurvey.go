@@ -23,6 +23,7 @@ const (
 // written. It runs once per version, in the background unless a List needs its result. After a
 // restart it reads the heads again, but rebuilds only the machines that have no derived values yet.
 type survey struct {
+	listing  atomic.Bool // a List has derived values since the last page
 	distrust atomic.Bool // stored values may be wrong; see checkDerived
 
 	stepping callback.Lock // guards the fields below
@@ -45,6 +46,11 @@ func (db *DB) startSurvey(k *kind) {
 			return err
 		}
 		for done := false; !done; {
+			if k.survey.listing.Swap(false) { // Stay behind that List, or both would rebuild the same machines.
+				if err := pace.Rest(ctx, surveyDelay); err != nil {
+					return err
+				}
+			}
 			start := time.Now()
 			var err error
 			if done, err = db.surveyPage(ctx, k, 1); err != nil {

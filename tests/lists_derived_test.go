@@ -1,6 +1,7 @@
 package savepoint_test
 
 import (
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -106,6 +107,27 @@ func TestDerived_TheSurveyResumes(t *testing.T) {
 			assert.Len(t, boutsOf(t, s, "P7"), 10)
 		})
 		assert.Zero(t, calls.Load())
+	})
+}
+
+func TestDerived_TheSurveyStaysBehindAList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const more = 4000
+		b := agedBouts(t, boutKind())
+		b.runUnaware(t, boutKind(), func(s *savepoint.Store[bout]) {
+			for i := range more {
+				s.Go(t.Context(), finishedBout(finishedBouts+i), boutBegun{Player: "cy"})
+			}
+		})
+		var calls atomic.Int64
+		k := shoutingKind(&calls)
+		labels := k.Labels
+		k.Labels = func(b *bout) []string {
+			time.Sleep(time.Duration(runtime.GOMAXPROCS(0)) * 5 * time.Millisecond) // The List takes 21 s.
+			return labels(b)
+		}
+		b.run(t, noPasses, k, func(s *savepoint.Store[bout]) { assert.Len(t, boutsOf(t, s, "P7"), 10) })
+		assert.EqualValues(t, allBouts+more, calls.Load())
 	})
 }
 
