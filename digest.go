@@ -55,7 +55,7 @@ func sumRecord(d *draft, env *record.Envelope) (err error) {
 			d.state.setEncoded(len(d.made.records)+1, enc)
 		}
 	}
-	if env.State, err = sumState(k, enc); err == nil && !k.untyped() { // see headNeedsSum
+	if env.State, err = d.digest(enc); err == nil && !k.untyped() { // see headNeedsSum
 		d.h.State, d.h.StateSeq = env.State, seq
 	}
 	return err
@@ -73,7 +73,7 @@ func sumHead(d *draft, enc []byte) (err error) {
 	if !headNeedsSum(d.m.kind, d.seq, &d.h) {
 		return nil
 	}
-	if d.h.State, err = sumState(d.m.kind, enc); err == nil {
+	if d.h.State, err = d.digest(enc); err == nil {
 		d.h.StateSeq = d.seq
 	}
 	return err

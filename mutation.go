@@ -387,9 +387,9 @@ func restore(d *draft) {
 	if !m.encoded.current(m.seq) {
 		enc := replayedState(d.db, m, nil, nil, live)
 		if enc == nil {
-			enc = bytes.Clone(live)
+			enc = live
 		}
-		m.encoded.reset(enc, m.seq)
+		m.encoded.reset(bytes.Clone(enc), m.seq)
 	}
 	if changed(m.kind, m.encoded.state, live) {
 		m.live = nil
@@ -406,7 +406,7 @@ func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, 
 		oneIn = max(oneIn, len(d.made.records)/4)
 	}
 	normalized := m.checkSkipped()
-	enc, err := k.encode(k.value(m.live))
+	enc, err := m.encodeLive()
 	// Package keep compares the result of each patch itself, and its states are immutable.
 	if err != nil || k.patched != nil || normalized && !m.unproven && !k.mutations.states.due(k, uint32(oneIn)) {
 		return enc, err
@@ -425,16 +425,16 @@ func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, 
 	return replayed, nil
 }
 
-// replayedState returns the encoded state that the records lead to, or nil if they cannot
-// tell, because a replay fails or an Apply is not deterministic. d and next are those of
-// encodeProven. If the state is not live, more replays have to confirm it.
+// replayedState returns the encoded result of a replay, or nil if that proves nothing because it
+// fails or an Apply is not deterministic. d and next are as in encodeProven. A result that differs
+// from live must be confirmed by further replays.
 func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []byte) []byte {
 	first, err := replayAgain(m, d, next)
 	if err != nil {
 		return nil
 	}
 	if m.kind.sameStates(first, live) {
-		return first
+		return live // The caller's next comparison is then trivial, even for maps.
 	}
 	if unsteady(db, m.kind) { // a clock that counts seconds gives all replays of one second the same
 		return nil

@@ -20,6 +20,7 @@ const (
 	// the state but at least once. That is roughly what a snapshot costs.
 	replayBudget  = 25 * time.Millisecond
 	replayPerByte = 10 * time.Nanosecond // to read, check and decode a record
+	mostBudgets   = 4                    // the largest factor by which a slow host raises the budget
 	fewestRecords = 4                    // between two snapshots, however slow Apply is
 )
 
@@ -52,6 +53,34 @@ func (d *draft) stateSize() int {
 type spacing struct {
 	sinceSnapshot, sinceEncoded replayCost
 	measureAt                   uint64 // the seq from which the size must be checked again
+
+	encodeTook, digestTook time.Duration // the last time that the state was encoded, and digested
+}
+
+// encodeLive encodes the live state, and records how long that takes for a large one.
+func (m *machine) encodeLive() ([]byte, error) {
+	if m.spaced != nil {
+		defer timeInto(&m.spaced.encodeTook, time.Now())
+	}
+	return m.kind.encode(m.kind.value(m.live))
+}
+
+// digest is like sumState, and records how long it takes for a large state.
+func (d *draft) digest(enc []byte) (record.StateSum, error) {
+	if d.m.spaced != nil {
+		defer timeInto(&d.m.spaced.digestTook, time.Now())
+	}
+	return sumState(d.m.kind, enc)
+}
+
+func timeInto(took *time.Duration, start time.Time) { *took = time.Since(start) }
+
+// budget returns how long the records after a state of an encoded size may take to replay. An
+// overloaded host makes Apply seem slow, and more snapshots would add to the load. Encoding is slow
+// there too, so the budget is at least what the last snapshot took.
+func (s *spacing) budget(size int) time.Duration {
+	usual := replayBudget * time.Duration(max(1, size>>20))
+	return min(max(usual, s.encodeTook+s.digestTook), mostBudgets*usual)
 }
 
 // spacing returns the machine's spacing, which it creates on first use.
@@ -78,10 +107,10 @@ func (c *replayCost) since(seq uint64) *replayCost {
 	return c
 }
 
-// exceeds returns a snapshot reason if n records of this cost are too slow to replay onto a state
-// of an encoded size, or "". Only Apply can make the interval shorter than for a small state.
-func (c *replayCost) exceeds(n uint64, size int) string {
-	switch budget := budgetFor(size); {
+// exceeds returns a snapshot reason if n records of this cost exceed a budget, or "". Only Apply can
+// make the interval shorter than for a small state.
+func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
+	switch {
 	case c.apply >= budget && n >= fewestRecords:
 		return record.SnapshotReplayTime
 	case c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events):
@@ -89,8 +118,6 @@ func (c *replayCost) exceeds(n uint64, size int) string {
 	}
 	return ""
 }
-
-func budgetFor(size int) time.Duration { return replayBudget * time.Duration(max(1, size>>20)) }
 
 // addReplayCost accounts for a record that the draft adds to a machine with a large state.
 func (d *draft) addReplayCost(apply, library time.Duration) {
@@ -105,7 +132,7 @@ func (d *draft) addReplayCost(apply, library time.Duration) {
 // costs as much as a snapshot, so it is no reason to save on snapshots.
 func (d *draft) noteFullState(size int) {
 	if size > smallState {
-		d.addReplayCost(0, budgetFor(size))
+		d.addReplayCost(0, d.m.spacing().budget(size))
 	}
 	if s := d.m.spaced; s != nil {
 		s.measureAt = 0
@@ -126,7 +153,7 @@ func (d *draft) dueByEvents() string {
 	if !m.kind.adaptive || m.spaced == nil {
 		return ""
 	}
-	return m.spaced.sinceSnapshot.since(d.h.Snapshot).exceeds(n, size)
+	return m.spaced.sinceSnapshot.since(d.h.Snapshot).exceeds(n, m.spaced.budget(size))
 }
 
 // slowTail reports whether a large state should be encoded again because replaying the records
@@ -140,7 +167,7 @@ func (m *machine) slowTail() bool {
 	n := uint64(len(e.tail.ends))
 	again := m.replayedTail && n >= sumEvery
 	m.replayedTail = false
-	return again || m.spaced.sinceEncoded.since(e.seq).exceeds(n, len(e.state)) != ""
+	return again || m.spaced.sinceEncoded.since(e.seq).exceeds(n, m.spaced.budget(len(e.state))) != ""
 }
 
 // sizeCheckDue reports whether a large state must be compared with Options.MaxState after the

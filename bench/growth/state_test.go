@@ -121,8 +121,13 @@ func BenchmarkStateAt(b *testing.B) {
 				var worst time.Duration
 				snapshots := s.stored("large")
 				for _, seq := range append(snapshots[2:], uint64(moves+2)) {
-					runtime.GC()
-					worst = max(worst, costOf(b, func() { s.at("large", seq-1) }).cpu)
+					measure := func() time.Duration {
+						runtime.GC()
+						return costOf(b, func() { s.at("large", seq-1) }).cpu
+					}
+					if cpu := measure(); cpu > worst { // A maximum collects noise, so it is confirmed.
+						worst = max(worst, min(cpu, measure()))
+					}
 				}
 				b.ReportMetric(worst.Seconds()*1e3, "worst-cpu-ms")
 				b.ReportMetric(float64(moves), "moves")
