@@ -239,7 +239,7 @@ func (w *settling) omit(f *settlePart, x slot) error {
 	v := x.value(f.typ)
 	switch zero := v.IsZero() && !(v.CanFloat() && math.Signbit(v.Float())); { // to reflect, -0 is zero
 	case !w.keep && (!zero || f.lost):
-		v.SetZero()
+		x.clear(f.typ)
 		w.changed = true
 	case !zero:
 		return w.wouldChange("is not stored, and comes back as its zero value")
