@@ -217,9 +217,13 @@ func (w *settling) structure(p *settlePlan, x slot) error {
 	}
 	for i := range p.parts {
 		f := &p.parts[i]
+		field := x.field(f.at)
+		if f.slice && w.collection == nil && w.plainSlice(f, field) {
+			continue
+		}
 		var err error
 		w.push(step{name: f.path})
-		switch field := x.field(f.at); {
+		switch {
 		case f.lost || f.omit != nil && f.omit.isEmpty(field):
 			err = w.omit(f, field)
 		case f.plan != nil:
@@ -232,6 +236,22 @@ func (w *settling) structure(p *settlePlan, x slot) error {
 	}
 	w.leave()
 	return nil
+}
+
+// plainSlice is a shortcut of the first walk for the most common fields: slices that are nil, and
+// slices whose elements need no walk. It reports whether the field at x is done. If the slice
+// overlaps other memory it returns false, so that the regular path finds and reports the overlap.
+func (w *settling) plainSlice(f *settlePart, x slot) bool {
+	start := x.address()
+	if start == 0 {
+		return true
+	}
+	if f.omit != nil || f.plan.elem != nil {
+		return false
+	}
+	_, capacity := x.lengths()
+	size := uintptr(capacity) * f.plan.size
+	return size == 0 || w.spans.add(start, start+size)
 }
 
 // omit sets a field that is not stored to its zero value.

@@ -21,12 +21,13 @@ type settlePlan struct {
 
 // A settlePart is a field of a struct.
 type settlePart struct {
-	path string
-	at   offset
-	plan *settlePlan // nil: the field itself cannot go wrong
-	typ  reflect.Type
-	omit *plan // knows when omitempty leaves the field out; nil if the same comes back in any case
-	lost bool  // the field is not stored
+	path  string
+	at    offset
+	plan  *settlePlan // nil: the field itself cannot go wrong
+	typ   reflect.Type
+	omit  *plan // knows when omitempty leaves the field out; nil if the same comes back in any case
+	slice bool  // the field is a slice, and plan is not nil
+	lost  bool  // the field is not stored
 }
 
 type settleOp uint8
@@ -144,6 +145,7 @@ func (all *settlePlanner) structure(p *settlePlan) {
 		if f.tag.has("omitempty") && !l.asArray && emptyIsNotZero(f.typ) {
 			part.omit = planOf(f.typ)
 		}
+		part.slice = part.plan != nil && f.typ.Kind() == reflect.Slice
 		if part.plan != nil || part.omit != nil {
 			p.parts = append(p.parts, part)
 		}
