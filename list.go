@@ -41,7 +41,8 @@ type ListOptions struct {
 //
 // A List with a Phase that is not in Kind.Final, such as a lobby, does not depend on the number of
 // finished machines: a kind with 1,000 or more of them keeps an index of the others in the store.
-// Such a List may omit the errors about finished machines.
+// Such a List may omit the errors about finished machines. With 25,000 machines or more, it may also
+// omit a finished one that a new migration reopens, until background work has found the first.
 //
 // Any other List with a Label, a Phase, Since or Until uses an index of all machines in memory. The
 // first one builds it by reading all heads, which takes about 2 seconds for a million. It needs 100
@@ -211,12 +212,13 @@ func (l *listing) playIndex(ctx context.Context) (*heads.Index, error) {
 		if s == nil {
 			return nil, err
 		}
-		if !l.soFar {
-			if err := l.db.finishSurvey(ctx, l.kind, s); err != nil {
-				return nil, err
-			}
+		if l.soFar {
+			return s.index, nil
 		}
-		if l.soFar || !s.isPartial() { // Otherwise the set has been replaced.
+		if err := l.db.awaitSurvey(ctx, l.kind, s); err != nil {
+			return nil, err
+		}
+		if !s.isPartial() || l.kind.play.set.Load() == s { // Otherwise the set has been replaced.
 			return s.index, nil
 		}
 	}

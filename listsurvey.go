@@ -17,14 +17,19 @@ import (
 const (
 	surveyDelay = 5 * time.Second // from the reason for a survey to its start
 	surveyShare = 4               // a survey in the background works for one part in so many of the time
+
+	veryLarge    = 25  // times DB.largeKind; see awaitSurvey
+	surveySample = 256 // finished machines
 )
 
 // A survey derives the phases and labels of all machines that an older version of a large kind has
 // written. It runs once per version, in the background unless a List needs its result. After a
 // restart it reads the heads again, but rebuilds only the machines that have no derived values yet.
 type survey struct {
-	listing  atomic.Bool // a List has derived values since the last page
-	distrust atomic.Bool // stored values may be wrong; see checkDerived
+	listing  atomic.Bool  // a List has derived values since the last page
+	distrust atomic.Bool  // stored values may be wrong; see checkDerived
+	sampled  atomic.Int64 // unmigrated machines with a stored phase in Final that were surveyed
+	reopens  atomic.Bool  // one of them is in play after its migration
 
 	stepping callback.Lock // guards the fields below
 	set      *playSet      // that the pages so far were reported to, or nil
@@ -89,9 +94,16 @@ func (db *DB) needsSurvey(ctx context.Context, k *kind) (bool, error) {
 	return err == nil && p.Surveyed != k.packed, err
 }
 
-// finishSurvey continues the survey without rests until s contains all machines in play.
-func (db *DB) finishSurvey(ctx context.Context, k *kind, s *playSet) error {
-	for s.isPartial() && k.play.set.Load() == s {
+// awaitSurvey continues the survey without rests until s contains all machines in play. In a very
+// large kind that would block the lobby for minutes, so there it stops after a sample in which the
+// migration has reopened no finished machine.
+func (db *DB) awaitSurvey(ctx context.Context, k *kind, s *playSet) error {
+	for v := &k.survey; s.isPartial() && k.play.set.Load() == s; {
+		if v.sampled.Load() >= surveySample && !v.reopens.Load() {
+			if n, err := db.machinesOf(ctx, k); err != nil || n >= veryLarge*db.largeKind() {
+				return err
+			}
+		}
 		if db.closed.Load() {
 			return ErrClosed
 		}
@@ -170,8 +182,11 @@ func (db *DB) surveyNext(ctx context.Context, k *kind, set *playSet, workers int
 		if m.renamed && (inPlay || !m.final || m.derive) {
 			changed = append(changed, m.id)
 		}
-		if m.renamed && m.final && inPlay && err == nil {
-			k.timers.Recheck(m.id)
+		if m.renamed && m.final && err == nil {
+			if k.survey.sampled.Add(1); inPlay {
+				k.survey.reopens.Store(true)
+				k.timers.Recheck(m.id)
+			}
 		}
 		return nil
 	})
