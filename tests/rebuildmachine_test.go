@@ -18,7 +18,6 @@ import (
 // then corrects the Apply: a dry run reports the difference and writes nothing, and after Rebuild every point is as if the Apply had
 // been right from the beginning, also after the file was closed and opened again.
 func TestStore_Rebuild(t *testing.T) {
-	t.Parallel()
 	seed := long.Seed(t)
 	rng, ctx := rand.New(rand.NewPCG(seed, 1)), t.Context()
 	defer factor.Store(0)

@@ -22,7 +22,6 @@ var keeps = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savep
 // it should or does not. A program with another Apply finds the change, within 64 records after the first event that it
 // applies differently; the same program finds nothing.
 func TestVerify_FindsAChangedApply(t *testing.T) {
-	t.Parallel()
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	defer factor.Store(factor.Load())
