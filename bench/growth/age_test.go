@@ -33,7 +33,7 @@ func eachAge(b *testing.B, name string, measure func(b *testing.B, path string, 
 			b.ReportMetric(0, "ns/op")
 			if i == 0 {
 				young = mean
-			} else if young.cpu > 0 {
+			} else if young.cpu > 0 && young.read > 0 {
 				b.ReportMetric(float64(mean.cpu)/float64(young.cpu), "cpu-ratio")
 				b.ReportMetric(float64(mean.read)/float64(young.read), "read-ratio")
 			}
@@ -43,10 +43,9 @@ func eachAge(b *testing.B, name string, measure func(b *testing.B, path string, 
 
 // serve starts like a server. It returns when the timers of all games in play are scheduled, the
 // lobby has been listed, and a new game is stored.
-func serve(tb testing.TB, path string, o savepoint.Options) *savepoint.Store[cardGame] {
+func serve(tb testing.TB, path string, o savepoint.Options, k savepoint.Kind[cardGame]) *savepoint.Store[cardGame] {
 	tb.Helper()
 	ctx := context.Background()
-	k := cardKind()
 	var scheduled sync.Map
 	timer := k.Timer
 	k.Timer = func(s *savepoint.State[cardGame]) (time.Time, savepoint.Event[cardGame]) {
@@ -80,7 +79,7 @@ func listGames(tb testing.TB, games *savepoint.Store[cardGame], o savepoint.List
 // costOfStart measures serve, and closes the database.
 func costOfStart(b *testing.B, path string, clean bool) cost {
 	var games *savepoint.Store[cardGame]
-	c := costOf(b, func() { games = serve(b, path, savepoint.Options{}) })
+	c := costOf(b, func() { games = serve(b, path, savepoint.Options{}, cardKind()) })
 	require.Equal(b, clean, games.DB().OpenReport().Clean)
 	require.NoError(b, games.DB().Close())
 	return c
@@ -114,7 +113,7 @@ func TestServerToKill(t *testing.T) {
 	if err != nil {
 		t.Skip("only BenchmarkStartAfterKill runs this")
 	}
-	games := serve(t, os.Getenv("GROWTH_FILE"), savepoint.Options{})
+	games := serve(t, os.Getenv("GROWTH_FILE"), savepoint.Options{}, cardKind())
 	for range 30 {
 		moveInPlay(t, games, finished)
 	}
@@ -122,8 +121,8 @@ func TestServerToKill(t *testing.T) {
 	time.Sleep(time.Minute)
 }
 
-// BenchmarkBackgroundWork measures everything from Open until the first passes of verification and
-// retention have ended. They begin after a minute and are paced, so it takes minutes; -short does
+// BenchmarkBackgroundWork measures everything after a start, until the first passes of verification
+// and retention have ended. They begin after a minute and are paced, so it takes minutes; -short does
 // not wait for them. The scrub is off: it follows its own schedule, which a restart does not change.
 func BenchmarkBackgroundWork(b *testing.B) {
 	eachAge(b, "background", func(b *testing.B, path string, _ int) cost {
@@ -133,8 +132,8 @@ func BenchmarkBackgroundWork(b *testing.B) {
 		require.NoError(b, err)
 		require.NoError(b, games.DB().Close())
 
+		games = serve(b, path, o, cardKind())
 		c := costOf(b, func() {
-			games = serve(b, path, o)
 			for ; !testing.Short(); time.Sleep(time.Second) {
 				if s := games.DB().Stats(); s.Verification.Passes > 0 && s.Retention.Passes > 0 {
 					break
@@ -166,6 +165,20 @@ func BenchmarkLabelAfterVersionBump(b *testing.B) {
 			b.ReportMetric(float64(loaded.Swap(0)), start+"-games-loaded")
 			require.NoError(b, games.DB().Close())
 		}
+		return c
+	})
+}
+
+// BenchmarkStartAfterMigration measures the first start of a version that has a migration.
+func BenchmarkStartAfterMigration(b *testing.B) {
+	eachAge(b, "start", func(b *testing.B, path string, _ int) cost {
+		k := cardKind()
+		k.Version = savepoint.V(2, 0, 0)
+		k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version,
+			Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }}}
+		var games *savepoint.Store[cardGame]
+		c := costOf(b, func() { games = serve(b, path, savepoint.Options{}, k) })
+		require.NoError(b, games.DB().Close())
 		return c
 	})
 }

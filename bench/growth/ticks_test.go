@@ -3,6 +3,7 @@ package growth
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -52,19 +53,24 @@ const (
 // machine cannot keep up, the figure is the CPU time per 20 ticks.
 func BenchmarkTicks(b *testing.B) {
 	for _, watchers := range []int{0, roomWatchers} {
-		b.Run(fmt.Sprintf("watchers=%d", watchers), func(b *testing.B) { benchmarkTicks(b, watchers) })
+		for _, normalized := range []bool{true, false} {
+			b.Run(fmt.Sprintf("watchers=%d,Normalized=%t", watchers, normalized), func(b *testing.B) {
+				benchmarkTicks(b, watchers, normalized)
+			})
+		}
 	}
 }
 
-func benchmarkTicks(b *testing.B, watchers int) {
+func benchmarkTicks(b *testing.B, watchers int, normalized bool) {
 	rooms, seconds := 200, 30
 	if testing.Short() {
 		rooms, seconds = 10, 1
 	}
-	db, err := savepoint.Open(filepath.Join(b.TempDir(), "rooms.db"), nil)
+	db, err := savepoint.Open(filepath.Join(b.TempDir(), "rooms.db"), &savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(b, err)
 	defer db.Close()
-	store, err := savepoint.Register(db, savepoint.Kind[room]{Name: "room", Events: savepoint.Events[room]{"ticked": roomTicked{}}})
+	store, err := savepoint.Register(db, savepoint.Kind[room]{
+		Name: "room", Events: savepoint.Events[room]{"ticked": roomTicked{}}, Normalized: normalized})
 	require.NoError(b, err)
 	cockpits := view.New(store, func(r *room, viewer string) cockpit { return cockpit{r.Tick, r.Ships[len(viewer)]} })
 
