@@ -219,7 +219,10 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 	d.meta.draws = d.draws
 	d.draws.state.Store(drawsOpen)
 	d.state.appended = !r.History
+	env.Unwalked = d.keepsUnwalked()
+	d.state.skipsWalk = env.Unwalked
 	err = d.apply(t, ev, env.Payload, 0)
+	d.state.skipsWalk = false
 	d.draws.state.Store(drawsEnded)
 	if err != nil {
 		return d.refusal(t.name, err, err)
@@ -232,16 +235,22 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 	return d.checkGrowth()
 }
 
+// keepsUnwalked reports whether an event skips its walk, as it did in the database that accepted it.
+// It must not if the state is known not to be normalized, or may just have been stored in that form.
+func (d carrier) keepsUnwalked() bool {
+	return d.r.History && d.r.Unwalked && (d.m.walked || !d.m.unwalked)
+}
+
 // carryOther adds an event that another version of the kind has stored.
 func (d carrier) carryOther(env *record.Envelope) error {
-	env.Seed = d.r.Seed
+	env.Seed, env.Unwalked = d.r.Seed, d.keepsUnwalked()
 	if d.r.Unknown == nil {
-		again := replay{kind: d.m.kind, id: d.m.id, st: d.m.live, seq: d.seq}
+		again := replay{kind: d.m.kind, id: d.m.id, st: d.m.live, seq: d.seq, unwalked: d.m.unwalked}
 		d.state.touched = true
 		if err := d.tolerate(env.Version, again.apply(d.seq+1, env)); err != nil {
 			return err
 		}
-		d.m.live = again.st
+		d.m.live, d.m.unwalked, d.m.walked = again.st, again.unwalked, true
 	}
 	return d.add(env)
 }

@@ -100,6 +100,7 @@ func (k *kind) makeUpWalks(id string, value any) {
 func (m *machine) checkSkipped() bool {
 	if m.unwalked {
 		m.unwalked = !m.kind.checkDeclaration(m.id, nil, m.kind.value(m.live))
+		m.walked = m.walked && !m.unwalked
 	}
 	return !m.unwalked
 }

@@ -70,6 +70,9 @@ func (p *logPrinter) print() error {
 		if r.Joint {
 			p.fields = append(p.fields, lineField{"joint", true})
 		}
+		if stored.Record.Unwalked {
+			p.fields = append(p.fields, lineField{"unwalked", true})
+		}
 		if us := stored.Record.Postponed; us != 0 {
 			p.fields = append(p.fields, lineField{"postponed", us})
 		}

@@ -206,6 +206,7 @@ var lineFields = map[string]func(*importedLine, any) error{
 	linesField:      numberField(func(l *importedLine) *uint64 { return &l.marks.lines }),
 	lostField:       numberField(func(l *importedLine) *uint64 { return &l.marks.lost }),
 	"joint":         flagField(func(l *importedLine) *bool { return &l.Joint }),
+	"unwalked":      flagField(func(l *importedLine) *bool { return &l.Unwalked }),
 	"postponed": func(l *importedLine, v any) (err error) {
 		l.Postponed, err = durationIn(v)
 		return err

@@ -1,6 +1,7 @@
 package savepoint_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/long"
@@ -299,4 +301,28 @@ func TestNormalized_DocumentEventsNeedNoWalk(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
+}
+
+// An import skips the walks that the original skipped, so a false declaration neither rejects an
+// acknowledged event nor changes its effect.
+func TestNormalized_FalseAndImported(t *testing.T) {
+	for do := range breaches {
+		t.Run(do, func(t *testing.T) {
+			dir, k := t.TempDir(), quarryKind(largeQuarry)
+			original, imported := filepath.Join(dir, "original.db"), filepath.Join(dir, "imported.db")
+			s := openQuarry(t, original, nil, k)
+			dig(t, s, 20, quarried{})
+			breakPromise(t, s, do)
+			dig(t, s, 20, quarried{})
+			want := loadQuarry(t, s)
+			require.NoError(t, s.DB().Close())
+
+			var lines, out bytes.Buffer
+			require.Zero(t, cli.Run(t.Context(), []string{"export", original}, nil, &lines, &out, cli.Kind(k)), "%s", &out)
+			require.Zero(t, cli.Run(t.Context(), []string{"import", imported}, &lines, &out, &out, cli.Kind(k)), "%s", &out)
+			s = openQuarry(t, imported, nil, k)
+			assert.Equal(t, want, loadQuarry(t, s))
+			verifyQuarry(t, s)
+		})
+	}
 }
