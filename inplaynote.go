@@ -107,6 +107,16 @@ func (db *DB) readPlayNotes(ctx context.Context, k *kind) (first playNote, base 
 	return first, base, stored, err
 }
 
+// formerlyInPlay returns the stored IDs if Kind.Final has changed since they were stored. Finding
+// the machines in play can then take long, and most of them are among these.
+func (db *DB) formerlyInPlay(ctx context.Context, k *kind) []string {
+	note, base, _, err := db.readPlayNotes(ctx, k)
+	if err != nil || slices.Equal(note.Final, slices.Sorted(maps.Keys(k.final))) {
+		return nil
+	}
+	return slices.Concat(base, note.IDs)
+}
+
 // savePlayEvery returns after how many records the sets are stored again. It bounds the part of the
 // feed that a start reads after a crash.
 func (db *DB) savePlayEvery() int64 { return 4 * db.largeKind() }

@@ -201,6 +201,9 @@ func (r *timerRun) read(ctx context.Context) error {
 // the survey schedules it later.
 func (r *timerRun) readAll(ctx context.Context) error {
 	return r.patiently(ctx, func() error {
+		if err := r.look(ctx, r.db.formerlyInPlay(ctx, r.kind)); err != nil {
+			return err
+		}
 		var ids []string
 		for h, err := range r.db.inPlaySoFar(ctx, r.kind) {
 			if h.ID == "" { // An error with an ID is about that machine only.

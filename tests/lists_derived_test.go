@@ -310,3 +310,30 @@ func TestDerived_TheLobbyOfAVeryLargeKindDoesNotWait(t *testing.T) {
 		})
 	}
 }
+
+// Renaming the final phase makes every finished machine count as unfinished until it is rebuilt. The
+// timers of the games in play do not wait for that.
+func TestDerived_TimersStartBeforeARenamedFinalPhaseIsSurveyed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, b := boutKind(), newBoutStore()
+		old.Final = []string{"done"}
+		b.run(t, noPasses, old, func(s *savepoint.Store[bout]) { playBouts(t, s, "done") })
+		var finished, before atomic.Int64
+		next := boutKind2(func(b *bout) {
+			if b.Stage == "done" {
+				b.Stage = "over"
+				finished.Add(1)
+			}
+		}, nil)
+		timer := next.Timer
+		next.Timer = func(s *savepoint.State[bout]) (time.Time, savepoint.Event[bout]) {
+			if s.ID == "open-2" {
+				before.CompareAndSwap(0, finished.Load()+1)
+			}
+			return timer(s)
+		}
+		startTimers(t, b.start(t, noPasses, next))
+		synctest.Wait()
+		assert.EqualValues(t, 1, before.Load())
+	})
+}
