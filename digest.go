@@ -7,9 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -220,37 +218,11 @@ func (db *DB) storeSums(ctx context.Context) error {
 // storeSum queues a write that puts a late digest into the head of its machine. It returns
 // no Ack where there is nothing to write, because the machine was written to since.
 func (db *DB) storeSum(ctx context.Context, l *lateSum) (*machine, *Ack, error) {
-	for {
-		m, err := db.locked(ctx, l.kind.at(l.id), callback.Library)
-		if err != nil {
-			return nil, nil, err
-		}
-		var head engine.Head
-		var h record.Head
-		if err = m.awaitQueued(ctx); err == nil && m.idle() && !m.failed.Load() {
-			if head, err = db.logAt(m.key).Head(ctx); err == nil && head.Number > 0 {
-				err = h.Parse(head.Bytes, m.key)
-			}
-		}
-		if err != nil || head.Seq != l.seq || !l.fits(&h, head.Seq) {
-			db.release(m)
-			return nil, nil, wrapEngineError(l.kind, l.id, err)
-		}
-		if err = db.reserve(ctx); err == nil {
-			h.State, h.StateSeq = l.sum, l.seq
-			ack := newAck(opFlush, time.Now())
-			db.pushHead(m, &h, writeInPlace(&head, &h), ack)
-			db.release(m)
-			return m, ack, nil
-		}
-		db.release(m)
-		if errors.Is(err, ErrBusy) {
-			err = db.awaitPlace(ctx)
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-	}
+	return db.amendHead(ctx, l.kind.at(l.id), func(h *record.Head, seq uint64) bool {
+		fits := l.fits(h, seq)
+		h.State, h.StateSeq = l.sum, l.seq
+		return fits
+	})
 }
 
 // remove removes the digests that were stored, or could not be.

@@ -2,13 +2,10 @@ package savepoint
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -233,7 +230,7 @@ func (db *DB) storeDerivedOf(ctx context.Context, k *kind, ids []string) (stored
 	var writes []queued
 	for _, id := range ids {
 		var w queued
-		w.machine, w.ack, err = db.amendHead(ctx, k.at(id), func(h *record.Head) bool {
+		w.machine, w.ack, err = db.amendHead(ctx, k.at(id), func(h *record.Head, _ uint64) bool {
 			w.values = k.derived.get(id, h.Digest)
 			if w.values == nil || w.values.Equal(h.Derived) {
 				return false
@@ -241,6 +238,9 @@ func (db *DB) storeDerivedOf(ctx context.Context, k *kind, ids []string) (stored
 			h.Derived = w.values
 			return true
 		})
+		if unreadable(err) { // The calls that need the machine report that.
+			err = nil
+		}
 		if err != nil {
 			break
 		}
@@ -259,42 +259,4 @@ func (db *DB) storeDerivedOf(ctx context.Context, k *kind, ids []string) (stored
 		_ = db.dropUnused(ctx, w.machine) // It only fails when ctx is done.
 	}
 	return stored, err
-}
-
-// amendHead queues a write that changes nothing but a machine's stored head, if amend returns true.
-// It returns no Ack if the machine is missing, unreadable or has unsaved writes. Otherwise the caller
-// must wait for the Ack and call dropUnused.
-func (db *DB) amendHead(ctx context.Context, at address, amend func(*record.Head) bool) (*machine, *Ack, error) {
-	for {
-		m, err := db.locked(ctx, at, callback.Library)
-		if err != nil {
-			return nil, nil, err
-		}
-		ack, err := db.amendHeld(ctx, m, amend)
-		db.release(m)
-		if !errors.Is(err, ErrBusy) {
-			return m, ack, err
-		}
-		if err := db.awaitPlace(ctx); err != nil {
-			return nil, nil, err
-		}
-	}
-}
-
-func (db *DB) amendHeld(ctx context.Context, m *machine, amend func(*record.Head) bool) (*Ack, error) {
-	if err := m.awaitQueued(ctx); err != nil || !m.idle() || m.failed.Load() {
-		return nil, err
-	}
-	var h record.Head
-	stored, err := db.logAt(m.key).Head(ctx)
-	if unreadable(err) || errors.Is(err, engine.ErrDamaged) {
-		return nil, nil
-	}
-	if err != nil || stored.Number == 0 || h.Parse(stored.Bytes, m.key) != nil || !amend(&h) {
-		return nil, err
-	}
-	if err := db.reserve(ctx); err != nil {
-		return nil, err
-	}
-	return db.pushHead(m, &h, writeInPlace(&stored, &h), newAck(opFlush, time.Now())), nil
 }
