@@ -20,7 +20,7 @@ const (
 	// the state but at least once. That is roughly what a snapshot costs.
 	replayBudget  = 25 * time.Millisecond
 	replayPerByte = 10 * time.Nanosecond // to read, check and decode a record
-	mostBudgets   = 4                    // the largest factor by which a slow host raises the budget
+	mostBudgets   = 2                    // the largest factor by which a slow host raises the budget
 	fewestRecords = 4                    // between two snapshots, however slow Apply is
 )
 
@@ -110,10 +110,11 @@ func (c *replayCost) since(seq uint64) *replayCost {
 // exceeds returns a snapshot reason if n records of this cost exceed a budget, or "". Only Apply can
 // make the interval shorter than for a small state.
 func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
+	total := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
 	switch {
-	case c.apply >= budget && n >= fewestRecords:
+	case c.apply >= budget && n >= fewestRecords, total && c.apply > c.library:
 		return record.SnapshotReplayTime
-	case c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events):
+	case total:
 		return record.SnapshotEvents
 	}
 	return ""
