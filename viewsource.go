@@ -25,6 +25,8 @@ const (
 	// copyInterval is the time between two copies or comparisons, per byte of the encoded state. It
 	// keeps them at a few ten-thousandths of a CPU for each machine.
 	copyInterval = 100 * time.Microsecond
+	// mostDoublings is how often that time is doubled while the comparisons of a replica succeed.
+	mostDoublings = 4
 	// checkedBytes limits the first calls of see, which get checked copies, by their total size.
 	checkedBytes = 1 << 20
 )
@@ -35,10 +37,11 @@ type viewSource struct {
 	at  address
 	see *changes.Reader
 
-	version  changes.Version // of the last read
-	nextCopy time.Time
-	replica  *replay     // nil if there is none
-	compare  *time.Timer // set if a replica was shown but not compared yet; causes a read at nextCopy
+	version   changes.Version // of the last read
+	nextCopy  time.Time
+	doublings int
+	replica   *replay     // nil if there is none
+	compare   *time.Timer // set if a replica was shown but not compared yet; causes a read at nextCopy
 }
 
 // viewInput is what a read takes from the locked machine.
@@ -88,7 +91,10 @@ func (s *viewSource) read(ctx context.Context) (latest changes.Latest, err error
 	}, func(head Head) (err error) {
 		s.version.Digest = in.digest
 		if in.encoded != nil {
-			s.nextCopy = time.Now().Add(time.Duration(len(in.encoded)) * copyInterval)
+			if s.doublings = min(s.doublings+1, mostDoublings); !in.follow {
+				s.doublings = 0
+			}
+			s.nextCopy = time.Now().Add(time.Duration(len(in.encoded)) * copyInterval << s.doublings)
 			s.Close()
 		}
 		if in.follow {

@@ -26,7 +26,37 @@ func detach[V any](seen V) (V, error) {
 
 // A copier makes one deep copy.
 type copier struct {
-	pointers map[any]reflect.Value // the copy of each pointer, so that equal pointers stay equal
+	// The copy of each pointer, so that equal pointers stay equal. Most views have too few for a map.
+	few      [4]copied
+	n        int
+	pointers map[any]reflect.Value
+}
+
+type copied struct {
+	original any
+	copy     reflect.Value
+}
+
+func (c *copier) find(original any) (reflect.Value, bool) {
+	for _, known := range c.few[:c.n] {
+		if known.original == original {
+			return known.copy, true
+		}
+	}
+	p, ok := c.pointers[original]
+	return p, ok
+}
+
+func (c *copier) add(original any, p reflect.Value) {
+	switch {
+	case c.n < len(c.few):
+		c.few[c.n] = copied{original, p}
+		c.n++
+	case c.pointers == nil:
+		c.pointers = map[any]reflect.Value{original: p}
+	default:
+		c.pointers[original] = p
+	}
 }
 
 // replace replaces everything that the addressable value v refers to by a copy.
@@ -85,19 +115,16 @@ func (c *copier) elements(v reflect.Value, depth int) error {
 
 func (c *copier) pointer(v reflect.Value, depth int) error {
 	original, target := v.Interface(), v.Type().Elem()
-	if p, ok := c.pointers[original]; ok {
+	if p, ok := c.find(original); ok {
 		v.Set(p)
 		return nil
 	}
 	if traitsOf(target).private { // It may be a lock, or a sentinel error.
 		return fmt.Errorf("it points to a %s, which has unexported fields", target)
 	}
-	if c.pointers == nil {
-		c.pointers = map[any]reflect.Value{}
-	}
 	p := reflect.New(target)
 	p.Elem().Set(v.Elem())
-	c.pointers[original] = p
+	c.add(original, p)
 	v.Set(p)
 	return c.replace(p.Elem(), depth+1)
 }

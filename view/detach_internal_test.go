@@ -66,3 +66,17 @@ func TestDetach_NotPlainData(t *testing.T) {
 		assert.ErrorContains(t, err, want)
 	}
 }
+
+func TestDetach_ManyPointers(t *testing.T) {
+	var once []*int
+	for i := range 10 {
+		once = append(once, &i)
+	}
+	got, err := detach([2][]*int{once, once})
+	require.NoError(t, err)
+	for i := range once {
+		assert.NotSame(t, once[i], got[0][i])
+		assert.Same(t, got[0][i], got[1][i])
+		assert.Equal(t, i, *got[0][i])
+	}
+}

@@ -90,11 +90,13 @@ func (t *table[S, V]) after(ctx context.Context, number int) (*read[S, V], error
 		if mine {
 			t.read(ctx, r)
 		}
-		select {
-		case <-r.done:
-		case <-ctx.Done():
-			t.unpin(r)
-			return nil, t.ended(ctx)
+		if !closed(r.done) { // That is much cheaper than the select.
+			select {
+			case <-r.done:
+			case <-ctx.Done():
+				t.unpin(r)
+				return nil, t.ended(ctx)
+			}
 		}
 		usable := r.number > number && !r.void
 		if usable && r.err == nil {
