@@ -92,6 +92,8 @@ func benchmarkTicks(b *testing.B, watchers int, normalized bool) {
 		require.NoError(b, err)
 		for _, viewer := range []string{"a", "bb", "ccc", "dddd"}[:watchers] {
 			running.Go(func() {
+				ctx, cancel := context.WithCancel(ctx) // Each has its own, like a request.
+				defer cancel()
 				tick := 0
 				for seen, err := range cockpits.Watch(ctx, id, viewer) {
 					if err == nil {
