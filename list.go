@@ -45,7 +45,7 @@ type ListOptions struct {
 // omit a finished one that a new migration reopens, until background work has found the first.
 //
 // Any other List with a Label, a Phase, Since or Until uses an index of all machines in memory. The
-// first one builds it by reading all heads, which takes about 2 seconds for a million. It needs 100
+// first one builds it by reading all heads, which takes a few seconds for a million. It needs 100
 // to 200 bytes per machine and some CPU time at each write; a program that never lists in this way
 // does not have it. If other processes write to the store, each List first reads the heads that they
 // have changed, or all heads if the engine is not an [engine.ChangeTracker].
