@@ -1,8 +1,10 @@
 package savepoint_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -590,4 +592,28 @@ func TestCompact_ClockSetBack(t *testing.T) {
 		_, err = s.At(t.Context(), "g", savepoint.AtTime(at.Add(-time.Hour)))
 		require.ErrorIs(t, err, savepoint.ErrNoPoint)
 	})
+}
+
+// overtakenArchive loses the first segment to a concurrent call.
+type overtakenArchive struct {
+	archive.Archive
+	once     sync.Once
+	overtake func()
+}
+
+func (a *overtakenArchive) Put(ctx context.Context, s *archive.Segment) (err error) {
+	if a.once.Do(func() { a.overtake(); err = fs.ErrNotExist }); err != nil {
+		return err
+	}
+	return a.Archive.Put(ctx, s)
+}
+
+// A segment that a purge deletes while it is being written is not a failure of the archive.
+func TestCompact_PurgedWhileArchiving(t *testing.T) {
+	a := &overtakenArchive{Archive: archive.Dir(t.TempDir())}
+	s := openQuarry(t, savepoint.Memory, &savepoint.Options{Archive: a}, quarryKind(10))
+	dig(t, s, 10, quarried{})
+	a.overtake = func() { require.NoError(t, s.Purge(t.Context(), "q")) }
+	_, err := s.Compact(t.Context(), "q", savepoint.AtSeq(5))
+	require.ErrorIs(t, err, savepoint.ErrNotFound)
 }
