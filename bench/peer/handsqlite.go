@@ -3,7 +3,6 @@ package peer
 import (
 	"database/sql"
 	"errors"
-	"path/filepath"
 	"sync"
 )
 
@@ -37,7 +36,7 @@ CREATE TABLE IF NOT EXISTS snapshots (game TEXT PRIMARY KEY, seq INTEGER, state 
 
 func openSQLiteLog(dir string) (gameLog, error) {
 	l := new(sqliteLog)
-	return l, l.open("sqlite3", "file:"+filepath.Join(dir, "sqlite.db"), sqliteLogSchema, map[string]**sql.Stmt{
+	return l, l.open("sqlite3", sqliteURI(dir), sqliteLogSchema, map[string]**sql.Stmt{
 		"INSERT INTO events VALUES (?, ?, ?)":                             &l.putEvent,
 		"INSERT OR REPLACE INTO snapshots VALUES (?, ?, ?)":               &l.putSnapshot,
 		"SELECT data FROM events WHERE game = ? AND seq > ? ORDER BY seq": &l.getEvents,

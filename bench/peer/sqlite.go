@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
+	"path/filepath"
 )
 
 // sqliteDB is a SQLite database with a table named events, used through database/sql on one
@@ -158,4 +160,9 @@ func (s *sqliteStore) Read(machine string, fn func([]byte)) (seq uint64, err err
 		return 0, err
 	}
 	return seq, eachBlob(s.read, func(event []byte) error { fn(event); return nil }, machine)
+}
+
+// sqliteURI returns the URI of the database in dir, whose name may contain # or ?.
+func sqliteURI(dir string) string {
+	return "file:" + (&url.URL{Path: filepath.ToSlash(filepath.Join(dir, "sqlite.db"))}).EscapedPath()
 }
