@@ -32,7 +32,7 @@ const (
 
 // inPlay returns the heads of the machines in play, with the same errors as List. Its cost does not
 // depend on the number of finished machines, except that the first call after a new migration has to
-// find out whether that reopens any. The order is that of List or, with HideIDs, unspecified.
+// find out whether that reopens any. They are ordered as in List, except with HideIDs.
 func (db *DB) inPlay(ctx context.Context, k *kind) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) {
 		(&listing{db: db, kind: k, size: listPage, inPlay: true}).all(ctx, yield)
@@ -59,6 +59,9 @@ type phaseGroup struct {
 	Version uint64
 	Phase   string
 }
+
+// finalPhases returns Kind.Final, sorted.
+func (k *kind) finalPhases() []string { return slices.Sorted(maps.Keys(k.final)) }
 
 // renames reports whether Load may report a different phase for the machines in g.
 func (k *kind) renames(g phaseGroup) bool {
@@ -242,7 +245,7 @@ func (db *DB) loadPlaySet(ctx context.Context, k *kind) (*playSet, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Equal(note.Final, slices.Sorted(maps.Keys(k.final))) {
+	if !slices.Equal(note.Final, k.finalPhases()) {
 		note = playNote{IDs: note.IDs}
 	}
 	s := db.newPlaySet(k)

@@ -111,7 +111,7 @@ func (db *DB) readPlayNotes(ctx context.Context, k *kind) (first playNote, base 
 // the machines in play can then take long, and most of them are among these.
 func (db *DB) formerlyInPlay(ctx context.Context, k *kind) []string {
 	note, base, _, err := db.readPlayNotes(ctx, k)
-	if err != nil || slices.Equal(note.Final, slices.Sorted(maps.Keys(k.final))) {
+	if err != nil || slices.Equal(note.Final, k.finalPhases()) {
 		return nil
 	}
 	return slices.Concat(base, note.IDs)
@@ -236,7 +236,7 @@ func (db *DB) describePlaySet(ctx context.Context, k *kind, s *playSet) (note pl
 	if err != nil {
 		return note, err
 	}
-	note = playNote{Pos: max(c.pos, s.pos), Version: k.packed, Final: slices.Sorted(maps.Keys(k.final))}
+	note = playNote{Pos: max(c.pos, s.pos), Version: k.packed, Final: k.finalPhases()}
 	s.settled = map[phaseGroup]int64{}
 	for g, n := range c.outside {
 		if n > 0 && k.renames(g) && !(c.partial && k.final[g.Phase]) {

@@ -3,8 +3,6 @@ package savepoint
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -25,7 +23,7 @@ type retainedUpTo struct {
 // examineLarge examines the machines of a large kind, and raises top as examineKind does.
 func (p *retentionPass) examineLarge(k *kind, top *uint64) (err error) {
 	db, r := p.db, &k.retention
-	now := retainedUpTo{Policy: fmt.Sprintf("%d %d %d %d %d %q", r.MaxRecords, r.Batch, r.MaxBytes, r.MaxAge, r.ArchiveAfter, slices.Sorted(maps.Keys(k.final)))}
+	now := retainedUpTo{Policy: fmt.Sprintf("%d %d %d %d %d %q", r.MaxRecords, r.Batch, r.MaxBytes, r.MaxAge, r.ArchiveAfter, k.finalPhases())}
 	if now.Written, err = db.lastPosition(p.ctx); err != nil {
 		return err
 	}
