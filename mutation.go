@@ -70,7 +70,7 @@ type kindMutations struct {
 	phases, timers, labels           weightedSampler
 	callbacks, rejecting             callbackSamplers // of all Updates, and of the rejected ones
 
-	found    atomic.Bool   // a function has changed a state: none is trusted any more
+	found    atomic.Bool   // a function has changed a state: none is trusted from now on
 	epoch    atomic.Uint32 // live states of an earlier epoch are made again from the records
 	unsteady atomic.Bool   // an Apply gave another state at a second run: replays prove nothing
 	order    atomic.Int32  // of what is encoded; see changed

@@ -15,7 +15,7 @@ import (
 const seeWait = 100 * time.Millisecond
 
 // A table is a machine that is being watched. The first watcher who needs a newer state reads it
-// for all who are waiting, so there is no goroutine besides those of the watchers.
+// for all who are waiting, so there is no goroutine besides the watchers.
 type table[S, V any] struct {
 	view     *View[S, V]
 	id       string
@@ -197,7 +197,7 @@ func (t *table[S, V]) awaitUnpinned(ctx context.Context, r *read[S, V]) bool {
 	return false
 }
 
-// await waits until there may be a newer state than that of r.
+// await waits until the state may have changed since r.
 func (t *table[S, V]) await(ctx context.Context, r *read[S, V]) error {
 	if r.sub.Ended != nil {
 		return r.sub.Ended
