@@ -19,9 +19,10 @@ import (
 // Segments are judged by their digest, not by their position relative to the base of the log: a
 // segment after the base may belong to a compaction that is about to commit.
 
-// checkRedactable returns an error if the archive cannot delete single segments and holds one with
-// record first or a later one. Such an archive cannot be listed either, so it is asked for the
-// segments that end at a snapshot. Unarchive leaves a snapshot at the end of each segment.
+// checkRedactable returns an error if the archive cannot delete individual segments and holds one
+// that contains record first or a later one. Such an archive cannot be listed either, so
+// checkRedactable looks up the segments that end at a snapshot. Unarchive leaves a snapshot at the
+// end of each segment.
 func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uint64) error {
 	if _, lists := db.opt.Archive.(archive.Lister); lists || db.opt.Archive == nil {
 		return nil
@@ -52,8 +53,8 @@ func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uin
 	return nil
 }
 
-// redactArchive deletes the segments that a redaction from record first on has made stale. before
-// is the machine's history from before the redaction.
+// redactArchive deletes the segments made stale by a redaction that starts at record first. before
+// is the machine's history before the redaction.
 func (db *DB) redactArchive(ctx context.Context, k *kind, id string, first uint64, before *outsideHistory) (err error) {
 	l, ok := db.opt.Archive.(archive.Lister)
 	if !ok {
@@ -65,6 +66,9 @@ func (db *DB) redactArchive(ctx context.Context, k *kind, id string, first uint6
 		}
 	}()
 	all, err := listSegments(ctx, l, k.stored, id)
+	if err == nil && len(all) > 0 { // Until the backup has the redaction, a restore needs the old segments.
+		err = db.awaitBackup(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -106,7 +110,7 @@ func (db *DB) deleteIfStale(ctx context.Context, k *kind, s *archive.Segment) er
 	return nil
 }
 
-// isStale reports whether the machine's history does not contain a segment.
+// isStale reports whether a segment is no longer part of the machine's history.
 func (db *DB) isStale(ctx context.Context, k *kind, s *archive.Segment) (stale bool, err error) {
 	u := unarchiver{db: db, kind: k, id: s.ID, rep: &report.Compact{}}
 	log := db.logOf(k, s.ID)

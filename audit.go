@@ -30,14 +30,14 @@ const (
 
 // kindAudit holds the checks of one kind. It is set by Register.
 type kindAudit struct {
-	state  *codec.Auditor // nil if every state comes back intact
+	state  *codec.Auditor // nil if every state survives a round trip
 	saves  sampler
 	events []eventAudit // by eventType.place
 }
 
 // eventAudit holds the checks of one event type.
 type eventAudit struct {
-	auditor *codec.Auditor      // nil if every event comes back intact
+	auditor *codec.Auditor      // nil if every event survives a round trip
 	sharing *codec.SharingCheck // nil if no event can share a pointer
 	writes  sampler
 }
@@ -111,7 +111,8 @@ func sampleInterfaces(writes *sampler) codec.Scope {
 }
 
 // auditEvent rejects an event that reaches a pointer or a map twice, and reports the parts of it
-// that will come back different. It returns the scope in which to audit the state after Apply.
+// that would change when stored and loaded. It returns the scope in which to audit the state after
+// Apply.
 func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) {
 	k := d.m.kind
 	a := &k.mutations.audit.events[t.place]
@@ -193,8 +194,8 @@ func (d *draft) auditResult() error {
 	return fmt.Errorf("%w: Apply leaves a state that cannot be loaded: %w", ErrBadEvent, err)
 }
 
-// auditState reports the parts of a state, a *S, that will come back different. It returns an error
-// if the state will not come back at all.
+// auditState reports the parts of a state, a *S, that would change when stored and loaded. It
+// returns an error if the state could not be loaded at all.
 func (db *DB) auditState(k *kind, id string, value any, scope codec.Scope) (err error) {
 	if scope == 0 {
 		return nil
@@ -225,7 +226,7 @@ func (k *kind) undecodable(value any) (err error) {
 }
 
 // confirmUndecodable returns an error for the first finding that makes a state undecodable. The
-// audit tries each part by itself; the full state has the last word.
+// audit tests each part in isolation, so the finding is confirmed by decoding the full state.
 func (k *kind) confirmUndecodable(value any, found []codec.Finding) error {
 	i := slices.IndexFunc(found, func(f codec.Finding) bool { return f.Fault == codec.Undecodable })
 	if i < 0 {
@@ -254,7 +255,8 @@ func pathIn(t reflect.Type, path string) string {
 	return t.Name() + path
 }
 
-// lossLog remembers the values that were found to come back different, once per kind and type.
+// lossLog remembers the values that were found to change when stored and loaded, once per kind and
+// type.
 type lossLog struct {
 	seen    sync.Map // keys of type lossKey
 	mu      sync.Mutex

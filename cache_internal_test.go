@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// TestLevel_LeastRecentlyUsed uses, adds and removes machines in random order, with stamps that are sometimes equal: oldest is
-// always one of those that were last used first.
+// TestLevel_LeastRecentlyUsed uses, adds and removes machines in random order, with stamps that are
+// sometimes equal: oldest is always one of those that were last used first.
 func TestLevel_LeastRecentlyUsed(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -47,7 +47,8 @@ func TestLevel_LeastRecentlyUsed(t *testing.T) {
 	}
 }
 
-// TestMachineTable_SameHash has machines whose ids have the same hash: each is found until it is removed.
+// TestMachineTable_SameHash has machines whose ids have the same hash: each is found until it is
+// removed.
 func TestMachineTable_SameHash(t *testing.T) {
 	var table machineTable
 	all := make([]*machine, 4)
@@ -81,8 +82,8 @@ func TestCache_Default(t *testing.T) {
 	}
 }
 
-// TestDB_TimeOfRecords has a reading of the clock from before the machine's newest record: the clock is read again, but not where
-// Options.Now is the program's.
+// TestDB_TimeOfRecords has a reading of the clock from before the machine's newest record: the
+// clock is read again, but not where Options.Now is the program's.
 func TestDB_TimeOfRecords(t *testing.T) {
 	early := time.Now().Add(-time.Hour)
 	db := &DB{opt: (*Options)(nil).withDefaults()}
@@ -102,7 +103,8 @@ func TestDB_TimeOfRecords(t *testing.T) {
 	assert.Equal(t, fixed.UnixMicro(), now)
 }
 
-// TestMachine_CommitterHasOneLine: what the committer uses of a machine for each write is one cache line.
+// TestMachine_CommitterHasOneLine: what the committer uses of a machine for each write is one cache
+// line.
 func TestMachine_CommitterHasOneLine(t *testing.T) {
 	if strconv.IntSize != 64 {
 		t.Skip("the sizes are those of 64 bits")
@@ -116,7 +118,8 @@ func TestMachine_CommitterHasOneLine(t *testing.T) {
 	assert.Zero(t, codec.Allocated(int64(reflect.TypeFor[machine]().Size()))%64)
 }
 
-// TestCache_CountsLateDigests: what is kept of machines that have left takes the room of others, but never most of it.
+// TestCache_CountsLateDigests: what is kept of machines that have left takes the room of others,
+// but never most of it.
 func TestCache_CountsLateDigests(t *testing.T) {
 	db := &DB{cache: &cache{limit: 80 * lateBytes}}
 	for n := range int64(20) {
@@ -126,7 +129,8 @@ func TestCache_CountsLateDigests(t *testing.T) {
 	}
 }
 
-// TestCache_DemoteClips: a machine that is not in use keeps its records, and no memory for further ones.
+// TestCache_DemoteClips: a machine that is not in use keeps its records, and no memory for further
+// ones.
 func TestCache_DemoteClips(t *testing.T) {
 	c := newCache(CacheOptions{Bytes: 1 << 20}, nil)
 	m := c.get(&kind{machines: new(machineTable)}, "a")

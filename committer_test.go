@@ -291,8 +291,9 @@ func TestCommitter_InDoubtAlone(t *testing.T) {
 	require.Nil(t, r.stopped.Load())
 }
 
-// TestCommitter_Conflict: the engine's conflict becomes a *ConflictError of the machine,
-// and its caller may decide again on the fresh state, as may those of the steps after it, which are aborted.
+// TestCommitter_Conflict: the engine's conflict becomes a *ConflictError of the machine, and its
+// caller may decide again on the fresh state, as may those of the steps after it, which are
+// aborted.
 func TestCommitter_Conflict(t *testing.T) {
 	r := newCommitRig(t)
 	r.refuse[keyOf("k", "a")] = &engine.Conflict{Machine: keyOf("k", "a"), Want: 4, Have: 7}

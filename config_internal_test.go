@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestConfig_Documented: docs/CONFIG.md has a row for each setting, with its variable, and no others; its files, which have all settings, can be read, and a database opens with the first.
+// TestConfig_Documented: docs/CONFIG.md has a row for each setting, with its variable, and no
+// others; its files, which have all settings, can be read, and a database opens with the first.
 func TestConfig_Documented(t *testing.T) {
 	b, err := os.ReadFile("docs/CONFIG.md")
 	require.NoError(t, err)
@@ -38,7 +39,7 @@ func TestConfig_Documented(t *testing.T) {
 		require.NoError(t, err)
 		assert.Contains(t, o.Sources(), path)
 		all += m[1]
-		if !strings.Contains(m[1], "key_file") { // the file of keys is not there
+		if !strings.Contains(m[1], "key_file") && !strings.Contains(m[1], "s3://") { // Neither exists here.
 			db, err := Open(filepath.Join(t.TempDir(), "games.db"), o)
 			require.NoError(t, err)
 			require.NoError(t, db.Close())

@@ -31,11 +31,11 @@ type correction struct {
 	// stale is set if a derived state that stays in the log differs from the replay, and no Rebuild
 	// has been recorded after it.
 	stale bool
-	// trusted is the outcomes of nondeterministic events, if the replay uses them.
+	// trusted holds the outcomes of nondeterministic events, if the replay uses them.
 	trusted *outcomes
 }
 
-// correct replaces the state in s by the corrected one, if a Rebuild has been recorded since.
+// correct replaces the state in s with the corrected one, if a Rebuild has been recorded since.
 func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) error {
 	if k.patched != nil || s.seq >= s.stored.Seq || s.seq < s.newest.Base {
 		return nil

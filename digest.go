@@ -13,19 +13,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Digests of states are stored with the log, so that Verify finds an Apply that was
-// changed also where no snapshot is:
+// Digests of states are stored with the log, so that Verify can detect a changed Apply even where
+// there is no snapshot:
 //
-//   - in each record whose seq is a multiple of digestInterval, in each that contains a full
-//     state, and in each tombstone: of the state after the record;
-//   - in the head: the newest one. Close stores one of every machine in memory, and of
-//     every machine that was written to and has left the memory since (lateSums).
+//   - A record holds the digest of the state after it if its seq is a multiple of digestInterval,
+//     if it contains a full state, or if it is a tombstone.
+//   - The head holds the latest digest. Close stores one for every machine in memory, and for every
+//     machine that was written to and then evicted (see lateSums).
 
-// sumEvery is how many records share one digest of a small state. Each digest encodes the state.
+// sumEvery is the number of records per digest of a small state. Computing a digest requires
+// encoding the state.
 const sumEvery = 64
 
-// sumState returns the digest of a state, which is encoded as this version of the kind has
-// it. It is of the content: neither the order of a map nor that of the fields matters.
+// sumState returns the digest of a state that is encoded for the kind's current version. The digest
+// covers only the content: the order of map entries and fields does not matter.
 func sumState(k *kind, enc []byte) (record.StateSum, error) {
 	sum, err := codec.ContentSum(enc)
 	if err != nil {
@@ -34,9 +35,9 @@ func sumState(k *kind, enc []byte) (record.StateSum, error) {
 	return record.StateSum{Shape: k.shape, Sum: sum}, nil
 }
 
-// sumRecord adds the digest of the state after the next record to that record, env, if it
-// is one that has a digest.
-func sumRecord(d *draft, env *record.Envelope) (err error) {
+// sumRecord adds the digest of the resulting state to env, the draft's next record, if that record
+// should have one.
+func (d *draft) sumRecord(env *record.Envelope) (err error) {
 	k, seq := d.m.kind, d.seq+1
 	if !k.strategy.keepsEvents() || env.Version != k.packed {
 		return nil
@@ -59,15 +60,15 @@ func sumRecord(d *draft, env *record.Envelope) (err error) {
 	return err
 }
 
-// headNeedsSum reports whether the digest in a head is not of the newest state, seq, and
-// could be. A kind without its types adds none, because a digest vouches for the phase in the head;
+// headNeedsSum reports whether a head lacks a digest of the latest state, at seq, and one can be
+// added. A kind without its types adds none, because a digest vouches for the phase in the head;
 // see [DB.correctPhases].
 func headNeedsSum(k *kind, seq uint64, h *record.Head) bool {
 	return h.StateSeq < seq && h.Version == k.packed && !k.untyped()
 }
 
 // sumHead puts the digest of enc, the state at the draft's seq, into the head.
-func sumHead(d *draft, enc []byte) (err error) {
+func (d *draft) sumHead(enc []byte) (err error) {
 	if !headNeedsSum(d.m.kind, d.seq, &d.h) {
 		return nil
 	}
@@ -77,42 +78,41 @@ func sumHead(d *draft, enc []byte) (err error) {
 	return err
 }
 
-// Numbers of late digests, see lateSums.
+// Limits for late digests; see lateSums.
 const (
-	lateBatch = 1024    // so many are stored without waiting for a sweep
-	lateStep  = 64      // in one group; each takes a place in the cache meanwhile
-	lateMost  = 1 << 16 // are kept in memory
-	lateBytes = 256     // of one, with its key and its place in the map
+	lateBatch = 1024    // this many are stored without waiting for a sweep
+	lateStep  = 64      // per group; each occupies a cache entry while it is stored
+	lateMost  = 1 << 16 // the maximum kept in memory
+	lateBytes = 256     // size of one, including its key and map entry
 )
 
-// lateSums holds the digests of machines that have left the memory since they were
-// written to. To store each at once would double the writes of a small cache, so they are
-// stored together: after a sweep of the cache, when there are lateBatch of them, and at Close.
-// If machines leave faster than the digests are stored, those above lateMost are dropped: such
-// a machine has no digest of its newest state until it is written to again.
+// lateSums holds the digests of machines that were written to and then evicted. Storing each one
+// immediately would double the writes with a small cache, so they are stored in batches: after a
+// sweep of the cache, when lateBatch have accumulated, and at Close. If machines are evicted faster
+// than the digests are stored, those beyond lateMost are dropped. Such a machine has no digest of
+// its latest state until its next write.
 type lateSums struct {
 	mu      sync.Mutex
 	all     map[string]lateSum // by the machine's key
-	storing bool               // a task stores them
-	closed  bool               // no task may be started any more
+	storing bool               // a task is storing them
+	closed  bool               // no more tasks may be started
 }
 
-// lateSum is the digest of the state that a machine had when it left the memory.
+// lateSum is the digest of a machine's state at the time it was evicted.
 type lateSum struct {
 	kind   *kind
 	id     string
 	seq    uint64
-	digest record.Digest // of the records up to seq
+	digest record.Digest // the digest of the records up to seq
 	sum    record.StateSum
 }
 
-// leavesSum reports whether a digest has to be kept of a machine that leaves the memory.
+// leavesSum reports whether a digest must be kept for a machine that is being evicted.
 func leavesSum(m *machine) bool {
 	return m.known && m.seq > m.loaded && m.exists() && !m.failed.Load() && headNeedsSum(m.kind, m.seq, &m.h)
 }
 
-// keepSums keeps the digests of machines that have left the memory. swept is set after a
-// sweep of the cache.
+// keepSums keeps the digests of evicted machines. swept is set after a sweep of the cache.
 func (db *DB) keepSums(left []*machine, swept bool) {
 	s := &db.late
 	for _, m := range left {
@@ -153,7 +153,13 @@ func (s *lateSums) add(key string, l lateSum) {
 	}
 }
 
-// lateSumOf returns the digest of the state of a machine that has left the memory.
+func (s *lateSums) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.all)
+}
+
+// lateSumOf returns the digest of an evicted machine's state.
 func (db *DB) lateSumOf(m *machine) (l lateSum, err error) {
 	if err := m.acquire(db.background, callback.Library); err != nil {
 		return l, err
@@ -172,12 +178,12 @@ func (db *DB) lateSumOf(m *machine) (l lateSum, err error) {
 		}
 		return err
 	})
-	m.forget() // a Ref may still have it
+	m.forget() // A Ref may still point to it.
 	return l, err
 }
 
-// storeSums stores the late digests. It continues after an error, unless nothing can be
-// written any more or ctx has ended, and returns all errors.
+// storeSums stores the late digests. It continues after an error, unless writing has stopped or ctx
+// is done, and returns all errors.
 func (db *DB) storeSums(ctx context.Context) error {
 	s := &db.late
 	s.mu.Lock()
@@ -185,7 +191,7 @@ func (db *DB) storeSums(ctx context.Context) error {
 	s.mu.Unlock()
 	var errs []error
 	step := lateStep
-	if db.closed.Load() { // nobody needs the cache any more
+	if db.closed.Load() { // The cache is no longer needed.
 		step = lateBatch
 	}
 	for some := range slices.Chunk(all, step) {
@@ -202,7 +208,7 @@ func (db *DB) storeSums(ctx context.Context) error {
 		}
 		for _, w := range writes {
 			_, err := w.ack.Wait(ctx)
-			if err != nil && w.ack.resolved() && w.ack.retry() { // another process has written to the machine, and has its digest
+			if err != nil && w.ack.resolved() && w.ack.retry() { // Another process wrote to the machine and is responsible for its digest.
 				err = nil
 			}
 			errs = append(errs, err, db.dropUnused(ctx, w.machine))
@@ -215,8 +221,8 @@ func (db *DB) storeSums(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// storeSum queues a write that puts a late digest into the head of its machine. It returns
-// no Ack where there is nothing to write, because the machine was written to since.
+// storeSum queues a write that adds a late digest to the head of its machine. It returns a nil Ack
+// if there is nothing to write, because the machine has been written to since.
 func (db *DB) storeSum(ctx context.Context, l *lateSum) (*machine, *Ack, error) {
 	return db.amendHead(ctx, l.kind.at(l.id), func(h *record.Head, seq uint64) bool {
 		fits := l.fits(h, seq)
@@ -225,7 +231,7 @@ func (db *DB) storeSum(ctx context.Context, l *lateSum) (*machine, *Ack, error) 
 	})
 }
 
-// remove removes the digests that were stored, or could not be.
+// remove removes digests after they have been stored or have failed to be stored.
 func (s *lateSums) remove(some []lateSum) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +242,8 @@ func (s *lateSums) remove(some []lateSum) {
 	}
 }
 
-// fits reports whether h, a head at seq, is the one that the digest is missing in.
+// fits reports whether h, a head at seq, is the head that this digest belongs to and still lacks
+// it.
 func (l *lateSum) fits(h *record.Head, seq uint64) bool {
 	return l.seq == seq && l.digest == h.Digest && headNeedsSum(l.kind, seq, h)
 }
@@ -250,7 +257,7 @@ func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
 	}
 }
 
-// close ends the storing in the background. What is left is stored by Close.
+// close stops storing digests in the background. Close stores the remaining ones.
 func (s *lateSums) close() {
 	s.mu.Lock()
 	s.closed = true

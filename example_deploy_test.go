@@ -53,7 +53,8 @@ type keptEngine struct{ *memory.Engine }
 
 func (keptEngine) Close() error { return nil }
 
-// A new version has to go, and it has no way down: each game goes back to the state from before its migration.
+// A new version has to go, and it has no way down: each game goes back to the state from before its
+// migration.
 func ExampleStore_Migrate_restore() {
 	ctx := context.Background()
 	file := &savepoint.Options{Engine: keptEngine{memory.New()}}

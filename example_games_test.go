@@ -10,17 +10,22 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Who does not play in time passes. The timer is there again after a restart, and needs no code for it.
+// A player who does not play in time passes. The timer survives a restart without further code.
 func ExampleStore_RunTimers() {
+	db, err := savepoint.Open(savepoint.Memory, nil)
+	must(err)
+	defer db.Close()
 	kind := gameKind()
 	kind.Timer = func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
-		if s.Phase != "turn" {
+		if s.Phase == "over" {
 			return time.Time{}, nil // no timer
 		}
-		return s.Updated.Add(20 * time.Millisecond), Played{Seat: s.Value.Turn, Card: "pass"}
+		turn := 20*time.Millisecond + db.Downtime(s.Updated) // The clock stops while the server is down.
+		return s.Updated.Add(turn), Played{Seat: s.Value.Turn, Card: "pass"}
 	}
-	ctx, db, games := inMemory(kind)
-	defer db.Close()
+	games, err := savepoint.Register(db, kind)
+	must(err)
+	ctx := context.Background()
 	go games.RunTimers(ctx)
 	playGame(games, "g-1", "7H")
 	for move, err := range games.Watch(ctx, "g-1", 0) {
@@ -52,10 +57,10 @@ func ExampleStore_RunTimers_idle() {
 	// Output: ended <nil>
 }
 
-// Deck is what is dealt from.
+// A Deck holds the cards that have not been dealt.
 type Deck struct{ Cards []int }
 
-// Shuffled mixes the cards.
+// Shuffled puts the cards in a random order.
 type Shuffled struct{}
 
 func (Shuffled) Apply(d *Deck, meta savepoint.Meta) error {
@@ -120,7 +125,7 @@ func ExampleBeforeUndo() {
 	// [7H 9H TH]
 }
 
-// inMemory opens a database in memory, and registers a kind.
+// inMemory opens a database in memory and registers a kind.
 func inMemory[S any](kind savepoint.Kind[S]) (context.Context, *savepoint.DB, *savepoint.Store[S]) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	must(err)

@@ -30,8 +30,8 @@ type firing struct {
 
 	overdue time.Time // the deadline for which expire has to be called; zero if there is none
 
-	// An undo may bring back the deadline that expire has just replaced. So the writes to the machine
-	// report that they have replaced it.
+	// An undo may bring back the deadline that expire has just replaced. So the writes to the
+	// machine report that they have replaced it.
 	deadline time.Time // the first overdue; the machine's lock guards it
 	replaced atomic.Bool
 }
@@ -157,10 +157,23 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 			f.queue.Allow(f.ID, allowed)
 			return nil
 		}
-		if err := d.append(ev); err != nil {
+		if err := d.appendTimed(ev); err != nil {
 			return err
 		}
 	}
+}
+
+// appendTimed appends the event of a timer, with the actor that Kind.TimerActor returns.
+func (d *draft) appendTimed(ev any) error {
+	if actorOf := d.m.kind.actor; actorOf != nil {
+		actor, err := actorOf(d.value())
+		if err != nil {
+			return err
+		}
+		d.opt = newWriteOptions([]WriteOption{OriginTimeout, By(actor)})
+		defer func() { d.opt = timerOptions }()
+	}
+	return d.append(ev)
 }
 
 // notDue schedules the check for a timer that is not due yet.
@@ -194,10 +207,13 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 		}
 		k.setHead(st, &h)
 		at, ev, err := k.timer(st)
-		if err != nil || at.IsZero() || ev == nil || !k.hasTimer(&h) || timers.Micros(postponed(at, d.h.Timing)) > horizon {
+		if err != nil || at.IsZero() || ev == nil || !k.hasTimer(&h) || timers.Micros(d.db.postponed(at, d.h.Timing)) > horizon {
 			return max(1, events), nil
 		}
 		t, err := k.typeOf(ev)
+		if err == nil && k.actor != nil {
+			meta.Actor, err = k.actor(k.value(st))
+		}
 		if err == nil {
 			h.Seq, h.Updated = h.Seq+1, meta.Time
 			meta.Seq, meta.Name, meta.From, meta.To = h.Seq, t.name, h.Phase, h.Phase

@@ -18,9 +18,10 @@ type pastFile struct {
 	records []int // number of the record at each position, from 1
 }
 
-// TestHistory_Parted copies, restores, opens and writes files at random, and keeps positions of one as texts that another
-// one reads. A position is accepted where both files have the same records up to it. Otherwise the error says from where
-// to go on, and the files have the same records up to there.
+// TestHistory_Parted copies, restores, opens and writes files at random, and keeps positions of one
+// as texts that another one reads. A position is accepted where both files have the same records up
+// to it. Otherwise the error says from where to go on, and the files have the same records up to
+// there.
 func TestHistory_Parted(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -81,8 +82,9 @@ func TestHistory_Parted(t *testing.T) {
 	require.ErrorIs(t, err, ErrBadCursor)
 }
 
-// commonAtLeast returns the last common position that is known at least, for histories that are the same up to same: of
-// the eras that gave positions up to pos, one that is at most twice as far back as the newest common one, or the oldest.
+// commonAtLeast returns the last common position that is known at least, for histories that are the
+// same up to same: of the eras that gave positions up to pos, one that is at most twice as far back
+// as the newest common one, or the oldest.
 func commonAtLeast(eras []engine.Era, pos, same uint64) uint64 {
 	var ends []uint64 // of the eras, newest first
 	common := 0       // the number of the newest common one, from 1

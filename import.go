@@ -27,7 +27,7 @@ func init() {
 	}
 }
 
-// put adds a record that another database or another program has written. See [carry.Record].
+// put adds a record that was written by another database or application. See [carry.Record].
 func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, error) {
 	kinds, err := db.kinds.named([]string{kind})
 	if err != nil {
@@ -37,12 +37,12 @@ func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, 
 	db.imported.Do(func() { db.recordTimeline(ctx, true) })
 	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return carrier{d, r}.carry(ctx) })
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
-		err = errors.Join(err, db.forgetLive(ctx, k, id)) // a rollback does not bring back what the machine began with
+		err = errors.Join(err, db.forgetLive(ctx, k, id)) // A rollback of the draft does not restore the machine's initial state.
 	}
 	return ack, err
 }
 
-// carrier fills a draft with a record of another database.
+// A carrier fills a draft with a record from another database.
 type carrier struct {
 	*draft
 	r *carry.Record
@@ -74,7 +74,7 @@ func (d carrier) carry(ctx context.Context) error {
 	case r.Seq > d.seq+1:
 		d.h.Gaps = append(d.h.Gaps, record.Gap{From: d.seq + 1, To: r.Seq - 1})
 		d.seq = r.Seq - 1
-		if d.detached() { // one of the missing records may have begun a new life
+		if d.detached() { // One of the missing records may have recreated the machine.
 			d.h.Deleted = false
 		}
 	}
@@ -84,7 +84,7 @@ func (d carrier) carry(ctx context.Context) error {
 	env := d.envelope(r.Name)
 	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
 	env.Joint, env.Postponed = r.Joint, r.Postponed
-	if r.History { // versions may call the same phase by different names
+	if r.History { // Versions may have different names for the same phase.
 		env.From = cmp.Or(r.From, env.From)
 	}
 	if r.From != "" && r.From != env.From {
@@ -110,8 +110,8 @@ func (d carrier) carry(ctx context.Context) error {
 	return nil
 }
 
-// verbatim reports whether what a version of the kind has written is stored as it is. The program
-// must not store anything of its own version in its place, or a rollback could not read it.
+// verbatim reports whether data written by the given version of the kind must be stored unchanged.
+// Replacing it with data of the current version would make it unreadable after a rollback.
 func (d carrier) verbatim(version uint64) bool {
 	k := d.m.kind
 	return k.upcasts(version) || d.r.History && version != k.packed || d.detached()
@@ -142,8 +142,8 @@ func (d carrier) carryRecord(env *record.Envelope) error {
 	return d.carryEvent(env)
 }
 
-// add adds a record other than an event of this version. It keeps the record's phase where this
-// program may have another name for it.
+// add adds a record other than an event of the current version. It keeps the record's phase if the
+// current version may have a different name for it.
 func (d carrier) add(env *record.Envelope) error {
 	r := d.r
 	d.h.Follow(env, 0)
@@ -154,7 +154,7 @@ func (d carrier) add(env *record.Envelope) error {
 		return d.addRecord(env, false)
 	}
 	if !tail && !d.detached() {
-		if err := sumRecord(d.draft, env); err != nil {
+		if err := d.draft.sumRecord(env); err != nil {
 			return err
 		}
 	}
@@ -162,14 +162,14 @@ func (d carrier) add(env *record.Envelope) error {
 	if err := d.encodeRecord(env); err != nil {
 		return err
 	}
-	if r.Unknown != nil { // the record must never be replayed onto the state in memory
+	if r.Unknown != nil { // The record must never be replayed onto the state in memory.
 		d.state.setEncoded(len(d.made.records), d.m.encoded.state)
 	}
 	return d.ownPhase()
 }
 
-// ownPhase puts this program's name for the phase into a head of its version. A rollback may have
-// stored the newer version's name, which Register would not accept in a new file.
+// ownPhase sets the phase in a head of the current version to that version's name for it. A
+// rollback may have stored the newer version's name, which Register would not accept in a new file.
 func (d carrier) ownPhase() (err error) {
 	if !d.verbatim(d.h.Version) && !d.h.Deleted && !d.m.kind.untyped() {
 		d.h.Phase, err = d.m.kind.phaseOf(d.value())
@@ -177,9 +177,9 @@ func (d carrier) ownPhase() (err error) {
 	return err
 }
 
-// tolerate returns err, the failure to compute a state of a version, unless the import can do
-// without that state. It can in a history, as the original database does, provided that a whole
-// state follows which the program can read.
+// tolerate returns err, a failure to compute a state of the given version, unless the import can do
+// without that state. Like the original database, an import of a history can, provided that a full
+// state follows which the application can read.
 func (d carrier) tolerate(version uint64, err error) error {
 	if d.r.History && d.verbatim(version) {
 		d.r.Unknown = err
@@ -211,7 +211,7 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 	d.meta.set(k.name, d.m.id, d.seq+1, env)
 	d.meta.Upcast, d.meta.Tags, d.meta.draws = false, slices.Clone(env.Tags), nil
 	if !r.History { // Check applies to new events only
-		if err := checkEvent(d.draft, t, ev); err != nil {
+		if err := d.draft.checkEvent(t, ev); err != nil {
 			return d.refusal(t.name, err, err)
 		}
 	}
@@ -235,8 +235,9 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 	return d.checkGrowth()
 }
 
-// keepsUnwalked reports whether an event skips its walk, as it did in the database that accepted it.
-// It must not if the state is known not to be normalized, or may just have been stored in that form.
+// keepsUnwalked reports whether an event skips its walk, as it did in the database that accepted
+// it. It must not if the state is known not to be normalized, or may just have been stored in that
+// form.
 func (d carrier) keepsUnwalked() bool {
 	return d.r.History && d.r.Unwalked && (d.m.walked || !d.m.unwalked)
 }
@@ -255,7 +256,7 @@ func (d carrier) carryOther(env *record.Envelope) error {
 	return d.add(env)
 }
 
-// carryState adds a record that holds the whole state.
+// carryState adds a record that holds the full state.
 func (d carrier) carryState(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
 	st, enc, err := d.stateOf(d.seq+1, env.Version, env.Payload)
@@ -267,7 +268,7 @@ func (d carrier) carryState(env *record.Envelope) error {
 			return err
 		}
 	}
-	if env.Reason == "" { // no database has written it
+	if env.Reason == "" { // The record does not come from a database.
 		if r.Unknown != nil {
 			return r.Unknown
 		}
@@ -275,7 +276,7 @@ func (d carrier) carryState(env *record.Envelope) error {
 	}
 	migrated := env.Reason == reasonMigrated
 	if migrated && env.Version > d.h.Version {
-		keepOlder(d.draft) // does nothing if the export had that snapshot
+		d.draft.keepOlder() // does nothing if the export had that snapshot
 	}
 	stored := env.Payload
 	if !d.verbatim(env.Version) && !record.IsStateTail(stored) {
@@ -291,7 +292,7 @@ func (d carrier) carryState(env *record.Envelope) error {
 	d.state.setEncoded(len(d.made.records), enc)
 	reason := reasonMigrated
 	switch {
-	case gap: // no replay gets across it
+	case gap: // No replay can cross the gap.
 		reason = reasonRestored
 	case !migrated || k.strategy == EventSourced:
 		return nil
@@ -303,8 +304,8 @@ func (d carrier) carryState(env *record.Envelope) error {
 	return nil
 }
 
-// stateOf returns a stored state of a version, and its encoding by this program. If it sets Unknown,
-// it returns the state of a new machine as a placeholder.
+// stateOf decodes a state stored by the given version, and also returns its encoding in the current
+// version. If it sets Unknown, it returns the state of a new machine as a placeholder.
 func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
 	k := d.m.kind
 	up := upcaster{kind: k, id: d.m.id}
@@ -325,7 +326,7 @@ func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte
 	return st, enc, err
 }
 
-// startFrom lets the machine begin with a state other than the one New returns.
+// startFrom starts the machine with a state other than the one that New returns.
 func (d carrier) startFrom(version uint64) error {
 	m, k, r := d.m, d.m.kind, d.r
 	if d.seq != 0 {
@@ -335,14 +336,14 @@ func (d carrier) startFrom(version uint64) error {
 	if first == nil && k.patched != nil { // A game of package keep starts empty in every version.
 		first = patch.Empty
 	}
-	if first == nil { // the record is of an older version, and its base should be too
+	if first == nil { // The record is from an older version, so its base should be too.
 		enc, err := k.first()
 		if err != nil {
 			return err
 		}
 		up := upcaster{kind: k, id: m.id}
 		if first, err = up.downcast(0, unpackVersion(version), enc); err != nil {
-			return nil // without a Down the machine starts from New
+			return nil // Without a Down, the machine starts from New.
 		}
 	}
 	st, enc, err := d.stateOf(0, version, first)
@@ -371,7 +372,8 @@ func (d carrier) addFirst(version uint64, phase string, created int64, state []b
 	d.addSnapshot(s)
 }
 
-// startAt lets the log of a machine begin with a state. The machine has no records, only states from before.
+// startAt starts the log of a machine with a state. The machine must have no records, only earlier
+// states.
 func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	if m.seq != d.h.Base {
@@ -404,7 +406,7 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	}
 	d.h = record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated, Base: seq, Snapshot: seq, SnapshotTime: s.Time,
 		Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life, Timing: s.Timing}
-	if err := sumHead(d.draft, enc); err != nil {
+	if err := d.draft.sumHead(enc); err != nil {
 		return err
 	}
 	if err := d.ownPhase(); err != nil {
@@ -430,7 +432,7 @@ func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
 	if s.State == nil && !d.verbatim(d.h.Version) {
 		return d.snapshot(s.Reason, s.Tags)
 	}
-	if s.State == nil { // only the record's own version can compute it
+	if s.State == nil { // Only the record's own version can compute it.
 		if err := m.awaitQueued(ctx); err != nil {
 			return err
 		}
@@ -441,7 +443,7 @@ func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
 		s.Version, s.State = d.h.Version, encodedStateTail(t)
 	}
 	s.Version = cmp.Or(s.Version, k.packed)
-	if d.detached() || d.verbatim(s.Version) && s.Version == d.h.Version { // a load would start from it
+	if d.detached() || d.verbatim(s.Version) && s.Version == d.h.Version { // A load would start from it.
 		st, enc, err := d.stateOf(d.seq, s.Version, s.State)
 		if err != nil {
 			return err

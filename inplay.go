@@ -22,8 +22,8 @@ import (
 // machines keeps the others in a playSet, and stores their IDs from time to time (inplaynote.go).
 //
 // The stored IDs are only a hint. They are combined with the machines in the feed since then, and
-// the result is compared with the engine's counts of machines per version and phase. If a machine is
-// missing, for whatever reason, all heads are read once.
+// the result is compared with the engine's counts of machines per version and phase. If a machine
+// is missing, for whatever reason, all heads are read once.
 
 const (
 	maxInPlay  = 1 << 18         // a kind with more machines in play has no playSet
@@ -31,8 +31,8 @@ const (
 )
 
 // inPlay returns the heads of the machines in play, with the same errors as List. Its cost does not
-// depend on the number of finished machines, except that the first call after a new migration has to
-// find out whether that reopens any. They are ordered as in List, except with HideIDs.
+// depend on the number of finished machines, except that the first call after a new migration has
+// to find out whether that reopens any. They are ordered as in List, except with HideIDs.
 func (db *DB) inPlay(ctx context.Context, k *kind) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) {
 		(&listing{db: db, kind: k, size: listPage, inPlay: true}).all(ctx, yield)
@@ -49,6 +49,7 @@ func (db *DB) inPlaySoFar(ctx context.Context, k *kind) iter.Seq2[Head, error] {
 
 // playIndex holds the playSet of a kind.
 type playIndex struct {
+	purges  atomic.Int64            // counts the edits of the stored notes by forgetPurged
 	reading callback.Lock           // held while stored heads are read into a set
 	set     atomic.Pointer[playSet] // receives all commits; nil if there is none
 	tooMany atomic.Bool             // a set has grown beyond maxInPlay
@@ -147,8 +148,8 @@ func (s *playSet) remove(id string) {
 	}
 }
 
-// follow applies a committed write, and reports whether it has added a machine. h is nil for a purge
-// and if the outcome is unknown.
+// follow applies a committed write, and reports whether it has added a machine. h is nil for a
+// purge and if the outcome is unknown.
 func (s *playSet) follow(k *kind, id string, h *record.Head, purged bool) (added bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -241,6 +242,7 @@ func (db *DB) loadPlaySet(ctx context.Context, k *kind) (*playSet, error) {
 	if finished < db.largeKind() || unfinished > maxInPlay {
 		return nil, nil
 	}
+	purges := k.play.purges.Load()
 	note, base, stored, err := db.readPlayNotes(ctx, k)
 	if err != nil {
 		return nil, err
@@ -261,6 +263,9 @@ func (db *DB) loadPlaySet(ctx context.Context, k *kind) (*playSet, error) {
 		return nil, err
 	}
 	s.setStored(stored, base, vanished || note.Version != k.packed)
+	if k.play.purges.Load() != purges { // The stored base may now lack an ID that is in use again.
+		s.requireRebase()
+	}
 	if vanished { // An older release has purged a machine, and left its ID.
 		defer db.savePlaySoon()
 	}
@@ -361,7 +366,7 @@ func (db *DB) scanPlaySet(ctx context.Context, k *kind) (s *playSet, err error) 
 	return s, err
 }
 
-// read is put for a head that was read from the store.
+// read is like put, for a head that was read from the store.
 func (s *playSet) read(k *kind, id string, h *record.Head) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -378,7 +383,9 @@ func (db *DB) readInto(ctx context.Context, k *kind, s *playSet, ids []string) (
 	for _, id := range ids {
 		absent[id] = true
 	}
+	y := db.newYielder()
 	err = db.headsOfIDs(ctx, k, ids, func(key string, stored *engine.Head) {
+		y.Yield()
 		_, id, _ := splitKey(key)
 		delete(absent, id)
 		h := new(record.Head)
@@ -400,7 +407,8 @@ func (db *DB) readInto(ctx context.Context, k *kind, s *playSet, ids []string) (
 	return len(absent) > 0, nil
 }
 
-// reclassify is readInto for machines whose phases have been derived.
+// reclassify is like readInto, for machines whose phases have been derived. It acquires
+// k.play.reading.
 func (db *DB) reclassify(ctx context.Context, k *kind, s *playSet, ids []string) error {
 	if err := k.play.reading.Acquire(ctx, db.callbacks, callback.Library); err != nil {
 		return err
@@ -478,9 +486,9 @@ func (c *census) take(ctx context.Context, db *DB, k *kind, s *playSet) (err err
 // compare returns how many machines that may be in play are unaccounted for. unsurveyed means that
 // a migration may also reopen machines that were stored as finished.
 //
-// An unmigrated machine is accounted for if it is among the settled ones. Their number drops as they
-// are migrated or purged. That could hide a new machine of an older version, so it is accepted only
-// if all writes were seen in the feed.
+// An unmigrated machine is accounted for if it is among the settled ones. Their number drops as
+// they are migrated or purged. That could hide a new machine of an older version, so it is accepted
+// only if all writes were seen in the feed.
 func (c *census) compare(k *kind, settled map[phaseGroup]int64, sawWrites bool) (missing int64, unsurveyed bool) {
 	for g, n := range c.outside {
 		renames := k.renames(g)

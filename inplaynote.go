@@ -23,16 +23,16 @@ import (
 // an ID that a crash loses is noticed like any other.
 
 const (
-	playNoteBytes = 256 << 10   // of the IDs in one note
-	savePlayRest  = time.Second // at least, between two saves
-	savePlayShare = 50          // saving takes at most one part in so many of the time
+	playNoteBytes = 256 << 10   // the size of the IDs in one note
+	savePlayRest  = time.Second // the minimum time between two saves
+	savePlayShare = 50          // saving takes at most 1/savePlayShare of the time
 )
 
 // playNote is one of those notes. The notes of the base contain only IDs.
 type playNote struct {
 	IDs     []string
 	Pos     uint64         // all writes up to this position are reflected
-	Version uint64         // of the kind
+	Version uint64         // the kind's version
 	Final   []string       // sorted
 	Settled []settledGroup // see playSet.settled
 }
@@ -90,8 +90,8 @@ func (db *DB) eachPlayNote(ctx context.Context, k *kind, fn func(i int, value []
 	}
 }
 
-// readPlayNotes returns note 0, also as it is stored, and the IDs in the base. It treats a corrupt
-// note as empty.
+// readPlayNotes returns note 0, both decoded and as stored, and the IDs in the base. It treats a
+// corrupt note as empty.
 func (db *DB) readPlayNotes(ctx context.Context, k *kind) (first playNote, base []string, stored []byte, err error) {
 	err = db.eachPlayNote(ctx, k, func(i int, value []byte) error {
 		var n playNote
@@ -117,8 +117,8 @@ func (db *DB) formerlyInPlay(ctx context.Context, k *kind) []string {
 	return slices.Concat(base, note.IDs)
 }
 
-// savePlayEvery returns after how many records the sets are stored again. It bounds the part of the
-// feed that a start reads after a crash.
+// savePlayEvery returns the number of records between two saves of the sets. It bounds how much of
+// the feed is read at startup after a crash.
 func (db *DB) savePlayEvery() int64 { return 4 * db.largeKind() }
 
 // countWrites schedules a save after every savePlayEvery records.
@@ -200,9 +200,7 @@ func (db *DB) savePlaySet(ctx context.Context, k *kind, s *playSet, closing bool
 
 	if rebase {
 		if err := db.storeBase(ctx, k, base); err != nil {
-			s.mu.Lock()
-			s.rebase = true
-			s.mu.Unlock()
+			s.requireRebase()
 			return err
 		}
 		s.setStored(old, base, false)
@@ -249,12 +247,20 @@ func (db *DB) describePlaySet(ctx context.Context, k *kind, s *playSet) (note pl
 	return note, nil
 }
 
-// playNoteLimit returns how many bytes of IDs one note may contain. The margin is for their encoding.
+// playNoteLimit returns how many bytes of IDs one note may contain. The margin is for their
+// encoding.
 func (db *DB) playNoteLimit() int {
 	if limit := db.eng.Limits().MaxStep; limit > 0 {
 		return min(playNoteBytes, limit/4)
 	}
 	return playNoteBytes
+}
+
+// requireRebase makes the next save replace the base.
+func (s *playSet) requireRebase() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rebase = true
 }
 
 // storeBase replaces the base.
@@ -311,6 +317,7 @@ func (db *DB) forgetPurged(ctx context.Context, k *kind, id string) error {
 				return err
 			}
 			swapped, err := db.swapNote(ctx, playNoteName(k, i), old, value)
+			k.play.purges.Add(1)
 			again = again || !swapped
 			return err
 		})

@@ -4,13 +4,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A record is encoded before it is known whether its transaction writes to another machine. So a
-// transaction assumes that it will do as the previous one did, and corrects its records otherwise.
+// A record is encoded before it is known whether its transaction writes to another machine. A
+// transaction therefore assumes the same answer as for the previous one, and corrects its records
+// if that was wrong.
 
 // guessJoint returns the Meta.Joint that the records of a new transaction are encoded with.
 func (db *DB) guessJoint() bool { return !db.lastTxAlone.Load() }
 
-// settleJoint makes Meta.Joint right in the records of a transaction.
+// settleJoint corrects Meta.Joint in the records of a transaction.
 func (db *DB) settleJoint(drafts []*draft) error {
 	writers := 0
 	for _, d := range drafts {
@@ -33,7 +34,8 @@ func (db *DB) settleJoint(drafts []*draft) error {
 	return nil
 }
 
-// setJoint encodes the draft's records again, and updates the digests in the head and the snapshots.
+// setJoint encodes the draft's records again, and updates the digests in the head and the
+// snapshots.
 func (d *draft) setJoint(joint bool) error {
 	digest, grown := d.m.h.Digest, uint64(0)              // grown wraps around if the records shrink.
 	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.

@@ -8,11 +8,9 @@ import (
 	"math"
 	"runtime"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/heads"
 	"github.com/liap-tui/savepoint/internal/parallel"
@@ -20,61 +18,67 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// ListOptions say which machines to list: those to which all of it applies.
+// ListOptions selects the machines to list. A machine must match all of the fields that are set.
 type ListOptions struct {
-	Prefix  string // only ids that start with it
-	After   string // only ids greater than it: the last id of the page before
+	Prefix  string // only IDs with this prefix
+	After   string // only IDs greater than this; pass the last ID of the previous page
 	Limit   int    // at most this many; 0 = all
-	Deleted bool   // deleted machines too
-	Label   string // only machines that have it; see [Kind.Labels]
-	// Phase selects the machines whose Head.Phase it is. Deleted machines keep the phase and the
+	Deleted bool   // include deleted machines
+	Label   string // only machines with this label; see [Kind.Labels]
+	// Phase selects the machines with this Head.Phase. Deleted machines keep the phase and the
 	// labels that they were stored with.
 	Phase        string
 	Since, Until time.Time // Since <= Head.Updated <= Until
 }
 
-// List returns the heads of the kind's machines, ordered by the bytes of their ids (unless they are hidden, see Options.HideIDs),
-// as they are on disk: queued writes are not seen, and those that have returned are. A machine whose head cannot be read
-// yields an error and a Head with only Kind and ID, whatever is asked for, and the list continues
-// after it. That error is a *CorruptError, or matches ErrNewer or keystore.ErrNoKey. An error that
-// ends the list comes with the zero Head.
+// List returns the heads of the kind's machines in byte order of their IDs (unless IDs are hidden;
+// see Options.HideIDs). It reads what is on disk, so it sees writes that have returned but not
+// those that are still queued.
 //
-// A List with a Phase that is not in Kind.Final, such as a lobby, does not depend on the number of
-// finished machines: a kind with 1,000 or more of them keeps an index of the others in the store.
-// Such a List may omit the errors about finished machines. With 25,000 machines or more, it may also
-// omit a finished one that a new migration reopens, until background work has found the first.
+// A machine whose head cannot be read yields an error and a Head with only Kind and ID set,
+// regardless of the filters, and the list continues. That error is a *CorruptError, or matches
+// ErrNewer or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
 //
-// Any other List with a Label, a Phase, Since or Until uses an index of all machines in memory. The
-// first one builds it by reading all heads, which takes a few seconds for a million. It needs 100
-// to 200 bytes per machine and some CPU time at each write; a program that never lists in this way
-// does not have it. If other processes write to the store, each List first reads the heads that they
-// have changed, or all heads if the engine is not an [engine.ChangeTracker].
+// The cost of listing a Phase that is not in Kind.Final, such as a lobby, does not depend on the
+// number of finished machines: a kind with 1,000 or more of them keeps an index of the others in
+// the store. Such a List may omit the errors about finished machines. With 25,000 machines or more,
+// it may also omit a finished machine that a new migration reopens, until background work has found
+// the first such machine.
 //
-// List reports the same phase and labels as the current version of the kind computes. So it rebuilds
-// a machine that an older version wrote, if it needs values that a version bump may have changed.
-// For a kind with 1,000 machines or more the results are stored, and computed in the background
-// beforehand; otherwise each process computes them once. If Kind.Phase or Kind.Labels changes
-// without a new version, List uses the stored values; [Store.Verify] and [DB.Health] report that.
+// Any other List with a Label, a Phase, Since or Until uses an in-memory index of all machines. The
+// first such call builds it by reading all heads, which takes a few seconds for a million. The
+// index needs 100 to 200 bytes per machine and some CPU time at each write; an application that
+// never lists in this way does not pay for it. If other processes write to the store, each List
+// first reads the heads that they have changed, or all heads if the engine is not an
+// [engine.ChangeTracker].
+//
+// List reports the phase and labels that the current version of the kind computes. It therefore
+// rebuilds a machine that an older version wrote, if it needs values that the version change may
+// have affected. For a kind with 1,000 machines or more, the results are computed in the background
+// beforehand and stored; otherwise each process computes them once. If Kind.Phase or Kind.Labels
+// changes without a new version, List uses the stored values; [Store.Verify] and [DB.Health] report
+// that.
 func (s *Store[S]) List(ctx context.Context, o ListOptions) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) { s.db.list(ctx, s.kind, o, yield) }
 }
 
-// List is [Store.List] for any kind. It need not be registered unless a Label is asked for; then each List reads all heads.
+// List is like [Store.List], but works for any kind. The kind must be registered to filter by
+// Label. For a kind that is not registered, each call reads all heads.
 func (db *DB) List(ctx context.Context, kind string, o ListOptions) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) { db.list(ctx, db.kinds.any(kind), o, yield) }
 }
 
-// indexed reports whether the heads that match are found by the index.
+// indexed reports whether the options use a filter that the index serves.
 func (o *ListOptions) indexed() bool {
 	return o.Label != "" || o.Phase != "" || !o.Since.IsZero() || !o.Until.IsZero()
 }
 
-// has reports whether a machine is to be listed, apart from its label.
+// has reports whether a machine matches the options, ignoring Label.
 func (o *ListOptions) has(h *Head) bool {
 	return (o.Deleted || !h.Deleted) && (o.Phase == "" || o.Phase == h.Phase) && (o.Since.IsZero() || !h.Updated.Before(o.Since)) && (o.Until.IsZero() || !h.Updated.After(o.Until))
 }
 
-// query returns what finds the machines in the index.
+// query converts the options to an index query.
 func (o *ListOptions) query() heads.Query {
 	q := heads.Query{Prefix: o.Prefix, Label: o.Label, Phase: o.Phase, Deleted: o.Deleted, Since: math.MinInt64, Until: math.MaxInt64}
 	if !o.Since.IsZero() {
@@ -93,7 +97,7 @@ func (db *DB) list(ctx context.Context, k *kind, o ListOptions, yield func(Head,
 // listPage is how many heads List reads from the engine at a time.
 const listPage = 256
 
-// listing is a List.
+// listing holds the state of one List call.
 type listing struct {
 	db     *DB
 	kind   *kind
@@ -104,12 +108,12 @@ type listing struct {
 	index *heads.Index // nil if all heads are read
 	play  bool         // index contains only the machines in play
 	query heads.Query
-	size  int    // of a page
-	last  string // id of the last machine of the page before, or key if all heads are read
+	size  int    // the page size
+	last  string // the last ID of the previous page, or its key if all heads are read
 	page  []listed
 }
 
-// listed is a machine that may be listed.
+// listed is a candidate for the list.
 type listed struct {
 	Head
 	problem error
@@ -124,7 +128,7 @@ func (m *listed) pending() bool { return m.unasked || m.upcast }
 // has reports whether a machine matches, apart from its labels.
 func (l *listing) has(h *Head) bool { return l.o.has(h) && !(l.inPlay && l.kind.final[h.Phase]) }
 
-// all yields the machines, and then the error that has ended the list, if any.
+// all yields the machines, followed by the error that ended the list, if any.
 func (l *listing) all(ctx context.Context, yield func(Head, error) bool) {
 	if err := l.run(ctx, yield); err != nil {
 		yield(Head{}, outwardf("list %s: %w", l.kind.name, err))
@@ -178,7 +182,7 @@ func (l *listing) run(ctx context.Context, yield func(Head, error) bool) error {
 
 func (l *listing) begin(ctx context.Context) (err error) {
 	o := &l.o
-	if o.Limit > 0 && (o.Deleted || o.indexed()) { // few are left out
+	if o.Limit > 0 && (o.Deleted || o.indexed()) { // Few heads will be filtered out.
 		l.size = min(l.size, o.Limit)
 	}
 	k := l.kind
@@ -253,7 +257,7 @@ func (l *listing) find(ctx context.Context) (more bool, err error) {
 	return len(ids) == l.size, l.kind.heads.followed.headsOf(ctx, l.db, keys, l.add)
 }
 
-// add adds a machine to the page, unless its stored head says that it is not to be listed.
+// add adds a machine to the page, unless its stored head shows that it does not match.
 func (l *listing) add(key string, stored *engine.Head) {
 	_, id, _ := splitKey(key)
 	var h record.Head
@@ -285,7 +289,8 @@ func (l *listing) add(key string, stored *engine.Head) {
 	l.page = append(l.page, m)
 }
 
-// headsOf calls fn with the stored heads of machines, whose keys are in their order. It leaves out those that do not exist.
+// headsOf calls fn with the stored head for each of keys, which must be sorted. It skips machines
+// that do not exist.
 func (db *DB) headsOf(ctx context.Context, keys []string, fn func(key string, stored *engine.Head)) error {
 	if r, ok := contract.As[engine.HeadReader](db.eng); ok {
 		return r.Heads(ctx, keys, func(key string, stored engine.Head) error {
@@ -369,234 +374,4 @@ func (l *listing) learnPhase(h *Head) {
 	if l.index != nil {
 		l.index.SetPhase(h.ID, h.Phase)
 	}
-}
-
-const maxLabels = 64 // of a machine
-
-// checkLabels returns the labels in order, each once, or why they cannot be stored.
-func checkLabels(labels []string) ([]string, error) {
-	labels = slices.Compact(slices.Sorted(slices.Values(labels)))
-	if len(labels) > maxLabels {
-		return nil, fmt.Errorf("%w: Labels returns %d labels, more than %d", ErrTooLarge, len(labels), maxLabels)
-	}
-	for _, l := range labels {
-		if err := checkName(l); err != nil {
-			return nil, fmt.Errorf("the function Labels returns %.60q: %w", l, err)
-		}
-	}
-	if labels == nil {
-		labels = []string{} // they are known: there are none
-	}
-	return labels, nil
-}
-
-// label puts the labels of the state into the draft's head. They are unknown, and the program is asked when somebody looks for them, where the kind has no Labels or
-// another version has written the state, and where Labels fails on a state that was there before: this write is not to blame.
-func label(d *draft) error {
-	k := d.m.kind
-	d.h.Labels, d.h.Derived = nil, nil
-	if k.labels == nil || d.m.live == nil || d.h.Version != k.packed {
-		return nil
-	}
-	var err error
-	d.h.Labels, err = d.db.labelsOfState(k, d.m.id, &d.m.live)
-	if !d.state.touched || d.h.Deleted {
-		return nil
-	}
-	return err
-}
-
-// labelsOfState calls Kind.Labels for a state, which it must not modify.
-func (db *DB) labelsOfState(k *kind, id string, st *any) (labels []string, err error) {
-	err = db.readOnly(k, id, st, "Labels", func(st any) (err error) {
-		labels, err = k.labels(st)
-		return err
-	})
-	return labels, err
-}
-
-// headIndex is the index of a kind's machines. It is in memory, made from the stored heads when a List needs it first, and a hint: what counts is the stored head.
-type headIndex struct {
-	reading callback.Lock // held while the heads are read
-	upTo    string        // the key of the last one
-	made    atomic.Pointer[heads.Index]
-	known   atomic.Bool // all were read
-
-	followed followedIndex // used instead if other processes write
-}
-
-// inUse reports whether a List has already paid for the index.
-func (i *headIndex) inUse() bool { return i.known.Load() || i.followed.started.Load() > 0 }
-
-// get returns the index when it has all machines. If ctx ends before, the next call goes on.
-func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, error) {
-	if db.othersWrite() {
-		return i.followed.get(ctx, db, k)
-	}
-	if i.known.Load() {
-		return i.made.Load(), nil
-	}
-	if err := i.reading.Acquire(ctx, db.callbacks, callback.Call); err != nil {
-		return nil, err
-	}
-	defer i.reading.Release()
-	if i.known.Load() {
-		return i.made.Load(), nil
-	}
-	x := i.made.Load()
-	if x == nil {
-		x = heads.New(db.opt.Now().UnixMicro())
-		db.kinds.indexed.Store(true)
-		i.made.Store(x) // from now on it follows what is stored
-	}
-	err := db.eng.Scan(ctx, k.keyOf(""), i.upTo, 0, func(key string, stored engine.Head) error {
-		_, id, _ := splitKey(key)
-		var h record.Head
-		if stored.Err != nil || h.Parse(stored.Bytes, key) != nil {
-			x.ReadDamaged(id)
-		} else {
-			x.Read(indexHead(k, id, &h))
-		}
-		i.upTo = key
-		return nil
-	})
-	if err == nil {
-		x.Complete()
-		i.known.Store(true)
-	}
-	return x, err
-}
-
-// indexHead returns what an index needs to know about the machine with the stored head h.
-func indexHead(k *kind, id string, h *record.Head) *heads.Head {
-	v := k.valuesOf(id, h)
-	out := &heads.Head{ID: id, Phase: v.phase, AnyPhase: v.noPhase, Deleted: h.Deleted, Updated: h.Active()}
-	if k.labels != nil {
-		out.Labels, out.Unasked = v.labels, v.noLabel
-	}
-	return out
-}
-
-// followHeads updates the indexes and the sets of stale heads after a Commit, before the writes
-// return.
-func (db *DB) followHeads(steps []engine.Step, results []engine.Result, err error) {
-	defer db.countWrites(steps)
-	if !db.kinds.indexed.Load() && !db.kinds.stale.Load() {
-		return
-	}
-	for i := range steps {
-		why := results[i].Err
-		refused := why != nil && !errors.Is(why, engine.ErrInDoubt)
-		if why == nil {
-			why = err
-		}
-		if refused || errors.Is(why, engine.ErrNothingStored) {
-			continue
-		}
-		for j := range steps[i].Writes {
-			db.followHead(&steps[i].Writes[j], why != nil)
-		}
-	}
-}
-
-func (db *DB) followHead(w *engine.Write, doubt bool) {
-	name, id, _ := db.kinds.machineOf(w.Machine)
-	k := db.kinds.find(name)
-	if k == nil {
-		return
-	}
-	if !doubt {
-		k.stale.follow(k, id, w.Seq, w.Head)
-	}
-	x, play := k.heads.made.Load(), k.play.set.Load()
-	if x == nil && play == nil {
-		return
-	}
-	purged, h := w.Purge && !doubt, new(record.Head)
-	if doubt || purged || h.Parse(w.Head, w.Machine) != nil {
-		h = nil
-	}
-	switch {
-	case x == nil:
-	case purged:
-		x.Remove(id)
-	case h == nil:
-		x.Doubt(id)
-	default:
-		x.Put(indexHead(k, id, h))
-	}
-	if play == nil || db.othersWrite() && !purged { // The feed has the writes of all processes in order.
-		return
-	}
-	// After a crash, the feed does not show which machines without records came into play.
-	if play.follow(k, id, h, purged) && !k.strategy.keepsEvents() {
-		db.savePlaySoon()
-	}
-}
-
-// RevisionNaming says which name a revision gets besides its number. A revision is a
-// state that a Save stores under Versioned. [AtRevisionName] finds it by its name.
-type RevisionNaming uint8
-
-// The ways to name revisions.
-const (
-	// SequentialRevisions have no name but their number.
-	SequentialRevisions RevisionNaming = iota
-	// SemanticRevisions are named major.minor.patch. major is the major number of the
-	// kind's version; minor rises when the saved state has other fields or map keys than
-	// the state before it; patch rises when only values differ.
-	SemanticRevisions
-	// TimestampRevisions are named by the time of the Save, in UTC with microseconds. If
-	// the clock is not later than the name of the revision before, the name is one
-	// microsecond later than that.
-	TimestampRevisions
-	// HashedRevisions are named by the first 128 bits of a SHA-256 over the content, in
-	// 32 hex digits. Equal content has equal names, whatever the order in which maps were
-	// encoded.
-	HashedRevisions
-)
-
-// Revisions returns the revisions of a machine, oldest first, each as the head that the
-// machine had after the Save. A revision is there as long as its record is, or the log
-// starts at it; [Store.At] shows its state. Under other strategies there are none. The
-// errors are those of [Store.Events].
-func (s *Store[S]) Revisions(ctx context.Context, id string) iter.Seq2[Head, error] {
-	return func(yield func(Head, error) bool) { s.db.revisions(ctx, s.kind, id, yield) }
-}
-
-func (db *DB) revisions(ctx context.Context, k *kind, id string, yield func(Head, error) bool) {
-	log := db.pagesOf(k, id, EventRange{})
-	give := func(e *logEntry) error {
-		return stopUnless(e.gap == nil && e.env.Revision == 0 || yield(revisionHead(log, e)))
-	}
-	log.check = func(error) error { // once, for the revision at the base
-		if log.check = nil; !log.begun || log.head.Base == 0 || log.damage != nil {
-			return nil
-		}
-		base, err := log.Snapshot(ctx, log.head.Base)
-		if err != nil || base == nil || !base.Saved {
-			return nil
-		}
-		return give(&logEntry{seq: base.Seq, env: record.Envelope{Time: base.Updated, Version: base.Version,
-			To: base.Phase, Revision: base.Revision, RevisionName: base.RevisionName}})
-	}
-	_, err := db.awaitDurable(ctx, k, id)
-	if err == nil {
-		err = log.each(ctx, give)
-	}
-	if err != nil && !errors.Is(err, engine.Stop) {
-		yield(Head{}, outwardf("revisions of %s %.60q: %w", k.name, id, err))
-	}
-}
-
-// revisionHead returns the head after the record of a revision, or the entry's gap as the
-// error.
-func revisionHead(log *logPages, e *logEntry) (Head, error) {
-	if e.gap != nil {
-		return Head{Kind: log.kind.name, ID: log.id, Seq: e.gap.From}, e.gap
-	}
-	h := publicHead(log.kind, log.id, e.seq, &record.Head{Phase: e.env.To, Version: e.env.Version, Created: log.head.Created,
-		Updated: e.env.Time, Revision: e.env.Revision, RevisionName: e.env.RevisionName})
-	h.Pos = e.pos
-	return h, nil
 }

@@ -26,7 +26,7 @@ type followedIndex struct {
 
 	// Guarded by updating.
 	finished uint64 // number of the last successful update
-	mark     string // of the last changes that were applied
+	mark     string // the mark of the last changes that were applied
 	build    *followedBuild
 
 	mu      sync.Mutex

@@ -16,7 +16,7 @@ import (
 
 const (
 	surveyDelay = 5 * time.Second // from the reason for a survey to its start
-	surveyShare = 4               // a survey in the background works for one part in so many of the time
+	surveyShare = 4               // a background survey works for 1/surveyShare of the time
 
 	veryLarge    = 25  // times DB.largeKind; see awaitSurvey
 	surveySample = 256 // finished machines
@@ -32,7 +32,7 @@ type survey struct {
 	reopens  atomic.Bool  // one of them is in play after its migration
 
 	stepping callback.Lock // guards the fields below
-	set      *playSet      // that the pages so far were reported to, or nil
+	set      *playSet      // the set that the pages so far were reported to, or nil
 	again    bool          // the pages so far were checked despite their stored values
 	after    string        // key of the last machine
 	done     bool
@@ -94,8 +94,8 @@ func (db *DB) needsSurvey(ctx context.Context, k *kind) (bool, error) {
 	return err == nil && p.Surveyed != k.packed, err
 }
 
-// awaitSurvey continues the survey without rests until s contains all machines in play. In a very
-// large kind that would block the lobby for minutes, so there it stops after a sample in which the
+// awaitSurvey continues the survey without pausing until s contains all machines in play. For a
+// very large kind that would block the lobby for minutes, so it stops after a sample in which the
 // migration has reopened no finished machine.
 func (db *DB) awaitSurvey(ctx context.Context, k *kind, s *playSet) error {
 	for v := &k.survey; s.isPartial() && k.play.set.Load() == s; {

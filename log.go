@@ -15,17 +15,18 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// storedLog is the log of a machine of a kind. Package machinelog reads it; the methods here give what it finds the errors of this package.
+// storedLog is the stored log of one machine. Package machinelog reads it, and the methods here
+// convert the problems that it finds to this package's errors.
 type storedLog struct {
 	machinelog.Log
 	kind *kind
 	id   string
 }
 
-// logOf returns the log of a machine in the engine, which has the file and its journal as one.
+// logOf returns the log of a machine in the engine, which presents the file and its journal as one.
 func (db *DB) logOf(k *kind, id string) storedLog { return storedLog{db.logAt(k.keyOf(id)), k, id} }
 
-// logAt is logOf for the engine's key of a machine.
+// logAt is like logOf, but takes the machine's engine key.
 func (db *DB) logAt(key string) machinelog.Log { return machinelog.Log{Source: db.eng, Key: key} }
 
 // in returns the log of the same machine in a copy.
@@ -34,7 +35,8 @@ func (l storedLog) in(c *machinelog.Copy) storedLog {
 	return l
 }
 
-// read walks a range of a machine that has to exist, and returns its head as it is stored and parsed.
+// read walks a range of the log and returns the machine's head, both as stored and parsed. It
+// returns an error if the machine does not exist.
 func (l storedLog) read(ctx context.Context, r machinelog.Range, fn func(*machinelog.Entry) error) (head engine.Head, h record.Head, err error) {
 	if head, err = l.Walk(ctx, r, fn); err != nil {
 		return head, h, wrapEngineError(l.kind, l.id, err)
@@ -48,7 +50,7 @@ func (l storedLog) read(ctx context.Context, r machinelog.Range, fn func(*machin
 	return head, h, nil
 }
 
-// readHead is read for the head alone.
+// readHead is like read, but reads only the head.
 func (l storedLog) readHead(ctx context.Context) (engine.Head, record.Head, error) {
 	return l.read(ctx, machinelog.Range{}, nil)
 }
@@ -59,13 +61,13 @@ func (l storedLog) base(ctx context.Context, seq uint64) (*record.Snapshot, erro
 	if err != nil || s != nil {
 		return s, wrapEngineError(l.kind, l.id, err)
 	}
-	if _, _, err := l.readHead(ctx); err != nil { // it may have been purged meanwhile
+	if _, _, err := l.readHead(ctx); err != nil { // It may have been purged in the meantime.
 		return nil, err
 	}
 	return nil, corrupt(l.kind, l.id, "snapshot", seq, machinelog.ErrMissing)
 }
 
-// all selects what a kind keeps of a machine.
+// all returns the range of everything that the kind stores for a machine.
 func (l storedLog) all() machinelog.Range {
 	if !l.kind.strategy.keepsEvents() {
 		return machinelog.Snapshots(engine.All)
@@ -84,12 +86,13 @@ func (l storedLog) lost(e *machinelog.Entry) error {
 	return corrupt(l.kind, l.id, "event", e.Seq, e.Err)
 }
 
-// missing returns the error for the records from to to, which must be there and are not.
+// missing returns the error for the missing records with seqs from through to.
 func (l storedLog) missing(from, to uint64) error {
 	return corrupt(l.kind, l.id, "event", from, &GapError{From: from, To: to, Why: machinelog.ErrMissing})
 }
 
-// restorable returns records of the machine as an engine stores them again, and how many bytes they have.
+// restorable converts archived records of the machine to the form in which an engine restores them.
+// It also returns their total size.
 func (l storedLog) restorable(ctx context.Context, records []archive.Record) (events []engine.StoredEvent, size int64, err error) {
 	_, err = l.in(&machinelog.Copy{Records: records}).Walk(ctx, machinelog.Records(0, engine.All), func(e *machinelog.Entry) error {
 		if e.Err != nil {
@@ -102,8 +105,8 @@ func (l storedLog) restorable(ctx context.Context, records []archive.Record) (ev
 	return events, size, err
 }
 
-// rebuildable reports whether another attempt may succeed where one failed with
-// err: stored bytes were damaged or missing, or the program cannot use them.
+// rebuildable reports whether a rebuild that failed with err may succeed in another way. That is
+// the case if stored bytes were corrupt or missing, or if the application cannot use them.
 func rebuildable(err error) bool {
 	var p *ProgramError
 	return damaged(err) || errors.As(err, &p)
@@ -115,15 +118,15 @@ func unreadable(err error) bool {
 	return damaged(err) || isProgramError(err) || errors.Is(err, ErrQuarantined) || errors.Is(err, keystore.ErrNoKey)
 }
 
-// damaged reports whether err says that stored bytes are damaged or missing.
+// damaged reports whether err means that stored bytes are corrupt or missing.
 func damaged(err error) bool {
 	var c *CorruptError
 	return errors.As(err, &c)
 }
 
-// corrupt returns the error for a stored value that cannot be used because of why: a
-// *CorruptError, unless only this program is unable to use it. Then the error matches
-// ErrNewer, ErrProgram or keystore.ErrNoKey, or is why itself.
+// corrupt returns the error for a stored value that cannot be used for the reason why. It is a
+// *CorruptError, unless the value is intact and only this application cannot use it. In that case
+// the error matches ErrNewer, ErrProgram or keystore.ErrNoKey, or is why itself.
 func corrupt(k *kind, id, part string, seq uint64, why error) error {
 	if errors.Is(why, ErrNewer) || errors.Is(why, record.ErrNewer) {
 		return fmt.Errorf("%w: %s %d of %s %q: %w", ErrNewer, part, seq, k.name, id, why)
@@ -138,43 +141,50 @@ func corrupt(k *kind, id, part string, seq uint64, why error) error {
 	return &CorruptError{Kind: k.name, ID: id, Part: part, Seq: seq, Why: why}
 }
 
-// source has copies of machines outside of the file. A rebuild asks it where nothing in the file leads to the state. It need
-// not be trusted: what it returns counts only if the digest in the machine's head agrees.
+// A source holds copies of machines outside the file. A rebuild uses it when the state cannot be
+// reconstructed from the file. A source need not be trusted: its data is accepted only if it
+// matches the digest in the machine's head.
 type source interface {
-	// Name is what reports and the logger call it: not "snapshot", "new" or "replaced", which are in the file.
+	// Name identifies the source in reports and logs. It must not be "snapshot", "new" or
+	// "replaced", which refer to data in the file.
 	Name() string
-	// Find returns the newest snapshot of a machine at or before record to, with the bytes that the file has or had, and the
-	// records that follow it, as far as the source has them; those of an erasable machine decrypted. Without a snapshot the error matches fs.ErrNotExist.
+	// Find returns the latest snapshot of a machine at or before record to, in the same bytes as it
+	// was stored in the file, and as many of the following records as the source has. The records
+	// of an erasable machine are decrypted. If there is no snapshot, the error matches
+	// fs.ErrNotExist.
 	Find(ctx context.Context, kind, id string, to uint64) (*machinelog.Copy, error)
 }
 
-// openSources returns the sources in the order in which a rebuild asks them. A new one is added here, and nowhere else. Loads ask them too: see onRequest for a slow one.
+// openSources returns the sources in the order in which a rebuild tries them. This is the only
+// place where a new source has to be added. Ordinary loads use the sources too, so see onRequest if
+// yours is slow.
 func (db *DB) openSources() []source { return slices.Concat(db.mirrors.sources(), db.backups()) }
 
-// One load copies so many records, or fewer that have so many bytes.
+// The limits on the number and the total size of the records in one page.
 const (
 	eventsPage  = 512
 	eventsBytes = 256 << 10
 )
 
-// logPages has a machine's records as the iterators show them, page by page and in one direction. Every seq after
-// the base is in a record or in a gap that it returns: none is left out.
+// logPages reads a machine's records for the iterators, page by page in one direction. It returns
+// every seq after the base, either as a record or as part of a gap.
 type logPages struct {
 	storedLog
 	db       *DB
 	want     EventRange
 	upcaster upcaster
-	asked    *carry.Stored // by the caller; nil if not
-	// check, which may be nil, is called with the error of each page before its entries are passed on. Its own error ends the reading.
+	asked    *carry.Stored // the caller's request for stored data; nil if there is none
+	// check, if not nil, is called with the error of each page before its entries are delivered. If
+	// it returns an error, reading stops.
 	check func(error) error
 
 	begun    bool        // the fields below are set
-	version  logVersion  // of the log when the latest page was read
+	version  logVersion  // the log's version when the latest page was read
 	head     record.Head // its base is raised when a compaction is seen
-	damage   error       // of the head; the newest record is unknown then
-	low, top uint64      // every seq in (low, top] must be there
+	damage   error       // the head is corrupt, so the latest seq is unknown
+	low, top uint64      // every seq in (low, top] must exist
 	next     uint64      // the seq expected next, in the direction of reading
-	returned int         // how many records; gaps do not count
+	returned int         // the number of records returned, not counting gaps
 	previous *logEntry   // the record returned last; nil after a gap
 }
 
@@ -190,7 +200,7 @@ func (db *DB) pagesOf(k *kind, id string, want EventRange) *logPages {
 	return &logPages{storedLog: db.logOf(k, id), db: db, want: want, upcaster: upcaster{kind: k, id: id}}
 }
 
-// each calls fn with all entries, and returns its first error. fn may call the database.
+// each calls fn for each entry, and returns the first error. fn may call the database.
 func (r *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
 	for {
 		var page []logEntry
@@ -215,7 +225,7 @@ func (r *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
 	}
 }
 
-// stopUnless returns the error that ends a walk where the body of a loop has left it.
+// stopUnless returns engine.Stop, which ends a walk, unless more is true.
 func stopUnless(more bool) error {
 	if more {
 		return nil
@@ -289,7 +299,7 @@ func (r *logPages) begin(ctx context.Context) error {
 		}
 		err = r.head.Parse(head.Bytes, r.Key)
 	}
-	if err == nil && !r.kind.strategy.keepsEvents() && r.head.Base == head.Seq { // otherwise they are of another strategy
+	if err == nil && !r.kind.strategy.keepsEvents() && r.head.Base == head.Seq { // Otherwise there are records from an earlier strategy.
 		return fmt.Errorf("%w: a kind under %s keeps no records", ErrUnsupported, r.kind.strategy)
 	}
 	r.begun, r.version = true, versionOf(&head, &r.head)
@@ -301,7 +311,7 @@ func (r *logPages) begin(ctx context.Context) error {
 		r.top = min(r.top, head.Seq)
 	} else {
 		r.damage = &CorruptError{Kind: r.kind.name, ID: r.id, Part: "head", Seq: head.Seq, Why: err}
-		r.head.Base = engine.All // no record is known to be missing
+		r.head.Base = engine.All // No record is known to be missing.
 	}
 	if r.damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
 		r.want.After = max(r.want.After, r.head.Base)
@@ -324,7 +334,7 @@ func (r *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
 		r.next = from - 1
 	}
 	if it.Missing() {
-		if from = max(from, r.low+1); from > last { // they are before the base
+		if from = max(from, r.low+1); from > last { // They are before the base.
 			return out
 		}
 	}
@@ -348,8 +358,8 @@ func (r *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
 	return append(out, e)
 }
 
-// addGap appends a gap, unless it is there already. Damage next to damage becomes one
-// gap. A nil why is a gap that a recovery left.
+// addGap appends a gap, unless it is already present. Adjacent ranges of corrupt records are merged
+// into one gap. A nil why means that a recovery left the gap.
 func (r *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry {
 	r.previous = nil
 	from, to = max(from, r.want.After+1), min(to, r.top)
@@ -366,8 +376,7 @@ func (r *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry
 	return append(out, logEntry{seq: from, gap: &GapError{From: from, To: to, Why: why}})
 }
 
-// isMissing reports whether an entry is a gap of records that must be there and are
-// not.
+// isMissing reports whether an entry is a gap of records that should exist but do not.
 func isMissing(e logEntry) bool { return e.gap != nil && e.gap.Why == machinelog.ErrMissing }
 
 // dropCompacted removes from the gaps of a page the records that a compaction has removed since the
@@ -382,13 +391,13 @@ func (r *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
 		if !isMissing(e) || e.gap.From > base {
 			return false
 		}
-		e.gap.From = base + 1 // the entry shares it
+		e.gap.From = base + 1 // This updates the entry, as gap is a pointer.
 		return e.gap.From > e.gap.To
 	})
 }
 
-// timeFirst sets sincePrevious of the one record of a page that comes after a record of
-// another page, or before the range.
+// timeFirst sets sincePrevious for the oldest record of a page, whose predecessor is on another
+// page or outside the range.
 func (r *logPages) timeFirst(ctx context.Context, page []logEntry) {
 	e := &page[0]
 	if r.want.Newest {
@@ -399,8 +408,8 @@ func (r *logPages) timeFirst(ctx context.Context, page []logEntry) {
 	}
 }
 
-// sincePrevious returns the time from the record before seq to record seq, whose time is
-// at. It returns 0 if the one before is not readable, or if there is none.
+// sincePrevious returns the time between record seq, which was written at the time at, and the
+// record before it. It returns 0 if that record does not exist or is unreadable.
 func (db *DB) sincePrevious(ctx context.Context, key string, seq uint64, at int64) time.Duration {
 	if seq < 2 {
 		return 0
@@ -412,14 +421,14 @@ func (db *DB) sincePrevious(ctx context.Context, key string, seq uint64, at int6
 	case pos != 0:
 		return microsBetween(env.Time, at)
 	}
-	base, err := db.logAt(key).Snapshot(ctx, seq-1) // the log may start after it
+	base, err := db.logAt(key).Snapshot(ctx, seq-1) // The log may start right after it.
 	if err != nil || base == nil {
 		return 0
 	}
 	return microsBetween(base.Updated, at)
 }
 
-// microsBetween returns the time between two stored times, 0 if the clock was set back.
+// microsBetween returns the duration between two stored times, or 0 if the clock was set back.
 func microsBetween(from, to int64) time.Duration {
 	return max(0, time.Duration(to-from)*time.Microsecond)
 }

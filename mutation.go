@@ -11,37 +11,36 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/liap-tui/savepoint/internal/async"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Only Apply may change a state. Check, Phase, Validate, SnapshotWhen, Timer, Labels and the callbacks of
-// Update and View see the live state itself, because a copy for each call would cost more
-// than the rest of the write. What they change is a mutation. It is found by comparing
-// encoded states, undone, and told in the log and in Stats. These are compared:
+// Only Apply may change a state. Check, Phase, Validate, SnapshotWhen, Timer, Labels and the
+// callbacks of Update and View get the live state itself, because a copy for each call would cost
+// more than the rest of the write. A change that they make is called a mutation. It is detected by
+// comparing encoded states, undone, and reported in the log and in Stats. The comparisons are:
 //
-//  1. the live state after each rejected write in which a function has seen it; a large state only
-//     after the first such writes and a sample, but then always before it is stored;
-//  2. the state before and after each function, in the first writes with each type of
-//     event, the first Updates and Views, and later in a sample;
-//  3. the state that is to be stored with what the records lead to, in a sample;
-//  4. a rebuilt state before and after Validate, always, and Phase, in a sample.
+//   - The live state, after each rejected write in which a function has seen it. A large state is
+//     compared only after the first few such writes and a sample of later ones, but then always
+//     before it is stored.
+//   - The state before and after each function, in the first writes of each event type, the first
+//     Updates and Views, and a sample of later ones.
+//   - The state about to be stored against a replay of the records, in a sample.
+//   - A rebuilt state before and after Validate, always, and before and after Phase, in a sample.
 //
-// The samples get smaller as states get larger; see weightOf. Once a kind had a mutation, each of its
-// calls is compared.
+// Larger states are sampled less often; see weightOf. Once a kind has had a mutation, all of its
+// calls are compared.
 
 const (
-	comparedFirst = 16   // calls of each sort
-	comparedWrite = 1024 // of so many later writes one
-	comparedView  = 256  // of so many later Views that are measured one
+	comparedFirst = 16   // the first calls of each sort that are always compared
+	comparedWrite = 1024 // one in this many later writes
+	comparedView  = 256  // one in this many later measured Views
 	comparedSee   = 64   // one in this many later calls of a view's see function
-	provenState   = 16   // of so many later states that are encoded to be stored one
-	confirmations = 8    // replays that have to agree before they count more than the live state
-	encodedAgain  = 16   // times that each of the first two states that differ is encoded again
+	provenState   = 16   // one in this many later states that are encoded for storage
+	confirmations = 8    // replays that must agree before they override the live state
+	encodedAgain  = 16   // how often each of the first two differing states is encoded again
 )
 
 // sampler counts the first calls of one sort.
@@ -64,24 +63,24 @@ func (s *weightedSampler) lend(k *kind, st any) []byte {
 	return before
 }
 
-// kindMutations is what is known of the functions of a kind.
+// kindMutations tracks what is known about the behavior of a kind's functions.
 type kindMutations struct {
 	updates, views, states, rejected sampler
 	phases, timers, labels           weightedSampler
 	callbacks, rejecting             callbackSamplers // of all Updates, and of the rejected ones
 
-	found    atomic.Bool   // a function has changed a state: none is trusted from now on
-	epoch    atomic.Uint32 // live states of an earlier epoch are made again from the records
-	unsteady atomic.Bool   // an Apply gave another state at a second run: replays prove nothing
-	order    atomic.Int32  // of what is encoded; see changed
+	found    atomic.Bool   // a function has mutated a state, so none is trusted from now on
+	epoch    atomic.Uint32 // live states from an earlier epoch are rebuilt from the records
+	unsteady atomic.Bool   // an Apply is nondeterministic, so replays prove nothing
+	order    atomic.Int32  // whether the encoding order is stable; see changed
 
 	unsteadyTypes atomic.Uint32 // how many event types are known to be nondeterministic
 	audit         kindAudit
 	resaves       resaves
 }
 
-// due reports whether a call is compared: one of the first, one of oneIn later ones, or each
-// where a function of the kind is known to change states.
+// due reports whether a call should be compared. The first calls are, and then one in oneIn, or all
+// of them once the kind is known to mutate states.
 func (s *sampler) due(k *kind, oneIn uint32) bool {
 	if s.calls.Load() < comparedFirst {
 		s.calls.Add(1)
@@ -93,8 +92,8 @@ func (s *sampler) due(k *kind, oneIn uint32) bool {
 // callbackSamplers holds a *sampler for each callback, by the address of its code.
 type callbackSamplers struct{ byCode sync.Map }
 
-// first reports whether a call is one of the first of its callback, so that every place in a program
-// that changes a state is found early.
+// first reports whether a call is among the first of its callback, so that every place in the
+// application that mutates a state is found early.
 func (c *callbackSamplers) first(callback any) bool {
 	v := reflect.ValueOf(callback)
 	if v.Kind() != reflect.Func {
@@ -107,25 +106,25 @@ func (c *callbackSamplers) first(callback any) bool {
 	return s.(*sampler).first(comparedFirst)
 }
 
-// first reports whether a call is one of the first n, and counts it then.
+// first reports whether a call is among the first n, and if so counts it.
 func (s *sampler) first(n uint32) bool { return s.calls.Load() < n && s.calls.Add(1) <= n }
 
 // checkEvent calls the Check of an event, if it has one.
-func checkEvent(d *draft, t *eventType, ev any) error {
+func (d *draft) checkEvent(t *eventType, ev any) error {
 	d.state.compared = t.writes.due(d.m.kind, comparedWrite*weightOf(d.stateSize()))
 	if !t.checks {
 		return nil
 	}
 	d.state.checked = t
-	before := lend(d)
+	before := d.lend()
 	err := d.m.kind.check(ev, d.value(), &d.meta)
-	takeBack(d, before, "Check", t.name)
+	d.takeBack(before, "Check", t.name)
 	return err
 }
 
-// lend is called before a function of the program sees the live state. If the calls of
-// the draft are compared it returns the encoded state, for takeBack.
-func lend(d *draft) []byte {
+// lend must be called before an application function sees the live state. If the draft's calls are
+// being compared, it returns the encoded state for takeBack.
+func (d *draft) lend() []byte {
 	d.state.lent = true
 	if !d.state.compared {
 		return nil
@@ -133,20 +132,20 @@ func lend(d *draft) []byte {
 	return encodeOrNil(d.m.kind, d.m.live)
 }
 
-// takeBack undoes what a function has changed since lend returned before.
-func takeBack(d *draft, before []byte, function, event string) {
+// takeBack undoes any change that a function has made since lend returned before.
+func (d *draft) takeBack(before []byte, function, event string) {
 	if before == nil {
 		return
 	}
 	if event != "" {
 		function += " of event " + event
 	}
-	d.m.live = d.db.undo(d.m.kind, d.m.id, d.m.live, before, function)
+	d.m.live = d.db.revertMutation(d.m.kind, d.m.id, d.m.live, before, function)
 }
 
-// undo returns st, a state that a function has seen, or, if that has changed it, the state
-// that is encoded as before.
-func (db *DB) undo(k *kind, id string, st any, before []byte, function string) any {
+// revertMutation returns st if the function has left it unchanged. Otherwise it reports the
+// mutation, and returns the state decoded from before.
+func (db *DB) revertMutation(k *kind, id string, st any, before []byte, function string) any {
 	after := encodeOrNil(k, st)
 	if after != nil && !changed(k, before, after) {
 		return st
@@ -159,7 +158,7 @@ func (db *DB) undo(k *kind, id string, st any, before []byte, function string) a
 	return undone
 }
 
-// encodeOrNil returns an encoded state. One that cannot be encoded is not compared.
+// encodeOrNil returns the encoded state, or nil if encoding fails. Such a state is not compared.
 func encodeOrNil(k *kind, st any) []byte {
 	b, err := k.encode(k.value(st))
 	if err != nil {
@@ -178,16 +177,16 @@ func sameEncoded(a, b []byte) bool {
 	return errX == nil && errY == nil && x == y
 }
 
-// What is known of the order in which the states of a kind are encoded.
+// Whether the states of a kind are encoded in a stable order.
 const (
 	orderUnknown = iota
 	orderFixed
 	orderRandom
 )
 
-// changed reports whether two encoded states differ. If not even the decoded values of a kind stay
-// the same when they are encoded again, its states are not compared. That is found out at the first
-// difference.
+// changed reports whether two encoded states differ. If a kind's states do not even survive being
+// decoded and encoded again, they are never reported as changed. This is tested when the first
+// difference is seen.
 func changed(k *kind, a, b []byte) bool {
 	o := &k.mutations.order
 	if k.sameStates(a, b) || o.Load() == orderRandom {
@@ -226,7 +225,7 @@ type mutationLog struct {
 	told  map[string]bool // by kind and function
 }
 
-// add counts a mutation and reports whether it is the first one by that function.
+// add counts a mutation and reports whether it is that function's first.
 func (l *mutationLog) add(k *kind, id, by, field string) (first bool) {
 	l.mu.Lock()
 	l.stats.Count++
@@ -236,7 +235,7 @@ func (l *mutationLog) add(k *kind, id, by, field string) (first bool) {
 	return l.first(k.name + "/" + by)
 }
 
-// first reports whether what is not in the log yet, and notes that it will be.
+// first reports whether what has not been logged yet, and marks it as logged.
 func (l *mutationLog) first(what string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -256,8 +255,8 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 	return l.stats, l.again
 }
 
-// readOnly calls fn, which calls Timer or Labels with a live state, and undoes what that changes in a sample of the
-// calls. It returns the error of fn.
+// readOnly calls fn, which calls Timer or Labels on a live state, and undoes mutations in a sample
+// of the calls. It returns the error from fn.
 func (db *DB) readOnly(k *kind, id string, st *any, function string, fn func(st any) error) error {
 	calls := &k.mutations.timers
 	if function == "Labels" {
@@ -266,13 +265,13 @@ func (db *DB) readOnly(k *kind, id string, st *any, function string, fn func(st 
 	before := calls.lend(k, *st)
 	err := fn(*st)
 	if before != nil {
-		*st = db.undo(k, id, *st, before, function)
+		*st = db.revertMutation(k, id, *st, before, function)
 	}
 	return err
 }
 
-// lendToCallback is lend for the callback of an Update, which asks for the state.
-func lendToCallback(d *draft) {
+// lendToCallback is lend for an Update callback that requests the state.
+func (d *draft) lendToCallback() {
 	s, k := &d.state, d.m.kind
 	if d.h.Deleted || s.before != nil {
 		return
@@ -287,16 +286,17 @@ func lendToCallback(d *draft) {
 }
 
 // takeBackFromCallback is takeBack for the callback of an Update.
-func takeBackFromCallback(d *draft) {
+func (d *draft) takeBackFromCallback() {
 	before := d.state.before
 	if before == nil {
 		return
 	}
 	d.state.before = nil
-	takeBack(d, before, "the callback of an Update"+inSource(d.state.callback), "")
+	d.takeBack(before, "the callback of an Update"+inSource(d.state.callback), "")
 }
 
-// inSource returns which function of the program a callback is, as " (game.(*Table).Deal.func1, table.go:42)".
+// inSource returns the name and location of a callback, such as " (game.(*Table).Deal.func1,
+// table.go:42)".
 func inSource(callback any) string {
 	v := reflect.ValueOf(callback)
 	if v.Kind() != reflect.Func {
@@ -323,12 +323,12 @@ func lendToView(m *machine, measured bool) []byte {
 // takeBackFromView is takeBack for the callback of a View.
 func takeBackFromView(db *DB, m *machine, before []byte, callback any) {
 	if before != nil {
-		m.live = db.undo(m.kind, m.id, m.live, before, "the callback of a View"+inSource(callback))
+		m.live = db.revertMutation(m.kind, m.id, m.live, before, "the callback of a View"+inSource(callback))
 	}
 }
 
-// validRebuilt calls Validate with a state that a replay has made, and undoes what it
-// changes: the state may be stored next.
+// validRebuilt calls Validate on a replayed state and undoes any mutation, because the state may be
+// stored next.
 func (db *DB) validRebuilt(k *kind, id string, st *any) error {
 	if !k.validates {
 		return nil
@@ -336,13 +336,13 @@ func (db *DB) validRebuilt(k *kind, id string, st *any) error {
 	before := encodeOrNil(k, *st)
 	err := k.valid(k.value(*st))
 	if before != nil {
-		*st = db.undo(k, id, *st, before, "Validate")
+		*st = db.revertMutation(k, id, *st, before, "Validate")
 	}
 	return err
 }
 
-// phaseOfRebuilt is validRebuilt for Phase, which a replay may call after each record: it
-// compares a sample of the calls.
+// phaseOfRebuilt is like validRebuilt, but for Phase. A replay may call it after every record, so
+// only a sample of the calls is compared.
 func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 	var before []byte
 	if k.phases {
@@ -350,7 +350,7 @@ func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 	}
 	phase, err := k.phaseOf(k.value(*st))
 	if before != nil {
-		*st = db.undo(k, id, *st, before, "Phase")
+		*st = db.revertMutation(k, id, *st, before, "Phase")
 	}
 	return phase, err
 }
@@ -358,7 +358,7 @@ func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 // comparesRejected reports whether the live state is compared after the draft was rejected. A large
 // state is compared only if the rejection is among the first with its Check or callback, counting
 // those of small states, or in a sample.
-func comparesRejected(d *draft) bool {
+func (d *draft) comparesRejected() bool {
 	k, s, weight := d.m.kind, &d.state, weightOf(len(d.m.encoded.state))
 	sampled := k.mutations.rejected.due(k, comparedWrite*weight)
 	newCheck := s.checked != nil && s.checked.rejected.first(comparedFirst)
@@ -366,20 +366,20 @@ func comparesRejected(d *draft) bool {
 	return weight == 1 || sampled || newCheck || newCallback
 }
 
-// restore undoes what the functions of a rejected write have changed, or leaves that to
+// revertMutations undoes what the functions of a rejected write have changed, or leaves that to
 // encodeProven. It compares the state with a replay, whose result it keeps in encoded form, so that
 // further rejected writes cost one encoding each.
-func restore(d *draft) {
+func (d *draft) revertMutations() {
 	m := d.m
 	if m.live == nil || !m.known {
 		return
 	}
-	if m.unproven = !comparesRejected(d); m.unproven {
+	if m.unproven = !d.comparesRejected(); m.unproven {
 		return
 	}
 	m.checkSkipped() // The encoding may become the start of later replays.
 	live, err := appendState(d.made.payload[:0], m.kind.value(m.live))
-	if err != nil { // nobody can have changed it so that it was stored
+	if err != nil { // A state that cannot be encoded cannot have been stored.
 		m.live = nil
 		return
 	}
@@ -397,9 +397,9 @@ func restore(d *draft) {
 	}
 }
 
-// encodeProven returns the encoded live state, to be stored. In a sample, and whenever there is reason
-// for doubt, it compares the state with a replay, which wins if they differ. d is the draft whose
-// records follow those of m, and next is the record that it is adding; both may be nil.
+// encodeProven returns the encoded live state, to be stored. In a sample, and whenever there is
+// reason for doubt, it compares the state with a replay, which wins if they differ. d is the draft
+// whose records follow those of m, and next is the record that it is adding; both may be nil.
 func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, error) {
 	k, oneIn := m.kind, provenState
 	if d != nil { // a long draft is compared less often, because each time all of its records are replayed
@@ -436,7 +436,7 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 	if m.kind.sameStates(first, live) {
 		return live // The caller's next comparison is then trivial, even for maps.
 	}
-	if unsteady(db, m.kind) { // a clock that counts seconds gives all replays of one second the same
+	if unsteady(db, m.kind) { // Replays within one second agree even if Apply reads a clock with a resolution of seconds.
 		return nil
 	}
 	for range confirmations {
@@ -450,210 +450,4 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 		}
 	}
 	return first
-}
-
-// findUnsteady looks for the event that makes the replays of a machine differ, by applying each
-// record twice to the same state. d and next are as in encodeProven.
-func findUnsteady(db *DB, m *machine, d *draft, next *record.Envelope) {
-	k := m.kind
-	var records [][]byte
-	for i := range m.encoded.tail.ends {
-		records = append(records, m.encoded.tail.record(i))
-	}
-	if d != nil {
-		records = append(records, d.made.records...)
-	}
-	if next != nil {
-		records = append(records, next.Append(nil))
-	}
-	state, seq := m.encoded.state, m.encoded.seq
-	for _, b := range records {
-		var after [2][]byte
-		var r replay
-		for i := range after {
-			r = replay{kind: k, id: m.id}
-			if r.begin(seq, state) != nil || r.applyTail(1, func(int) []byte { return b }) != nil {
-				return
-			}
-			after[i] = encodeOrNil(k, r.st)
-		}
-		if state, seq = after[0], seq+1; r.typ != nil && changed(k, after[0], after[1]) {
-			db.nondeterministic(k, &appliedEvent{typ: r.typ, id: m.id, seq: seq, after: after[0]}, after[1], nil)
-			return
-		}
-	}
-}
-
-func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
-	r, err := m.replayed()
-	if err != nil {
-		return nil, err
-	}
-	if d != nil {
-		if err := r.applyTail(len(d.made.records), func(i int) []byte { return d.made.records[i] }); err != nil {
-			return nil, err
-		}
-	}
-	if next != nil {
-		if err := r.apply(r.seq+1, next); err != nil {
-			return nil, err
-		}
-	}
-	return m.kind.encode(m.kind.value(r.st))
-}
-
-// changedField returns the field of the state that differs between two encoded states, or "" where none can be named.
-func changedField(k *kind, before, after []byte) string {
-	t := k.state
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	how := differences(before, after)
-	if t.Kind() != reflect.Struct || customCoding(t) || len(how) == 0 {
-		return ""
-	}
-	if end := strings.IndexAny(how[0], ".[:"); end > 0 {
-		return how[0][:end]
-	}
-	return ""
-}
-
-// Replays apply the events of a machine again, after a restart and for each point of the past, and have to lead to the same state. An Apply that reads a clock or a random source,
-// or depends on the order of a map, does not. So the first events of each type are applied a second time, to a copy of the state, and the results are compared.
-//
-// Programs have an Apply that counts, logs or sends something besides. A replay repeats that, and so does a second run, where nobody may have seen one yet. To harm such a program least,
-//
-//  1. there are few second runs, none of an event that is refused, and under SnapshotOnly only of events that stay in memory, since no others are replayed;
-//  2. the caller waits for them: in a program with one goroutine no Apply runs beside another;
-//  3. after secondRunWait it waits no longer, and there are no more second runs of that type: one that blocks keeps a copy, and no lock;
-//  4. whatever comes of it, the event is stored as the first run left it; see storeOutcome.
-//
-// To compare only the replays that happen anyway would need none of this. But the first one may come weeks later, with games that are wrong by then. Those are compared too: by Verify,
-// and when a machine is loaded (see DB.diverged).
-const (
-	secondRuns    = 3                       // of each type, right after the first run
-	laterRun      = 1100 * time.Millisecond // after which there is one more, for clocks that count seconds
-	secondRunWait = 100 * time.Millisecond
-	maxSecondRun  = 1 << 20  // bytes of an encoded state: larger ones are left out
-	maxKept       = 32 << 10 // bytes of what is kept for the later run
-)
-
-// repeats are the second runs of one type of event.
-type repeats struct {
-	tried sampler                      // events for which a second run was prepared
-	made  atomic.Int32                 // runs
-	kept  atomic.Pointer[appliedEvent] // for the later run
-
-	unsteady atomic.Bool // Apply is known not to be deterministic
-}
-
-// end ends the second runs of the type.
-func (r *repeats) end() {
-	r.made.Store(secondRuns)
-	r.kept.Store(nil)
-}
-
-// appliedEvent is an event that was applied once.
-type appliedEvent struct {
-	typ           *eventType
-	id            string
-	seq           uint64
-	record        []byte
-	before, after []byte // encoded states
-	at            time.Time
-}
-
-// beforeSecondRun returns the encoded state before an event is applied, if there is to be a second run.
-func beforeSecondRun(d *draft, t *eventType) []byte {
-	k := d.m.kind
-	if t.again.made.Load() >= secondRuns || !k.strategy.keepsEvents() && !d.state.unsaved || len(d.m.encoded.state) > maxSecondRun || !t.again.tried.first(comparedFirst) {
-		return nil
-	}
-	if !k.comesBack(d.value()) { // A second run would start from a different state.
-		return nil
-	}
-	return encodeOrNil(k, d.m.live)
-}
-
-// runAgain makes the second run of the event that the draft has just added. before is what beforeSecondRun returned.
-func runAgain(d *draft, t *eventType, before []byte) {
-	k, r := d.m.kind, &t.again
-	if a := r.kept.Load(); a != nil && time.Since(a.at) >= laterRun && r.kept.CompareAndSwap(a, nil) {
-		applyAgain(d.db, k, a)
-	}
-	if before == nil {
-		return
-	}
-	a := &appliedEvent{typ: t, id: d.m.id, seq: d.seq, record: bytes.Clone(d.made.records[len(d.made.records)-1]),
-		before: before, after: encodeOrNil(k, d.m.live), at: time.Now()}
-	if first := r.made.Add(1) == 1; applyAgain(d.db, k, a) && first && len(a.before)+len(a.after)+len(a.record) <= maxKept {
-		r.kept.Store(a)
-	}
-}
-
-// applyAgain applies an event to a copy of the state that it was applied to, and reports whether that leads to the same state. If it does not, or takes too long,
-// no event of the type is applied again.
-func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
-	var again []byte
-	var fails error // that of Apply
-	ended := async.Call("Apply", func() error {
-		return db.callbacks.Run(func() error {
-			r := &replay{kind: k, id: a.id}
-			err := r.begin(a.seq-1, a.before)
-			if err != nil {
-				return err
-			}
-			if fails = r.applyTail(1, func(int) []byte { return a.record }); fails == nil {
-				again, err = k.encode(k.value(r.st))
-			}
-			return err
-		})
-	})
-	select {
-	case err := <-ended:
-		if err != nil { // nothing can be compared
-			a.typ.again.end()
-			return false
-		}
-	case <-time.After(secondRunWait):
-		a.typ.again.end()
-		return false
-	}
-	if fails == nil && (a.after == nil || !changed(k, a.after, again)) {
-		return true
-	}
-	db.nondeterministic(k, a, again, fails)
-	return false
-}
-
-// unsteady reports whether an Apply of the kind is known not to lead to the same state each time, or turns out not to now.
-func unsteady(db *DB, k *kind) bool {
-	for _, t := range k.types {
-		if a := t.again.kept.Load(); a != nil {
-			applyAgain(db, k, a)
-		}
-	}
-	return k.mutations.unsteady.Load()
-}
-
-// nondeterministic notes an event whose Apply has led to the state again, or has failed, when it was called a second time.
-func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
-	if !k.markUnsteady(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
-		return
-	}
-	l, field := &db.metrics.mutations, ""
-	if fails == nil {
-		field = changedField(k, a.after, again)
-	}
-	l.mu.Lock()
-	l.again.Count++
-	l.again.Kind, l.again.Event, l.again.Field = k.name, a.typ.name, field
-	l.mu.Unlock()
-	if fails != nil {
-		db.log.Error(fmt.Sprintf("Apply of %s/%s fails at a second run, so from now on the full state is stored with each such event: Apply may depend only on the state, the event and its Meta", k.name, a.typ.name),
-			"kind", k.name, "id", a.id, "record", a.seq, "error", fails)
-		return
-	}
-	db.log.Error(fmt.Sprintf("Apply of %s/%s gives another %s at a second run, so from now on the full state is stored with each such event: use Meta.Time and Meta.Rand in place of a clock and a random source, sort the keys of a map, or store the value in the event",
-		k.name, a.typ.name, cmp.Or(field, "state")), "kind", k.name, "id", a.id, "record", a.seq)
 }

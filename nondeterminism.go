@@ -1,10 +1,18 @@
 package savepoint
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"fmt"
+	"reflect"
 	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/async"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -20,7 +28,8 @@ import (
 // maxOutcomeBytes limits the size of a write to which further outcomes are added.
 const maxOutcomeBytes = 64 << 20
 
-// markUnsteady records that the Apply of t is not deterministic, and reports whether that is news.
+// markUnsteady records that the Apply of t is nondeterministic, and reports whether that was
+// unknown until now.
 func (k *kind) markUnsteady(t *eventType) bool {
 	t.again.end()
 	k.mutations.unsteady.Store(true)
@@ -139,4 +148,223 @@ func (o *outcomes) apply(ctx context.Context, r *replay, seq uint64, env *record
 		}
 	}
 	return r.apply(seq, env)
+}
+
+// findUnsteady looks for the event that makes the replays of a machine differ, by applying each
+// record twice to the same state. d and next are as in encodeProven.
+func findUnsteady(db *DB, m *machine, d *draft, next *record.Envelope) {
+	k := m.kind
+	var records [][]byte
+	for i := range m.encoded.tail.ends {
+		records = append(records, m.encoded.tail.record(i))
+	}
+	if d != nil {
+		records = append(records, d.made.records...)
+	}
+	if next != nil {
+		records = append(records, next.Append(nil))
+	}
+	state, seq := m.encoded.state, m.encoded.seq
+	for _, b := range records {
+		var after [2][]byte
+		var r replay
+		for i := range after {
+			r = replay{kind: k, id: m.id}
+			if r.begin(seq, state) != nil || r.applyTail(1, func(int) []byte { return b }) != nil {
+				return
+			}
+			after[i] = encodeOrNil(k, r.st)
+		}
+		if state, seq = after[0], seq+1; r.typ != nil && changed(k, after[0], after[1]) {
+			db.nondeterministic(k, &appliedEvent{typ: r.typ, id: m.id, seq: seq, after: after[0]}, after[1], nil)
+			return
+		}
+	}
+}
+
+func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
+	r, err := m.replayed()
+	if err != nil {
+		return nil, err
+	}
+	if d != nil {
+		if err := r.applyTail(len(d.made.records), func(i int) []byte { return d.made.records[i] }); err != nil {
+			return nil, err
+		}
+	}
+	if next != nil {
+		if err := r.apply(r.seq+1, next); err != nil {
+			return nil, err
+		}
+	}
+	return m.kind.encode(m.kind.value(r.st))
+}
+
+// changedField returns the name of the field that differs between two encoded states, or "" if it
+// cannot be determined.
+func changedField(k *kind, before, after []byte) string {
+	t := k.state
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	how := differences(before, after)
+	if t.Kind() != reflect.Struct || customCoding(t) || len(how) == 0 {
+		return ""
+	}
+	if end := strings.IndexAny(how[0], ".[:"); end > 0 {
+		return how[0][:end]
+	}
+	return ""
+}
+
+// Events are replayed after a restart and to read a past point, and a replay must produce the same
+// state. It does not if Apply reads a clock or a random source, or depends on map iteration order.
+// To detect this, the first events of each type are applied a second time, to a copy of the state,
+// and the results are compared.
+//
+// Some applications have an Apply with side effects, such as counting, logging or sending. A replay
+// repeats those, and so does a second run, possibly in an application that has never seen a replay.
+// To limit the harm:
+//
+//   - Second runs are few. There are none for a rejected event. Under SnapshotOnly, only events
+//     that stay in memory get one, since no others are replayed.
+//   - The caller waits for them, so that Apply never runs concurrently in an application with one
+//     goroutine.
+//   - The caller stops waiting after secondRunWait, and that type gets no more second runs. A
+//     blocked run holds a copy of the state, but no lock.
+//   - Whatever the result, the event is stored as the first run left it; see storeOutcome.
+//
+// Comparing only the replays that happen anyway would avoid all of this, but the first one may come
+// weeks later, when games are already wrong. Those replays are compared too, by Verify and when a
+// machine is loaded (see DB.diverged).
+const (
+	secondRuns    = 3                       // per type, right after the first run
+	laterRun      = 1100 * time.Millisecond // delay before one more run, which catches clocks that count seconds
+	secondRunWait = 100 * time.Millisecond
+	maxSecondRun  = 1 << 20  // larger encoded states get no second run
+	maxKept       = 32 << 10 // bytes that may be kept for the later run
+)
+
+// repeats tracks the second runs of one event type.
+type repeats struct {
+	tried sampler                      // events for which a second run was prepared
+	made  atomic.Int32                 // runs
+	kept  atomic.Pointer[appliedEvent] // for the later run
+
+	unsteady atomic.Bool // Apply is known not to be deterministic
+}
+
+// end disables further second runs of the type.
+func (r *repeats) end() {
+	r.made.Store(secondRuns)
+	r.kept.Store(nil)
+}
+
+// appliedEvent is an event that was applied once.
+type appliedEvent struct {
+	typ           *eventType
+	id            string
+	seq           uint64
+	record        []byte
+	before, after []byte // encoded states
+	at            time.Time
+}
+
+// beforeSecondRun returns the encoded state before an event is applied, or nil if the event gets no
+// second run.
+func (d *draft) beforeSecondRun(t *eventType) []byte {
+	k := d.m.kind
+	if t.again.made.Load() >= secondRuns || !k.strategy.keepsEvents() && !d.state.unsaved || len(d.m.encoded.state) > maxSecondRun || !t.again.tried.first(comparedFirst) {
+		return nil
+	}
+	if !k.comesBack(d.value()) { // A second run would start from a different state.
+		return nil
+	}
+	return encodeOrNil(k, d.m.live)
+}
+
+// runAgain performs the second run of the event that the draft has just added. before is the result
+// of beforeSecondRun.
+func (d *draft) runAgain(t *eventType, before []byte) {
+	k, r := d.m.kind, &t.again
+	if a := r.kept.Load(); a != nil && time.Since(a.at) >= laterRun && r.kept.CompareAndSwap(a, nil) {
+		applyAgain(d.db, k, a)
+	}
+	if before == nil {
+		return
+	}
+	a := &appliedEvent{typ: t, id: d.m.id, seq: d.seq, record: bytes.Clone(d.made.records[len(d.made.records)-1]),
+		before: before, after: encodeOrNil(k, d.m.live), at: time.Now()}
+	if first := r.made.Add(1) == 1; applyAgain(d.db, k, a) && first && len(a.before)+len(a.after)+len(a.record) <= maxKept {
+		r.kept.Store(a)
+	}
+}
+
+// applyAgain applies an event to a copy of its original input state, and reports whether the result
+// is the same. If it differs, or the run takes too long, the type gets no more second runs.
+func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
+	var again []byte
+	var fails error // the error from Apply
+	ended := async.Call("Apply", func() error {
+		return db.callbacks.Run(func() error {
+			r := &replay{kind: k, id: a.id}
+			err := r.begin(a.seq-1, a.before)
+			if err != nil {
+				return err
+			}
+			if fails = r.applyTail(1, func(int) []byte { return a.record }); fails == nil {
+				again, err = k.encode(k.value(r.st))
+			}
+			return err
+		})
+	})
+	select {
+	case err := <-ended:
+		if err != nil { // nothing can be compared
+			a.typ.again.end()
+			return false
+		}
+	case <-time.After(secondRunWait):
+		a.typ.again.end()
+		return false
+	}
+	if fails == nil && (a.after == nil || !changed(k, a.after, again)) {
+		return true
+	}
+	db.nondeterministic(k, a, again, fails)
+	return false
+}
+
+// unsteady reports whether an Apply of the kind is nondeterministic. It first runs the events that
+// were kept for a later run.
+func unsteady(db *DB, k *kind) bool {
+	for _, t := range k.types {
+		if a := t.again.kept.Load(); a != nil {
+			applyAgain(db, k, a)
+		}
+	}
+	return k.mutations.unsteady.Load()
+}
+
+// nondeterministic reports an event whose second run produced a different state, again, or failed
+// with the error fails.
+func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
+	if !k.markUnsteady(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
+		return
+	}
+	l, field := &db.metrics.mutations, ""
+	if fails == nil {
+		field = changedField(k, a.after, again)
+	}
+	l.mu.Lock()
+	l.again.Count++
+	l.again.Kind, l.again.Event, l.again.Field = k.name, a.typ.name, field
+	l.mu.Unlock()
+	if fails != nil {
+		db.log.Error(fmt.Sprintf("Apply of %s/%s fails at a second run, so from now on the full state is stored with each such event: Apply may depend only on the state, the event and its Meta", k.name, a.typ.name),
+			"kind", k.name, "id", a.id, "record", a.seq, "error", fails)
+		return
+	}
+	db.log.Error(fmt.Sprintf("Apply of %s/%s gives another %s at a second run, so from now on the full state is stored with each such event: use Meta.Time and Meta.Rand in place of a clock and a random source, sort the keys of a map, or store the value in the event",
+		k.name, a.typ.name, cmp.Or(field, "state")), "kind", k.name, "id", a.id, "record", a.seq)
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
-// After each Apply the state is normalized: a walk gives it the form in which it comes back from its
-// encoding. Kind.Normalized lets most events on a large state skip the walk. The declaration may be
-// false, so the live state and its replays are kept equal without relying on it:
+// After each Apply the state is normalized: a walk gives it the form in which it comes back from
+// its encoding. Kind.Normalized lets most events on a large state skip the walk. The declaration
+// may be false, so the live state and its replays are kept equal without relying on it:
 //
 //  1. A record whose walk was skipped is marked with Envelope.Unwalked. Replays follow the marks,
 //     not the declaration, so they skip exactly the same walks in every process.
-//  2. An unmarked event that follows marked ones normalizes the state before Apply too. It therefore
-//     does not matter whether a replay starts from a snapshot between them.
+//  2. An unmarked event that follows marked ones normalizes the state before Apply too. It
+//     therefore does not matter whether a replay starts from a snapshot between them.
 //  3. The first event after a state was rebuilt is never marked, since an earlier process may have
 //     stored a snapshot there and then stopped trusting the declaration.
 //  4. The declaration is checked by each walk that is not skipped, and before the state is encoded
@@ -59,8 +59,8 @@ func (k *kind) normalize(id string, t *eventType, value any) (err error) {
 	return nil
 }
 
-// checkDeclaration reports whether a state, a *S, is normalized, and disproves Kind.Normalized if it
-// is not. t is the type of the event to blame, or nil if that is unknown.
+// checkDeclaration reports whether a state, a *S, is normalized, and disproves Kind.Normalized if
+// it is not. t is the type of the event to blame, or nil if that is unknown.
 func (k *kind) checkDeclaration(id string, t *eventType, value any) bool {
 	if k.settler == nil {
 		return true
@@ -160,8 +160,8 @@ func (r *replay) applyEvent(ev any, unwalked bool) error {
 	return nil
 }
 
-// A kind gets a hint after it has had hintAfter more slow walks than other walks. A walk is slow if it
-// takes longer than Apply and than slowWalk, which is several times the rest of a write.
+// A kind gets a hint after it has had hintAfter more slow walks than other walks. A walk is slow if
+// it takes longer than Apply and than slowWalk, which is several times the rest of a write.
 const (
 	hintAfter = 256
 	slowWalk  = 50 * time.Microsecond

@@ -18,7 +18,7 @@ func (db *DB) waitForCommit(ctx context.Context, sub *subscription, stopped *err
 	if stopped != nil {
 		return fmt.Errorf("%w: %w", ErrStopped, *stopped)
 	}
-	if !*waited { // a callback would keep a machine's lock until somebody writes
+	if !*waited { // Inside a callback, waiting would hold a machine's lock until the next write.
 		if err := db.callbacks.Check(); err != nil {
 			return err
 		}
@@ -34,9 +34,9 @@ func (db *DB) waitForCommit(ctx context.Context, sub *subscription, stopped *err
 	}
 }
 
-// notifier wakes the goroutines that wait for records. They subscribe first, then read
-// the engine, and wait for the signal if they found nothing: so they miss no record. The
-// committer never waits for any of them.
+// notifier wakes the goroutines that wait for records. To miss no record, they subscribe first,
+// then read the engine, and wait for the signal only if they found nothing. The committer never
+// waits for them.
 type notifier struct {
 	waiting atomic.Bool // there is a subscription
 
@@ -44,14 +44,14 @@ type notifier struct {
 	subscriptions map[string]*subscription // by machine key; "" is for any machine
 }
 
-// subscription is shared by all that wait for one machine.
+// A subscription is shared by all goroutines that wait for one machine.
 type subscription struct {
 	signal  chan struct{} // closed by the next group that writes to the machine
 	waiters int
 }
 
-// subscribe returns the subscription to a machine. The caller ends it with
-// unsubscribe, whether it was signalled or not.
+// subscribe returns the subscription for a machine. The caller must call unsubscribe, whether or
+// not it was signaled.
 func (n *notifier) subscribe(machine string) *subscription {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -101,7 +101,7 @@ func (n *notifier) notify(steps []engine.Step, stopped bool) {
 	}
 }
 
-// listen wakes those who wait for records of other processes, until the database is closed.
+// listen wakes waiting readers when other processes write, until the database is closed.
 func (db *DB) listen(l engine.Listener) {
 	for {
 		err := l.Listen(db.background, db.notifier.heard)
@@ -117,8 +117,8 @@ func (db *DB) listen(l engine.Listener) {
 	}
 }
 
-// lookForOthers wakes those who wait for records every second, until the database is closed: the engine
-// does not report what other processes write.
+// lookForOthers wakes waiting readers every second, until the database is closed. It is for engines
+// that do not report the writes of other processes.
 func (db *DB) lookForOthers() {
 	each := time.NewTicker(time.Second)
 	defer each.Stop()
@@ -132,8 +132,8 @@ func (db *DB) lookForOthers() {
 	}
 }
 
-// heard signals the subscriptions to a machine that another process wrote, all of them if it
-// may be any machine.
+// heard signals the subscriptions for a machine that another process has written to, or all
+// subscriptions if the machine is unknown.
 func (n *notifier) heard(machine string) {
 	if !n.waiting.Load() {
 		return

@@ -12,18 +12,18 @@ import (
 	"github.com/liap-tui/savepoint/internal/contract"
 )
 
-// PositionText returns a text for a position of a record, for readers that keep it
-// outside of this file, such as in the database of a read model. The text names the
-// history that has given the position, so that [DB.ParsePosition] finds out when the
-// file is another one by then.
+// PositionText encodes a record's position as a string, for readers that store it outside this
+// file, such as in the database of a read model. The string also identifies the history in which
+// the position was assigned, so that [DB.ParsePosition] can detect that the file has since been
+// replaced, for example by a backup.
 func (db *DB) PositionText(pos uint64) string {
 	return base64.RawURLEncoding.EncodeToString(db.appendPosition(nil, pos))
 }
 
-// ParsePosition returns the position in a text of [DB.PositionText], from which
-// [DB.Feed] continues. The error is a [*HistoryError] if this file has other records up
-// to there, because a backup was restored since, or the text is of another file; it
-// matches ErrBadCursor if it is no such text.
+// ParsePosition decodes a string from [DB.PositionText] and returns the position from which
+// [DB.Feed] continues. The error is a [*HistoryError] if this file has different records up to that
+// position, because a backup has been restored or the string comes from another file. It matches
+// ErrBadCursor if the string is invalid.
 func (db *DB) ParsePosition(ctx context.Context, text string) (uint64, error) {
 	if db.closed.Load() {
 		return 0, ErrClosed
@@ -42,16 +42,15 @@ func (db *DB) ParsePosition(ctx context.Context, text string) (uint64, error) {
 	return pos, nil
 }
 
-// HistoryError says that a reader has got further than the file: the position that it
-// kept was given by another history of the same file, as when a backup was restored
-// since. What the reader has seen after Common did not happen in this file, and other
-// records have those positions.
+// A HistoryError reports that a reader's saved position belongs to a different history of the file,
+// as happens after a backup is restored. The records that the reader saw after Common do not exist
+// in this file, and their positions are used for other records.
 type HistoryError struct {
-	// At is the position that the reader has kept.
+	// At is the reader's saved position.
 	At uint64
-	// Common is the last position up to which both histories are the same: undo what
-	// was built from later records, and read on from there. 0 means that it is not
-	// known: build again from the start.
+	// Common is the last position that the two histories share. Undo whatever was built from later
+	// records, and resume reading from there. If Common is 0, it is unknown, and you must rebuild
+	// from the start.
 	Common uint64
 }
 
@@ -67,9 +66,10 @@ func (e *HistoryError) Error() string {
 // latest, and the oldest, so that even an old backup is found to share a beginning with the file.
 const positionEras = 11
 
-// appendPosition appends a position and its eras, latest first: uv position, uv count, and
-// for each era its id 8 and uv the last position that the next one in the list gave; for
-// the last one, the last position given before it.
+// appendPosition appends a position and its eras, latest first. The layout is the position and the
+// number of eras as uvarints, and then for each era its ID in 8 bytes and a uvarint. That uvarint
+// is the last position that the next era in the list assigned or, for the final era, the last
+// position assigned before it.
 func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 	var eras []engine.Era
 	list := func(era engine.Era, end uint64) {
@@ -79,7 +79,7 @@ func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 		eras = append(eras, era)
 	}
 	var oldest engine.Era
-	end, oldestEnd, gave := pos, pos, 0 // end is the last position of the next era that gave any
+	end, oldestEnd, gave := pos, pos, 0 // end is the last position of the next era that assigned any
 	for i := len(db.eras) - 1; i >= 0; i-- {
 		era := db.eras[i]
 		if era.After >= end {
@@ -104,8 +104,8 @@ func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 
 var errPosition = errors.New("it is not a position")
 
-// cutPosition reads what appendPosition has written from the front of b. The error is a
-// *HistoryError if the position was given by another history.
+// cutPosition reads the output of appendPosition from the front of b. The error is a *HistoryError
+// if the position belongs to another history.
 func (db *DB) cutPosition(ctx context.Context, b []byte) (pos uint64, rest []byte, err error) {
 	pos, n := binary.Uvarint(b)
 	if n <= 0 {
@@ -132,9 +132,9 @@ func (db *DB) cutPosition(ctx context.Context, b []byte) (pos uint64, rest []byt
 	return pos, b, db.checkPosition(ctx, pos, eras)
 }
 
-// checkPosition returns a *HistoryError if a position that was given in the first of the
-// eras, latest first, is not one of this file. Without eras it only knows whether the
-// file has come that far.
+// checkPosition returns a *HistoryError if pos, which was assigned in eras[0], does not belong to
+// this file's history. eras is sorted latest first. Without eras, it can only check that the file
+// has reached pos.
 func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) error {
 	f, ok := contract.As[engine.Feeder](db.eng)
 	if !ok || pos == 0 {
@@ -150,8 +150,8 @@ func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) 
 	return nil
 }
 
-// commonPosition returns up to where the history that gave pos is known to be the same as
-// have, 0 if nothing is known. The eras are those that appendPosition lists.
+// commonPosition returns the last position that the history of pos is known to share with have, or
+// 0 if that is unknown. eras is the list that appendPosition stores.
 func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
 	if len(eras) == 0 && pos <= have.Last {
 		return pos

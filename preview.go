@@ -12,10 +12,10 @@ import (
 // A Reversal describes what [Machine.RevertTo] would do, so that the rules of a game can judge an
 // undo. Maintenance, undos and redos are not moves, and are not listed.
 type Reversal[S any] struct {
-	// Undone lists the moves that would be taken back, latest first. For [BeforeLast] it has exactly
-	// one. See Meta.Actor, Meta.Drew and Meta.Joint.
+	// Undone lists the moves that would be reverted, latest first. For [BeforeLast] there is
+	// exactly one. See Meta.Actor, Meta.Drew and Meta.Joint.
 	Undone []Record[S]
-	// Redone lists the moves that would count again, latest first, as after [BeforeUndo].
+	// Redone lists the moves that would take effect again, latest first, as after [BeforeUndo].
 	Redone []Record[S]
 	// To is the state that the machine would return to, before Kind.Resume, and its phase.
 	To State[S]
@@ -24,8 +24,9 @@ type Reversal[S any] struct {
 // Preview returns what RevertTo(p) would do if it were called now, and changes nothing. The result
 // belongs to the caller.
 //
-// The errors are the same as for [Machine.RevertTo], but they reject the Update only if the callback
-// returns them. Under SnapshotOnly, which keeps no records, the error matches ErrUnsupported.
+// The errors are the same as for [Machine.RevertTo], but they reject the Update only if the
+// callback returns them. Under SnapshotOnly, which keeps no records, the error matches
+// ErrUnsupported.
 func (m *Machine[S]) Preview(p Point) (r Reversal[S], err error) {
 	if err := m.usable(); err != nil {
 		return r, err
@@ -44,8 +45,8 @@ func (m *Machine[S]) Preview(p Point) (r Reversal[S], err error) {
 	return r, nil
 }
 
-// preview returns the state at a point. It calls move for each move that counts either now or at
-// the point, but not at both: undos make the history a tree, and it follows both branches back to
+// preview returns the state at a point. It calls move for each move that is in effect either now or
+// at the point, but not both. Undos make the history a tree, so it follows both branches back to
 // where they meet.
 func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, undone bool)) (h Head, st any, err error) {
 	k := d.m.kind

@@ -18,7 +18,7 @@ import (
 // They cover the others with a sweep, which visits a fixed number per pass, in the order of their
 // keys, and resumes after a restart. So the work per start does not depend on the age of the file.
 
-// kindProgress is the note that records how far those passes are. Losing it only repeats work.
+// kindProgress is the note that records the progress of those passes. Losing it only repeats work.
 type kindProgress struct {
 	Verified  uint64 // the machines written up to this position have been verified
 	Surveyed  uint64 // the version of the kind whose survey is complete
@@ -75,8 +75,8 @@ func (db *DB) updateProgress(ctx context.Context, k *kind, change func(*kindProg
 	}
 }
 
-// continueSweep passes the next sweepSize IDs of the sweep that which selects to visit, a page at a
-// time. It reports whether the sweep has ended.
+// continueSweep advances the sweep that which selects, passing its next sweepSize IDs to visit a
+// page at a time. It reports whether the sweep has ended.
 func (db *DB) continueSweep(ctx context.Context, k *kind, which func(*kindProgress) *sweep, visit func(ids []string) error) (ended bool, err error) {
 	page := int(db.largeKind())
 	for left := int(db.sweepSize()); ; left -= page {

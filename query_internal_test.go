@@ -28,8 +28,9 @@ func withHistory(t *testing.T, last uint64, eras ...engine.Era) *DB {
 	return db
 }
 
-// TestCursor_TextIsStable holds the text of a cursor, which programs keep over restarts and updates, with the checksum of the
-// query. A text that is cut short or continued is no cursor. That of a file of format 1 is one.
+// TestCursor_TextIsStable holds the text of a cursor, which programs keep over restarts and
+// updates, with the checksum of the query. A text that is cut short or continued is no cursor. That
+// of a file of format 1 is one.
 func TestCursor_TextIsStable(t *testing.T) {
 	q := Query{Kind: "game", ID: "g-42", Since: time.Unix(1, 2), Until: time.Unix(3, 4), From: "a", To: "b", Name: "c", Actor: "d",
 		Origin: OriginTimeout, Correlation: "e", Newest: true, Limit: 7, Cursor: "not in the sum"}

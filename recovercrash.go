@@ -30,8 +30,8 @@ type crashCheck struct {
 	rep  report.RecoverAll
 }
 
-// run reports whether there was anything to check. It checks a large kind in two parts: the machines
-// in play and those written last immediately, and the others in a sweep at the pace of the
+// run reports whether there was anything to check. It checks a large kind in two parts: the
+// machines in play and those written last immediately, and the others in a sweep at the pace of the
 // verification. With RecoverPartial the sweep does not pause between its passes, because a corrupt
 // machine is unusable until the sweep reaches it.
 func (c *crashCheck) run(ctx context.Context) (checked bool, err error) {

@@ -14,21 +14,29 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Redact changes what records of a machine say, so that a player is forgotten in a game that stays. fn gets each record whose seq is in seqs, oldest first, and
-// may change Event, Because, Cause, Correlation, Key, Tags and Error, and remove the Actor. The records keep their seq, position and time; those with an event of the kind get
-// the Reason "redacted". The states after them are those that the changed events lead to.
+// Redact rewrites records of a machine, for example to erase a player's data from a game that
+// continues to exist. It calls fn for each record whose seq is in seqs, oldest first. fn may change
+// Event, Because, Cause, Correlation, Key, Tags and Error, and may clear Actor. The records keep
+// their seq, position and time, and those that contain one of the kind's events get the Reason
+// "redacted". Later states are recomputed from the changed events.
 //
-// All of it is one write, which also removes the snapshots from the first of these records on, those with tags too. The digest of the machine's
-// records is that of the changed ones from then on. A record with a whole state, such as a saved or restored one, holds what the records before it said: list it
-// too. Records up to the base of the log cannot be reached: the error is ErrCompacted.
+// The redaction is one atomic write. It also removes all snapshots from the first of these records
+// on, including tagged ones, and recomputes the digest of the machine's records. A record that
+// contains a full state, such as a saved or restored one, includes data from the records before it,
+// so list it in seqs too. Records up to the base of the log cannot be redacted; the error matches
+// ErrCompacted.
 //
 // To redact archived records, call [Store.Unarchive] first. Redact then deletes their segments from
-// Options.Archive, so a backup from before the call can no longer unarchive them. If that fails, the
-// error says so and Redact can be called again. An archive that is not an archive.Lister cannot
+// Options.Archive, so a backup from before the call can no longer unarchive them. If that fails,
+// the error says so and Redact can be called again. An archive that is not an archive.Lister cannot
 // delete single segments: if Redact finds one, it returns ErrUnsupported and changes nothing.
 //
-// The old bytes stay in free space of the file as after [Store.Purge], and in backups. If fn returns an error or panics, if a changed event is refused, or would lead to another
-// phase than the record has, nothing is changed. It is ErrUnsupported under SnapshotOnly, for a machine with records of another version of the kind, and for one with records that a recovery has given up.
+// As after [Store.Purge], the old bytes remain in the file's free space, and in backups.
+//
+// Nothing is changed if fn returns an error or panics, or if a changed event is rejected or would
+// lead to a different phase than the record's. Redact returns ErrUnsupported under SnapshotOnly,
+// for a machine with records from another version of the kind, and for one with records that a
+// recovery has discarded.
 func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func(*Record[S]) error) error {
 	return s.db.redact(ctx, s.kind, id, seqs, func(rec *AnyRecord) error {
 		typed := recordOf[S](*rec)
@@ -52,7 +60,7 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn 
 	if err == nil && r.head != nil {
 		err = errors.Join(db.redactArchive(ctx, k, id, r.seqs[0], before), db.forgetMirroredBefore(ctx, k.keyOf(id), before))
 	}
-	if r.head != nil { // the state is another one now, and no draft has made it
+	if r.head != nil { // The state has changed without a draft.
 		k.timers.Recheck(id)
 	}
 	if err == nil {
@@ -82,16 +90,16 @@ type redactor struct {
 
 	head    *record.Head
 	base    *record.Snapshot
-	drop    []uint64         // the snapshots that show what the records said
+	drop    []uint64         // the snapshots that contain the old data
 	copied  *machinelog.Copy // all records of the log
-	changed int              // so many of them, from the first on, are stored again
+	changed int              // the length of the prefix of copied that is stored again
 	replay  replay
 
 	outcomes outcomes
 	rerun    bool // a dropped snapshot was the outcome of a nondeterministic event
 }
 
-// run makes the change. It holds the machine's lock until the write is durable.
+// run performs the redaction. It holds the machine's lock until the write is durable.
 func (r *redactor) run(ctx context.Context) error {
 	db, k := r.db, r.kind
 	if !k.strategy.keepsEvents() {
@@ -109,7 +117,7 @@ func (r *redactor) run(ctx context.Context) error {
 		if err == nil {
 			err = db.fits(&w, bytesOf(&w))
 		}
-		if err == nil { // only the engine can refuse the write now
+		if err == nil { // Only the engine can reject the write now.
 			err = db.forgetInMirrors(ctx, m.key)
 		}
 		if err != nil {
@@ -138,7 +146,7 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 		return w, err
 	}
 	h := r.head
-	h.Labels, h.Derived = nil, nil // they may name what is redacted: if it has no others, List asks for them
+	h.Labels, h.Derived = nil, nil // They may contain redacted data. If they stay unset, List computes them.
 	h.Bytes = 0
 	r.replay.chainFrom(r.base.Seq, r.base.Digest)
 	r.outcomes.log = log
@@ -170,13 +178,13 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 	return w, err
 }
 
-// read reads the machine, and refuses what cannot be redacted.
+// read reads the machine, and returns an error if it cannot be redacted.
 func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head, err error) {
 	k, first, last := r.kind, r.seqs[0], r.seqs[len(r.seqs)-1]
 	newest := uint64(0) // of the snapshots that stay
 	stored, h, err := log.read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
 		switch {
-		case e.Seq >= first: // a damaged one too: most of its text is there
+		case e.Seq >= first: // Drop a corrupt one too, since most of its content is still there.
 			r.drop = append(r.drop, e.Seq)
 			r.rerun = r.rerun || e.Err == nil && isOutcome(e.Snapshot.Tags)
 		case e.Err == nil:
@@ -204,7 +212,8 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	return stored, wrapEngineError(k, r.id, err)
 }
 
-// next changes a record if it is asked for, in the entry and in the copy, and applies it.
+// next applies a record. If the record is to be redacted, it first changes it, both in the entry
+// and in the copy.
 func (r *redactor) next(ctx context.Context, ev *machinelog.Entry) error {
 	k, env := r.kind, *ev.Record
 	if env.Version != k.packed {

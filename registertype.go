@@ -10,8 +10,8 @@ import (
 func init() { codec.DocumentsOnly[reflect.TypeFor[Doc]()] = true }
 
 // RegisterType lets interface values in states and events hold the concrete type of prototype,
-// which may be a value or a pointer: T and *T are different types. The name is stored with each such
-// value, so it must not change.
+// which may be a value or a pointer: T and *T are different types. The name is stored with each
+// such value, so it must not change.
 //
 // An interface with methods can hold only registered types. In an any, a value of a registered type
 // keeps its type, and other values are converted as docs/STATES.md describes. [Register] checks

@@ -18,7 +18,8 @@ type resumption struct {
 	postponed int64         // see record.Timing
 }
 
-// resume prepares an earlier state of the machine id as Kind.Resume describes. It leaves s unchanged.
+// resume prepares an earlier state of the machine id as Kind.Resume describes. It leaves s
+// unchanged.
 func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resumption, err error) {
 	k := d.m.kind
 	if r.enc, err = k.encode(k.value(s.st)); err == nil {
@@ -36,10 +37,11 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 		switch ended, err := d.endOf(ctx, id, s); {
 		case err != nil:
 			return r, err
-		case ended < due:
+		case ended < due-d.db.creditSince(ended): // Later outages have moved due.
 			since = max(since, ended)
 		}
 		if r.paused = microsBetween(since, d.now); r.paused > 0 {
+			r.paused += d.lostCredit(s, r, since, due)
 			if err = k.resume(k.value(resumed.st), r.paused); err == nil {
 				r.enc, err = d.encodeSaved(k.value(resumed.st))
 			}
@@ -53,8 +55,35 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 	return r, nil
 }
 
+// lostCredit returns what to add to r.paused so that the timer of s has as much time left as it had
+// at since. If Timer adds DB.Downtime from a time in the state, Resume can move that time past an
+// outage, which then no longer counts. The result is 0 if no amount would help, as for a fixed
+// date.
+func (d *draft) lostCredit(s *rebuiltState, r resumption, since, due int64) time.Duration {
+	k, limit := d.m.kind, d.db.creditSince(0)
+	if limit == 0 || due == never || s.head.Timing.Postponed != 0 {
+		return 0
+	}
+	want := d.now + due - d.db.creditSince(since) - since
+	for extra := int64(0); ; {
+		st, err := k.decode(r.enc)
+		if err != nil || k.resume(k.value(st), r.paused+microsBetween(0, extra)) != nil {
+			return 0 // The caller reports it.
+		}
+		got := d.dueFromNow(&rebuiltState{seq: s.seq, head: s.head, st: st})
+		switch {
+		case got >= want:
+			return microsBetween(got-want, extra) // without what the last step added too much
+		case extra == limit:
+			return 0
+		}
+		extra = min(limit, extra+max(extra, want-got)) // Moving within an outage gains nothing.
+	}
+}
+
 // endOf returns when a state stopped being the current one: the time of the next activity, or the
-// draft's time if there has been none. If the log does not show that, it returns when the state began.
+// draft's time if there has been none. If the log does not show that, it returns when the state
+// began.
 func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, error) {
 	if s.stored.Number == 0 || s.seq >= s.stored.Seq && (id != d.m.id || s.seq >= d.m.seq) {
 		return d.now, nil
@@ -94,15 +123,20 @@ func (d *draft) dueOf(s *rebuiltState) int64 {
 	return timers.Micros(due)
 }
 
+// dueFromNow is like dueOf, for a state that becomes current now.
+func (d *draft) dueFromNow(s *rebuiltState) int64 {
+	current := &rebuiltState{seq: s.seq, head: s.head, st: s.st}
+	current.head.Updated, current.head.Timing = d.now, record.Timing{}
+	return d.dueOf(current)
+}
+
 // postponement returns the microseconds to add to the timer of a state that becomes current now, so
 // that it has as much time left as from since until due. It is 0 unless the timer would be overdue.
 func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
 	if due == never || due <= since {
 		return 0
 	}
-	current := &rebuiltState{seq: s.seq, head: s.head, st: s.st}
-	current.head.Updated, current.head.Timing = d.now, record.Timing{}
-	if overdue := d.dueOf(current); overdue <= d.now {
+	if overdue := d.dueFromNow(s); overdue <= d.now {
 		return d.now - overdue + due - since
 	}
 	return 0

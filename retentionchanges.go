@@ -8,9 +8,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A machine can only come to exceed a limit if it is written to, or if one of its records reaches an
-// age. Both are ranges of the feed, so a background pass over a large kind examines just the machines
-// in those ranges. A sweep finds the rare changes that the feed does not show, such as an Unarchive.
+// A machine can only come to exceed a limit if it is written to, or if one of its records reaches
+// an age. Both are ranges of the feed, so a background pass over a large kind examines just the
+// machines in those ranges. A sweep finds the rare changes that the feed does not show, such as an
+// Unarchive.
 
 // retainedUpTo describes the last pass that left no machine of a kind over a limit.
 type retainedUpTo struct {

@@ -34,7 +34,7 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 		d.opt = newWriteOptions([]WriteOption{OriginSystem, Cause(fmt.Sprintf("back to version %s, which has no state of it", to)), By(m.opt.Actor), Because(m.opt.Reason)})
 		return c, removeCreated(ctx, d)
 	}
-	up, err := u.state(d.seq, old.version, old.state) // the live state is of this program's version
+	up, err := u.state(d.seq, old.version, old.state) // The live state is in the kind's current version.
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 	if err != nil {
 		return c, err
 	}
-	if m.opt.Restore { // what the players lose, in the form of this version
+	if m.opt.Restore { // Show what the players lose, in the current version's form.
 		old.state = up
 	}
 	c.Differences = differences(k.shown(now), old.state)
@@ -136,8 +136,8 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 	return c, err
 }
 
-// checkOlderProgram returns an error if machines of newer versions are left, so that a
-// program of version To cannot register the kind.
+// checkOlderProgram returns an error if machines of newer versions remain, which would prevent a
+// build with version To from registering the kind.
 func (m *migrator) checkOlderProgram(ctx context.Context) error {
 	to := m.opt.To
 	counts, err := engine.Versions(ctx, m.db.eng, m.kind.number, to.pack())
@@ -156,8 +156,8 @@ func (m *migrator) checkOlderProgram(ctx context.Context) error {
 	return nil
 }
 
-// olderPoint is the latest state that a machine had under a version, or under an older one
-// that a program of this version can read.
+// olderPoint is the latest state that a machine had under a version, or under an older one that a
+// build with this version can read.
 type olderPoint struct {
 	seq     uint64 // the state is right after this record
 	version uint64
@@ -209,7 +209,7 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 	if err != nil {
 		return p, err
 	}
-	if !found && damage != nil { // it may be of that version
+	if !found && damage != nil { // The corrupt snapshot may belong to that version.
 		return p, damage
 	}
 	if found { // the first record after it was the migration's
@@ -248,8 +248,8 @@ func restoredSeq(env *record.Envelope) (seq uint64, ok bool) {
 	return seq, err == nil
 }
 
-// olderPhase returns what the older version calls the phase of the state up, which is about to be
-// rolled back. Only the older program knows for sure, so the result is the name that it last stored
+// olderPhase returns the older version's name for the phase of the state up, which is about to be
+// rolled back. Only the older build knows for sure, so the result is the name that it last stored
 // for a state in the same phase, or "" if there is none. See [DB.correctPhases].
 func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint, up any) string {
 	if m.opt.Restore {

@@ -33,7 +33,8 @@ func digestInterval(size int) uint64 {
 	return 1 << bits.Len(uint(size-1)/bytesPerRecord)
 }
 
-// weightOf returns the factor by which sampled comparisons are rarer for a state of an encoded size.
+// weightOf returns the factor by which sampled comparisons are rarer for a state of an encoded
+// size.
 func weightOf(size int) uint32 {
 	if size <= smallState {
 		return 1
@@ -107,8 +108,8 @@ func (c *replayCost) since(seq uint64) *replayCost {
 	return c
 }
 
-// exceeds returns a snapshot reason if n records of this cost exceed a budget, or "". Only Apply can
-// make the interval shorter than for a small state.
+// exceeds returns a snapshot reason if n records of this cost exceed a budget, or "". Only Apply
+// can make the interval shorter than for a small state.
 func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
 	total := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
 	switch {

@@ -20,51 +20,52 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// RunTimers fires the timers of the kind's machines until ctx is done, and returns its cause. When
-// the time that Kind.Timer returns for a state has come, it appends the event with OriginTimeout.
-// No timer fires without it. Call it in a goroutine. After a restart, first give players time to
-// reconnect: what became due while the server was down fires immediately.
+// RunTimers fires the timers of the kind's machines until ctx is done, and returns the cause of
+// ctx. Run it in its own goroutine; no timer fires without it. When the time that Kind.Timer
+// returns for a state arrives, RunTimers appends the timer's event with OriginTimeout. Timers that
+// came due while the server was down fire immediately, unless Timer adds [DB.Downtime].
 //
-// A timer is not stored but follows from the state, so it survives crashes, and changes with the
+// A timer is not stored but derived from the state, so it survives crashes, and changes with the
 // state after a Recover, a Fork, a RevertTo or a migration. Each event is appended exactly once,
 // because Timer is called again while the machine is locked. A timer may be a few milliseconds
-// late, and is never early by Options.Now. If that clock jumps ahead by more than a minute, as
-// after a computer has slept, nothing fires for a minute. Machines that catch up on missed ticks
-// take turns with each other and with machines that are on time.
+// late, but is never early according to Options.Now. If that clock jumps ahead by more than a
+// minute, as it does after a computer has slept, nothing fires for a minute. Machines that are
+// catching up on missed ticks take turns with each other and with machines that are on time.
 //
-// A rejected event is retried after a minute, then after growing pauses of up to an hour, and when a
-// write makes the timer due again. So is a machine that cannot be read, for example because its key
-// is missing; it stops no other timer. The log, Hooks.Refused and Stats.Timers give the reason, and
-// [DB.Health] is degraded. While the store is unreachable or full, all timers wait for it.
+// A rejected event is retried after a minute, then at growing intervals of up to an hour, and
+// whenever a write makes the timer due again. The same applies to a machine that cannot be read,
+// for example because its key is missing; other timers are not affected. The log, Hooks.Refused and
+// Stats.Timers give the reason, and [DB.Health] is degraded. While the store is unreachable or
+// full, all timers wait for it.
 //
-// When 64 events of a machine have followed each other immediately, RunTimers applies the next ones
-// to a copy of the state. If they do not end within 100,000 events, it rejects the write.
+// When 64 events of a machine have fired back to back, RunTimers applies the next ones to a copy of
+// the state. If they do not end within 100,000 events, it rejects the write.
 //
-// At its start RunTimers reads the machines that are not in a Final phase, bypassing the cache. If a
+// On startup, RunTimers reads the machines that are not in a Final phase, bypassing the cache. If a
 // new migration reopens finished machines of a large kind, it finds those in the background. With
-// Options.Shared any number of processes may run the timers, and one or two are enough: each reads
-// what the others write, under SnapshotOnly once a minute.
+// Options.Shared, any number of processes may run the timers, but one or two are enough: each reads
+// what the others write (under SnapshotOnly, once a minute).
 //
 // The error matches ErrUnsupported if the kind has no Timer, ErrBusy if its timers are already
-// running, ErrReadOnly, ErrStopped once nothing can be written, also because another process has
-// taken over the store, and ErrClosed once the database is closed.
+// running, ErrReadOnly if the database is read-only, and ErrClosed once it is closed. It matches
+// ErrStopped once writing has stopped, which includes another process taking over the store.
 func (s *Store[S]) RunTimers(ctx context.Context) error { return s.db.runTimers(ctx, s.kind, nil) }
 
 const (
-	timersAtOnce = 64          // machines that are looked at at once
-	timersPause  = time.Second // at most, because the clock may jump; and after the store did not answer
-	timersPage   = 1024        // machines that are read at a time at the start
-	timersAgain  = time.Minute // after which all are read again where nobody tells what other processes write
+	timersAtOnce = 64          // machines that are examined concurrently
+	timersPause  = time.Second // the longest sleep, because the clock may jump; also the retry delay for the store
+	timersPage   = 1024        // machines per read on startup
+	timersAgain  = time.Minute // interval for rereading all machines if there is no feed of other processes' writes
 )
 
-// timerRun is one RunTimers.
+// timerRun holds the state of one RunTimers call.
 type timerRun struct {
 	db    *DB
 	kind  *kind
 	queue *timers.Queue
 	jumps timers.Jumps
 	lines timers.Lines
-	away  atomic.Int64 // until when the store is left alone, in nanoseconds since began
+	away  atomic.Int64 // when to try the store again, in nanoseconds since began
 	began time.Time
 
 	busy      time.Time // when the last check was due
@@ -76,7 +77,7 @@ type timerRun struct {
 // runTimers runs the timers of a kind. expire is nil unless the kind belongs to package keep, whose
 // timers call it instead of appending an event.
 func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Context, string) error) error {
-	if err := db.callbacks.Check(); err != nil { // it would keep the callback's machine for ever
+	if err := db.callbacks.Check(); err != nil { // It would hold the callback's machine forever.
 		return outwardf("run timers: %w", err)
 	}
 	if err := db.canFire(); err != nil {
@@ -88,13 +89,18 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	if k.patched != nil && expire == nil {
 		return outwardf("%w: kind %q belongs to package keep: call RunTimers of its keep.Store", ErrUnsupported, k.name)
 	}
-	if !k.timers.Start(expire != nil) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
+	r := &timerRun{db: db, kind: k, queue: &k.timers, began: time.Now(), busy: time.Now(), expire: expire}
+	if err := r.patiently(ctx, func() error { return db.beginUptime(ctx) }); err != nil {
+		return context.Cause(ctx)
+	}
+	defer db.endUptime()
+	if !k.timers.Start(expire != nil) { // Downtime is constant from here on.
 		return outwardf("%w: the timers of kind %q are run already", ErrBusy, k.name)
 	}
 	defer k.timers.Stop()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
-	r := &timerRun{db: db, kind: k, queue: &k.timers, began: time.Now(), busy: time.Now(), expire: expire}
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel(nil)
@@ -131,7 +137,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	}
 }
 
-// canFire returns the reason why no timer can fire any more, or nil.
+// canFire returns the reason why timers can no longer fire, or nil.
 func (db *DB) canFire() error {
 	if db.closed.Load() {
 		return ErrClosed
@@ -165,7 +171,8 @@ func (r *timerRun) next() (c *timers.Check, pause time.Duration) {
 	return nil, max(r.queue.Pause(now, limit), time.Microsecond)
 }
 
-// read notes when the timers of all machines are due, and with Options.Shared goes on with what other processes write.
+// read schedules the timers of all machines. With Options.Shared, it then follows the writes of
+// other processes.
 func (r *timerRun) read(ctx context.Context) error {
 	db, k := r.db, r.kind
 	feed, feeds := contract.As[engine.Feeder](db.eng)
@@ -179,7 +186,7 @@ func (r *timerRun) read(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, m := range db.cache.machines() { // their newest writes may not be durable yet
+	for _, m := range db.cache.machines() { // Their latest writes may not be durable yet.
 		if m.kind == k {
 			r.queue.Recheck(m.id)
 		}
@@ -220,14 +227,17 @@ func (r *timerRun) readAll(ctx context.Context) error {
 	})
 }
 
-// look notes when the timers of stored machines are due. It rebuilds their states beside the cache, so that players keep theirs there.
+// look schedules the timers of stored machines. It bypasses the cache, so that it evicts no machine
+// that players are using.
 func (r *timerRun) look(ctx context.Context, ids []string) error {
 	db, k := r.db, r.kind
-	workers := max(1, runtime.GOMAXPROCS(0)/2) // players need some, too
+	workers := max(1, runtime.GOMAXPROCS(0)/2) // Leave some processors for the players.
 	if db.owner != nil || db.opt.Shared {
-		workers = timersAtOnce // which wait for a network most of the time
+		workers = timersAtOnce // These mostly wait for the network.
 	}
+	y := db.newYielder()
 	return parallel.Do(ctx, workers, len(ids), func(i int) (struct{}, error) {
+		y.Yield()
 		return struct{}{}, r.patiently(ctx, func() error {
 			if !db.opt.Shared && k.machines.find(ids[i]) != nil {
 				return errNotLive
@@ -262,7 +272,8 @@ func (r *timerRun) lookAt(ctx context.Context, id string) error {
 	return err
 }
 
-// follow looks at the machines that other processes write to. Once a second is enough for one that gets many writes.
+// follow reschedules the machines that other processes write to. It checks a busy machine at most
+// once a second.
 func (r *timerRun) follow(ctx context.Context, feed engine.Feeder, from uint64) error {
 	db := r.db
 	prefix := r.kind.keyOf("")
@@ -299,7 +310,7 @@ func (r *timerRun) follow(ctx context.Context, feed engine.Feeder, from uint64) 
 	}
 }
 
-// patiently calls fn until the store answers.
+// patiently retries fn until the store responds.
 func (r *timerRun) patiently(ctx context.Context, fn func() error) error {
 	for {
 		err := fn()
@@ -322,7 +333,7 @@ func wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// complain writes to the log, unless that has had enough of it.
+// complain logs an error, subject to a rate limit.
 func (r *timerRun) complain(what, id string, err error) {
 	if pass, dropped := r.lines.Pass(); pass {
 		r.db.log.Error(what, "kind", r.kind.name, "id", id, "error", err, "not_logged", dropped)
@@ -343,15 +354,15 @@ func (db *DB) timerOf(k *kind, st *any, h Head, timing record.Timing) (due time.
 		return err
 	})
 	k.setHead(*st, &h) // A View shows the head next, and Timer may have changed it.
-	return postponed(due, timing), ev, err
+	return db.postponed(due, timing), ev, err
 }
 
 // hasTimer reports whether Kind.Timer applies to a machine.
 func (k *kind) hasTimer(h *Head) bool { return h.Seq > 0 && !h.Deleted && !k.final[h.Phase] }
 
-// postponed returns when a timer fires that Kind.Timer has set for a time.
-func postponed(due time.Time, t record.Timing) time.Time {
-	if due.IsZero() || t.Postponed == 0 || timers.Micros(due) > t.Resumed {
+// postponed returns when a timer actually fires, given the time that Kind.Timer returned.
+func (db *DB) postponed(due time.Time, t record.Timing) time.Time {
+	if due.IsZero() || t.Postponed == 0 || timers.Micros(due) > t.Resumed+db.creditSince(t.Resumed) {
 		return due
 	}
 	return stored(timers.Micros(due) + t.Postponed)
@@ -390,7 +401,7 @@ const (
 )
 
 // askTimer finds the timer of the state that a draft leads to, for noteTimer.
-func askTimer(d *draft) {
+func (d *draft) askTimer() {
 	k := d.m.kind
 	if k.timer == nil || !k.timers.Running() || d.seq == d.m.seq {
 		return
@@ -421,7 +432,7 @@ func askTimer(d *draft) {
 }
 
 // noteTimer passes the result of askTimer to the queue, once the draft is accepted.
-func noteTimer(d *draft) {
+func (d *draft) noteTimer() {
 	switch q := &d.m.kind.timers; d.timer.outcome {
 	case timerUnknown:
 		q.Recheck(d.m.id)

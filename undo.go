@@ -10,19 +10,22 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// RevertTo sets the machine back to the state that it had at a point. It appends one record, which
+// RevertTo reverts the machine to the state that it had at a point. It appends one record, which
 // [Store.Recoveries] lists. The records after the point stay in the log, so a later RevertTo can
-// undo this one. With [IfSeq] on the Update, it takes back nothing that the caller has not seen.
+// undo this one. Pass [IfSeq] to the Update to avoid reverting anything that the caller has not
+// seen.
 //
 // RevertTo does not apply the rules of the game: Check is not called, and Kind.Legal does not
 // apply, so it can reopen a finished game. Call [Machine.Preview] first to decide whether a player
 // may go back. For deadlines in the earlier state, see Kind.Resume.
 //
-// It waits until the machine's earlier writes are durable. The records of this Update belong to no
-// point yet, and Latest is the point before them; [BeforeLast] and [BeforeUndo] count them.
+// It waits until the machine's earlier writes are durable. Points cannot refer to the records of
+// this Update yet, and Latest is the point before them. Only [BeforeLast] and [BeforeUndo] take
+// them into account.
 //
-// The errors are the same as for [Store.At]. If there is nothing to undo or to redo, ErrNoPoint is
-// also a [*RefusedError]. An error rejects the entire Update, even if the callback returns nil.
+// RevertTo returns the same errors as [Store.At]. If there is nothing to undo or to redo, the error
+// matches ErrNoPoint and is also a [*RefusedError]. An error fails the entire Update, even if the
+// callback returns nil.
 func (m *Machine[S]) RevertTo(p Point) error { return m.revertTo(p) }
 
 func (m *borrowed) revertTo(p Point) error {
@@ -128,8 +131,9 @@ func (d *draft) stateAt(ctx context.Context, p Point) (*rebuiltState, error) {
 	return s, err
 }
 
-// lastMove returns the latest record up to seq that still counts: it skips maintenance, and what an
-// undo or a recovery has taken back. If the result is not after the base of the log, env is zero.
+// lastMove returns the latest record up to seq that is still in effect, skipping maintenance and
+// whatever an undo or a recovery has reverted. If the result is not after the base of the log, env
+// is zero.
 func (r *pointReader) lastMove(ctx context.Context, seq uint64) (_ uint64, env record.Envelope, _ error) {
 	for seq > r.head.Base {
 		env, rep, err := r.record(ctx, seq)
@@ -147,7 +151,7 @@ func (r *pointReader) lastMove(ctx context.Context, seq uint64) (_ uint64, env r
 	return seq, env, nil
 }
 
-// beforeLast returns the seq before the latest event that was not taken back.
+// beforeLast returns the seq before the latest event that has not been reverted.
 func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 	seq, env, err := r.lastMove(ctx, r.newest())
 	switch {
@@ -163,7 +167,7 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 	return seq - 1, nil
 }
 
-// beforeUndo returns the seq before the latest record of an undo that was not taken back.
+// beforeUndo returns the seq before the latest undo record that has not been reverted.
 func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 	for seq := r.newest(); seq > r.head.Base; {
 		env, rep, err := r.record(ctx, seq)
@@ -172,7 +176,7 @@ func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 			return 0, err
 		case rep != nil && rep.To == record.PointBeforeLast:
 			return seq - 1, nil
-		case rep != nil && rep.To == record.PointBeforeUndo: // it has taken back the record after rep.Seq
+		case rep != nil && rep.To == record.PointBeforeUndo: // It has reverted the record after rep.Seq.
 			seq = min(rep.Seq, seq-1)
 		case env.IsMaintenance():
 			seq = previous(seq, &env)
@@ -214,8 +218,8 @@ func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error
 	return seq, stored, err
 }
 
-// previous returns the record at which the search for an undo or a redo continues from record
-// seq, which is no move. After a rollback with Restore, the records in between no longer count.
+// previous returns the record at which the search for an undo or a redo continues from record seq,
+// which is not a move. After a rollback with Restore, the records in between no longer count.
 func previous(seq uint64, e *record.Envelope) uint64 {
 	if restored, ok := restoredSeq(e); ok {
 		return min(restored, seq-1)
@@ -231,7 +235,8 @@ func (r *pointReader) newest() uint64 {
 	return r.top
 }
 
-// record returns a record without its payload, and its report if a recovery or a RevertTo has made it.
+// record returns a record without its payload, and its report if a recovery or a RevertTo has made
+// it.
 func (r *pointReader) record(ctx context.Context, seq uint64) (env record.Envelope, rep *report.Recover, err error) {
 	pos := uint64(0)
 	if d := r.draft; d != nil && seq > d.m.seq {

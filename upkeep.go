@@ -3,6 +3,7 @@ package savepoint
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,7 +34,8 @@ type kindUpkeep struct {
 	corrected      atomic.Bool   // Register has corrected all phases that a rollback left
 }
 
-// upkeep runs the background tasks for that bookkeeping. It has no goroutine while there is no work.
+// upkeep runs the background tasks for that bookkeeping. It has no goroutine while there is no
+// work.
 type upkeep struct {
 	large  atomic.Int64 // replaces defaultLargeKind in tests
 	writes atomic.Int64 // records since Open
@@ -59,6 +61,15 @@ func (db *DB) largeKind() int64 {
 		return n
 	}
 	return defaultLargeKind
+}
+
+// newYielder returns a Yielder for work that visits many machines after a start, when players are
+// reconnecting. It returns nil for a store on the network, where that work mostly waits anyway.
+func (db *DB) newYielder() *pace.Yielder {
+	if db.owner != nil || db.othersWrite() {
+		return nil
+	}
+	return pace.NewYielder(&db.upkeep.writes)
 }
 
 // isLarge reports whether a kind has at least largeKind machines.
@@ -126,11 +137,24 @@ func (u *upkeep) stop() {
 }
 
 // endUpkeep stops the background tasks, and stores what the next start needs. Shutdown calls it
-// after the last write to a machine's log.
-func (db *DB) endUpkeep(ctx context.Context) {
+// after the last write to a machine's log. A waiting successor is not delayed for it if it can
+// catch up from the feed: prepareClose has just stored all but the last few writes.
+func (db *DB) endUpkeep(ctx context.Context, leaving bool) {
 	db.upkeep.stop()
-	if db.writable() != nil || ctx.Err() != nil {
+	kinds, _ := db.kinds.named(nil) // It only fails for a name.
+	needsNotes := func(k *kind) bool { return (k.play.set.Load() != nil || k.corrected.Load()) && !db.feeds(k) }
+	if leaving && !slices.ContainsFunc(kinds, needsNotes) {
 		return
+	}
+	if err := db.storeUpkeep(ctx); err != nil {
+		db.log.Warn("the list of machines in play was not stored, so the next start may be slower", "error", err)
+	}
+}
+
+// storeUpkeep stores the bookkeeping of all kinds for the next start.
+func (db *DB) storeUpkeep(ctx context.Context) error {
+	if db.writable() != nil || ctx.Err() != nil {
+		return nil
 	}
 	kinds, _ := db.kinds.named(nil) // It only fails for a name.
 	for _, k := range kinds {
@@ -140,7 +164,5 @@ func (db *DB) endUpkeep(ctx context.Context) {
 	}
 	limited, cancel := context.WithTimeout(ctx, upkeepAtClose)
 	defer cancel()
-	if err := db.savePlay(limited, true); err != nil {
-		db.log.Warn("the list of machines in play was not stored, so the next start may be slower", "error", err)
-	}
+	return db.savePlay(limited, true)
 }

@@ -17,8 +17,8 @@ type largeVerification struct {
 }
 
 // verifyLarge verifies the machines in play if this is the first pass of the process, then those
-// that were written since the stored position, and then the next part of the sweep. Any start may be
-// the first of a release with a changed Apply, so the first pass renews the sweep.
+// that were written since the stored position, and then the next part of the sweep. Any start may
+// be the first of a release with a changed Apply, so the first pass renews the sweep.
 func (db *DB) verifyLarge(ctx context.Context, k *kind, first bool, pause func(time.Duration) error) (last uint64, err error) {
 	v := largeVerification{db: db, kind: k, pause: pause, done: map[string]bool{}}
 	if v.last, err = db.lastPosition(ctx); err != nil {

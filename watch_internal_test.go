@@ -8,8 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestNotifier notifies of groups of machines and of a stop: a group wakes the subscriptions of its machines and those to any
-// machine, a stop wakes all, and an unsubscribe takes no other one along.
+// TestNotifier notifies of groups of machines and of a stop: a group wakes the subscriptions of its
+// machines and those to any machine, a stop wakes all, and an unsubscribe takes no other one along.
 func TestNotifier(t *testing.T) {
 	var n notifier
 	notified := func(b *subscription) bool {

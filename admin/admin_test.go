@@ -46,7 +46,8 @@ func serve(t *testing.T, path string) (*Server, engine.Engine) {
 	return s, e
 }
 
-// TestServe_Reads compares what a client reads with what the engine returns, and ends calls in the middle.
+// TestServe_Reads compares what a client reads with what the engine returns, and ends calls in the
+// middle.
 func TestServe_Reads(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, e := serve(t, path)
@@ -123,7 +124,8 @@ func TestServe_Ends(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 }
 
-// TestServe_Paths replaces a socket that a crash has left, leaves another file alone, and takes a path that is longer than an address of a socket.
+// TestServe_Paths replaces a socket that a crash has left, leaves another file alone, and takes a
+// path that is longer than an address of a socket.
 func TestServe_Paths(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: SocketOf(path), Net: "unix"})
@@ -147,18 +149,14 @@ func TestServe_Paths(t *testing.T) {
 	deep := filepath.Join(t.TempDir(), strings.Repeat("d", 120))
 	require.NoError(t, os.Mkdir(deep, 0o700))
 	path = filepath.Join(deep, "games.db")
-	if _, release, err := address(SocketOf(path)); err != nil {
-		t.Skip("this system has no way to a long path: ", err)
-	} else {
-		release()
-	}
 	s, _ = serve(t, path)
 	_, err = Dial(t.Context(), path)
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
 }
 
-// TestServe_OtherDirectory: a server whose process has changed its directory removes its own socket, and not that of another server there.
+// TestServe_OtherDirectory: a server whose process has changed its directory removes its own
+// socket, and not that of another server there.
 func TestServe_OtherDirectory(t *testing.T) {
 	mine, others := t.TempDir(), t.TempDir()
 	t.Chdir(others)
@@ -175,7 +173,8 @@ func TestServe_OtherDirectory(t *testing.T) {
 	assert.NoFileExists(t, SocketOf(filepath.Join(others, "games.db")))
 }
 
-// TestServe_Limits serves at most mostConnections at once, and ends one that sends nothing or garbage.
+// TestServe_Limits serves at most mostConnections at once, and ends one that sends nothing or
+// garbage.
 func TestServe_Limits(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
@@ -208,7 +207,8 @@ func TestDial_Silent(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 }
 
-// TestClient_Silent: a call takes as long as it takes, while the server is alive. A server that has stopped in the middle of one is given up.
+// TestClient_Silent: a call takes as long as it takes, while the server is alive. A server that has
+// stopped in the middle of one is given up.
 func TestClient_Silent(t *testing.T) {
 	defer func(alive, silent time.Duration) { aliveTime, silentTime = alive, silent }(aliveTime, silentTime)
 	aliveTime, silentTime = 5*time.Millisecond, 500*time.Millisecond

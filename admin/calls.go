@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// call runs what a client asks for.
+// call executes a client's request.
 func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, error) {
 	e := s.db.Engine
 	switch q.Call {
@@ -58,9 +58,13 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 		return *rep, err
 	case "backup":
 		return s.db.Backup(ctx, q.Machine)
+	case "extract":
+		if s.db.Extract != nil {
+			return nil, s.db.Extract(ctx, q.Machine)
+		}
 	case "status":
 		st := Status{Process: os.Getpid(), Stats: s.db.Stats(), Health: s.db.Health()}
-		st.Stats.Stopped = nil // Health says it
+		st.Stats.Stopped = nil // Health reports it.
 		return st, nil
 	}
 	return s.ability(ctx, q, w)
@@ -81,12 +85,14 @@ func (s *Server) state(ctx context.Context, q *request) (st State, err error) {
 	return st, err
 }
 
-// changePause is the least time between two reports of changes.
+// changePause is the minimum interval between two change notifications.
 const changePause = 20 * time.Millisecond
 
-// reportChange reports that something may have been written, and waits for the next write after that.
+// reportChange notifies the client that something may have been written, and then waits for the
+// next write.
 func (s *Server) reportChange(ctx context.Context, w *frameWriter) error {
-	changed, end := s.db.Changes() // before the report: a write that the client does not find then closes it
+	// Subscribe before notifying, so that any write that the client misses closes the channel.
+	changed, end := s.db.Changes()
 	defer end()
 	if err := w.send(&frame{Changed: true}, true); err != nil {
 		return err
@@ -107,10 +113,10 @@ func after(d time.Duration) <-chan struct{} {
 	return c
 }
 
-// some returns a list that gob can send as a value.
+// some returns a non-nil copy of list, which gob can send as a value.
 func some[T any](list []T, err error) (any, error) { return append([]T{}, list...), err }
 
-// ability runs a call that not every engine has.
+// ability executes a call that needs one of the optional engine interfaces.
 func (s *Server) ability(ctx context.Context, q *request, w *frameWriter) (any, error) {
 	send := func(r engine.Record) error {
 		sent := record{Record: r, Damage: toRemote(r.Err)}

@@ -6,34 +6,36 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Client reads the database of a running server. It is an engine.Engine that cannot write, with the abilities that read, and engine.Backuper.
-// savepoint.Open takes it as Options.Engine, with ReadOnly. Each call is a connection of its own.
+// A Client reads the database of a running server. It is a read-only engine.Engine that also
+// implements the optional interfaces for reading, and engine.Backuper. Pass it to savepoint.Open as
+// Options.Engine, together with ReadOnly. Each call uses its own connection.
 type Client struct {
 	socket string
 	limits engine.Limits
 	opened engine.OpenReport
 }
 
-// dialTime is how long a server may take to accept a client. Tests shorten it.
+// dialTime is how long a client waits for the server to accept it. Tests shorten it.
 var dialTime = 5 * time.Second
 
-// A server sends something every aliveTime while a call runs. After silentTime without anything a client ends the call. Tests shorten them.
+// While a call runs, the server sends a frame at least every aliveTime. The client abandons a call
+// after receiving nothing for silentTime. Tests shorten both.
 var (
 	aliveTime  = 5 * time.Second
 	silentTime = 30 * time.Second
 )
 
-// Dial connects to the server that has the file at path open. If there is none, or it has no socket or does not answer, the error matches
-// engine.ErrUnavailable.
+// Dial connects to the server that has the file at path open. If no server is running, or it has no
+// socket or does not respond, the error matches engine.ErrUnavailable.
 func Dial(ctx context.Context, path string) (*Client, error) {
 	register()
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTime, fmt.Errorf("%w: the server does not answer", engine.ErrUnavailable))
@@ -42,21 +44,18 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
 		return nil, err
 	}
-	if err := c.get(ctx, &request{Call: "opened"}, &c.opened); err != nil && !errors.Is(err, engine.ErrUnsupported) { // not every engine reports it
+	if err := c.get(ctx, &request{Call: "opened"}, &c.opened); err != nil && !errors.Is(err, engine.ErrUnsupported) { // Not every engine is a Reporter.
 		return nil, err
 	}
 	return c, nil
 }
 
-// call sends a request, passes on what comes, and returns the value of the call. An error of fn ends it.
+// call sends a request, passes each frame but the last to fn, and returns the call's result. An
+// error from fn ends the call.
 func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (any, error) {
-	name, release, err := address(c.socket)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	d := net.Dialer{Timeout: dialTime}
-	conn, err := d.DialContext(ctx, "unix", name)
+	dialing, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	conn, err := unixsocket.Dial(dialing, c.socket)
 	if err != nil {
 		return nil, errors.Join(context.Cause(ctx), fmt.Errorf("%w: %w", engine.ErrUnavailable, err))
 	}
@@ -92,7 +91,7 @@ func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (a
 	return nil, fmt.Errorf("%w: the server has ended the connection: %w", engine.ErrUnavailable, err)
 }
 
-// get sets *value to the result of a call without frames.
+// get makes a call that streams no frames, and stores its result in *value.
 func (c *Client) get(ctx context.Context, q *request, value any) error {
 	v, err := c.call(ctx, q, func(*frame) error { return nil })
 	if v != nil && !assign(value, v) {
@@ -101,7 +100,8 @@ func (c *Client) get(ctx context.Context, q *request, value any) error {
 	return err
 }
 
-// assign sets a pointer of one of the types that are sent.
+// assign stores v in *to, which must have one of the result types, and reports whether the types
+// match.
 func assign(to, v any) bool {
 	switch to := to.(type) {
 	case *engine.Limits:
@@ -139,7 +139,9 @@ func as[T any](to *T, v any) (ok bool) {
 	return ok
 }
 
-// States calls fn with the state of a machine at a moment, and with those after each later record, as savepoint.DB.States of the server has them. engine.Stop ends it.
+// States calls fn with the state of a machine at the point m, and then with the state after each
+// later record, as the server's savepoint.DB.States yields them. fn can return engine.Stop to end
+// the iteration.
 func (c *Client) States(ctx context.Context, kind, id string, m Moment, fn func(State) error) error {
 	_, err := c.call(ctx, &request{Call: "states", Machine: kind, After: id, Moment: m}, func(f *frame) error {
 		for _, s := range f.States {
@@ -152,20 +154,20 @@ func (c *Client) States(ctx context.Context, kind, id string, m Moment, fn func(
 	return unlessStopped(err)
 }
 
-// State returns the state of a machine at a moment, as the server rebuilds it.
+// State returns the state of a machine at the point m, as rebuilt by the server.
 func (c *Client) State(ctx context.Context, kind, id string, m Moment) (s State, err error) {
 	err = c.get(ctx, &request{Call: "state", Machine: kind, After: id, Moment: m}, &s)
 	return s, err
 }
 
-// Verify makes the server verify a machine.
+// Verify asks the server to verify a machine.
 func (c *Client) Verify(ctx context.Context, kind, id string) (*report.Verify, error) {
 	r := &report.Verify{}
 	err := c.get(ctx, &request{Call: "verify", Machine: kind, After: id}, r)
 	return r, err
 }
 
-// Status returns how the server does.
+// Status returns the server's process ID, statistics and health.
 func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	err = c.get(ctx, &request{Call: "status"}, &s)
 	return s, err
@@ -178,4 +180,15 @@ func (c *Client) Backup(ctx context.Context, path string, _ engine.BackupOptions
 	}
 	err = c.get(ctx, &request{Call: "backup", Machine: path}, &r)
 	return r, err
+}
+
+// Extract makes the server write a new database file at path that contains only the machines in
+// play, for savepoint.DB.Rehearse. It is not a backup. The error matches engine.ErrUnsupported if
+// the server is too old.
+func (c *Client) Extract(ctx context.Context, path string) error {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return err
+	}
+	return c.get(ctx, &request{Call: "extract", Machine: path}, nil)
 }

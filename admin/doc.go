@@ -1,20 +1,24 @@
-// Package admin serves a database that is in use to the command line, over a unix socket beside its file.
+// Package admin gives the command-line tool access to an open database, through a Unix socket next
+// to its file.
 //
-// savepoint.Options.Admin switches it on. The verbs of the command line that read, and backup, then work while the server runs: what they call is
-// passed to the server's own engine, and states are rebuilt by the server with its types. Nothing can be written over the socket, but a backup to a
-// file of the server's user.
+// Enable it with savepoint.Options.Admin. The read-only commands and the backup command then work
+// while the server is running: their calls are forwarded to the server's engine, and the server
+// rebuilds states using its own types. A client cannot change the database, but it can make the
+// server write a backup or an extract to a file.
 //
-// The socket has the name of the file and ".admin". Only the user of the server may connect.
+// The socket is named after the file, with ".admin" appended. Only the user who runs the server may
+// connect.
 //
-// The next start replaces a socket that a crash has left, and a database works without one if it cannot be made. Server
-// and client need the same version of the protocol. A path that is too long for a socket is reached through
-// /proc/self/fd on Linux, and has no socket on other systems. Windows has none.
+// A socket left by a crash is replaced at the next start. If the socket cannot be created, the
+// database works without it. Server and client must use the same protocol version. A path that is
+// too long for a socket is reached through /proc/self/fd on Linux, and through a temporary symbolic
+// link on other systems. The socket is not available on Windows.
 package admin
 
 import "path/filepath"
 
-// Suffix follows the name of the file in that of its socket.
+// Suffix is appended to the name of the database file to form the name of its socket.
 const Suffix = ".admin"
 
-// SocketOf returns the path of the socket for the database in the file at path.
+// SocketOf returns the path of the socket for the database file at path.
 func SocketOf(path string) string { return filepath.Clean(path) + Suffix }

@@ -7,7 +7,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// What a client is able to do. An interface that changes must not take an ability away in silence.
+// The interfaces that a Client implements. This assertion keeps a change to one of them from
+// silently removing a capability.
 var _ interface {
 	engine.Engine
 	engine.Feeder
@@ -20,7 +21,8 @@ var _ interface {
 	engine.Listener
 } = (*Client)(nil)
 
-// These are the methods of an engine, and of what it may be besides. They behave as those of the server's engine.
+// The methods below implement engine.Engine and its optional interfaces. They behave like the
+// methods of the server's engine.
 
 // Commit returns ErrReadOnly.
 func (c *Client) Commit(context.Context, []engine.Step, []engine.Result) error {
@@ -46,7 +48,7 @@ func (c *Client) Load(ctx context.Context, machine string, want engine.LoadRange
 		}
 		return nil
 	})
-	if errors.Is(err, engine.Stop) { // the head comes last
+	if errors.Is(err, engine.Stop) { // The head is in the last frame, so fetch it separately.
 		return c.Load(ctx, machine, engine.LoadRange{}, nil)
 	}
 	head, _ := v.(engine.Head)
@@ -99,13 +101,14 @@ func (c *Client) Size(ctx context.Context) (s engine.Size, err error) {
 	return s, err
 }
 
-// Close implements engine.Engine. There is nothing to close between two calls.
+// Close implements engine.Engine. It does nothing, because no connection stays open between calls.
 func (c *Client) Close() error { return nil }
 
-// OpenReport implements engine.Reporter: it is what the server has found.
+// OpenReport implements engine.Reporter. It returns the report of the server's Open.
 func (c *Client) OpenReport() engine.OpenReport { return c.opened }
 
-// passRecords calls fn for the records that come.
+// passRecords returns a frame handler that calls fn for each record, and tracks the last position
+// in *last.
 func passRecords(fn func(engine.Record) error, last *uint64) func(*frame) error {
 	return func(f *frame) error {
 		for _, r := range f.Records {
@@ -157,7 +160,7 @@ func (c *Client) Check(ctx context.Context) (r engine.CheckReport, err error) {
 	return r, err
 }
 
-// KeyUse returns which keys the values of the file are encrypted with.
+// KeyUse reports which keys the values in the file are encrypted with.
 func (c *Client) KeyUse(ctx context.Context) (all []engine.KeyUse, err error) {
 	err = c.get(ctx, &request{Call: "keys"}, &all)
 	return all, err
@@ -166,7 +169,8 @@ func (c *Client) KeyUse(ctx context.Context) (all []engine.KeyUse, err error) {
 // Rekey returns ErrReadOnly.
 func (c *Client) Rekey(context.Context) ([]engine.KeyUse, error) { return nil, engine.ErrReadOnly }
 
-// Listen implements engine.Listener. When the server ends the connection, heard is called once more: the next read then says so.
+// Listen implements engine.Listener. When the server closes the connection, heard is called once
+// more, so that the next read reports the failure.
 func (c *Client) Listen(ctx context.Context, heard func(machine string)) error {
 	heard("")
 	_, err := c.call(ctx, &request{Call: "changes"}, func(f *frame) error {

@@ -7,40 +7,42 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net"
 	"os"
-	"path/filepath"
 	"runtime"
 	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Database is what a server serves. Its functions may be called from several goroutines at once.
+// Database is the database that a Server exposes. Its functions may be called concurrently.
 type Database struct {
 	Engine engine.Engine
-	// Changes returns a channel that is closed by the next write, and what ends its use.
+	// Changes returns a channel that is closed by the next write, and a function that ends the
+	// subscription.
 	Changes func() (changed <-chan struct{}, end func())
-	// States calls fn with what savepoint.DB.States yields, until fn returns an error.
+	// States calls fn for each state that savepoint.DB.States yields, until fn returns an error.
 	States func(ctx context.Context, kind, id string, m Moment, fn func(State) error) error
-	// State returns the first of the States. It may be nil.
+	// State returns the first state that States would yield. It may be nil.
 	State  func(ctx context.Context, kind, id string, m Moment) (State, error)
 	Verify func(ctx context.Context, kind, id string) (*report.Verify, error)
 	Backup func(ctx context.Context, path string) (engine.BackupReport, error)
-	Stats  func() report.Stats
-	Health func() report.Health
+	// Extract writes the file for [Client.Extract]. It may be nil.
+	Extract func(ctx context.Context, path string) error
+	Stats   func() report.Stats
+	Health  func() report.Health
 }
 
-// Server serves a database until Close.
+// A Server serves a database until it is closed.
 type Server struct {
 	db       Database
 	log      *slog.Logger
-	path     string // of the socket, absolute: the process may change its directory before Close
+	path     string // the socket's path; absolute, because the working directory may change before Close
 	listener *net.UnixListener
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -48,26 +50,24 @@ type Server struct {
 	places   chan struct{}
 }
 
-// Limits of a server: it must never be in the way of the game.
+// These limits keep the admin server from interfering with the game.
 const (
 	mostConnections = 16
 	requestBytes    = 64 << 10
 	requestTime     = 5 * time.Second
-	writeTime       = 30 * time.Second // in which a client has to take what it asked for
+	writeTime       = 30 * time.Second // how long a write waits for the client to read
 )
 
-// Serve serves the database in the file at path, which the caller has open for writing. So a socket that is there is one that a crash has left, and is replaced; a
-// file that is no socket is an error. log gets what goes wrong later.
+// Serve serves the database file at path, which the caller must have open for writing. An existing
+// socket can therefore only have been left by a crash, and is replaced. If a file that is not a
+// socket has its name, Serve returns an error. Later errors are written to log.
 func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	if runtime.GOOS == "windows" {
 		return nil, fmt.Errorf("%w: the admin socket on Windows, where nothing keeps other users from it", engine.ErrUnsupported)
 	}
 	register()
 	socket := SocketOf(path)
-	if info, err := os.Lstat(socket); err == nil && info.Mode()&fs.ModeSocket == 0 {
-		return nil, fmt.Errorf("%s is no socket: move it away", socket)
-	}
-	l, err := listen(socket)
+	l, err := unixsocket.Listen(socket)
 	if err != nil {
 		return nil, err
 	}
@@ -77,34 +77,8 @@ func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	return s, nil
 }
 
-// listen makes the socket in a directory that only its owner can enter, and moves it to its path when it has its mode: so nobody else can connect in between.
-func listen(socket string) (*net.UnixListener, error) {
-	dir, err := os.MkdirTemp(filepath.Dir(socket), ".savepoint-admin-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	made := filepath.Join(dir, "s")
-	name, release, err := address(made)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: name, Net: "unix"})
-	if err != nil {
-		return nil, err
-	}
-	l.SetUnlinkOnClose(false) // it has another name then
-	if err = os.Chmod(made, 0o600); err == nil {
-		err = os.Rename(made, socket)
-	}
-	if err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
-	return l, nil
-}
-
-// Close ends all calls and removes the socket. It is called before the file is closed, after which another process may serve it.
+// Close cancels all calls and removes the socket. Call it before closing the database file, because
+// another process may serve the file after that.
 func (s *Server) Close() error {
 	s.cancel()
 	err := errors.Join(s.listener.Close(), os.Remove(s.path))
@@ -121,7 +95,7 @@ func (s *Server) accept() {
 			}
 			return
 		}
-		if err != nil { // too many open files, for example: it may pass
+		if err != nil { // The error may be temporary, such as too many open files.
 			s.log.Warn("the admin socket cannot take a connection", "socket", s.path, "error", err)
 			select {
 			case <-time.After(time.Second):
@@ -135,7 +109,7 @@ func (s *Server) accept() {
 				defer func() { <-s.places }()
 				s.serve(conn)
 			})
-		default: // the client finds the connection closed
+		default: // There are too many connections. The client sees this one closed.
 			conn.Close()
 		}
 	}
@@ -147,13 +121,13 @@ func (s *Server) serve(conn *net.UnixConn) {
 	defer cancel()
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	_ = conn.SetReadDeadline(time.Now().Add(requestTime)) // its error is that of the next read
+	_ = conn.SetReadDeadline(time.Now().Add(requestTime)) // Any error resurfaces in the next read.
 	var q request
 	if err := gob.NewDecoder(io.LimitReader(conn, requestBytes)).Decode(&q); err != nil {
-		return // nobody waits for an answer
+		return // No client is waiting for a response.
 	}
 	_ = conn.SetReadDeadline(time.Time{})
-	go func() { // a client that has gone ends its call
+	go func() { // Cancel the call when the client disconnects.
 		_, _ = conn.Read(make([]byte, 1))
 		cancel()
 	}()
@@ -165,15 +139,17 @@ func (s *Server) serve(conn *net.UnixConn) {
 		last.Err = toRemote(fmt.Errorf("%w: the server speaks version %d of the protocol, and the client %d: use the command that belongs to the server", engine.ErrUnsupported, protocol, q.Protocol))
 	} else {
 		value, err := s.call(ctx, &q, w)
-		if err != nil && s.ctx.Err() != nil { // the client finds the connection closed, and does not take the server's end for that of its own context
+		// On shutdown, just close the connection. Otherwise the client would mistake the server's
+		// canceled context for its own.
+		if err != nil && s.ctx.Err() != nil {
 			return
 		}
 		last.Value, last.Err = value, toRemote(err)
 	}
-	_ = w.send(&last, true) // the client may have gone
+	_ = w.send(&last, true) // The client may have disconnected.
 }
 
-// timedWriter ends a write that a client does not take.
+// timedWriter fails a write if the client stops reading.
 type timedWriter struct{ conn *net.UnixConn }
 
 func (w timedWriter) Write(b []byte) (int, error) {
@@ -183,15 +159,16 @@ func (w timedWriter) Write(b []byte) (int, error) {
 	return w.conn.Write(b)
 }
 
-// frameWriter sends frames. What is small is sent together.
+// frameWriter sends frames, batching small ones.
 type frameWriter struct {
 	conn *net.UnixConn
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	buf  *bufio.Writer
 	enc  *gob.Encoder
 }
 
-// stayAlive sends empty frames until stop is called: a client ends a call in which nothing comes.
+// stayAlive sends empty keep-alive frames until stop is called, because a client abandons a call
+// that stays silent.
 func (w *frameWriter) stayAlive() (stop func()) {
 	ended := make(chan struct{})
 	tick := time.NewTicker(aliveTime)
@@ -202,7 +179,7 @@ func (w *frameWriter) stayAlive() (stop func()) {
 			case <-ended:
 				return
 			case <-tick.C:
-				_ = w.send(&frame{}, true) // the client may have gone
+				_ = w.send(&frame{}, true) // The client may have disconnected.
 			}
 		}
 	}()

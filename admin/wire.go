@@ -15,15 +15,16 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// protocol is the version of what is sent. Server and client have to have the same one.
+// protocol is the version of the wire protocol. Server and client must use the same one.
 const protocol = 1
 
-// request is what a client sends, once on each connection. Which fields count depends on the call.
+// request is the single message that a client sends on a connection. Which fields are used depends
+// on Call.
 type request struct {
 	Protocol int
 	Call     string
-	Machine  string // or a prefix of keys, the name of a note, a kind, a path
-	After    string // or an id
+	Machine  string // or a key prefix, a note's name, a kind or a path
+	After    string // or an ID
 	Pos      uint64
 	Limit    int
 	Load     engine.LoadRange
@@ -31,24 +32,25 @@ type request struct {
 	Moment   Moment
 }
 
-// Moment is a moment of a machine. The zero Moment is the newest one.
+// A Moment is a point in a machine's history. The zero Moment is the latest one.
 type Moment struct {
 	Seq  uint64
-	Time time.Time // if it is not zero it counts
-	Set  bool      // Seq counts
+	Time time.Time // used if it is not zero
+	Set  bool      // whether Seq is used
 }
 
-// State is the state of a machine at a moment.
+// State is the state of a machine at a point in its history.
 type State struct {
 	Seq, Pos         uint64
 	Phase, Version   string
 	Created, Updated time.Time
-	Encoded          []byte // the state, as the file has it
-	Behind           uint64 // as savepoint.Head has it
-	Head             []byte // the whole savepoint.Head, as JSON
+	Encoded          []byte // the state as it is encoded in the file
+	Behind           uint64 // as in savepoint.Head
+	Head             []byte // the entire savepoint.Head, as JSON
 }
 
-// frame is what a server sends: any number of frames with items, heads or records, and a last one.
+// frame is a message from the server. A response consists of any number of frames with items, heads
+// or records, followed by a final frame.
 type frame struct {
 	Items   []item
 	Heads   []namedHead
@@ -57,11 +59,12 @@ type frame struct {
 	Changed bool // something was written
 
 	Last  bool
-	Value any // of the call
+	Value any // the result of the call
 	Err   *remoteError
 }
 
-// The values that are lent, and errors, are sent as these.
+// These are the wire forms of the values that an engine passes to callbacks. Damage carries their
+// error.
 type (
 	item struct {
 		engine.Item
@@ -78,7 +81,7 @@ type (
 	}
 )
 
-// register makes the types of frame.Value known.
+// register registers the types of frame.Value with gob.
 var register = sync.OnceFunc(func() {
 	for _, v := range []any{
 		engine.Head{}, engine.Limits{}, engine.Size{}, engine.History{}, engine.Usage{}, engine.CheckReport{}, engine.OpenReport{}, engine.BackupReport{},
@@ -94,14 +97,14 @@ type note struct {
 	Bytes []byte
 }
 
-// Status is how a server does.
+// Status describes a running server.
 type Status struct {
 	Process int
 	Stats   report.Stats // without Stopped
 	Health  report.Health
 }
 
-// sentinels are the errors that a client can tell apart. Their order is part of the protocol.
+// sentinels are the errors that a client can distinguish. Their order is part of the protocol.
 var sentinels = []error{
 	engine.ErrDamaged, engine.ErrChanged, engine.ErrTrimmed, engine.ErrCorrupt, engine.ErrNewer, engine.ErrUnsupported, engine.ErrDiskFull, engine.ErrReadOnly,
 	engine.ErrStopped, engine.ErrClosed, engine.ErrUnavailable, fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, context.Canceled,
@@ -113,16 +116,16 @@ func known() []error {
 	return slices.Concat(sentinels, carry.Errors, []error{advice.ErrSalvage, advice.ErrKeyStore})
 }
 
-// remoteError is an error of the server.
+// remoteError is the wire form of a server's error.
 type remoteError struct {
 	Text    string
-	Is      []int  // indexes of known
-	Machine string // of a damage
+	Is      []int  // indexes into known()
+	Machine string // set for an engine.Damage, like Part and Seq
 	Part    string
 	Seq     uint64
 }
 
-// toRemote returns an error in the form in which it is sent.
+// toRemote converts an error to its wire form.
 func toRemote(err error) *remoteError {
 	if err == nil {
 		return nil
@@ -142,14 +145,14 @@ func toRemote(err error) *remoteError {
 	return r
 }
 
-// local returns the error that was sent.
+// local converts r back from its wire form.
 func (r *remoteError) local() error {
 	if r == nil {
 		return nil
 	}
 	if r.Part != "" {
 		why := &remoteError{Text: r.Text}
-		if errors.Is(r, advice.ErrSalvage) { // of all sentinels, the cause keeps only this one
+		if errors.Is(r, advice.ErrSalvage) { // This is the only sentinel that the cause keeps.
 			why.Is = []int{slices.Index(known(), advice.ErrSalvage)}
 		}
 		return &engine.Damage{Machine: r.Machine, Part: r.Part, Seq: r.Seq, Why: why}

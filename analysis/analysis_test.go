@@ -78,7 +78,8 @@ func TestAnalyze_Labels(t *testing.T) {
 	assert.Equal(t, map[string]int{"deal": 1, "play": 2, "called": 1, "moved": 1}, counts)
 }
 
-// TestAnalyze_SnapshotOnly asks for counts of records where none are kept: it says so, in place of counting none.
+// TestAnalyze_SnapshotOnly asks for counts of records where none are kept: it says so, in place of
+// counting none.
 func TestAnalyze_SnapshotOnly(t *testing.T) {
 	onEach(t, &savepoint.Options{Strategy: savepoint.SnapshotOnly}, func(t *testing.T, s *savepoint.Store[game]) {
 		_, err := s.Append(t.Context(), "g", moved{To: "turn"})

@@ -11,7 +11,7 @@ import (
 type counter struct {
 	o      Options
 	out    Report
-	days   map[int64]*timed // by the day's beginning in microseconds
+	days   map[int64]*timed // keyed by the start of the day, in Unix microseconds
 	paths  map[[2]string]*timed
 	events map[string]*timed
 
@@ -19,11 +19,11 @@ type counter struct {
 	seen                    map[string]bool // phases
 	took                    histogram.Histogram
 
-	before int    // records counted when the machine began
-	next   uint64 // the seq after the record counted last: only then the time between the two is known
+	before int    // number of records counted before the current machine
+	next   uint64 // the seq after the last counted record; the elapsed time is known only for this seq
 }
 
-// timed is a count with times.
+// timed is a count with a histogram of durations.
 type timed struct {
 	n    int
 	took histogram.Histogram
@@ -34,7 +34,7 @@ func newCounter(kind, id string, o Options) *counter {
 		events: map[string]*timed{}, phases: map[string]int{}, actors: map[string]int{}, origins: map[string]int{}, seen: map[string]bool{}}
 }
 
-// begin starts a machine, end ends it.
+// begin starts counting the records of a machine. end finishes the machine.
 func (c *counter) begin() { c.before, c.next = c.out.Records, 0 }
 
 func (c *counter) end() {
@@ -43,7 +43,8 @@ func (c *counter) end() {
 	}
 }
 
-// count counts one record of the machine, under its label unless that is empty.
+// count counts one record of the current machine under label, or under the event name if label is
+// empty.
 func (c *counter) count(m *savepoint.Meta, label string) {
 	if label == "" {
 		label = m.Name
@@ -90,8 +91,8 @@ func (c *counter) count(m *savepoint.Meta, label string) {
 	c.countName(c.origins, m.Origin.String())
 }
 
-// countTimed counts in a bounded table of counts with times and returns the
-// key's times, or nil where the table is full.
+// countTimed increments the count of key and returns its histogram. It returns nil if key is new
+// and the table is full.
 func countTimed[K comparable](c *counter, table map[K]*timed, key K) *histogram.Histogram {
 	t := table[key]
 	if t == nil {
@@ -106,7 +107,7 @@ func countTimed[K comparable](c *counter, table map[K]*timed, key K) *histogram.
 	return &t.took
 }
 
-// countName counts in a bounded table.
+// countName increments the count of key, or Other if key is new and the table is full.
 func (c *counter) countName(table map[string]int, key string) {
 	if _, ok := table[key]; !ok && len(table) >= maxDistinct {
 		c.out.Other++

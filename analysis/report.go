@@ -9,62 +9,60 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Report says what happened to a machine, or to all machines of a kind, in a
-// window of time. Lists are sorted by count, then by name, and end after
-// Options.Top entries. At most 1,000 different names or paths of a list are
-// counted one by one; a record with a further one adds to Other instead.
+// A Report holds the statistics of one machine, or of all machines of a kind, for a time range. Its
+// lists are sorted by count and then by name, and are truncated to Options.Top entries. Each list
+// tracks at most 1,000 distinct names or paths; records with any further ones are counted in Other.
 type Report struct {
-	Kind, ID string // ID is empty in a report of All
-	Machines int    // with records in the window
+	Kind, ID string // ID is empty in a report from All
+	Machines int    // machines with records in the time range
 	Records  int
-	Lost     int // records that were passed over: they are damaged or a recovery gave them up
+	Lost     int // records skipped because they are corrupt or a recovery discarded them
 
-	First, Last time.Time        // the earliest and the latest time of a record
-	PerDay      float64          // records a day from First to Last; a part of a day counts as one
+	First, Last time.Time        // times of the earliest and the latest record
+	PerDay      float64          // records per day from First to Last; a partial day counts as a full one
 	Days        []DayCount       // days with records, in order, at most 4,000
-	DaysTook    []report.Latency // Took of the records of each of Days
+	DaysTook    []report.Latency // Took for each entry of Days
 
-	UniquePaths  int // different changes of phase
-	UniquePhases int // phases that records begin or end in
+	UniquePaths  int // distinct phase changes
+	UniquePhases int // distinct phases that records start or end in
 	Paths        []PathCount
-	Phases       []NameCount // by the records that end in them
+	Phases       []NameCount // the number of records that end in each phase
 	Events       []EventCount
 	Actors       []NameCount
 	Origins      []NameCount
-	Other        int // what the lists do not count, because they are full
+	Other        int // occurrences not counted because a list was full
 
-	Took report.Latency // from a machine's record to its next one
+	Took report.Latency // time between consecutive records of a machine
 }
 
-// NameCount is how often a name occurs.
+// NameCount is the number of occurrences of a name.
 type NameCount struct {
 	Name  string
 	Count int
 }
 
-// PathCount is how often machines went from one phase to another, and how long
-// the record before was ago.
+// PathCount reports how often machines changed from one phase to another, and the time since the
+// previous record.
 type PathCount struct {
 	From, To string
 	Count    int
 	Took     report.Latency
 }
 
-// EventCount is how often an event occurs, and how long the record before was
-// ago.
+// EventCount reports how often an event occurred, and the time since the previous record.
 type EventCount struct {
 	Name  string
 	Count int
 	Took  report.Latency
 }
 
-// DayCount is how many records a day has, in UTC.
+// DayCount is the number of records on one UTC day.
 type DayCount struct {
 	Day   time.Time
 	Count int
 }
 
-// report sorts and cuts what was counted.
+// report builds the Report, with its lists sorted and truncated.
 func (c *counter) report() *Report {
 	out := &c.out
 	out.UniquePaths, out.UniquePhases = len(c.paths), len(c.seen)
@@ -98,7 +96,7 @@ func (c *counter) names(table map[string]int) (out []NameCount) {
 	return top(out, c.o.Top, func(p, q NameCount) int { return cmp.Or(q.Count-p.Count, cmp.Compare(p.Name, q.Name)) })
 }
 
-// top returns the first n entries of the sorted list.
+// top sorts list and returns its first n entries.
 func top[T any](list []T, n int, less func(a, b T) int) []T {
 	slices.SortFunc(list, less)
 	return list[:min(n, len(list)):min(n, len(list))]

@@ -1,5 +1,6 @@
-// Package anomaly finds machines with unusual writes: one change of phase is repeated, many writes are
-// refused, or there are very many of them. A Watcher sees the writes through the hooks of a database.
+// Package anomaly detects machines with unusual write patterns: a phase change that keeps
+// repeating, many rejected writes, or a very high write rate. A Watcher observes writes through the
+// database's hooks.
 package anomaly
 
 import (
@@ -8,37 +9,35 @@ import (
 	"time"
 )
 
-// Options say which behaviour of a machine is an anomaly. For each limit 0 means
-// the default and a negative number means "off".
+// Options sets the limits above which a machine's behavior is an anomaly. For each limit, 0 selects
+// the default and a negative number disables the check.
 type Options struct {
-	// Loop is how often one change of phase may be among the machine's last Window
-	// changes of phase. Default 3.
+	// Loop is the number of times that the same phase change may occur among a machine's last
+	// Window phase changes. The default is 3.
 	Loop int
-	// Window is how many changes of phase are remembered for each machine.
-	// Default 10, at most 100.
+	// Window is the number of phase changes remembered for each machine. The default is 10 and the
+	// maximum is 100.
 	Window int
-	// Refused is how many writes to one machine may be refused within Interval,
-	// for any reason. Default 20.
+	// Refused is the number of writes to one machine that may be rejected, for any reason, within
+	// Interval. The default is 20.
 	Refused int
-	// Illegal is how many of those may be refused because of Kind.Legal. Default 5.
+	// Illegal is the number of those writes that may be rejected by Kind.Legal. The default is 5.
 	Illegal int
-	// Writes is how many writes to one machine may be made within Interval.
-	// Default 600.
+	// Writes is the number of writes allowed to one machine within Interval. The default is 600.
 	Writes int
-	// Interval is the time over which writes and refused writes are counted. The next one begins
-	// with the first write after it.
-	// Default 1 minute.
+	// Interval is the period over which writes and rejected writes are counted. The next period
+	// starts with the first write after the previous one ends. The default is 1 minute.
 	Interval time.Duration
-	// Machines is how many machines are remembered: those that were written to last.
-	// Default 10,000.
+	// Machines is the number of machines to track. The most recently written ones are kept. The
+	// default is 10,000.
 	Machines int
-	// Logger receives each anomaly as a warning. Default: nothing is logged.
+	// Logger receives a warning for each anomaly. By default nothing is logged.
 	Logger *slog.Logger
 }
 
 const maxWindow = 100
 
-// validate returns why the options cannot be used, or nil.
+// validate returns an error if the options are invalid.
 func (o *Options) validate() error {
 	if o.Interval >= 0 && o.Window >= 0 && o.Window <= maxWindow && o.Machines >= 0 {
 		return nil
@@ -69,25 +68,25 @@ func orDefault[T comparable](field *T, value T) {
 
 // The values of Anomaly.What.
 const (
-	Loop    = "loop"    // more than Options.Loop times the same change of phase
-	Refused = "refused" // more than Options.Refused writes were refused
-	Illegal = "illegal" // more than Options.Illegal writes were refused because of Kind.Legal
+	Loop    = "loop"    // the same phase change occurred more than Options.Loop times
+	Refused = "refused" // more than Options.Refused writes were rejected
+	Illegal = "illegal" // more than Options.Illegal writes were rejected by Kind.Legal
 	Writes  = "writes"  // more than Options.Writes writes
 )
 
-// Anomaly is one machine that exceeded a limit of Options.
+// An Anomaly reports that a machine exceeded one of the limits in Options.
 type Anomaly struct {
 	Kind, ID string
 	What     string    // Loop, Refused, Illegal or Writes
-	Path     string    // of a loop: the change of phase, as in "turn -> scoring"
-	Count    int       // how often it happened; more than the limit
-	Seq      uint64    // of the machine at that time
-	Time     time.Time // when it was found
+	Path     string    // for a loop, the phase change, such as "turn -> scoring"
+	Count    int       // the number of occurrences, which exceeds the limit
+	Seq      uint64    // the machine's seq at the time
+	Time     time.Time // when it was detected
 }
 
 func (a Anomaly) String() string {
 	return fmt.Sprintf("%s %q at %d: %s %d times %s", a.Kind, a.ID, a.Seq, a.What, a.Count, a.Path)
 }
 
-// Stats count the anomalies that were found.
+// Stats counts the anomalies detected so far.
 type Stats struct{ Loops, Refused, Illegal, Writes int64 }

@@ -11,26 +11,27 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// maxListed is how many anomalies are kept; the oldest are dropped.
+// maxListed is the number of anomalies kept. The oldest are dropped first.
 const maxListed = 256
 
-// Watcher finds anomalies in the writes of a database, or of several. Its methods may be called
-// from several goroutines.
+// A Watcher detects anomalies in the writes of one or more databases. It is safe for concurrent
+// use.
 type Watcher struct {
 	opt Options
 
 	mu       sync.Mutex
-	machines map[key]*list.Element // of *machine
-	recent   list.List             // the machine that was written to last is in front
-	found    []Anomaly             // the newest; a ring once it is full
-	next     int                   // index of the oldest in a full ring
+	machines map[key]*list.Element // the values are *machine
+	recent   list.List             // the most recently written machine is at the front
+	found    []Anomaly             // the latest anomalies; a ring buffer once it is full
+	next     int                   // index of the oldest entry once the ring is full
 	stats    Stats
-	unlogged []Anomaly // found by the present call
+	unlogged []Anomaly // detected by the current call
 }
 
 type key struct{ kind, id string }
 
-// New returns a watcher. It sees the writes of the databases whose Options.Hooks have its Hooks.
+// New returns a Watcher. To watch a database, add the watcher's Hooks to the database's
+// Options.Hooks.
 func New(o Options) (*Watcher, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -38,17 +39,17 @@ func New(o Options) (*Watcher, error) {
 	return &Watcher{opt: o.withDefaults(), machines: map[key]*list.Element{}}, nil
 }
 
-// Hooks returns the hooks through which the watcher sees writes.
+// Hooks returns the hooks through which the watcher observes writes.
 func (w *Watcher) Hooks() savepoint.Hooks {
 	return savepoint.Hooks{Committed: w.committed, Refused: w.refused}
 }
 
-// machine is what a watcher remembers of one machine.
+// machine holds the watcher's counters for one machine.
 type machine struct {
 	key
 
-	paths    [][2]string // the last changes of phase; a ring once it is full
-	next     int         // index of the oldest in a full ring
+	paths    [][2]string // the latest phase changes; a ring buffer once it is full
+	next     int         // index of the oldest entry once the ring is full
 	since    time.Time   // start of the interval
 	refused  int
 	illegal  int
@@ -56,7 +57,7 @@ type machine struct {
 	reported struct{ refused, illegal, writes bool } // in this interval
 }
 
-// machine returns what is remembered of a machine, in the present interval.
+// machine returns the counters of a machine for the current interval.
 func (w *Watcher) machine(kind, id string) *machine {
 	k := key{kind, id}
 	e := w.machines[k]
@@ -100,7 +101,7 @@ func (w *Watcher) committed(write report.Write) {
 			continue
 		}
 		if n := m.visited([2]string{ev.From, ev.To}, w.opt.Window); n > w.opt.Loop {
-			m.paths, m.next = m.paths[:0], 0 // a loop that goes on is reported again after as many rounds
+			m.paths, m.next = m.paths[:0], 0 // a continuing loop is reported again after the same number of rounds
 			w.report(m, Anomaly{What: Loop, Path: ev.From + " -> " + ev.To, Count: n, Seq: write.Seq}, &w.stats.Loops)
 		}
 	}
@@ -125,8 +126,7 @@ func (w *Watcher) refused(write report.Write) {
 	}
 }
 
-// visited remembers a change of phase and returns how often it is among those
-// remembered.
+// visited records a phase change and returns how often it occurs in the window.
 func (m *machine) visited(path [2]string, window int) (n int) {
 	if len(m.paths) < window {
 		m.paths = append(m.paths, path)
@@ -142,7 +142,7 @@ func (m *machine) visited(path [2]string, window int) (n int) {
 	return n
 }
 
-// report lists and counts an anomaly of a machine, now.
+// report timestamps an anomaly, counts it and adds it to the list.
 func (w *Watcher) report(m *machine, a Anomaly, counter *int64) {
 	a.Kind, a.ID, a.Time = m.kind, m.id, time.Now()
 	*counter++
@@ -155,7 +155,8 @@ func (w *Watcher) report(m *machine, a Anomaly, counter *int64) {
 	w.unlogged = append(w.unlogged, a)
 }
 
-// log logs what was found and unlocks the watcher, which the logger may use.
+// log unlocks the watcher and then logs the new anomalies. It unlocks first because the logger may
+// call the watcher.
 func (w *Watcher) log() {
 	found := w.unlogged
 	w.unlogged = nil
@@ -165,7 +166,7 @@ func (w *Watcher) log() {
 	}
 }
 
-// List returns the newest anomalies, at most 256, oldest first.
+// List returns up to 256 of the latest anomalies, oldest first.
 func (w *Watcher) List() []Anomaly {
 	w.mu.Lock()
 	defer w.mu.Unlock()

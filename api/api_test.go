@@ -27,7 +27,8 @@ func TestPromises(t *testing.T) {
 	hold(t, "", slices.Concat(goNames, errorRelations(t, goNames), product(t)))
 }
 
-// TestPromises_Modules does so with the other modules that are published. Their dependencies have to be compiled for it.
+// TestPromises_Modules does so with the other modules that are published. Their dependencies have
+// to be compiled for it.
 func TestPromises_Modules(t *testing.T) {
 	if os.Getenv("SAVEPOINT_UPDATE") == "" && long.N(t, 0, 100) == 0 {
 		t.Skipf("long only: it compiles what the other modules depend on (%s is not set)", long.Variable)
@@ -44,7 +45,8 @@ func published(t *testing.T) []string {
 	return strings.Fields(m[1])
 }
 
-// hold compares what a module has with what the lists say of it, and brings next.txt up to date if the caller asks for it.
+// hold compares what a module has with what the lists say of it, and brings next.txt up to date if
+// the caller asks for it.
 func hold(t *testing.T, dir string, have []string) {
 	t.Helper()
 	if dir != "protobuf" { // It is imported for its side effect, and exports nothing.
@@ -112,7 +114,8 @@ func similar(line string, lines []string) (text string) {
 	return text
 }
 
-// update writes next.txt: what it had of other modules, and what the released lists do not have of this one.
+// update writes next.txt: what it had of other modules, and what the released lists do not have of
+// this one.
 func update(t *testing.T, dir string, have, listed []string, promised map[string]string) {
 	var lines []string
 	for _, line := range listed {

@@ -81,6 +81,9 @@ var sentinels = map[string]error{
 
 	"savepoint/archive.ErrNotFound":       archive.ErrNotFound,
 	"savepoint/backup.ErrBehind":          backup.ErrBehind,
+	"savepoint/backup.ErrChanged":         backup.ErrChanged,
+	"savepoint/backup.ErrEmpty":           backup.ErrEmpty,
+	"savepoint/backup.ErrStale":           backup.ErrStale,
 	"savepoint/backup.ErrOther":           backup.ErrOther,
 	"savepoint/encryption.ErrKey":         encryption.ErrKey,
 	"savepoint/invariant.ErrTooFew":       invariant.ErrTooFew,
@@ -119,8 +122,8 @@ var (
 	typedLine    = regexp.MustCompile(`^(\S+): method \(\*?(\w+)\) Error\(\) string$`)
 )
 
-// errorRelations lists which errors match which others, as errors.Is has it: a program that handles one of them relies on it. The names that packages export
-// say whether an error is missing here.
+// errorRelations lists which errors match which others, as errors.Is has it: a program that handles
+// one of them relies on it. The names that packages export say whether an error is missing here.
 func errorRelations(t *testing.T, names []string) (lines []string) {
 	for _, line := range names {
 		if m := sentinelLine.FindStringSubmatch(line); m != nil {
@@ -144,7 +147,8 @@ func errorRelations(t *testing.T, names []string) (lines []string) {
 	return lines
 }
 
-// TestErrors_NoRefusals lets a callback return each error of the library with words around it: ErrRefused and ErrIllegal are refusals, and no other.
+// TestErrors_NoRefusals lets a callback return each error of the library with words around it:
+// ErrRefused and ErrIllegal are refusals, and no other.
 func TestErrors_NoRefusals(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)

@@ -61,15 +61,16 @@ func names(t *testing.T, dir string) (lines []string) {
 	return l.lines
 }
 
-// isPublic reports whether programs may use a package. The examples and the tests are none for them.
+// isPublic reports whether programs may use a package. The examples and the tests are none for
+// them.
 func isPublic(path string) bool {
 	rest, ours := strings.CutPrefix(path, module)
 	parts := strings.Split(rest, "/")
 	return ours && !slices.Contains(parts, "internal") && (len(parts) < 2 || parts[1] != "examples" && parts[1] != "tests")
 }
 
-// lister writes down what programs can use of packages, one line for each thing. The names of parameters do not count, and an
-// alias is the type that it names.
+// lister writes down what programs can use of packages, one line for each thing. The names of
+// parameters do not count, and an alias is the type that it names.
 type lister struct {
 	lines  []string
 	hidden map[types.Object]string // types that programs cannot name, or only by an alias: how they are written
@@ -145,7 +146,8 @@ func (l *lister) object(o types.Object) {
 	}
 }
 
-// members writes down a type. Its name is empty if programs cannot write it: then only what it has counts.
+// members writes down a type. Its name is empty if programs cannot write it: then only what it has
+// counts.
 func (l *lister) members(in, name string, t *types.Named) {
 	line := func(format string, args ...any) {
 		if name != "" || !strings.HasPrefix(format, "type ") {
@@ -179,7 +181,8 @@ func (l *lister) members(in, name string, t *types.Named) {
 	}
 }
 
-// fields writes down the exported fields, those of an embedded struct that is not exported among them.
+// fields writes down the exported fields, those of an embedded struct that is not exported among
+// them.
 func (l *lister) fields(line func(string, ...any), name string, s *types.Struct) {
 	for i := range s.NumFields() {
 		f, tag := s.Field(i), ""
@@ -246,7 +249,8 @@ func (l *lister) text(t types.Type) string {
 	panic(fmt.Sprintf("a type that the lister does not know: %T", t))
 }
 
-// methods returns an interface with everything that a program has to implement, also what it embeds.
+// methods returns an interface with everything that a program has to implement, also what it
+// embeds.
 func (l *lister) methods(t *types.Interface) string {
 	if t.Empty() {
 		return "any"

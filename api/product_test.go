@@ -23,7 +23,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// product lists what is no Go name, and what users, scripts, dashboards and files of settings rely on. The product itself is asked.
+// product lists what is no Go name, and what users, scripts, dashboards and files of settings rely
+// on. The product itself is asked.
 func product(t *testing.T) []string {
 	lines := slices.Concat(options(t), settings(t), verbs(t), metricNames(t), health(t), pages(t))
 	slices.Sort(lines)
@@ -62,7 +63,8 @@ func quoted(t *testing.T, err error) (words []string) {
 	return words
 }
 
-// settings lists the keys of a file of settings, as the error of one that is not known has them, and the variables of the environment.
+// settings lists the keys of a file of settings, as the error of one that is not known has them,
+// and the variables of the environment.
 func settings(t *testing.T) (lines []string) {
 	file := filepath.Join(t.TempDir(), "savepoint.json")
 	require.NoError(t, os.WriteFile(file, []byte(`{"?????????????????????????": 1}`), 0o600))
@@ -84,7 +86,8 @@ var (
 	initial  = regexp.MustCompile(`\(default (.+)\)$`)
 )
 
-// verbs lists the verbs of the command savepoint, their arguments and their flags, as its help has them, and those of savepoint-copy.
+// verbs lists the verbs of the command savepoint, their arguments and their flags, as its help has
+// them, and those of savepoint-copy.
 func verbs(t *testing.T) (lines []string) {
 	run := func(args []string, o ...cli.Option) string {
 		var out, errors strings.Builder
@@ -102,7 +105,8 @@ func verbs(t *testing.T) (lines []string) {
 	return append(lines, usage(t, "savepoint-copy", run([]string{"-help"}, cli.Copies("", nil), cli.Name("savepoint-copy")))...)
 }
 
-// usage lists the arguments and the flags in the help of a command. The names of their values do not count.
+// usage lists the arguments and the flags in the help of a command. The names of their values do
+// not count.
 func usage(t *testing.T, name, help string) (lines []string) {
 	first, _, _ := strings.Cut(help, "\n")
 	args, ok := strings.CutPrefix(first, "usage: "+name)

@@ -61,8 +61,8 @@ func files(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// The files of an archive are found and read for ever: their names and their lines are those in testdata, and those of file
-// format 1 are read by TestDir_Get_Format1.
+// The files of an archive are found and read for ever: their names and their lines are those in
+// testdata, and those of file format 1 are read by TestDir_Get_Format1.
 func TestDir_Files(t *testing.T) {
 	dir := t.TempDir()
 	s, ctx, id := documents(t, archive.Dir(dir)), t.Context(), "Game Ü/1"

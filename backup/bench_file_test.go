@@ -70,8 +70,10 @@ func (l *load) p99(fn func()) float64 {
 	return l.took[len(l.took)*99/100]
 }
 
-// BenchmarkBackupFile compares db.BackupFile with a plain copy of the file that is synced, in turns, while goroutines append, and without them. The file has 50 MB, or as
-// many as BACKUP_MB says. The times are medians, and so is the p99 of the appends during each copy, each backup, and in a second without either.
+// BenchmarkBackupFile compares db.BackupFile with a plain copy of the file that is synced, in
+// turns, while goroutines append, and without them. The file has 50 MB, or as many as BACKUP_MB
+// says. The times are medians, and so is the p99 of the appends during each copy, each backup, and
+// in a second without either.
 func BenchmarkBackupFile(b *testing.B) {
 	for _, c := range []struct {
 		name    string

@@ -58,8 +58,9 @@ func processorTime(b testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkContinuous_Appends compares appends of 64 goroutines with a continuous backup and without one, in pairs: how many there are, and how much processor time
-// each takes, until all are in the backup. BACKUP_TARGET is a directory for the backup, which may be on another disk.
+// BenchmarkContinuous_Appends compares appends of 64 goroutines with a continuous backup and
+// without one, in pairs: how many there are, and how much processor time each takes, until all are
+// in the backup. BACKUP_TARGET is a directory for the backup, which may be on another disk.
 func BenchmarkContinuous_Appends(b *testing.B) {
 	dir := b.TempDir()
 	off := openGames(b, filepath.Join(dir, "off.db"), savepoint.Options{NoVerify: true})

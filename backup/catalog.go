@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,35 +18,39 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// The names of objects. A generation is what one opening of the database has written; its name is its number and the id of that opening.
+// Object names. A generation holds the changes written between one Open and the matching Close. Its
+// name consists of its number and the ID of that Open.
 //
 //	generations/000012-9f3c5a1200b7d4e8/start
 //	generations/000012-9f3c5a1200b7d4e8/log/000000000001-000000000064-p000000000120-20261221T051147.123456Z-20261221T051147.623456Z
 //	generations/000012-9f3c5a1200b7d4e8/copies/000000000064-p000000000120-20261221T051147.123456Z
 //	chunks/9f/9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
 //	busy/9f3c5a1200b7d4e8
+//	unedited/000012-9f3c5a1200b7d4e8
 //
-// Position and time in a name save reading objects; they are compared with what the object says when it is read.
+// Names include the position and the time so that fewer objects have to be read. Both are checked
+// against the object's contents when it is read.
 const (
 	generationsIn = "generations/"
 	chunksIn      = "chunks/"
 	busyIn        = "busy/"
+	uneditedIn    = "unedited/"
 	startName     = "start"
 	timeForm      = "20060102T150405.000000Z"
 )
 
-// segment is an object of a log, as its name describes it.
+// segment describes a log object, as parsed from its name.
 type segment struct {
 	first, last uint64
 	pos         uint64    // after the last change
-	from, to    time.Time // of the earliest change, and of the last one
+	from, to    time.Time // times of the earliest and the last change
 }
 
 func (s *segment) name() string {
 	return fmt.Sprintf("log/%012d-%012d-p%012d-%s-%s", s.first, s.last, s.pos, s.from.UTC().Format(timeForm), s.to.UTC().Format(timeForm))
 }
 
-// full is a full copy, as its name describes it.
+// full describes a full copy, as parsed from its name.
 type full struct {
 	change, pos uint64
 	time        time.Time
@@ -57,17 +60,17 @@ func (f *full) name() string {
 	return fmt.Sprintf("copies/%012d-p%012d-%s", f.change, f.pos, f.time.UTC().Format(timeForm))
 }
 
-// generation is what the names of a target say of a generation.
+// generation describes a generation, as derived from the object names in a target.
 type generation struct {
 	name    string
 	number  uint64
 	opening uint64
 	copies  []full    // ascending
-	log     []segment // by their first changes; a longer one before those that are parts of it
-	started bool      // it has a start
+	log     []segment // sorted by first change; a longer segment precedes those that it covers
+	started bool      // its start object exists
 }
 
-// last returns the last change that a generation has, 0 if it has none.
+// last returns the number of the generation's last change, or 0 if there is none.
 func (g *generation) last() (n uint64) {
 	for i := range g.log {
 		n = max(n, g.log[i].last)
@@ -78,9 +81,9 @@ func (g *generation) last() (n uint64) {
 	return n
 }
 
-// reach returns the last change to which the log leads from another one.
+// reach returns the last change that follows the change from in the log without a gap.
 func (g *generation) reach(from uint64) uint64 {
-	for _, s := range g.log { // by their first changes
+	for _, s := range g.log { // sorted by first change
 		if s.first <= from+1 {
 			from = max(from, s.last)
 		}
@@ -92,7 +95,8 @@ func (g *generation) object(name string) string { return generationsIn + g.name 
 
 func generationName(number, opening uint64) string { return fmt.Sprintf("%06d-%016x", number, opening) }
 
-// readCatalog lists the generations of a target, oldest first. Names that are not those of a backup are left out.
+// readCatalog lists the generations in a target, oldest first. It ignores names that do not belong
+// to a backup.
 func readCatalog(ctx context.Context, c *client) ([]*generation, error) {
 	names, err := c.list(ctx, generationsIn)
 	if err != nil {
@@ -140,7 +144,7 @@ func parseGeneration(dir string) *generation {
 	return g
 }
 
-// add adds an object by its name in the generation.
+// add adds an object, given its name relative to the generation.
 func (g *generation) add(object string) {
 	if object == startName {
 		g.started = true
@@ -148,7 +152,8 @@ func (g *generation) add(object string) {
 	}
 	kind, name := path.Split(object)
 	parts := strings.Split(name, "-")
-	number := func(i int) uint64 { // of what does not fit, the name differs at the end
+	// Parse errors are caught below, where the rebuilt name differs from the original.
+	number := func(i int) uint64 {
 		n, _ := strconv.ParseUint(strings.TrimPrefix(parts[i], "p"), 10, 64)
 		return n
 	}
@@ -168,7 +173,7 @@ func (g *generation) add(object string) {
 	}
 }
 
-// readStart reads how a generation begins.
+// readStart reads the generation's start object.
 func (g *generation) readStart(ctx context.Context, c *client) (s startHead, err error) {
 	err = c.read(ctx, g.object(startName), maxStart, func(b []byte) error {
 		s = startHead{}
@@ -187,34 +192,7 @@ func (g *generation) readStart(ctx context.Context, c *client) (s startHead, err
 	return s, err
 }
 
-// readSegment reads and checks a segment, and returns its changes.
-func (g *generation) readSegment(ctx context.Context, c *client, s *segment) (h logHead, changes []engine.Change, err error) {
-	err = c.read(ctx, g.object(s.name()), maxLog, func(b []byte) error {
-		h, changes = logHead{}, nil
-		b, err := unseal(b, "log", &h)
-		if err != nil {
-			return err
-		}
-		if h.First != s.first || h.Last != s.last || h.Pos != s.pos || !h.From.Equal(s.from) || !h.To.Equal(s.to) {
-			return fmt.Errorf("%w: it is the segment %d to %d", engine.ErrCorrupt, h.First, h.Last)
-		}
-		for n := h.First; n <= h.Last; n++ {
-			var change engine.Change
-			if change, b, err = cutChange(b); err != nil {
-				return fmt.Errorf("%w: change %d: %w", engine.ErrCorrupt, n, err)
-			}
-			change.Number = n
-			changes = append(changes, change)
-		}
-		if len(b) > 0 {
-			return fmt.Errorf("%w: %d bytes follow the last change", engine.ErrCorrupt, len(b))
-		}
-		return nil
-	})
-	return h, changes, err
-}
-
-// isMissing reports whether a part of a backup is missing or damaged.
+// isMissing reports whether err means that part of a backup is missing or corrupt.
 func isMissing(err error) bool {
 	return errors.Is(err, engine.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)
 }
@@ -230,7 +208,8 @@ func (g *generation) refresh(ctx context.Context, c *client) bool {
 	return true
 }
 
-// readFrom reads the longest segment that has a change; if that is damaged, another one.
+// readFrom reads the longest segment that contains a change. If that segment is corrupt, it tries
+// the others.
 func (g *generation) readFrom(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
 	err := fmt.Errorf("%w: no segment of the log of generation %s has change %d", engine.ErrCorrupt, g.name, change)
 	for i := range g.log {
@@ -259,14 +238,15 @@ func (g *generation) readCurrent(ctx context.Context, c *client, change uint64) 
 	return changes, err
 }
 
-// gaps finds the changes that no segment has, up to the last segment or full copy.
+// gaps returns the ranges of changes that are in no segment, up to the last segment or full copy.
 func (g *generation) gaps() (gaps []Gap) {
 	all := slices.Clone(g.log)
-	for _, c := range g.copies { // the log has all changes up to a full copy, if none were dropped
+	// Unless changes were dropped, the log contains every change up to a full copy.
+	for _, c := range g.copies {
 		all = append(all, segment{first: c.change + 1, last: c.change, pos: c.pos, to: c.time})
 	}
 	slices.SortStableFunc(all, func(a, b segment) int { return cmp.Compare(a.first, b.first) })
-	var before *segment // of those so far, the one that reaches furthest
+	var before *segment // the segment that reaches furthest so far
 	for i := range all {
 		s := &all[i]
 		if before != nil && s.first > before.last+1 {
@@ -296,67 +276,8 @@ func (g *generation) readCopy(ctx context.Context, c *client, f *full) (h copyHe
 	return h, chunks, err
 }
 
-// The bounds of the size of a chunk, and the size of those that are written.
-const (
-	minChunk  = 4 << 10
-	chunkSize = 128 << 10
-	maxChunk  = 64 << 20
-)
-
-func chunkName(hash [sha256.Size]byte) string {
-	text := hex.EncodeToString(hash[:])
-	return chunksIn + text[:2] + "/" + text
-}
-
-// readChunk reads a chunk that has a length.
-func readChunk(ctx context.Context, c *client, hash [sha256.Size]byte, length int64) (chunk []byte, err error) {
-	err = c.read(ctx, chunkName(hash), length, func(b []byte) error {
-		if chunk = b; int64(len(b)) != length || sha256.Sum256(b) != hash {
-			return fmt.Errorf("%w: it has %d bytes of %d, or others than were written", engine.ErrCorrupt, len(b), length)
-		}
-		return nil
-	})
-	return chunk, err
-}
-
-// chunkDirs is how many directories the chunks are in, and fewChunks is how many in one of them may be there for all to be listed at once.
-const (
-	chunkDirs = 256
-	fewChunks = 16
-)
-
-// readChunks returns the names of the chunks that a target has. Where there are many, as the first directory shows, each directory is listed by itself: a list of
-// a million names takes longer than a call may.
-func readChunks(ctx context.Context, c *client) (map[string]bool, error) {
-	var mu sync.Mutex
-	there := map[string]bool{}
-	list := func(ctx context.Context, prefix string) (n int, err error) {
-		names, err := c.list(ctx, prefix)
-		mu.Lock()
-		defer mu.Unlock()
-		for _, name := range names {
-			if strings.HasPrefix(name, prefix) {
-				there[name] = true
-			}
-		}
-		return len(names), err
-	}
-	dir := func(i int) string { return fmt.Sprintf("%s%02x/", chunksIn, i) }
-	n, err := list(ctx, dir(0))
-	if err == nil && n <= fewChunks {
-		_, err = list(ctx, chunksIn)
-		return there, err
-	}
-	if err == nil {
-		err = inParallel(ctx, chunkDirs-1, func(ctx context.Context, i int) error {
-			_, err := list(ctx, dir(i+1))
-			return err
-		})
-	}
-	return there, err
-}
-
-// inParallel calls fn for each number below n, copyWorkers at once, until one returns an error.
+// inParallel calls fn for each number below n, in up to copyWorkers goroutines, and stops at the
+// first error.
 func inParallel(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

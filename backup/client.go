@@ -1,12 +1,12 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"math/rand/v2"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,123 +15,57 @@ import (
 	"github.com/liap-tui/savepoint/internal/async"
 )
 
-// The limits of a client.
-const (
-	callTime = 2 * time.Minute // after which a try counts as failed
-	maxCalls = 32              // calls that are running, those included that nobody waits for any more
-	maxReads = 3               // of an object that is not what was written
+// maxReads is how many times an object is read before it is considered corrupt.
+const maxReads = 3
 
-	longestPause = 10 * time.Second // between two tries
-	tellAfter    = 5                // tries
-
-	// How long a call is tried again. A method that has never worked may be refused for ever: the settings are wrong, or a permission is missing.
-	patience = 10 * time.Minute
-	doubt    = 15 * time.Second
-)
-
-// firstPause is the one after the first try. Tests make it shorter.
-var firstPause = 100 * time.Millisecond
-
-// client calls a Target, which is code of the program: each try runs in a goroutine of its own, so that it may
-// block, panic or end its goroutine. A call that failed is tried again until its ctx ends, or the client's patience.
+// A client makes the requests to a Target, and retries them; see call.
 type client struct {
 	to      Target
-	calls   chan struct{} // has a value for each running try
-	time    time.Duration
 	doubt   time.Duration
-	worked  *sync.Map     // has the methods that have worked
-	left    *atomic.Int64 // tries that nobody waits for any more
-	failing func(error)   // is told why a call fails, if it does for more than a moment; may be nil
+	worked  *sync.Map     // the methods that have succeeded
+	slow    *sync.Map     // when a request is overdue, by requestClass; only for slow classes
+	running *atomic.Int64 // tries that have not returned, including canceled ones
+	failing func(error)   // if set, it receives the errors of a call that keeps failing
+	lost    func(error)   // if set, it receives the errors that match engine.ErrLost
 }
 
 func newClient(t Target) *client {
-	return &client{to: t, calls: make(chan struct{}, maxCalls), time: callTime, doubt: doubt, worked: new(sync.Map), left: new(atomic.Int64)}
+	return &client{to: t, doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), running: new(atomic.Int64)}
 }
 
-// telling returns the client with another function for failing.
+// telling returns a copy of the client with a different failing function.
 func (c *client) telling(failing func(error)) *client {
 	d := *c
 	d.failing = failing
 	return &d
 }
 
-// final reports whether an error will be the same at the next try.
-func final(err error) bool {
-	for _, e := range []error{fs.ErrNotExist, fs.ErrPermission, errors.ErrUnsupported, engine.ErrCorrupt, errNoTarget} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
+// sizeClass returns the same number for sizes that are similar.
+func sizeClass(size int64) int { return bits.Len64(uint64(size)) / 4 }
 
-var errNoTarget = errors.New("backup: there is no target")
-
-// call makes a call, and tries it again.
-func call[T any](ctx context.Context, c *client, what, name string, fn func(ctx context.Context) (T, error)) (T, error) {
-	began := time.Now()
-	for try, pause := 1, firstPause; ; try, pause = try+1, min(2*pause, longestPause) {
-		value, err := callOnce(ctx, c, what, name, fn)
-		if err == nil {
-			c.worked.Store(what, true)
-			return value, nil
-		}
-		most := c.doubt
-		if _, ok := c.worked.Load(what); ok {
-			most = max(most, patience)
-		}
-		if ended := context.Cause(ctx); ended != nil && errors.Is(err, ended) || final(err) || time.Since(began)+pause > most {
-			return value, err
-		}
-		if try >= tellAfter && c.failing != nil && ctx.Err() == nil {
-			c.failing(err)
-		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2+1)): // not all at the same moment
-		case <-ctx.Done():
-			return value, fmt.Errorf("%w: %w", err, context.Cause(ctx))
-		}
-	}
-}
-
-// callOnce makes one try. Nobody waits for it after ctx has ended, or after c.time.
-func callOnce[T any](ctx context.Context, c *client, what, name string, fn func(ctx context.Context) (T, error)) (T, error) {
-	var none, value T
-	if c.to == nil {
-		return none, errNoTarget
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.time)
-	defer cancel()
-	select {
-	case c.calls <- struct{}{}:
-	case <-ctx.Done():
-		return none, fmt.Errorf("%s %s: earlier calls of the target do not end: %w", what, name, context.Cause(ctx))
-	}
-	done := async.Call("the target", func() (err error) {
-		defer func() { <-c.calls }()
-		value, err = fn(ctx)
-		return err
-	})
-	select {
-	case err := <-done:
-		if err != nil {
-			return value, fmt.Errorf("%s %s: %w", what, name, err)
-		}
-		return value, nil
-	case <-ctx.Done():
-		c.left.Add(1)
-		return none, fmt.Errorf("%s %s: %w", what, name, context.Cause(ctx))
-	}
-}
-
+// put stores an object. If tries have overlapped it reads the object back, because a canceled one
+// may have left an incomplete object in place of the complete one.
 func (c *client) put(ctx context.Context, name string, data []byte) error {
-	_, err := call(ctx, c, "put", name, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.to.Put(ctx, name, data) })
-	return err
+	size := int64(len(data))
+	for try := 1; ; try++ {
+		r := request{method: "put", name: name, size: len(data), class: sizeClass(size)}
+		_, err := call(ctx, c, &r, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.to.Put(ctx, name, data) })
+		if err != nil || !r.overlapped {
+			return err
+		}
+		b, err := c.get(ctx, name, size)
+		if err == nil && !bytes.Equal(b, data) {
+			err = r.describe(errIncomplete)
+		}
+		if !isMissing(err) || try == maxReads {
+			return err
+		}
+	}
 }
 
 // get reads an object of at most limit bytes.
 func (c *client) get(ctx context.Context, name string, limit int64) ([]byte, error) {
-	return call(ctx, c, "get", name, func(ctx context.Context) ([]byte, error) {
+	return call(ctx, c, &request{method: "get", name: name, class: sizeClass(limit)}, func(ctx context.Context) ([]byte, error) {
 		r, err := c.to.Get(ctx, name)
 		if err != nil {
 			return nil, err
@@ -147,7 +81,7 @@ func (c *client) get(ctx context.Context, name string, limit int64) ([]byte, err
 	})
 }
 
-// read reads an object of at most limit bytes that check accepts. It reads it again if it is something else than was stored.
+// read passes an object of at most limit bytes to check, and reads it again if it is corrupt.
 func (c *client) read(ctx context.Context, name string, limit int64, check func(b []byte) error) error {
 	for try := 1; ; try++ {
 		b, err := c.get(ctx, name, limit)
@@ -159,28 +93,66 @@ func (c *client) read(ctx context.Context, name string, limit int64, check func(
 		if err == nil || try == maxReads || !errors.Is(err, engine.ErrCorrupt) || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-time.After(time.Duration(try) * firstPause):
-		case <-ctx.Done():
-		}
+		sleep(ctx, time.Duration(try)*firstPause)
 	}
 }
 
+// A pageLister is a Target that lists one page at a time.
+type pageLister interface {
+	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
+}
+
+// list returns the names that begin with prefix.
 func (c *client) list(ctx context.Context, prefix string) ([]string, error) {
-	return call(ctx, c, "list", prefix, func(ctx context.Context) ([]string, error) { return c.to.List(ctx, prefix) })
+	if to, ok := c.to.(pageLister); ok {
+		if names, err := c.listPages(ctx, to, prefix); !errors.Is(err, errors.ErrUnsupported) {
+			return names, err
+		}
+	}
+	r := request{method: "list", name: prefix, class: prefix, limit: entireListTime}
+	return call(ctx, c, &r, func(ctx context.Context) ([]string, error) { return c.to.List(ctx, prefix) })
+}
+
+// listPages is like list, with a separate time limit and retries for each page.
+func (c *client) listPages(ctx context.Context, to pageLister, prefix string) (names []string, _ error) {
+	type page struct {
+		names []string
+		next  string
+	}
+	for token, seen := "", map[string]bool{}; !seen[token]; {
+		seen[token] = true
+		from := token // An abandoned try may still read it.
+		p, err := call(ctx, c, &request{method: "list", name: prefix}, func(ctx context.Context) (p page, err error) {
+			p.names, p.next, err = to.ListPage(ctx, prefix, from)
+			return p, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		if names, token = append(names, p.names...), p.next; token == "" {
+			return names, nil
+		}
+	}
+	return nil, fmt.Errorf("list %s: the target's ListPage returned the same token twice, so the list would never end", prefix)
 }
 
 func (c *client) delete(ctx context.Context, name string) error {
-	_, err := call(ctx, c, "delete", name, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.to.Delete(ctx, name) })
+	_, err := call(ctx, c, &request{method: "delete", name: name}, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.to.Delete(ctx, name) })
 	return err
 }
 
-// expect tells a target with a method Expect how many objects will be read: see [Target].
+// expect tells a target that has an Expect method how many objects will be read; see [Target].
 func (c *client) expect(ctx context.Context, objects int) error {
 	to, ok := c.to.(interface{ Expect(objects int) })
 	if !ok {
 		return nil
 	}
-	_, err := callOnce(ctx, c, "expect", "objects", func(context.Context) (struct{}, error) { to.Expect(objects); return struct{}{}, nil })
-	return err
+	ctx, cancel := context.WithTimeout(ctx, tryTime)
+	defer cancel()
+	select {
+	case err := <-async.Call("the target's Expect", func() error { to.Expect(objects); return nil }):
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("the target's Expect: %w", context.Cause(ctx))
+	}
 }

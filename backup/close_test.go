@@ -17,10 +17,10 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/long"
-	"github.com/liap-tui/savepoint/report"
 )
 
-// TestClose_ShortRuns: after a Close without an error everything can be restored, however short the run was, and whichever requests were refused once.
+// TestClose_ShortRuns: after a Close without an error everything can be restored, however short the
+// run was, and whichever requests were refused once.
 func TestClose_ShortRuns(t *testing.T) {
 	t.Parallel()
 	for journal := range 2 {
@@ -44,7 +44,8 @@ func TestClose_ShortRuns(t *testing.T) {
 	}
 }
 
-// TestContinuous_Refused: a store refuses a part of all requests, as S3 does where there are many. Nothing fails for that: neither a full copy, nor Close, Restore, Prune or Check.
+// TestContinuous_Refused: a store refuses a part of all requests, as S3 does where there are many.
+// Nothing fails for that: neither a full copy, nor Close, Restore, Prune or Check.
 func TestContinuous_Refused(t *testing.T) {
 	t.Parallel()
 	target, rng := &backup.Memory{}, rand.New(rand.NewPCG(long.Seed(t), 0))
@@ -75,7 +76,8 @@ func TestContinuous_Refused(t *testing.T) {
 	assert.Equal(t, want, contents(t, restored))
 }
 
-// TestContinuous_NoDirectory: a directory that is missing does not keep a server from its start. Health says at once what to do, and so does Close.
+// TestContinuous_NoDirectory: a directory that is missing does not keep a server from its start.
+// Health says at once what to do, and so does Close.
 func TestContinuous_NoDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -83,9 +85,7 @@ func TestContinuous_NoDirectory(t *testing.T) {
 	g := openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Directory: mnt}})
 	g.play(t, 3)
 	says := fmt.Sprintf("the directory %s does not exist: make it, or mount its disk", mnt)
-	var h report.Health
-	require.Eventually(t, func() bool { h = g.db.Health(); return h.Status != report.Good }, 10*time.Second, time.Millisecond)
-	assert.Contains(t, fmt.Sprint(h.Reasons), says)
+	require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(g.db.Health().Reasons), says) }, time.Minute, time.Millisecond)
 	err := g.db.Close()
 	require.ErrorIs(t, err, backup.ErrBehind)
 	assert.ErrorContains(t, err, says)

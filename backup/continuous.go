@@ -13,69 +13,23 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Options say where a continuous backup is stored, and how much of it is kept.
-type Options struct {
-	// Directory is where the backup is stored: in a directory in it that has the name of the database's file. It has to exist, and belongs on another
-	// disk, or on another machine. Default "": there is no continuous backup, unless Target is set.
-	Directory string
-	// Target is where the backup is stored instead: a store of the program, or [Dir]. Default nil.
-	Target Target
-	// Every is the shortest time between two scheduled full copies. A restore applies the changes
-	// since the latest copy. While those are less than 1/32 of the file, the next copy is postponed:
-	// for at most 24 times Every, a day, a seventh of KeepFor, or KeepFor/Keep, whichever is least.
-	// Default 1 hour.
-	Every time.Duration
-	// Keep is how many of the newest full copies are kept in any case. Default 3.
-	Keep int
-	// KeepFor is how long further full copies are kept, with all changes since the oldest of them. So each moment
-	// of that time can be restored. Default 7 days.
-	KeepFor time.Duration
-	// Memory is how many bytes of changes wait for a target that is slow or fails. If there are more, they are dropped, and the
-	// backup goes on with a new full copy. Default 64 MiB.
-	Memory int64
-}
-
-// Validate returns an error if a field has a value that it cannot have.
-func (o *Options) Validate() error {
-	if o.Every < 0 || o.Keep < 0 || o.KeepFor < 0 || o.Memory < 0 {
-		return fmt.Errorf("fields Every %v, Keep %d, KeepFor %v, Memory %d: none may be below zero", o.Every, o.Keep, o.KeepFor, o.Memory)
-	}
-	return nil
-}
-
-// WithDefaults returns o with the defaults in place of zero fields, for the database in the file at path.
-func (o Options) WithDefaults(path string) Options {
-	if o.Target == nil && o.Directory != "" {
-		o.Target = Dir(filepath.Join(o.Directory, filepath.Base(path)))
-	}
-	orDefault(&o.Every, time.Hour)
-	orDefault(&o.Keep, 3)
-	orDefault(&o.KeepFor, 7*24*time.Hour)
-	orDefault(&o.Memory, 64<<20)
-	return o
-}
-
-func orDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
-}
-
-// shipEvery is the time between two segments: a change is stored within a second, the time of the target included. Tests make it shorter.
+// shipEvery is the default of Options.Delay. It leaves the target a quarter of the second within
+// which a change is stored. Tests shorten it.
 var shipEvery = 750 * time.Millisecond
 
 const (
 	segmentSize = 8 << 20
-	longestWait = 30 * time.Second // between two tries
-	perChange   = 32               // bytes that a change takes besides its own
+	longestWait = 30 * time.Second // between two attempts to start a generation that the target rejects
+	perChange   = 32               // bytes of overhead per change
 )
 
-// Continuous keeps a backup of a store that is in use. [savepoint.Open] runs one if Options.Backup has a target; a program
-// that opens package engine/bolt by itself passes one as the Subscriber, calls Run in a goroutine, and Close at the end.
+// Continuous keeps a backup of an open store. [savepoint.Open] runs one if Options.Backup has a
+// target. If you open package engine/bolt directly, pass a Continuous as the Subscriber, call Run
+// in a goroutine, and call Close at the end.
 //
 // [savepoint.Open]: https://pkg.go.dev/github.com/liap-tui/savepoint#Open
 type Continuous struct {
@@ -87,30 +41,36 @@ type Continuous struct {
 	mu      sync.Mutex
 	origin  engine.Origin
 	since   time.Time // when the store was opened
-	queue   []*packed // the last one takes further changes
-	spare   [][]byte  // memory of segments that are stored, for the next ones
-	needed  time.Time // when a segment last took a quarter of such memory
-	packed  uint64    // the first change that was taken from the queue and is not stored yet; 0 if there is none
-	waiting int64     // bytes of the changes that are not stored yet
-	oldest  time.Time // when the first of them was committed; zero if there is none
-	broken  uint64    // a copy has to have this change: the log has none before it that leads there
-	copied  uint64    // the last change in the newest full copy
+	queue   []*packed // new changes are appended to the last one
+	spare   [][]byte  // buffers of stored segments, for reuse
+	needed  time.Time // when a segment last filled a quarter of its buffer
+	packed  uint64    // the first change taken from the queue but not yet stored; 0 if none
+	waiting int64     // size in bytes of the changes not yet stored
+	oldest  time.Time // when the first of them was committed; zero if none
+	broken  uint64    // a full copy must include this change, because the log has a gap up to it
+	copied  uint64    // the last change in the latest full copy
 	tails   tails
 	stats   report.ContinuousStats
 
+	stop func() // stops Run; guarded by mu
+
 	copies  *copier       // set by Run
-	copyNow chan struct{} // has a value when a full copy is due
+	copyNow chan struct{} // signaled when a full copy is due
 	writer  logWriter
-	started chan struct{} // closed when the generation is there
+	flush   chan struct{} // signaled when the writer should not wait for the end of its interval
+	started chan struct{} // closed once the generation exists in the target
 }
 
-// New returns a Continuous for the database in the file at path, which is to be opened with it as Subscriber.
+// New returns a Continuous for the database file at path. The file must then be opened with the
+// Continuous as its Subscriber.
 func New(path string, o Options, log *slog.Logger) *Continuous {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	k := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
-	k.c, k.writer.k = newClient(k.opt.Target).telling(k.failed), k
+	k.c, k.flush, k.stop = newClient(k.opt.Target).telling(k.failed), make(chan struct{}, 1), func() {}
+	k.c.lost = k.failed
+	k.writer.k, k.writer.joins = k, newJoiner(&k.writer)
 	return k
 }
 
@@ -121,17 +81,22 @@ func (k *Continuous) Opened(o engine.Origin) {
 	k.origin, k.since = o, time.Now()
 }
 
-// opened reports whether the store passes its changes on. It does not if its file could be opened for reading only.
+// opened reports whether the store publishes its changes. It does not if its file could only be
+// opened read-only.
 func (k *Continuous) opened() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.origin.Opening != 0
 }
 
-// Restore is the function [Restore], with its keys and errors, for the history of the open database, whichever others the backup has, also before this
-// opening has stored anything. It writes the state at a time, or the newest one for the zero time; changes that still wait for the target are not in it.
-// Where Opened was not called, as for a file that is open for reading only, the history is not known: if there are several, the error has a
-// [*HistoriesError]. It may be called from any goroutine, also during Run.
+// Restore is like the function [Restore], with the same keys and errors, but always selects the
+// history of the open database. That holds even if the backup contains other histories, or nothing
+// has been stored since Open. It restores the state at the given time, or the latest state if the
+// time is zero. Changes that have not reached the target yet are not included.
+//
+// If Opened was not called, as for a read-only file, the history is unknown; if the backup then
+// contains several, the error wraps a [*HistoriesError]. Restore may be called from any goroutine,
+// even while Run is running.
 func (k *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
 	r := restorer{c: newClient(k.opt.Target), when: Moment{Time: at}}
 	k.mu.Lock()
@@ -140,7 +105,7 @@ func (k *Continuous) Restore(ctx context.Context, path string, at time.Time, key
 	return r.restore(ctx, path, keys)
 }
 
-// The times that names and heads of objects can express.
+// The range of times that object names and headers can represent.
 var firstTime, lastTime = time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 
 // storedTime returns t as it is stored.
@@ -153,7 +118,7 @@ func storedTime(t time.Time) time.Time {
 	return t
 }
 
-// Committed implements engine.Subscriber. It never waits.
+// Committed implements engine.Subscriber. It never blocks.
 func (k *Continuous) Committed(c engine.Change) {
 	size := int64(len(c.Bytes)) + perChange
 	k.mu.Lock()
@@ -168,7 +133,7 @@ func (k *Continuous) Committed(c engine.Change) {
 		k.needCopy(c.Number)
 		return
 	}
-	if c.Bytes == nil { // the log has a gap there
+	if c.Bytes == nil { // The change leaves a gap in the log.
 		k.needCopy(c.Number)
 		return
 	}
@@ -179,9 +144,20 @@ func (k *Continuous) Committed(c engine.Change) {
 	p.add(&c)
 	p.size += size
 	k.waiting += size
+	if len(k.queue) > 1 || p.size >= k.opt.Memory/4 { // Waiting longer could exhaust Options.Memory.
+		signal(k.flush)
+	}
 }
 
-// last returns the segment to which a change is added. The caller holds mu.
+// signal puts a value into a channel of capacity 1, unless it already holds one.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// last returns the segment to which c should be added. The caller holds mu.
 func (k *Continuous) last(c *engine.Change) *packed {
 	if n := len(k.queue); n > 0 {
 		if p := k.queue[n-1]; p.head.Last+1 == c.Number && len(p.body)+len(c.Bytes) < segmentSize {
@@ -196,33 +172,41 @@ func (k *Continuous) last(c *engine.Change) *packed {
 	return p
 }
 
-// needCopy asks for a full copy that has a change. The caller holds mu.
+// needCopy requests a full copy that includes the given change. The caller holds mu.
 func (k *Continuous) needCopy(change uint64) {
 	k.broken = change
-	select {
-	case k.copyNow <- struct{}{}:
-	default:
-	}
+	signal(k.copyNow)
 }
 
-// take takes the oldest segment from the queue, nil if there is none.
-func (k *Continuous) take() (p *packed) {
+// beginRound returns the latest change. The writer is about to store everything up to it, which
+// satisfies any request for a flush.
+func (k *Continuous) beginRound() (last uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.queue) > 0 {
+	select {
+	case <-k.flush:
+	default:
+	}
+	return k.tails.last
+}
+
+// take removes the oldest segment from the queue. It returns nil if there is none that begins at or
+// before the change last.
+func (k *Continuous) take(last uint64) (p *packed) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.queue) > 0 && k.queue[0].head.First <= last {
 		p, k.queue = k.queue[0], k.queue[1:]
 		k.packed = p.head.First
 	}
 	return p
 }
 
-// keepSpare is how long memory is kept that is much more than segments take.
+// keepSpare is how long spare buffers are kept when they are much larger than the segments need.
 const keepSpare = time.Minute
 
-// reuse keeps the memory of a segment that is stored for the next ones: otherwise the collector would run more often. It is not kept if the target may
-// still have it.
+// reuse keeps the memory of a stored segment for the next ones, to reduce garbage collection.
 func (k *Continuous) reuse(p *packed) {
-	_, ours := k.opt.Target.(dir)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if len(p.body) >= cap(p.body)/4 {
@@ -230,12 +214,12 @@ func (k *Continuous) reuse(p *packed) {
 	}
 	if time.Since(k.needed) > keepSpare {
 		k.spare = nil
-	} else if ours && !p.failed && len(k.spare) < 2 { // one is filled while the other one is stored
+	} else if len(k.spare) < 2 { // One is filled while the other is being stored.
 		k.spare = append(k.spare, p.body[:0])
 	}
 }
 
-// stored notes that changes are in the target.
+// stored records that size bytes of changes have reached the target.
 func (k *Continuous) stored(size int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -247,35 +231,40 @@ func (k *Continuous) stored(size int64) {
 	}
 }
 
-// failed notes why changes cannot be stored now.
+// failed records why changes cannot be stored now. If another server has taken over, it stops Run
+// without a warning, because the holder of the lease reports that.
 func (k *Continuous) failed(err error) {
 	k.mu.Lock()
-	first := k.stats.Error == ""
+	first, stop := k.stats.Error == "", k.stop
 	k.stats.Error = err.Error()
 	k.mu.Unlock()
-	if first {
+	if errors.Is(err, engine.ErrLost) {
+		stop()
+	} else if first {
 		k.log.Warn("the continuous backup cannot be stored now: it is tried again", "error", err)
 	}
 }
 
-// awaitLog waits until no change up to this one waits to be stored.
+// awaitLog flushes the changes up to the given one, and waits until they are stored.
 func (k *Continuous) awaitLog(ctx context.Context, change uint64) error {
 	for {
 		k.mu.Lock()
-		waits := k.packed > 0 && k.packed <= change || len(k.queue) > 0 && k.queue[0].head.First <= change
+		queued := len(k.queue) > 0 && k.queue[0].head.First <= change
+		waits := queued || k.packed > 0 && k.packed <= change
+		if queued {
+			signal(k.flush)
+		}
 		k.mu.Unlock()
 		if !waits {
 			return nil
 		}
-		select {
-		case <-time.After(shipEvery / 10):
-		case <-ctx.Done():
+		if !sleep(ctx, shipEvery/10) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// Stats returns the counts of the backup.
+// Stats returns the backup's statistics.
 func (k *Continuous) Stats() report.ContinuousStats {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -285,63 +274,59 @@ func (k *Continuous) Stats() report.ContinuousStats {
 		s.Behind = max(time.Since(k.oldest), 0)
 	}
 	s.Incomplete = s.Copies == 0 && !k.writer.linked || k.broken > k.copied
-	if k.writer.g.name == "" && s.CopyError == "" { // nothing can be stored at all: nobody should learn that after a minute only
+	// If nothing can be stored at all, report that now rather than after a minute.
+	if k.writer.g.name == "" && s.CopyError == "" {
 		s.CopyError = s.Error
 	}
 	return s
 }
 
-// Run stores the store's changes and full copies until ctx is done. The chunks of a copy that the
-// target lacks wait in a temporary file next to the database. rate limits how many bytes a second
-// are copied; 0 means no limit.
+// Run stores the store's changes and full copies until ctx is done, or until the target reports
+// engine.ErrLost. The chunks of a copy that the target lacks wait in a temporary file next to the
+// database. rate limits how many bytes a second are copied; 0 means no limit.
 func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64) {
 	beside := filepath.Dir(k.path)
 	atomicfile.RemoveTemp(beside)
 	removeOldCopies(k.path)
 	k.copies = newCopier(k, store, beside, rate)
-	var copies sync.WaitGroup
-	copies.Go(func() { k.runCopies(ctx, k.copies) })
-	copies.Go(func() { k.watchOthers(ctx) })
-	defer copies.Wait()
-	for wait, pause := time.Duration(0), shipEvery; ; {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return
-		}
-		err := k.writer.ship(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		if err == nil {
-			wait, pause = shipEvery, shipEvery
-			continue
-		}
-		pause = min(2*pause, longestWait)
-		wait = pause
-	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	k.mu.Lock()
+	k.stop = stop
+	k.mu.Unlock()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { k.runCopies(ctx, k.copies) })
+	tasks.Go(func() { k.watchOthers(ctx) })
+	tasks.Go(func() { k.writer.joins.run(ctx) })
+	k.writer.run(ctx)
 }
 
-// ErrBehind is matched by the error of a Close after which the backup cannot be restored up to the last change. The database has everything. Its
-// next opening makes the backup complete, once the target takes it.
+// ErrBehind is matched by the error of Close if the backup cannot be restored up to the last
+// change. The database itself has lost nothing. The backup catches up after the next Open, once the
+// target accepts writes.
 var ErrBehind = errors.New("the file has everything, the continuous backup does not")
 
-// mostAtClose is how large a file may be of which Close makes a full copy: a larger one takes longer than the end of a server should.
+// mostAtClose is the size of the largest file that Close makes a full copy of. A larger one would
+// delay shutdown too long.
 const mostAtClose = 512 << 20
 
-// Close stores what is left, and a full copy if there is none from which the log leads to the last change. It is called after Run has returned and the
-// store takes no more changes, and before the store is closed. An error matches [ErrBehind].
+// Close stores the remaining changes. It also stores a full copy if the last change cannot be
+// restored from an existing one. Call it after Run has returned and the store has stopped accepting
+// changes, but before the store is closed. Any error matches [ErrBehind].
 func (k *Continuous) Close(ctx context.Context) error {
 	if !k.opened() {
 		return nil
 	}
 	storing, cancel := ctx, func() {}
-	if end, ok := ctx.Deadline(); ok { // a tenth of the time is for what the target has to forget
+	// Reserve a tenth of the time for cleaning up in the target.
+	if end, ok := ctx.Deadline(); ok {
 		storing, cancel = context.WithDeadline(ctx, end.Add(-time.Until(end)/10))
 	}
 	defer cancel()
 	err := k.writer.ship(storing)
-	if err == nil && k.Stats().Incomplete {
+	// After a handover the store is already closed, and the successor makes the full copy.
+	if err == nil && k.Stats().Incomplete && succession.LeavingOf(ctx) == nil {
 		err = k.lastCopy(storing)
 	}
 	if k.copies != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestContinuous_BadTarget: a target fails, panics, ends its goroutine, stores halves and returns halves, at random. Writes go on, and once it is
-// well again the backup has everything.
+// TestContinuous_BadTarget: a target fails, panics, ends its goroutine, stores halves and returns
+// halves, at random. Writes go on, and once it is well again the backup has everything.
 func TestContinuous_BadTarget(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -66,8 +66,9 @@ func TestContinuous_BadTarget(t *testing.T) {
 	assert.Empty(t, found.Problems)
 }
 
-// TestContinuous_Away: a target does not answer. Writes and Close do not wait for it, the memory is bounded, and health reports it. When it is back
-// a new full copy makes the backup complete; what was dropped is a gap.
+// TestContinuous_Away: a target does not answer. Writes and Close do not wait for it, the memory is
+// bounded, and health reports it. When it is back a new full copy makes the backup complete; what
+// was dropped is a gap.
 func TestContinuous_Away(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}
@@ -134,7 +135,8 @@ func TestContinuous_Other(t *testing.T) {
 	assert.Equal(t, before, target.Copied().Objects)
 }
 
-// TestContinuous_HalfCopy: the process before was killed while it stored the only full copy. The next one makes another at once.
+// TestContinuous_HalfCopy: the process before was killed while it stored the only full copy. The
+// next one makes another at once.
 func TestContinuous_HalfCopy(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}

@@ -16,10 +16,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 )
 
-// Dir returns a Target of files below the directory path, which is made if the directory above it exists. A file appears
-// complete or not at all: it is written under another name, synced, renamed, and its directory is synced.
+// Dir returns a Target that stores objects as files under the directory path. The directory is
+// created if its parent exists. Each file appears atomically: it is written under a temporary name,
+// synced and renamed, and then its directory is synced.
 //
-// The directory belongs on another disk than the database, or on another machine.
+// Put the directory on a different disk or host than the database.
 func Dir(path string) Target { return dir(atomicfile.Abs(path)) }
 
 type dir string
@@ -40,7 +41,7 @@ func (d dir) Put(_ context.Context, name string, data []byte) error {
 	for range 100 {
 		if err = d.put(name, file, data); !errors.Is(err, fs.ErrNotExist) {
 			break
-		} // else a Delete may have removed the directory before the file was in it
+		} // Otherwise a concurrent Delete may have removed the still empty directory.
 	}
 	return err
 }
@@ -59,7 +60,8 @@ func (d dir) put(name, file string, data []byte) error {
 	}))
 }
 
-// makeDirs makes a directory and those above it, up to that of the target. Each is synced into its parent.
+// makeDirs creates a directory and its parents, up to the target's root, and syncs the parent of
+// each.
 func (d dir) makeDirs(path string) error {
 	if _, err := os.Stat(path); err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -87,7 +89,7 @@ func (d dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(file)
 }
 
-// List implements Target. It removes what a crash has left of files that were being written, after an hour.
+// List implements Target. It also removes temporary files that a crash left more than an hour ago.
 func (d dir) List(ctx context.Context, prefix string) (names []string, err error) {
 	from := string(d)
 	if at := strings.LastIndexByte(prefix, '/'); at >= 0 {
@@ -95,7 +97,7 @@ func (d dir) List(ctx context.Context, prefix string) (names []string, err error
 	}
 	err = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // nothing was stored yet, or it was removed meanwhile
+			return nil // Nothing was stored yet, or it was removed concurrently.
 		}
 		if err != nil || ctx.Err() != nil || e.IsDir() {
 			return errors.Join(err, ctx.Err())
@@ -115,7 +117,7 @@ func (d dir) List(ctx context.Context, prefix string) (names []string, err error
 	return names, err
 }
 
-// Delete implements Target. It also removes the directories that are empty then.
+// Delete implements Target. It also removes directories that become empty.
 func (d dir) Delete(_ context.Context, name string) error {
 	file, err := d.file(name)
 	if err != nil {
@@ -129,7 +131,7 @@ func (d dir) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-// diskError makes the error of a full disk match engine.ErrDiskFull.
+// diskError wraps a disk-full error so that it matches engine.ErrDiskFull.
 func diskError(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: %w", engine.ErrDiskFull, err)

@@ -16,7 +16,7 @@ import (
 type tail string
 
 const (
-	tailUnknown tail = ""       // It preceded the opening, or an earlier release made the copy.
+	tailUnknown tail = ""       // It happened before Open, or an earlier release made the copy.
 	tailRecord  tail = "record" // It took the copy's position.
 	tailEdit    tail = "edit"   // It was an edit.
 )
@@ -65,15 +65,11 @@ func (t *tails) after(change uint64) tail {
 	return tailUnknown
 }
 
-// trackTails starts remembering tails for a full copy. The caller calls stop when it is stored.
-func (k *Continuous) trackTails() (stop func()) {
-	set := func(copying bool) {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.tails.copying = copying
-	}
-	set(true)
-	return func() { set(false) }
+// trackTails starts remembering tails for a full copy.
+func (k *Continuous) trackTails() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.tails.copying = true
 }
 
 // describeEnd sets the tail of a full copy and, if it ends with the latest change, its LSN.
@@ -91,24 +87,34 @@ const groupChange = 'g'
 // findEdits marks the generations of a rolled-back file that was edited but received no records.
 // By positions alone, they cannot be told from a copy that was only read.
 func (f *finder) findEdits(ctx context.Context) error {
+	var suspects []*generation
 	var furthest uint64
+	positions := map[*generation]uint64{}
 	for i, g := range f.all {
 		pos := g.pos()
-		overtaken := func(older *generation) bool { return older.pos() > pos && f.common(older, g) >= pos }
+		overtaken := func(older *generation) bool { return positions[older] > pos && f.common(older, g) >= pos }
 		if pos < furthest && f.starts[g] != nil && slices.ContainsFunc(f.all[:i], overtaken) {
-			edited, err := g.hasEdits(ctx, f.c, f.starts[g].Pos)
-			if err != nil && !isMissing(err) && !errors.Is(err, engine.ErrNewer) {
-				return err
-			}
-			f.edited[g] = edited
+			suspects = append(suspects, g)
 		}
-		furthest = max(furthest, pos)
+		positions[g], furthest = pos, max(furthest, pos)
 	}
-	return nil
+	edited := make([]bool, len(suspects))
+	err := inParallel(ctx, len(suspects), func(ctx context.Context, i int) (err error) {
+		edited[i], err = suspects[i].hasEdits(ctx, f.c, f.starts[suspects[i]].Pos, uneditedHead{})
+		if isMissing(err) || errors.Is(err, engine.ErrNewer) {
+			return nil
+		}
+		return err
+	})
+	for i, g := range suspects {
+		f.edited[g] = edited[i]
+	}
+	return err
 }
 
 // hasEdits reports whether a generation that began at pos and wrote no records contains an edit.
-func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64) (bool, error) {
+// A snapshot in the log counts as one, unless it is in the range except.
+func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64, except uneditedHead) (bool, error) {
 	var copied uint64
 	if n := len(g.copies); n > 0 {
 		h, _, err := g.readCopy(ctx, c, &g.copies[n-1])
@@ -117,20 +123,34 @@ func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64) (bool,
 		}
 		copied, pos = h.Change, h.Pos
 	}
-	for i := range g.log {
-		if g.log[i].last <= copied {
-			continue
-		}
-		_, changes, err := g.readSegment(ctx, c, &g.log[i])
-		if err != nil {
-			return false, err
-		}
-		for _, one := range changes {
-			if one.Number > copied && one.Pos == pos && len(one.Bytes) > 0 && one.Bytes[0] == groupChange {
-				return true, nil
-			}
-			pos = one.Pos
+	return g.logHasEdits(ctx, c, copied, pos, except)
+}
+
+// logHasEdits is like hasEdits for the log after a change, which left the position at pos.
+func (g *generation) logHasEdits(ctx context.Context, c *client, change, pos uint64, except uneditedHead) (bool, error) {
+	var plan []placedSegment
+	covered := change
+	for _, s := range g.log {
+		if s.last > covered {
+			plan, covered = append(plan, placedSegment{g, s}), s.last
 		}
 	}
-	return false, nil
+	ahead := startReadAhead(ctx, c, plan)
+	defer ahead.stop()
+	for f := range ahead.results {
+		if f.err != nil {
+			return false, f.err
+		}
+		for _, one := range f.changes {
+			if one.Number <= change {
+				continue
+			}
+			suspect := one.Number < except.First || one.Number > except.Last
+			if suspect && one.Pos == pos && len(one.Bytes) > 0 && one.Bytes[0] == groupChange {
+				return true, nil
+			}
+			change, pos = one.Number, one.Pos
+		}
+	}
+	return false, context.Cause(ctx)
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 )
 
-// TestRestore_Encrypted restores the backup of a database whose key was changed: nobody reads the backup or restores from it without the keys.
+// TestRestore_Encrypted restores the backup of a database whose key was changed: nobody reads the
+// backup or restores from it without the keys.
 func TestRestore_Encrypted(t *testing.T) {
 	t.Parallel()
 	dir, ctx := t.TempDir(), t.Context()
@@ -41,7 +42,7 @@ func TestRestore_Encrypted(t *testing.T) {
 			return err
 		}
 		text, err := os.ReadFile(name)
-		assert.False(t, bytes.Contains(text, []byte("move")), name)
+		assert.False(t, bytes.Contains(backup.ExpandSegment(text), []byte("move")), name)
 		return err
 	}))
 	target := backup.Dir(filepath.Join(dir, "backup", "games.db"))

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// played makes a database in dir with a continuous backup in dir/backup, in which a game got four moves. Then its file is lost.
+// played makes a database in dir with a continuous backup in dir/backup, in which a game got four
+// moves. Then its file is lost.
 func played(dir string) {
 	ctx := context.Background()
 	path := filepath.Join(dir, "games.db")
@@ -53,7 +54,8 @@ func tempDir() string {
 	return dir
 }
 
-// The disk with the database is lost. Its backup is restored, as it was at the end and as it was two moves before.
+// The disk with the database is lost. Its backup is restored, as it was at the end and as it was
+// two moves before.
 func ExampleRestore() {
 	dir := tempDir()
 	defer os.RemoveAll(dir)

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"math/rand/v2"
@@ -20,7 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 )
 
-// TestDir_PutBesideDelete: a Delete that removes the directory of the last object in it does not fail the Put of the next one.
+// TestDir_PutBesideDelete: a Delete that removes the directory of the last object in it does not
+// fail the Put of the next one.
 func TestDir_PutBesideDelete(t *testing.T) {
 	d := Dir(t.TempDir())
 	var both sync.WaitGroup
@@ -37,7 +37,8 @@ func TestDir_PutBesideDelete(t *testing.T) {
 	both.Wait()
 }
 
-// TestDir_Faults lets each sync of a Put fail in turn, as on a full disk: the object that was there stays, or the new one is complete, and nothing else is left.
+// TestDir_Faults lets each sync of a Put fail in turn, as on a full disk: the object that was there
+// stays, or the new one is complete, and nothing else is left.
 func TestDir_Faults(t *testing.T) {
 	defer func(real func(*os.File) error) { atomicfile.Sync = real }(atomicfile.Sync)
 	real, path := atomicfile.Sync, t.TempDir()
@@ -77,8 +78,8 @@ func TestDir_Faults(t *testing.T) {
 func copierTo(t Target) *copier { return newCopier(New("x.db", Options{Target: t}, nil), nil, "", 0) }
 
 // storeFile stores the chunks of a file as a full copy does, but in the smallest size.
-func storeFile(t *testing.T, m *copier, file []byte, reread sample) (s *spool, stored int64, err error) {
-	known, err := m.knownChunks(t.Context(), reread)
+func storeFile(t *testing.T, m *copier, file []byte) (s *spool, stored int64, err error) {
+	known, _, err := m.knownChunks(t.Context())
 	require.NoError(t, err)
 	f, err := os.Create(filepath.Join(t.TempDir(), "chunks"))
 	require.NoError(t, err)
@@ -92,42 +93,18 @@ func storeFile(t *testing.T, m *copier, file []byte, reread sample) (s *spool, s
 	return s, stored, err
 }
 
-// TestStoreChunks_Damaged checks that a corrupt chunk that all full copies share is stored again,
-// by the copy whose sample contains it.
-func TestStoreChunks_Damaged(t *testing.T) {
-	m := copierTo(&Memory{})
-	m.k.writer.g = generation{name: generationName(1, 1)}
-	file := bytes.Repeat([]byte("savepoint"), minChunk+1)
-	s, stored, err := storeFile(t, m, file, sample{})
-	require.NoError(t, err)
-	assert.EqualValues(t, len(file), stored)
-	h := copyHead{Object: objectFor + "copy" + format, Time: firstTime, Bytes: s.bytes, Chunk: minChunk}
-	require.NoError(t, m.storeManifest(t.Context(), &h, s.chunks))
-	require.NoError(t, m.c.put(t.Context(), chunkName(s.chunks[3]), []byte("corrupt")))
-	var again int64
-	for turn := range uint64(checkEvery) {
-		_, stored, err := storeFile(t, m, file, sample{first: turn, groups: 1})
-		require.NoError(t, err)
-		again += stored
-	}
-	assert.EqualValues(t, minChunk, again)
-	for i, hash := range s.chunks {
-		_, err := readChunk(t.Context(), m.c, hash, h.length(i))
-		assert.NoError(t, err)
-	}
-}
-
-// TestKnownChunks: a chunk that no full copy names may be half of one, which a killed process has left: it is not known.
+// TestKnownChunks: a chunk that no full copy names may be half of one, which a killed process has
+// left: it is not known.
 func TestKnownChunks(t *testing.T) {
 	m := copierTo(Dir(t.TempDir()))
 	c := m.c
 	madeUp(t, c, rand.New(rand.NewPCG(1, 0)))
-	known, err := m.knownChunks(t.Context(), sample{})
+	known, _, err := m.knownChunks(t.Context())
 	require.NoError(t, err)
 	require.NotEmpty(t, known)
 	half := chunkName(sha256.Sum256([]byte("whole")))
 	require.NoError(t, c.put(t.Context(), half, []byte("who")))
-	again, err := m.knownChunks(t.Context(), sample{})
+	again, _, err := m.knownChunks(t.Context())
 	require.NoError(t, err)
 	known[half] = false
 	assert.Equal(t, known, again)
@@ -160,12 +137,13 @@ func TestFollowed(t *testing.T) {
 			assert.Nil(t, got, "%+v", test)
 			continue
 		}
-		assert.Equal(t, &link{g.name, 3, test.first}, got, "%+v", test)
+		assert.Equal(t, &link{Generation: g.name, Change: 3, First: test.first}, got, "%+v", test)
 	}
 }
 
-// TestFinder_Refuses: a moment for which changes may be missing is refused with the nearest one before, and so is the newest moment where
-// two databases have stored their changes at the same time.
+// TestFinder_Refuses: a moment for which changes may be missing is refused with the nearest one
+// before, and so is the newest moment where two databases have stored their changes at the same
+// time.
 func TestFinder_Refuses(t *testing.T) {
 	c := newClient(Dir(t.TempDir()))
 	hour := func(n int) time.Time { return time.Date(2026, 12, 21, n, 0, 0, 0, time.UTC) }

@@ -2,9 +2,12 @@ package backup_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -81,29 +84,42 @@ func (g games) contents(t testing.TB) map[string]string {
 	return all
 }
 
-// expecting is a target that counts the objects that are read after it was told how many there will be.
+// expecting is a target that counts the objects that are read after it was told how many there will
+// be.
 type expecting struct {
 	backup.Target
 	read, expected atomic.Int64
+	seen           sync.Map    // names; a slow request is repeated
+	missed         atomic.Bool // a running server has joined or pruned an object since it was listed
 }
 
 func (e *expecting) Expect(objects int) {
 	e.read.Store(0)
+	e.seen.Clear()
 	e.expected.Store(int64(objects))
 }
 
 func (e *expecting) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	e.read.Add(1)
-	return e.Target.Get(ctx, name)
+	if _, again := e.seen.LoadOrStore(name, true); !again {
+		e.read.Add(1)
+	}
+	r, err := e.Target.Get(ctx, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		e.missed.Store(true)
+	}
+	return r, err
 }
 
-// restore restores a moment to a new file. It reads as many objects as it has told the target before.
+// restore restores a moment to a new file. It reads as many objects as it has told the target
+// before.
 func restore(t testing.TB, target backup.Target, when backup.Moment) (string, backup.Restored) {
 	t.Helper()
 	path, told := filepath.Join(t.TempDir(), "restored.db"), &expecting{Target: target}
 	r, err := backup.Restore(context.Background(), told, path, when)
 	require.NoError(t, err)
 	assert.Positive(t, told.expected.Load())
-	assert.Equal(t, told.expected.Load(), told.read.Load(), "objects for %v", when)
+	if !told.missed.Load() {
+		assert.Equal(t, told.expected.Load(), told.read.Load(), "objects for %v", when)
+	}
 	return path, r
 }

@@ -3,11 +3,11 @@ package backup
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -23,28 +23,34 @@ type copier struct {
 	store    engine.Backuper
 	beside   string // the directory for temporary files
 	rate     int64
-	awaitLog func(ctx context.Context, change uint64) error // returns when the target has the log up to a change
-	busy     string                                         // the object that says that a copy is being made; "" if there is none
+	awaitLog func(ctx context.Context, change uint64) error // returns once the log is stored up to a change
+	busy     string                                         // the marker of the copy in progress; "" if there is none
+	latest   baseline
+	checks   checkState
+	pruning  pruneState
 
 	mu   sync.Mutex
-	sure map[string]bool // chunks that the copies which have failed since the last one have stored, or read
+	sure map[string]bool // the chunks that were found intact or corrupt since the latest copy
 }
 
 func newCopier(k *Continuous, store engine.Backuper, beside string, rate int64) *copier {
-	return &copier{k: k, c: k.c.telling(k.copyFailed), store: store, beside: beside, rate: rate, awaitLog: k.awaitLog, sure: map[string]bool{}}
+	m := &copier{k: k, c: k.c.telling(k.copyFailed), store: store, beside: beside, rate: rate, awaitLog: k.awaitLog, sure: map[string]bool{}}
+	m.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: k.watchEdits()}
+	return m
 }
 
-// copyFailed notes why no full copy can be stored now.
+// copyFailed records why a full copy cannot be stored right now.
 func (k *Continuous) copyFailed(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.stats.CopyError = err.Error()
 }
 
-// copyWorkers is how many chunks are stored at once.
+// copyWorkers is the number of chunks that are stored concurrently.
 const copyWorkers = 8
 
-// removeOldCopies removes what a process of release 0.1 that was killed has left of full copies. Nobody else makes one of a file that this process has open.
+// removeOldCopies removes the partial full copies left by a killed process of release 0.1. That is
+// safe because no other process copies a file that this process has open.
 func removeOldCopies(path string) {
 	dir, name := filepath.Dir(path), "."+filepath.Base(path)+".savepoint-copy"
 	entries, err := os.ReadDir(dir)
@@ -62,13 +68,12 @@ func removeOldCopies(path string) {
 func (m *copier) make(ctx context.Context) error {
 	k := m.k
 	began := time.Now()
-	m.busy = fmt.Sprintf("%s%016x", busyIn, k.writer.g.opening)
-	if err := m.c.put(ctx, m.busy, []byte(storedTime(began).Format(time.RFC3339))); err != nil { // before the file is copied for nothing
+	if err := m.begin(ctx); err != nil {
 		return err
 	}
 	report, stored, err := m.copy(ctx)
 	if err != nil {
-		return err // the chunks that were stored stay for the next try
+		return err // The next attempt reuses the stored chunks.
 	}
 	clear(m.sure)
 	k.mu.Lock()
@@ -77,44 +82,26 @@ func (m *copier) make(ctx context.Context) error {
 	k.stats.Copy, k.stats.Checked, k.stats.CopyError = report.Time, report.Time, ""
 	if k.broken <= k.copied {
 		select {
-		case <-k.copyNow: // this copy has what was asked for meanwhile
+		case <-k.copyNow: // This copy satisfies a request made in the meantime.
 		default:
 		}
 	}
 	k.mu.Unlock()
 	k.log.Info("stored a full copy for the continuous backup", "bytes", report.Bytes, "new", stored, "took", time.Since(began))
-	m.end(ctx)
-	pruned, err := prune(ctx, m.c.telling(nil), k.opt.Keep, k.opt.KeepFor, mostPruned)
-	m.logPruned(ctx, pruned, err)
+	m.pruning.clean = false
+	m.prune(ctx, nil)
 	return nil
 }
 
-func (m *copier) logPruned(ctx context.Context, pruned Pruned, err error) {
-	if err != nil && ctx.Err() == nil { // If Close interrupted it, the next prune finishes the work.
-		m.k.log.Warn("old parts of the continuous backup were not removed", "error", err)
-	} else if pruned.Copies > 0 {
-		m.k.log.Info("removed old parts of the continuous backup", "report", pruned)
-	}
-}
-
-// end notes in the target that no full copy is being made any more.
+// end is called by Close, after the last change has been stored.
 func (m *copier) end(ctx context.Context) {
-	if m.busy == "" {
-		return
-	}
-	if err := m.c.telling(nil).delete(ctx, m.busy); err != nil {
-		if !errors.Is(ctx.Err(), context.Canceled) { // Otherwise Close tries again.
-			m.k.log.Warn("no chunks are removed from the continuous backup until the next start, or for a day", "error", err)
-		}
-		return
-	}
-	m.busy = ""
+	m.release(ctx)
+	m.storeUnedited(ctx)
 }
 
 // copy stores a full copy, and returns how many of its bytes were new to the target.
 func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored int64, err error) {
-	reread := m.nextSample()
-	known, err := m.knownChunks(ctx, reread)
+	known, first, err := m.knownChunks(ctx)
 	if err != nil {
 		return report, 0, err
 	}
@@ -128,7 +115,6 @@ func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 		return report, 0, err
 	}
 	defer file.Close()
-	defer m.k.trackTails()()
 	s, path := newSpool(file, chunkSize, known), filepath.Join(hidden.Path, "copy.db")
 	if report, err = m.store.Backup(ctx, path, engine.BackupOptions{Rate: m.rate, Temporary: true, Stream: s}); err != nil {
 		return report, 0, err
@@ -142,22 +128,21 @@ func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 	if err != nil {
 		return report, 0, err
 	}
-	h := copyHead{Object: objectFor + "copy" + format, Change: report.Change, Pos: report.Pos, Time: storedTime(report.Time),
-		Machines: report.Machines, Bytes: s.bytes, Chunk: chunkSize, Turn: reread.first}
+	h := copyHead{Object: copyObject, Change: report.Change, Pos: report.Pos, Time: storedTime(report.Time),
+		Machines: report.Machines, Bytes: s.bytes, Chunk: chunkSize}
+	h.Edited = m.lastEdited(&h, first)
 	return report, stored, m.storeManifest(ctx, &h, s.chunks)
 }
 
-// storeManifest completes a full copy, once the target contains all its chunks and the log up to it.
+// storeManifest completes a full copy, once the target contains all its chunks and the log up to
+// it.
 func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha256.Size]byte) error {
 	there, err := readChunks(ctx, m.c)
 	if err != nil {
 		return err
 	}
-	for i := range chunks {
-		if name := chunkName(chunks[i]); !there[name] {
-			delete(m.sure, name)
-			return fmt.Errorf("%w: the target does not have %s, which was stored", engine.ErrCorrupt, name)
-		}
+	if name := h.missingChunk(chunks, there); name != "" {
+		return fmt.Errorf("%w: the target does not have %s, which was stored", engine.ErrCorrupt, name)
 	}
 	m.k.describeEnd(h)
 	manifest, err := seal(h, appendHashes(nil, chunks))
@@ -167,86 +152,66 @@ func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha25
 	if err := m.awaitLog(ctx, h.Change); err != nil {
 		return err
 	}
+	if err := m.restoreStart(ctx); err != nil {
+		return err
+	}
 	at := full{h.Change, h.Pos, h.Time}
-	return m.c.put(ctx, m.k.writer.g.object(at.name()), manifest)
+	name := m.k.writer.g.object(at.name())
+	if err := m.c.put(ctx, name, manifest); err != nil {
+		return err
+	}
+	m.latest = baseline{name: name, head: *h, chunks: chunks, unedited: h.Change, watched: true}
+	m.k.forgetEdits(h.Change)
+	return nil
 }
 
-// knownChunks returns the chunks in the target. The value is true for those that need not be stored
-// again: a full copy lists them, or this process has stored or read them. Others may have been left
-// incomplete by a killed process.
-//
-// One corrupt chunk would ruin every copy that shares it, so a sample of the latest copy is read.
-func (m *copier) knownChunks(ctx context.Context, reread sample) (map[string]bool, error) {
-	known, err := readChunks(ctx, m.c)
+// knownChunks returns the chunks that are in the target or belong to its latest full copy, and
+// whether the target has no copy yet. The value is true for chunks that can be reused without being
+// read: the latest copy lists them, or this process has stored or read them. Others may have been
+// left incomplete by a killed process.
+func (m *copier) knownChunks(ctx context.Context) (known map[string]bool, first bool, err error) {
+	there, err := readChunks(ctx, m.c)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	all, err := readCatalog(ctx, m.c)
+	latest := m.latest.chunks
+	if latest == nil {
+		if latest, first, err = readLatestChunks(ctx, m.c); err != nil {
+			return nil, false, err
+		}
+	}
+	known = make(map[string]bool, len(there))
+	for name := range there {
+		known[name] = false
+	}
+	for _, id := range latest {
+		name := chunkName(id)
+		known[name] = there[name]
+	}
+	for name, intact := range m.sure {
+		known[name] = intact && there[name]
+	}
+	return known, first, nil
+}
+
+// readLatestChunks returns the chunks of the latest full copy whose manifest can be read, and
+// whether the target has no copy at all.
+func readLatestChunks(ctx context.Context, c *client) (chunks [][sha256.Size]byte, none bool, err error) {
+	all, err := readCatalog(ctx, c)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	for name := range known {
-		known[name] = m.sure[name]
-	}
-	var head copyHead
-	var latest [][sha256.Size]byte
-	for _, g := range all {
-		for i := range g.copies {
-			h, chunks, err := g.readCopy(ctx, m.c, &g.copies[i])
-			if ctx.Err() != nil {
-				return nil, context.Cause(ctx)
-			}
-			if err != nil {
-				continue
-			}
-			head, latest = h, chunks
-			for _, hash := range chunks {
-				name := chunkName(hash)
-				if _, ok := known[name]; ok {
-					known[name] = true
-				}
-			}
+	copies := copiesOf(all)
+	for _, at := range slices.Backward(copies) {
+		if _, chunks, err := at.g.readCopy(ctx, c, &at.full); err == nil || ctx.Err() != nil {
+			return chunks, false, context.Cause(ctx)
 		}
 	}
-	var sampled []int
-	seen := map[[sha256.Size]byte]bool{}
-	for i, hash := range latest {
-		if reread.contains(hash) && !seen[hash] {
-			sampled, seen[hash] = append(sampled, i), true
-		}
-	}
-	return known, inParallel(ctx, len(sampled), func(ctx context.Context, n int) error {
-		i := sampled[n]
-		if _, err := readChunk(ctx, m.c, latest[i], head.length(i)); isMissing(err) {
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			delete(known, chunkName(latest[i]))
-			delete(m.sure, chunkName(latest[i]))
-		}
-		return nil
-	})
+	return nil, len(copies) == 0, nil
 }
 
-// checkEvery is the number of groups into which the chunks are divided for sampling.
-const checkEvery = 24
-
-// A sample selects consecutive groups of chunks.
-type sample struct{ first, groups uint64 }
-
-func (s sample) contains(hash [sha256.Size]byte) bool {
-	return (uint64(hash[0])+s.first)%checkEvery < s.groups
-}
-
-// nextSample returns the chunks that the next full copy reads back: one group for each period since
-// the last copy, so that postponing copies does not reduce how often a chunk is read. A copy that
-// closes a gap in the log is urgent, and reads one group.
-func (m *copier) nextSample() sample {
-	s := sample{first: rand.Uint64N(checkEvery), groups: 1}
-	if now := m.k.Stats(); !now.Incomplete && !now.Copy.IsZero() {
-		s.groups = uint64(max(1, time.Since(now.Copy)/m.k.opt.Every))
-	}
-	return s
-}
+// mostDeflated is the number of new chunks above which a copy uses the faster compression.
+const mostDeflated = 1024
 
 // storeChunks stores the chunks that a spool has kept, except those that are intact in the target,
 // and returns the number of bytes stored.
@@ -254,27 +219,31 @@ func (m *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 	if err := s.flush(); err != nil {
 		return 0, err
 	}
+	codec := byte(codecDeflate)
+	if len(s.kept) > mostDeflated || m.k.Stats().Incomplete { // Speed matters more than size.
+		codec = codecSnappy
+	}
 	err = inParallel(ctx, len(s.kept), func(ctx context.Context, i int) error {
-		chunk, name := s.kept[i], chunkName(s.kept[i].hash)
+		chunk, name := s.kept[i], chunkName(s.kept[i].id)
 		_, intact := s.known[name]
 		if intact {
-			_, err := readChunk(ctx, m.c, chunk.hash, int64(chunk.length))
+			_, err := readChunk(ctx, m.c, chunk.id, int64(chunk.length))
 			intact = err == nil
 		}
+		var object []byte
 		if !intact {
-			b, err := s.read(i)
-			if err == nil {
-				err = m.c.put(ctx, name, b)
+			var err error
+			if object, err = s.object(i, codec); err != nil {
+				return err
 			}
-			if err != nil {
+			if err := m.c.put(ctx, name, object); err != nil {
 				return err
 			}
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if m.sure[name] = true; !intact {
-			stored += int64(chunk.length)
-		}
+		m.sure[name] = true
+		stored += int64(len(object))
 		return nil
 	})
 	return stored, err

@@ -20,7 +20,8 @@ func (c copiesUpTo) Backup(_ context.Context, path string, _ engine.BackupOption
 	return engine.BackupReport{Change: uint64(c), Time: time.Now()}, os.WriteFile(path, []byte("a store"), 0o600)
 }
 
-// TestFullCopy_Requests: a full copy settles the requests for changes that it has, and no other ones.
+// TestFullCopy_Requests: a full copy settles the requests for changes that it has, and no other
+// ones.
 func TestFullCopy_Requests(t *testing.T) {
 	for change, left := range map[uint64]int{5: 0, 6: 1} {
 		dir := t.TempDir()

@@ -16,7 +16,7 @@ import (
 // History is a timeline of the database. A backup contains several if a copy of the database, or a
 // restored one, was written to while the backup held later records.
 type History struct {
-	Newest Moment // its generation is what to name in the call
+	Newest Moment // pass its Generation to select this history
 	// Common has the last position that this history shares with another one. Its Time is not that
 	// of the position, but of a segment or full copy that precedes the history's own records. It is
 	// zero if there is none.
@@ -26,9 +26,10 @@ type History struct {
 	Records uint64
 }
 
-// HistoriesError is the Why of a [MomentError] where several histories have the moment. Name the generation of the one that is wanted.
+// HistoriesError is the Why of a [MomentError] if several histories contain the requested point in
+// time. Set Moment.Generation to select one.
 type HistoriesError struct {
-	Histories []History // the one that began last is the first
+	Histories []History // most recently started first
 }
 
 func (e *HistoriesError) Error() string {
@@ -43,11 +44,11 @@ func (e *HistoriesError) Error() string {
 	return fmt.Sprintf("two copies of the database, or more, have stored their changes here: name the generation of the one that is wanted: %s", strings.Join(parts, "; "))
 }
 
-// finder finds moments in a backup.
+// finder locates points in time in a backup.
 type finder struct {
 	c      *client
 	all    []*generation
-	starts map[*generation]*startHead // nil if one cannot be read
+	starts map[*generation]*startHead // nil if the start object is unreadable
 	eras   map[*generation][]engine.Era
 	edited map[*generation]bool // see findEdits
 }
@@ -85,7 +86,8 @@ func (f *finder) named(name string) *generation {
 	return nil
 }
 
-// ofOpening returns the generation of an opening. If the target does not have it yet, the finder gets the empty one that it will be.
+// ofOpening returns the generation for the Open that o describes. If the target does not contain it
+// yet, an empty one is added to the finder.
 func (f *finder) ofOpening(o *engine.Origin) *generation {
 	for _, g := range slices.Backward(f.all) {
 		if g.opening == o.Opening && (f.starts[g] != nil || g.last() > 0) {
@@ -97,7 +99,8 @@ func (f *finder) ofOpening(o *engine.Origin) *generation {
 	return g
 }
 
-// next returns the generation that an opening begins, and its start without what it follows.
+// next returns the generation that begins with the Open that o describes, and its start object with
+// Follows unset.
 func (f *finder) next(o *engine.Origin) (*generation, *startHead) {
 	number := uint64(1)
 	for _, g := range f.all {
@@ -110,10 +113,10 @@ func (f *finder) next(o *engine.Origin) (*generation, *startHead) {
 	return &generation{name: generationName(number, o.Opening), number: number, opening: o.Opening}, s
 }
 
-// mostEras is how many eras a database keeps.
+// mostEras is the maximum number of eras that a database keeps.
 const mostEras = 1000
 
-// erasOf returns the eras of the database that has written a generation, at least that of the generation itself.
+// erasOf returns the eras of the database that wrote g. They include at least g's own era.
 func (f *finder) erasOf(g *generation) []engine.Era {
 	eras := f.eras[g]
 	if eras != nil {
@@ -130,7 +133,8 @@ func (f *finder) erasOf(g *generation) []engine.Era {
 	return eras
 }
 
-// linkedEras returns the eras of a generation that release 0.1 has written, as far as they follow from those that it continues.
+// linkedEras returns the eras of a generation written by release 0.1, as far as they can be derived
+// from the generations that it continues.
 func (f *finder) linkedEras(g *generation, s *startHead) (eras []engine.Era) {
 	own := engine.Era{ID: g.opening, After: s.Pos}
 	if s.Follows != nil {
@@ -143,7 +147,7 @@ func (f *finder) linkedEras(g *generation, s *startHead) (eras []engine.Era) {
 	return append(eras, own)
 }
 
-// posAfter returns the position after a change at the end of a segment.
+// posAfter returns the position after a change that is the last one of a segment.
 func (g *generation) posAfter(change uint64) uint64 {
 	for i := range g.log {
 		if g.log[i].last == change {
@@ -153,7 +157,7 @@ func (g *generation) posAfter(change uint64) uint64 {
 	return g.pos()
 }
 
-// pos returns the last position that a generation has, 0 if it has none.
+// pos returns the generation's last position, or 0 if there is none.
 func (g *generation) pos() uint64 {
 	if m := g.newest(math.MaxUint64); m != nil {
 		return m.Pos
@@ -188,17 +192,17 @@ func (f *finder) common(a, b *generation) uint64 {
 	return f.unrelated(a, b, x, y)
 }
 
-// unrelated is common for a generation and a later one that have no era in common.
+// unrelated is like common, for a generation a and a later one b that share no era.
 func (f *finder) unrelated(a, b *generation, x, y []engine.Era) uint64 {
 	switch s, t := f.starts[a], f.starts[b]; {
-	case t == nil: // it is damaged, and most backups have one history
+	case t == nil: // The start is corrupt. Assume a single history, as in most backups.
 		return a.pos()
-	case len(t.eras) == 0: // release 0.1 has written it: it continues the other one if its positions do
+	case len(t.eras) == 0: // Release 0.1 wrote b. It continues a if its positions do.
 		return min(a.pos(), y[len(y)-1].After)
 	case s == nil || len(s.eras) == 0:
 		return max(min(a.pos(), y[0].After), min(x[len(x)-1].After, y[len(y)-1].After))
 	}
-	return min(a.pos(), y[0].After) // above 0 only if there were more than mostEras in between
+	return min(a.pos(), y[0].After) // nonzero only if more than mostEras eras lie in between
 }
 
 // histories returns the last generation of each history, the latest first.
@@ -272,7 +276,7 @@ func (f *finder) sameStore(a, b *generation) bool {
 	return s == nil || t == nil || s.Store == t.Store
 }
 
-// describe returns the error for a moment that several histories have.
+// describe returns the error for a point in time that is in several histories.
 func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 	why := &HistoriesError{}
 	for _, end := range ends {
@@ -297,7 +301,7 @@ func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 	return &MomentError{Wanted: when, Why: why}
 }
 
-// newestOf returns the latest moment of the history that contains a target.
+// newestOf returns the latest Moment of the history that contains to.
 func (f *finder) newestOf(to target) Moment {
 	g, ends := to.g, f.histories()
 	if slices.Contains(ends, g) {
@@ -332,19 +336,20 @@ func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time
 	return time.Time{}, nil
 }
 
-// belongsTo reports whether a target is empty, or has generations of a store.
+// belongsTo reports whether the target is empty or contains generations of the given store.
 func (f *finder) belongsTo(store string) bool {
 	empty := true
-	for _, s := range f.starts {
+	for g, s := range f.starts {
 		if s != nil && s.Store == store {
 			return true
 		}
-		empty = empty && s == nil
+		empty = empty && (s == nil || f.unused(g))
 	}
 	return empty
 }
 
-// besides returns the newest moment of a history that a new generation does not continue, nil if there is none.
+// besides returns the latest Moment of a history that the new generation g does not continue, or
+// nil if there is none.
 func (f *finder) besides(g *generation, s *startHead) *Moment {
 	f.starts[g] = s
 	for _, end := range f.histories() {
@@ -353,18 +358,4 @@ func (f *finder) besides(g *generation, s *startHead) *Moment {
 		}
 	}
 	return nil
-}
-
-// beside returns the newest moments of other histories than that of a generation which have got records since a time.
-func (f *finder) beside(name string, since time.Time) (all []Moment) {
-	own := f.named(name)
-	if own == nil {
-		return nil
-	}
-	for _, end := range f.histories() {
-		if m := end.newest(math.MaxUint64); end != own && m.Time.After(since) && end.pos() > f.common(end, own) {
-			all = append(all, *m)
-		}
-	}
-	return all
 }

@@ -88,7 +88,8 @@ func (f *worldFile) restored(records int) *worldFile {
 	return &worldFile{f.records[:records:records], eras}
 }
 
-// at returns how many records of a state the files that lead to it had at a time, -1 if there was none.
+// at returns how many records of a state the files that lead to it had at a time, -1 if there was
+// none.
 func (w *world) at(state []int, t time.Time) int {
 	most := -1
 	for name, other := range w.has {
@@ -103,8 +104,9 @@ func (w *world) at(state []int, t time.Time) int {
 	return most
 }
 
-// TestHistories_Random opens, copies and brings back files at random, with and without a backup. The histories are those states in the backup that are not the
-// beginning of another one. At each time a history has the records that it had then, and none of another one.
+// TestHistories_Random opens, copies and brings back files at random, with and without a backup.
+// The histories are those states in the backup that are not the beginning of another one. At each
+// time a history has the records that it had then, and none of another one.
 func TestHistories_Random(t *testing.T) {
 	several := 0
 	for seed := range long.Seeds(t, long.N(t, long.Pick(30, 100), 10000)) {
@@ -184,8 +186,8 @@ func TestHistories_Random(t *testing.T) {
 	assert.Positive(t, several)
 }
 
-// TestHistories_BetweenOpenings: the position at which a database was opened again is in both generations, or in all three. It is restored from the one
-// that has a full copy before it.
+// TestHistories_BetweenOpenings: the position at which a database was opened again is in both
+// generations, or in all three. It is restored from the one that has a full copy before it.
 func TestHistories_BetweenOpenings(t *testing.T) {
 	for copied := range 3 {
 		w, file := newWorld(t, 1), &worldFile{}
@@ -230,7 +232,8 @@ func TestHistories_Old(t *testing.T) {
 	}
 }
 
-// TestPrune_Histories: a copy of the database that stores many full copies does not remove those of the original.
+// TestPrune_Histories: a copy of the database that stores many full copies does not remove those of
+// the original.
 func TestPrune_Histories(t *testing.T) {
 	w := newWorld(t, 1)
 	f := &worldFile{}
@@ -288,8 +291,8 @@ func TestPrune_Abandoned(t *testing.T) {
 	}
 }
 
-// TestPrune_OutlivesCopy checks that a database keeps its recent full copies long after a copy of it
-// briefly used the same backup, although that copy's generation is the last one.
+// TestPrune_OutlivesCopy checks that a database keeps its recent full copies long after a copy of
+// it briefly used the same backup, although that copy's generation is the last one.
 func TestPrune_OutlivesCopy(t *testing.T) {
 	w, f := newWorld(t, 1), &worldFile{}
 	w.open(f, 5, true)

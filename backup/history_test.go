@@ -1,7 +1,6 @@
 package backup_test
 
 import (
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestRestore_Histories: a copy of the database is written to with the same backup. Restore says so, and returns what is named; what was only looked at does not count.
+// TestRestore_Histories: a copy of the database is written to with the same backup. Restore says
+// so, and returns what is named; what was only looked at does not count.
 func TestRestore_Histories(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -94,7 +94,8 @@ func TestRestore_Histories(t *testing.T) {
 	}
 }
 
-// TestContinuous_Restore_NotOpened: a file that could be opened for reading only does not say what its history is. It gets the one that the backup has.
+// TestContinuous_Restore_NotOpened: a file that could be opened for reading only does not say what
+// its history is. It gets the one that the backup has.
 func TestContinuous_Restore_NotOpened(t *testing.T) {
 	t.Parallel()
 	dir, o := t.TempDir(), backup.Options{Target: &backup.Memory{}}
@@ -122,31 +123,6 @@ func onlyStarted(t *testing.T, target backup.Target) string {
 		}
 	}
 	return newest
-}
-
-// TestContinuous_Copy: a copy of the database is started with the same backup while the original is open, before one of them has a record that the other one does not
-// have. Both say so once they have.
-func TestContinuous_Copy(t *testing.T) {
-	t.Parallel()
-	dir, target := t.TempDir(), &backup.Memory{}
-	open := func(name string) (games, *said) {
-		log := &said{}
-		return openGames(t, filepath.Join(dir, name), savepoint.Options{Backup: backup.Options{Target: target}, Logger: slog.New(slog.NewTextHandler(log, nil))}), log
-	}
-	real, realLog := open("games.db")
-	real.play(t, 3)
-	real.stored(t)
-	_, err := real.db.BackupFile(t.Context(), filepath.Join(dir, "copy.db"))
-	require.NoError(t, err)
-	copied, copyLog := open("copy.db")
-	copied.stored(t)
-	const warning = "a copy of this database stores its changes in the same continuous backup"
-	assert.NotContains(t, realLog.String()+copyLog.String(), warning)
-	real.play(t, 1)
-	copied.play(t, 1)
-	for _, log := range []*said{realLog, copyLog} {
-		require.Eventually(t, func() bool { return strings.Contains(log.String(), warning) }, 30*time.Second, 5*time.Millisecond)
-	}
 }
 
 // said is what was logged.

@@ -25,7 +25,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// deadly is a Target in a directory that kills the process at one of its calls: before it, after it, or in the middle of what it stores.
+// deadly is a Target in a directory that kills the process at one of its calls: before it, after
+// it, or in the middle of what it stores.
 type deadly struct {
 	backup.Target
 	dir   string
@@ -71,7 +72,8 @@ func (d *deadly) List(ctx context.Context, prefix string) (names []string, err e
 
 const killVariable = "SAVEPOINT_BACKUP_KILL"
 
-// TestKillChild is the process that TestContinuous_Kill kills: it writes "game seq" for each record that is acknowledged.
+// TestKillChild is the process that TestContinuous_Kill kills: it writes "game seq" for each record
+// that is acknowledged.
 func TestKillChild(t *testing.T) {
 	at, dir := os.Getenv(killVariable), os.Getenv(killVariable+"_DIR")
 	if at == "" {
@@ -90,8 +92,9 @@ func TestKillChild(t *testing.T) {
 	}
 }
 
-// TestContinuous_Kill kills a process at each call that it makes of its target, again and again with the same database and the same backup. What can be restored
-// after each kill is a state that the database had, and the next process goes on with the backup.
+// TestContinuous_Kill kills a process at each call that it makes of its target, again and again
+// with the same database and the same backup. What can be restored after each kill is a state that
+// the database had, and the next process goes on with the backup.
 func TestContinuous_Kill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -140,7 +143,8 @@ func TestContinuous_Kill(t *testing.T) {
 	assert.Equal(t, g.contents(t), contents(t, last))
 }
 
-// requireWhole checks that a restored file has all records of each game up to its last one, and none that the database did not have.
+// requireWhole checks that a restored file has all records of each game up to its last one, and
+// none that the database did not have.
 func requireWhole(t *testing.T, path string, acked map[string]int, r backup.Restored) {
 	t.Helper()
 	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})

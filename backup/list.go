@@ -15,27 +15,30 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Generation is what one opening of the database has written to a backup.
+// A Generation is the part of a backup that was written between one Open of the database and the
+// matching Close.
 type Generation struct {
 	Name    string
-	Follows string   // the generation that it continues; "" if it begins with its first full copy
+	Follows string   // the generation that it continues; "" if it starts with its own full copy
 	Copies  []Moment // the full copies, oldest first
-	Newest  *Moment  // the last one that it has; nil if there is none yet
-	// Gaps are parts of the log that are missing, because the target failed for too long. The moments between the first one and the
-	// next full copy cannot be restored.
+	Newest  *Moment  // its latest point in time; nil if there is none yet
+	// Gaps lists the parts of the log that are missing because the target failed for too long.
+	// Points in time between the first gap and the next full copy cannot be restored.
 	Gaps []Gap
-	// Database is the Identity.ID of the database that wrote it, as its OpenReport has it; "" if the beginning of the generation is damaged.
+	// Database is the Identity.ID, as in the OpenReport, of the database that wrote the generation.
+	// It is "" if the generation's start object is corrupt.
 	Database string
 }
 
 // Gap is a missing part of a log.
 type Gap struct {
-	After Moment // the last one before it; zero if the log begins with it
-	// Changes is how many changes are missing.
+	After Moment // the last point in time before the gap; zero if the log starts with the gap
+	// Changes is the number of missing changes.
 	Changes uint64
 }
 
-// List returns the generations of a backup, oldest first. It reads names only, and how each generation begins.
+// List returns the generations of a backup, oldest first. It works from the object names and the
+// start object of each generation.
 func List(ctx context.Context, t Target) ([]Generation, error) {
 	f, err := newFinder(ctx, newClient(t))
 	if err != nil {
@@ -57,17 +60,17 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 	return all, ctx.Err()
 }
 
-// Checked says what a Check has read and found.
+// Checked is the result of a Check.
 type Checked struct {
 	Generations, Copies, Segments, Chunks int
-	Bytes                                 int64     // that were read
-	Problems                              []Problem // none if every moment can be restored
+	Bytes                                 int64     // total size read
+	Problems                              []Problem // empty if every point in time can be restored
 }
 
-// OK reports whether nothing is damaged or missing.
+// OK reports whether nothing is corrupt or missing.
 func (c *Checked) OK() bool { return len(c.Problems) == 0 }
 
-// Problem is a part of a backup that is damaged or missing.
+// A Problem is a part of a backup that is corrupt or missing.
 type Problem struct {
 	Object string // its name in the target
 	Why    error
@@ -75,9 +78,10 @@ type Problem struct {
 
 func (p Problem) String() string { return p.Why.Error() }
 
-// Check reads everything that a backup has, and compares it with what was written. Its error says that it could not go on; what it
-// finds is in Problems. A damaged chunk is stored again by the next full copy if it is removed from the target and the
-// database still has its bytes.
+// Check reads every object of a backup and verifies it. Missing and corrupt objects are reported in
+// Problems; an error means that the check could not continue. If you remove a corrupt chunk from
+// the target, the next full copy stores it again, provided that the database still contains those
+// bytes.
 func Check(ctx context.Context, t Target) (Checked, error) {
 	k := checker{c: newClient(t), chunks: map[[sha256.Size]byte]int64{}}
 	err := k.run(ctx)
@@ -90,21 +94,21 @@ func Check(ctx context.Context, t Target) (Checked, error) {
 
 type checker struct {
 	c      *client
-	chunks map[[sha256.Size]byte]int64 // of all full copies, with their lengths
+	chunks map[[sha256.Size]byte]int64 // the chunks of all full copies, with their lengths
 
 	mu    sync.Mutex
 	found Checked
 }
 
-// add counts what was read. It returns an error if the check cannot go on.
+// add records the result of reading an object. It returns an error if the check cannot continue.
 func (k *checker) add(ctx context.Context, object string, err error, count *int, bytes int64) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if errors.Is(err, fs.ErrNotExist) { // it may have been joined with others, or removed by a Prune
-		if names, err := k.c.list(ctx, object); err == nil && len(names) == 0 && !strings.HasPrefix(object, chunksIn) {
+	if errors.Is(err, fs.ErrNotExist) && !strings.HasPrefix(object, chunksIn) { // It may have been joined or pruned.
+		if names, err := k.c.list(ctx, object); err == nil && len(names) == 0 {
 			return nil
 		}
 	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -124,69 +128,68 @@ func (k *checker) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	objects := 0
-	for _, g := range all {
-		objects += 1 + len(g.log)
-		for i := range g.copies {
-			at := &g.copies[i]
-			h, chunks, err := g.readCopy(ctx, k.c, at)
-			if err := k.add(ctx, g.object(at.name()), err, &k.found.Copies, 0); err != nil {
-				return err
-			}
-			for i, hash := range chunks {
-				k.chunks[hash] = h.length(i)
-			}
-		}
-	}
-	if err := k.c.expect(ctx, objects+len(k.chunks)); err != nil {
+	copies := copiesOf(all)
+	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error { return k.manifest(ctx, &copies[i]) })
+	if err != nil {
 		return err
 	}
+	var reads []func(context.Context) error
 	for _, g := range all {
-		_, err := g.readStart(ctx, k.c)
-		if err := k.add(ctx, g.object(startName), err, &k.found.Generations, 0); err != nil {
-			return err
-		}
-		for _, gap := range g.gaps() {
+		for _, gap := range g.gapsAfter(copies) {
 			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %d changes after %v are missing", g.object("log"), gap.Changes, gap.After)})
 		}
+		reads = append(reads, func(ctx context.Context) error {
+			_, err := g.readStart(ctx, k.c)
+			return k.add(ctx, g.object(startName), err, &k.found.Generations, 0)
+		})
 		for i := range g.log {
-			s := &g.log[i]
-			_, changes, err := g.readSegment(ctx, k.c, s)
-			bytes := int64(0)
-			for _, c := range changes {
-				bytes += int64(len(c.Bytes))
-			}
-			if err := k.add(ctx, g.object(s.name()), err, &k.found.Segments, bytes); err != nil {
-				return err
-			}
+			reads = append(reads, func(ctx context.Context) error { return k.segment(ctx, g, &g.log[i]) })
 		}
 	}
-	return k.readAll(ctx)
-}
-
-// readAll reads each chunk once.
-func (k *checker) readAll(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	next := make(chan [sha256.Size]byte)
-	var workers sync.WaitGroup
-	for range copyWorkers {
-		workers.Go(func() {
-			for hash := range next {
-				_, err := readChunk(ctx, k.c, hash, k.chunks[hash])
-				if err := k.add(ctx, chunkName(hash), err, &k.found.Chunks, k.chunks[hash]); err != nil {
-					cancel(err)
-				}
-			}
+	for id, length := range k.chunks {
+		reads = append(reads, func(ctx context.Context) error {
+			_, err := readChunk(ctx, k.c, id, length)
+			return k.add(ctx, chunkName(id), err, &k.found.Chunks, length)
 		})
 	}
-	for hash := range k.chunks {
-		select {
-		case next <- hash:
-		case <-ctx.Done():
-		}
+	if err := k.c.expect(ctx, len(reads)); err != nil {
+		return err
 	}
-	close(next)
-	workers.Wait()
-	return context.Cause(ctx)
+	return inParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) })
+}
+
+// manifest reads the manifest of a full copy and collects its chunks.
+func (k *checker) manifest(ctx context.Context, at *placed) error {
+	h, chunks, err := at.g.readCopy(ctx, k.c, &at.full)
+	if err == nil {
+		k.mu.Lock()
+		for i, id := range h.stored(chunks) {
+			k.chunks[id] = h.length(i)
+		}
+		k.mu.Unlock()
+	}
+	return k.add(ctx, at.g.object(at.name()), err, &k.found.Copies, 0)
+}
+
+func (k *checker) segment(ctx context.Context, g *generation, s *segment) error {
+	_, changes, err := g.readSegment(ctx, k.c, s)
+	var bytes int64
+	for _, c := range changes {
+		bytes += int64(len(c.Bytes))
+	}
+	return k.add(ctx, g.object(s.name()), err, &k.found.Segments, bytes)
+}
+
+// gapsAfter is like gaps, but ignores the log before the first of a backup's full copies. No
+// restore needs it, and a prune removes its segments in any order.
+func (g *generation) gapsAfter(copies []placed) []Gap {
+	if len(copies) == 0 || g.number > copies[0].g.number {
+		return g.gaps()
+	}
+	if len(g.copies) == 0 {
+		return nil
+	}
+	needed := *g
+	needed.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last <= g.copies[0].change })
+	return needed.gaps()
 }

@@ -10,20 +10,49 @@ import (
 type logWriter struct {
 	k      *Continuous
 	g      generation
-	linked bool   // the log continues that of another generation; guarded by Continuous.mu
+	linked bool   // the log continues another generation's; guarded by Continuous.mu
 	skip   uint64 // changes up to this one are in that log
 
-	next  *packed // that is being stored
-	short []segment
-	joint packed // has the changes of those in short, which follow each other
+	next  *packed // the segment that is being stored
+	joins *joiner
 }
 
-// ship stores all changes that wait.
+// run stores the waiting changes once per interval, or earlier on request, until ctx is done.
+func (w *logWriter) run(ctx context.Context) {
+	k := w.k
+	interval := k.opt.Delay
+	if interval == 0 {
+		interval = shipEvery
+	}
+	for pause := shipEvery; ; {
+		due := time.After(interval)
+		if err := w.ship(ctx); err != nil {
+			longest := longestPause
+			if w.g.name == "" && (final(err) || errors.Is(err, ErrOther)) { // Each try lists the target.
+				longest = longestWait
+			}
+			if pause = min(2*pause, longest); !sleep(ctx, pause) {
+				return
+			}
+			continue
+		}
+		pause = shipEvery
+		select {
+		case <-due:
+		case <-k.flush:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// ship stores the segments that are waiting. Segments that begin in the meantime are left for the
+// next call; otherwise a busy database would make one request per round trip.
 func (w *logWriter) ship(ctx context.Context) error {
 	err := w.start(ctx)
-	for err == nil {
+	for last := w.k.beginRound(); err == nil; {
 		if w.next == nil {
-			if w.next = w.k.take(); w.next == nil {
+			if w.next = w.k.take(last); w.next == nil {
 				w.k.stored(0)
 				return nil
 			}
@@ -38,7 +67,7 @@ func (w *logWriter) ship(ctx context.Context) error {
 	return err
 }
 
-// store stores p, unless another generation has its changes already.
+// store stores p, unless an earlier generation already contains its changes.
 func (w *logWriter) store(ctx context.Context, p *packed) error {
 	if p.head.Last <= w.skip {
 		w.k.stored(p.size)
@@ -49,55 +78,11 @@ func (w *logWriter) store(ctx context.Context, p *packed) error {
 			return err
 		}
 	}
-	left := w.k.c.left.Load()
-	err := w.k.c.put(ctx, w.g.object(p.name()), p.object)
-	p.failed = p.failed || err != nil || w.k.c.left.Load() > left
-	if err != nil {
+	if err := w.k.c.put(ctx, w.g.object(p.name()), p.object); err != nil {
 		return err
 	}
 	w.k.stored(p.size)
-	w.join(ctx, p)
+	w.joins.add(p)
 	w.k.reuse(p)
 	return nil
-}
-
-// Small segments are joined, so that a log of days is not a million objects.
-const (
-	joinAfter = 64
-	joinBytes = 4 << 20
-	joinLeast = 256 << 10 // a longer segment stays as it is
-)
-
-// joinTime is how long that may take. Newer changes wait meanwhile.
-const joinTime = 5 * time.Second
-
-// join stores the small segments before and including p as one, and removes them, if there are enough.
-func (w *logWriter) join(ctx context.Context, p *packed) {
-	if len(p.body) >= joinLeast {
-		w.short, w.joint = nil, packed{}
-		return
-	}
-	if n := len(w.short); n == 0 || w.short[n-1].last+1 != p.first || len(w.joint.body)+len(p.body) > segmentSize {
-		w.short, w.joint = nil, packed{}
-	}
-	w.short = append(w.short, p.segment)
-	w.joint.join(p)
-	if len(w.short) < joinAfter && len(w.joint.body) < joinBytes {
-		return
-	}
-	if len(w.short) > 1 {
-		ctx, cancel := context.WithTimeout(ctx, joinTime)
-		defer cancel()
-		err := w.joint.seal()
-		if err == nil {
-			err = w.k.c.put(ctx, w.g.object(w.joint.name()), w.joint.object)
-		}
-		for i := 0; err == nil && i < len(w.short); i++ {
-			err = w.k.c.delete(ctx, w.g.object(w.short[i].name()))
-		}
-		if err != nil && !errors.Is(ctx.Err(), context.Canceled) { // Everything is stored, in more objects.
-			w.k.log.Warn("segments of the continuous backup were not joined", "error", err)
-		}
-	}
-	w.short, w.joint = nil, packed{}
 }

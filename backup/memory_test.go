@@ -16,8 +16,10 @@ import (
 // Hurry makes the pauses of a continuous backup short.
 func Hurry() { shipEvery, firstPause = 3*time.Millisecond, time.Millisecond }
 
-// Memory is a Target in memory with the rules of S3: a list has pages of 1,000 names, each a request, in the order of their bytes; what was stored is seen by the next
-// request; to delete what is not there is no error. The fault is asked before each request, and may change what is put or got.
+// Memory is a Target in memory with the rules of S3: a list has pages of 1,000 names, each a
+// request, in the order of their bytes; what was stored is seen by the next request; to delete what
+// is not there is no error. The fault is asked before each request, and may change what is put or
+// got.
 type Memory struct {
 	sync.Mutex
 	Objects map[string][]byte

@@ -26,8 +26,9 @@ import (
 //   - With both, it is the state at p including such changes up to t. A Moment returned by this
 //     package therefore selects the state that it describes.
 type Moment struct {
-	// Generation has it. In a call the moment is looked for in it, and in those that it continues; "" means the newest one that has
-	// the moment, and a [HistoriesError] if there are several histories that do.
+	// Generation names the generation that contains the state. In a call, the search covers that
+	// generation and those that it continues. "" selects the latest generation that contains the
+	// state, and results in a [HistoriesError] if several histories do.
 	Generation string
 	Pos        uint64
 	Time       time.Time
@@ -50,12 +51,12 @@ func (m Moment) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// MomentError means that a moment cannot be restored.
+// A MomentError reports that a point in time cannot be restored.
 type MomentError struct {
 	Wanted  Moment
 	Why     error
-	Nearest *Moment // the last moment before it that can be restored as far as is known; nil if there is none
-	First   *Moment // if there is none before it: the first one after it
+	Nearest *Moment // the latest earlier point that is believed restorable; nil if there is none
+	First   *Moment // the first later point, if there is no earlier one
 }
 
 func (e *MomentError) Error() string {
@@ -72,7 +73,7 @@ func (e *MomentError) Error() string {
 // Unwrap returns Why.
 func (e *MomentError) Unwrap() error { return e.Why }
 
-// The reasons why a moment is not in a backup.
+// Reasons why a point in time cannot be restored.
 var (
 	errNoMoment = errors.New("the backup does not have it")
 	errGap      = fmt.Errorf("%w: changes made around that time are missing", errNoMoment)
@@ -86,26 +87,12 @@ type stretch struct {
 	first, last uint64
 }
 
-// route is a way to a moment: a full copy, and the changes after it.
+// A route is a way to restore a point in time: a full copy and the changes after it.
 type route struct {
 	g     *generation
 	copy  full
 	log   []stretch
-	until uint64 // the position at which the changes end; 0 = after the last of them
-}
-
-// segments returns how many segments are read on the way. Those after its position are not, which have changes without records.
-func (r *route) segments() (n int) {
-	pos := r.copy.pos
-	for _, s := range r.log {
-		next := s.first
-		for i := range s.g.log { // by their first changes
-			if one := &s.g.log[i]; !r.reached(pos) && next <= s.last && one.first <= next && one.last >= next {
-				n, next, pos = n+1, one.last+1, one.pos
-			}
-		}
-	}
-	return n
+	until uint64 // the position at which to stop; 0 means after the last change
 }
 
 // complete reports whether the names of the segments cover the route's log without a gap.
@@ -113,26 +100,29 @@ func (r *route) complete() bool {
 	return !slices.ContainsFunc(r.log, func(s stretch) bool { return s.g.reach(s.first-1) < s.last })
 }
 
-// reached reports whether the way ends at a position.
+// reached reports whether pos is at or beyond the position at which the route stops.
 func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until }
 
 // direct reports whether the route is a full copy at the requested position. Such a copy is the
-// requested moment only if its tail is tailRecord.
+// requested state only if its tail is tailRecord.
 func (r *route) direct() bool { return r.until > 0 && r.copy.pos == r.until }
 
-// target is the last change of a moment.
+// target identifies the last change to restore.
 type target struct {
 	g      *generation
 	change uint64
-	pos    uint64 // of the moment
-	until  uint64 // if not 0, the moment ends with the write that took this position
+	pos    uint64 // the position of the restored state
+	until  uint64 // if not 0, stop after the write that took this position
 	parted bool   // g had records of another history by the requested time; this is the state before them
 }
 
-// find returns the last change of a moment. It fails if the moment differs between histories, even
-// if only one of them can restore it.
+// find returns the last change to restore for when. It fails if the state differs between
+// histories, even if only one of them can restore it.
 func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 	ends := f.histories()
+	if when == (Moment{}) {
+		ends = f.current()
+	}
 	if when.Generation != "" {
 		ends = nil
 		if g := f.named(when.Generation); g != nil {
@@ -180,7 +170,7 @@ func (f *finder) same(a, b target) bool {
 	return a == b || a.until > 0 && a.until == b.until && f.common(a.g, b.g) >= a.until
 }
 
-// findIn returns the last change of a moment in the history that leads to the end of a generation.
+// findIn is like find, but searches only the history that ends with the generation end.
 func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to target, err error) {
 	switch {
 	case when.Pos > 0 && !when.Time.IsZero():
@@ -189,13 +179,13 @@ func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to t
 		return f.findPos(end, when)
 	case !when.Time.IsZero():
 		return f.findTime(ctx, end, when, when.Time)
-	case end.last() == 0: // it has nothing of its own yet
+	case end.last() == 0: // The generation has no changes of its own yet.
 		return f.findTime(ctx, end, when, lastTime)
 	}
 	return target{g: end, change: end.last(), pos: end.pos()}, nil
 }
 
-// own returns the last position that a generation has of the history that leads to the end of another one.
+// own returns the last position up to which g belongs to the history that ends with end.
 func (f *finder) own(g, end *generation) uint64 {
 	if g == end {
 		return math.MaxUint64
@@ -246,18 +236,18 @@ func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (ta
 			continue
 		}
 		if change := g.named(when); change > 0 {
-			return target{g: g, change: change, pos: when.Pos}, nil
+			return f.withoutLate(target{g: g, change: change, pos: when.Pos}, end), nil
 		}
 		one, err := g.atTime(ctx, f.c, when, when.Time, when.Pos)
 		if err != nil || one.change > 0 && one.pos == when.Pos {
-			return one, err
+			return f.withoutLate(one, end), err
 		}
 	}
 	return f.findPos(end, when)
 }
 
 // named returns the last change of the full copy or segment whose name has exactly the position and
-// time of a moment, or 0 if there is none.
+// time of when, or 0 if there is none.
 func (g *generation) named(when Moment) (change uint64) {
 	for _, c := range g.copies {
 		if c.pos == when.Pos && c.time.Equal(when.Time) {
@@ -295,7 +285,7 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 		}
 		if one.change > 0 && better(one.pos) {
 			parted = one.parted || parted && one.pos == to.pos
-			to = one
+			to = f.withoutLate(one, end)
 		}
 	}
 	if to.g == nil {
@@ -378,7 +368,8 @@ func (f *finder) pruned(g, end *generation, t time.Time) bool {
 	return false
 }
 
-// until returns the state after a change, or after the last one before it that a name has.
+// until returns the state after a change, or after the latest earlier change that appears in an
+// object name.
 func (g *generation) until(change uint64) *Moment {
 	part := *g
 	part.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last > change })
@@ -386,23 +377,28 @@ func (g *generation) until(change uint64) *Moment {
 	return part.newest(math.MaxUint64)
 }
 
-// newest returns the newest state of a generation up to a position, as far as the names say; nil if there is none.
-func (g *generation) newest(upTo uint64) (m *Moment) {
-	last := uint64(0)
-	for _, s := range g.log {
-		if s.last >= last && s.pos <= upTo {
-			last, m = s.last, &Moment{g.name, s.pos, s.to}
+// newest returns the latest state of a generation up to a position, going by the names of its
+// objects, or nil if there is none.
+func (g *generation) newest(upTo uint64) *Moment {
+	var last uint64
+	var latest *segment
+	for i := range g.log {
+		if s := &g.log[i]; s.last >= last && s.pos <= upTo {
+			last, latest = s.last, s
 		}
 	}
-	for _, c := range g.copies {
+	for _, c := range slices.Backward(g.copies) {
 		if c.change >= last && c.pos <= upTo {
-			last, m = c.change, &Moment{g.name, c.pos, c.time}
+			return &Moment{g.name, c.pos, c.time}
 		}
 	}
-	return m
+	if latest == nil {
+		return nil
+	}
+	return &Moment{g.name, latest.pos, latest.to}
 }
 
-// newestWhole is newest without segments at the end that are damaged.
+// newestWhole is like newest, but ignores corrupt segments at the end of the log.
 func (g *generation) newestWhole(ctx context.Context, c *client) *Moment {
 	whole := *g
 	whole.log = slices.Clone(g.log)
@@ -422,7 +418,8 @@ func (g *generation) endsWith(first uint64) bool {
 		!slices.ContainsFunc(g.copies, func(c full) bool { return c.change >= first })
 }
 
-// atPos returns the first change after which the position was given, 0 if there is none; it may be a later one of the same segment.
+// atPos returns the first change that reaches pos, or 0 if there is none. It may return a later
+// change of the same segment.
 func (g *generation) atPos(pos uint64) (change uint64) {
 	for _, s := range g.log {
 		if s.pos >= pos && (change == 0 || s.last < change) {
@@ -476,8 +473,9 @@ func (g *generation) atTime(ctx context.Context, c *client, when Moment, t time.
 	return to, nil
 }
 
-// routes returns the ways to a moment, starting with the one from the latest full copy. Direct
-// routes come last, because their copies may have been made after the moment.
+// routes returns the routes that lead to a target, starting with the one from the latest full copy.
+// Direct routes come last, because their copies may have been made after the requested point in
+// time.
 func (f *finder) routes(to target) (routes []route) {
 	var after []stretch
 	var direct []route

@@ -3,10 +3,8 @@ package backup
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -15,15 +13,19 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// An object that is not a chunk is a line of JSON, which says what it is, a body, and a last line with the SHA-256 of all before.
+// Every object other than a chunk consists of a JSON header line, a body, and a final line with the
+// SHA-256 of everything before it.
 
 const (
 	endMark   = "\nsha256 "
 	endLen    = len(endMark) + 2*sha256.Size + 1
-	objectFor = "savepoint backup " // begins what an object says it is; its type and its format follow
+	objectFor = "savepoint backup " // prefix of the "object" field; the type and the format follow
 	format    = " 1"
 
-	maxLog      = 80 << 20 // bytes of a segment; a single change has at most 64 MiB
+	// copyObject is the type of the manifests that are written. Their chunks may be compressed.
+	copyObject = objectFor + "copy 2"
+
+	maxLog      = 80 << 20 // maximum size of a segment; a single change is at most 64 MiB
 	maxManifest = 256 << 20
 	maxStart    = 1 << 20
 )
@@ -31,60 +33,57 @@ const (
 // startHead is the object that begins a generation.
 type startHead struct {
 	Object  string    `json:"object"`
-	Store   string    `json:"store"`   // the id of the database's file
-	Opening uint64    `json:"opening"` // the id of the opening that writes the generation
+	Store   string    `json:"store"`   // the ID of the database file
+	Opening uint64    `json:"opening"` // the ID of the Open that writes the generation
 	Time    time.Time `json:"time"`
 	Pos     uint64    `json:"pos"`
 	Follows *link     `json:"follows,omitempty"`
-	Made    time.Time `json:"made,omitzero"` // engine.Origin.Made; zero if release 0.2 or earlier wrote it
+	Term    uint64    `json:"term,omitempty"` // of the lease that the writer held; 0 without a lease
+	Made    time.Time `json:"made,omitzero"`  // engine.Origin.Made; zero if release 0.2 or earlier wrote it
 	// Copied is the time of the full copy that this generation continues, whose manifest was found
 	// intact. The next start need not read that manifest again.
 	Copied time.Time `json:"copied,omitzero"`
 
-	eras []engine.Era // of the file; a line for each follows the head. Generations of release 0.1 have none
+	eras []engine.Era // the file's eras, one per line after the header; release 0.1 wrote none
 }
 
-// link says which generation another one continues: its change First follows change Change of that one.
+// link identifies the generation that a new one continues. Change First of the new generation
+// follows change Change of the old one.
 type link struct {
 	Generation string `json:"generation"`
 	Change     uint64 `json:"change"`
 	First      uint64 `json:"first"`
+	// Next is the LSN of the first group after the link. It is 0 if the file had no journal, or an
+	// earlier release wrote the start.
+	Next uint64 `json:"next,omitempty"`
 }
 
-// logHead describes a segment of the log: the changes First to Last.
-type logHead struct {
-	Object string    `json:"object"`
-	First  uint64    `json:"first"`
-	Last   uint64    `json:"last"`
-	LSN    uint64    `json:"lsn"`  // of the last change
-	Pos    uint64    `json:"pos"`  // after the last change
-	From   time.Time `json:"from"` // of the earliest change
-	To     time.Time `json:"to"`   // of the last change
-}
-
-// copyHead describes a full copy. The hashes of its chunks follow, a line for each.
+// copyHead describes a full copy. The IDs of its chunks follow, one per line.
 type copyHead struct {
 	Object   string    `json:"object"`
-	Change   uint64    `json:"change"` // the last one that it has
+	Change   uint64    `json:"change"` // the last change that it includes
 	Pos      uint64    `json:"pos"`
 	Time     time.Time `json:"time"`
 	Machines int64     `json:"machines"`
 	Bytes    int64     `json:"bytes"`
 	Chunk    int64     `json:"chunk"` // bytes of each chunk but the last
-	Turn     uint64    `json:"turn"`  // selects the chunks that were read back; see sample
 	Tail     tail      `json:"tail,omitempty"`
 	LSN      uint64    `json:"lsn,omitempty"` // of the last change; 0 if a later one was committed during the copy
+	// Edited is the time of the first copy after the latest edit. Earlier copies may contain data
+	// that has been purged. It is zero if there has been no edit.
+	Edited time.Time `json:"edited,omitzero"`
 }
 
-// seal returns an object. head is one of the structs above.
+// seal encodes an object and appends its checksum. head is one of the structs above.
 func seal(head any, body []byte) ([]byte, error) {
 	return sealInPlace(head, append(make([]byte, headRoom, headRoom+len(body)+endLen), body...))
 }
 
-// headRoom is more than the longest head takes.
+// headRoom exceeds the length of the longest header.
 const headRoom = 1 << 10
 
-// sealInPlace makes an object of headRoom bytes and a body, in their memory.
+// sealInPlace is like seal, but reuses b, which must contain headRoom spare bytes followed by the
+// body.
 func sealInPlace(head any, b []byte) ([]byte, error) {
 	line, err := json.Marshal(head)
 	if err != nil {
@@ -100,10 +99,10 @@ func sealInPlace(head any, b []byte) ([]byte, error) {
 	return append(hex.AppendEncode(append(b, endMark...), sum[:]), '\n'), nil
 }
 
-// errIncomplete means that an object was being stored when its process or its machine ended.
+// errIncomplete means that the process or its host died while the object was being stored.
 var errIncomplete = fmt.Errorf("%w: it is incomplete", engine.ErrCorrupt)
 
-// unseal checks an object of a type, fills in its head and returns its body.
+// unseal verifies an object of the type what, decodes its header into head, and returns its body.
 func unseal(b []byte, what string, head any) ([]byte, error) {
 	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endMark)) {
 		return nil, errIncomplete
@@ -117,47 +116,16 @@ func unseal(b []byte, what string, head any) ([]byte, error) {
 	if err := json.Unmarshal(line, &is); err != nil {
 		return nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
-	if is.Object != objectFor+what+format {
-		if strings.HasPrefix(is.Object, objectFor+what+" ") {
-			return nil, fmt.Errorf("%w: it is a %q, and this program knows%s", engine.ErrNewer, is.Object, format)
-		}
+	if !strings.HasPrefix(is.Object, objectFor+what+" ") {
 		return nil, fmt.Errorf("%w: it is a %q, not a %s", engine.ErrCorrupt, is.Object, what)
+	}
+	if is.Object != objectFor+what+format && is.Object != copyObject {
+		return nil, fmt.Errorf("%w: it is a %q, which this program cannot read", engine.ErrNewer, is.Object)
 	}
 	if err := json.Unmarshal(line, head); err != nil {
 		return nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
 	return body, nil
-}
-
-// appendChange appends a change that was committed at a time to the body of a segment: ± time in microseconds, uv lsn, uv pos, uv length of the
-// bytes, bytes.
-func appendChange(b []byte, c *engine.Change, at time.Time) []byte {
-	b = binary.AppendVarint(b, at.UnixMicro())
-	b = binary.AppendUvarint(binary.AppendUvarint(b, c.LSN), c.Pos)
-	return append(binary.AppendUvarint(b, uint64(len(c.Bytes))), c.Bytes...)
-}
-
-var errChange = errors.New("a change ends early")
-
-// cutChange reads the first change of b, without its number, and returns the rest.
-func cutChange(b []byte) (c engine.Change, rest []byte, err error) {
-	at, n := binary.Varint(b)
-	if n <= 0 {
-		return c, nil, errChange
-	}
-	c.Time, b = time.UnixMicro(at).UTC(), b[n:]
-	var length uint64
-	for _, v := range []*uint64{&c.LSN, &c.Pos, &length} {
-		if *v, n = binary.Uvarint(b); n <= 0 {
-			return c, nil, errChange
-		}
-		b = b[n:]
-	}
-	if length > uint64(len(b)) {
-		return c, nil, errChange
-	}
-	c.Bytes = b[:length:length]
-	return c, b[length:], nil
 }
 
 // appendHashes appends the lines of a manifest.
@@ -168,7 +136,8 @@ func appendHashes(b []byte, chunks [][sha256.Size]byte) []byte {
 	return b
 }
 
-// appendEras appends the lines of a start: the id of each era, and the last position before it.
+// appendEras appends the lines of a start object: the ID of each era, and the last position before
+// it.
 func appendEras(b []byte, eras []engine.Era) []byte {
 	for _, e := range eras {
 		b = fmt.Appendf(b, "%016x %d\n", e.ID, e.After)
@@ -187,7 +156,7 @@ func parseEras(b []byte) (eras []engine.Era, err error) {
 	return eras, nil
 }
 
-// parseHashes reads the lines of a manifest. There have to be as many as the copy has chunks.
+// parseHashes parses the lines of a manifest. There must be one for each chunk of the copy.
 func (h *copyHead) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 	const line = 2*sha256.Size + 1
 	if h.Chunk < minChunk || h.Chunk > maxChunk || h.Bytes < 1 || h.Bytes > math.MaxInt64-h.Chunk || (h.Bytes+h.Chunk-1)/h.Chunk != int64(len(b)/line) || len(b)%line != 0 {
@@ -202,7 +171,7 @@ func (h *copyHead) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 	return chunks, nil
 }
 
-// zeros returns the hash of a chunk of zeros, which is not stored.
+// zeros returns the ID of a chunk of zeros, which is not stored.
 func (h *copyHead) zeros() [sha256.Size]byte { return sha256.Sum256(make([]byte, h.Chunk)) }
 
 // length returns the number of bytes of chunk i.

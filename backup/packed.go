@@ -6,18 +6,17 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// packed is a segment of the log that is not stored yet: the changes are in it as its object will have them.
+// packed is a segment of the log that is not stored yet.
 type packed struct {
 	segment
 	head   logHead
-	body   []byte    // headRoom bytes, and the changes
-	object []byte    // what is to be stored, in the memory of body
+	body   []byte    // headRoom bytes, and the encoded changes
+	object []byte    // the encoded object to store
 	began  time.Time // when the first change was committed
-	size   int64     // what its changes count
-	failed bool      // a Put has failed, or was given up, and may still read the object
+	size   int64     // the size that counts against Options.Memory
 }
 
-// add adds a change, which follows those that p has.
+// add appends c, which must follow the changes in p.
 func (p *packed) add(c *engine.Change) {
 	h, at := &p.head, storedTime(c.Time)
 	if len(p.body) == 0 {
@@ -31,7 +30,7 @@ func (p *packed) add(c *engine.Change) {
 	p.body = appendChange(p.body, c, at)
 }
 
-// skip removes the changes up to one of them.
+// skip removes the changes up to and including the given one.
 func (p *packed) skip(change uint64) error {
 	b := p.body[headRoom:]
 	for ; p.head.First <= min(change, p.head.Last); p.head.First++ {
@@ -44,7 +43,7 @@ func (p *packed) skip(change uint64) error {
 	return nil
 }
 
-// join adds the changes of another segment, which follow those that p has.
+// join appends the changes of next, which must follow the changes in p.
 func (p *packed) join(next *packed) {
 	if len(p.body) == 0 {
 		p.body, p.head = append(p.body, next.body...), next.head
@@ -58,11 +57,18 @@ func (p *packed) join(next *packed) {
 	p.body = append(p.body, next.body[headRoom:]...)
 }
 
-// seal makes the object. No change is added to p any more.
-func (p *packed) seal() (err error) {
+// seal creates the object, after the last change has been added. A large segment means heavy load,
+// so it gets the codec that takes less processor time from the writes.
+func (p *packed) seal() error {
+	if len(p.body) >= joinLeast {
+		return p.sealWith(codecSnappy)
+	}
+	return p.sealWith(codecDeflate)
+}
+
+func (p *packed) sealWith(codec byte) (err error) {
 	h := &p.head
-	h.Object = objectFor + "log" + format
 	p.segment = segment{h.First, h.Last, h.Pos, h.From, h.To}
-	p.object, err = sealInPlace(h, p.body)
+	p.object, err = encodeSegment(h, p.body, codec)
 	return err
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -18,7 +19,8 @@ func packedOf(numbers ...uint64) *packed {
 	return p
 }
 
-// TestPacked: the object of a segment has the changes that were not skipped, and those of segments that were joined.
+// TestPacked: the object of a segment has the changes that were not skipped, and those of segments
+// that were joined.
 func TestPacked(t *testing.T) {
 	p := packedOf(1, 2, 3, 4)
 	require.NoError(t, p.skip(2))
@@ -30,8 +32,7 @@ func TestPacked(t *testing.T) {
 		first, last uint64
 	}{{p, 3, 4}, {q, 3, 6}} {
 		require.NoError(t, test.p.seal())
-		var h logHead
-		body, err := unseal(test.p.object, "log", &h)
+		h, body, err := decodeSegment(test.p.object)
 		require.NoError(t, err)
 		assert.Equal(t, []uint64{test.first, test.last, 10 + test.last, 100 + test.last}, []uint64{h.First, h.Last, h.LSN, h.Pos})
 		for n := test.first; n <= test.last; n++ {
@@ -44,22 +45,18 @@ func TestPacked(t *testing.T) {
 	}
 }
 
-// TestReuse: the memory of a segment is not written again while the target may read it.
+// TestReuse checks that the object, which a target may keep, survives the reuse of its segment's
+// memory and of the compressor's.
 func TestReuse(t *testing.T) {
-	for _, test := range []struct {
-		name   string
-		target Target
-		failed bool
-		reused int
-	}{
-		{"stored in a directory", Dir(t.TempDir()), false, 1},
-		{"a try has failed, and may still run", Dir(t.TempDir()), true, 0},
-		{"the target may keep it", struct{ Target }{Dir(t.TempDir())}, false, 0},
-	} {
-		k := New("x.db", Options{Target: test.target}, nil)
-		p := packedOf(1)
-		p.failed = test.failed
+	for _, codec := range []byte{codecDeflate, codecSnappy} {
+		k, p := New("x.db", Options{}, nil), packedOf(1)
+		require.NoError(t, p.sealWith(codec))
+		want := slices.Clone(p.object)
 		k.reuse(p)
-		assert.Len(t, k.spare, test.reused, test.name)
+		require.Len(t, k.spare, 1)
+		k.Committed(engine.Change{Number: 2, Bytes: []byte("other")})
+		require.Empty(t, k.spare)
+		require.NoError(t, k.take(2).sealWith(codec))
+		assert.Equal(t, want, p.object)
 	}
 }

@@ -1,32 +1,39 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/liap-tui/savepoint/engine"
 )
 
-// Pruned says what a Prune has removed.
+// Pruned reports what Prune removed.
 type Pruned struct {
 	Copies   int // full copies
-	Segments int // of logs
+	Segments int // log segments
 	Chunks   int
-	// Busy says that a full copy is being made, or that one is damaged: chunks stay until the next Prune.
+	// Busy reports that a full copy is in progress or corrupt, so unused chunks stay until the next
+	// Prune.
 	Busy bool
 }
 
 // Prune removes the full copies that are not among the latest keep and are older than keepFor,
 // measured from the latest one, together with everything that only they need. Copies older than a
-// day are thinned to one a day if the log can reconstruct the others.
+// day are thinned to one a day if the log can reconstruct the others. It also removes segments of
+// the log that are duplicated in a longer one. Objects that are not part of the log or of a full
+// copy, such as an archive or a lease, are never removed.
 //
 // The latest keep copies of every history (see [HistoriesError]) stay until it has not been
-// continued for 30 days, and so do the last ones before a salvage. A continuous backup prunes
-// once in each period of Options.Every.
+// continued for 30 days, and so do the last ones before a salvage. A continuous backup prunes once
+// in each period of Options.Every.
 func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy has to stay", keep)
@@ -44,7 +51,8 @@ type placed struct {
 	full
 }
 
-// thinAfter is the age from which on there is no more than one full copy for as long a time. The log leads to the moments of the others.
+// thinAfter is the age beyond which full copies are thinned to one per thinAfter. The states of the
+// removed copies can still be restored from the log.
 const thinAfter = 24 * time.Hour
 
 // longestThinned is the longest gap that thinning may leave. The copy before a gap stays until the
@@ -60,88 +68,93 @@ func (p *placed) redundant(before, next *placed) bool {
 	return next.time.Sub(before.time) <= longestThinned && p.g.reach(before.change) >= p.change
 }
 
-// mostPruned is how many full copies a continuous backup removes at a time, so that a clock that
-// jumps does not empty the target immediately.
-const mostPruned = 2
-
-// prune is like Prune, but removes no more than most full copies unless that is 0.
-func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most int) (p Pruned, err error) {
-	f, err := newFinder(ctx, c)
-	if err == nil {
-		err = pruneCopies(ctx, f, keep, keepFor, most, &p)
-	}
-	if err == nil {
-		err = pruneUnused(ctx, f, &p)
-	}
-	return p, err
-}
-
-// pruneExpired prunes between two full copies. It measures keepFor from the present, and looks at
-// the chunks only if it has removed a copy.
-func pruneExpired(ctx context.Context, f *finder, keep int, keepFor time.Duration) (p Pruned, err error) {
-	idle := keepFor // since the latest copy
-	for _, g := range f.all {
-		for _, at := range g.copies {
-			idle = min(idle, max(0, time.Since(at.time)))
-		}
-	}
-	if err = pruneCopies(ctx, f, keep, keepFor-idle, mostPruned, &p); err == nil && p.Copies > 0 {
-		err = pruneUnused(ctx, f, &p)
-	}
-	return p, err
-}
-
-// pruneCopies removes the manifests of the full copies that are no longer kept.
-func pruneCopies(ctx context.Context, f *finder, keep int, keepFor time.Duration, most int, p *Pruned) error {
-	var copies []placed
-	for _, g := range f.all {
+// copiesOf returns the full copies of all generations, oldest first.
+func copiesOf(all []*generation) (copies []placed) {
+	for _, g := range all {
 		for _, at := range g.copies {
 			copies = append(copies, placed{g, at})
 		}
 	}
-	var stays map[string]bool
-	var nows []time.Time
-	if len(copies) > 0 {
-		nows = f.nows(copies[len(copies)-1].time)
-		stays = f.protected(nows[0], keep, max(keepFor, forgetAfter))
+	return copies
+}
+
+// A pruner removes what a backup no longer needs.
+type pruner struct {
+	*finder
+	keep    int
+	keepFor time.Duration
+	most    int             // the maximum number of full copies to remove; 0 means no limit
+	idle    time.Duration   // is added to the age of each copy
+	stays   map[string]bool // manifests that must not be removed
+
+	removed Pruned
+	expired bool // a copy was removed because of its age, not thinned out
+}
+
+// prune is like Prune, but removes no more than most full copies unless that is 0.
+func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most int) (Pruned, error) {
+	f, err := newFinder(ctx, c)
+	if err != nil {
+		return Pruned{}, err
+	}
+	p := pruner{finder: f, keep: keep, keepFor: keepFor, most: most}
+	for _, step := range []func(context.Context) error{p.copies, p.logs, p.chunks, p.covered} {
+		if err := step(ctx); err != nil {
+			return p.removed, err
+		}
+	}
+	return p.removed, nil
+}
+
+// remove deletes objects in parallel, and adds their number to count.
+func (p *pruner) remove(ctx context.Context, names []string, count *int) error {
+	var n atomic.Int64
+	err := inParallel(ctx, len(names), func(ctx context.Context, i int) error {
+		err := p.c.delete(ctx, names[i])
+		if err == nil {
+			n.Add(1)
+		}
+		return err
+	})
+	*count += int(n.Load())
+	return err
+}
+
+// copies removes the manifests of the full copies that are no longer kept.
+func (p *pruner) copies(ctx context.Context) error {
+	copies := copiesOf(p.all)
+	if len(copies) == 0 {
+		return nil
+	}
+	nows := p.nows(copies[len(copies)-1].time)
+	stays := p.protected(nows[0].Add(p.idle), p.keep, max(p.keepFor, forgetAfter))
+	maps.Copy(stays, p.stays)
+	age := func(i int) time.Duration {
+		least := time.Duration(math.MaxInt64)
+		for _, now := range nows {
+			least = min(least, now.Add(p.idle).Sub(copies[i].time).Abs())
+		}
+		return least
 	}
 	var before *placed // the last one that stays
-	for i := 0; i < len(copies)-keep && (most == 0 || p.Copies < most); i++ {
+	for i := 0; i < len(copies)-p.keep && (p.most == 0 || p.removed.Copies < p.most); i++ {
 		old := copies[i]
-		age := func(i int) time.Duration {
-			least := time.Duration(math.MaxInt64)
-			for _, now := range nows {
-				least = min(least, now.Sub(copies[i].time).Abs())
-			}
-			return least
-		}
-		needed := min(age(i), age(i+1)) <= keepFor // also for the moments before the next one
+		needed := min(age(i), age(i+1)) <= p.keepFor // A copy is also needed to restore the time until the next one.
 		if stays[old.g.object(old.name())] || needed && !(age(i) > thinAfter && old.redundant(before, &copies[i+1])) {
 			before = &copies[i]
 			continue
 		}
-		if err := f.c.delete(ctx, old.g.object(old.name())); err != nil {
+		if err := p.c.delete(ctx, old.g.object(old.name())); err != nil {
 			return err
 		}
 		old.g.copies = slices.DeleteFunc(old.g.copies, func(at full) bool { return at == old.full })
-		p.Copies++
+		p.removed.Copies++
+		p.expired = p.expired || !needed
 	}
 	return nil
 }
 
-// pruneUnused removes the segments and chunks that no full copy needs.
-func pruneUnused(ctx context.Context, f *finder, p *Pruned) error {
-	busy, err := f.c.list(ctx, busyIn)
-	if err != nil {
-		return err
-	}
-	if err := pruneLogs(ctx, f, busy, p); err != nil {
-		return err
-	}
-	return pruneChunks(ctx, f.c, p)
-}
-
-// forgetAfter is how long the end of a history stays that nobody continues.
+// forgetAfter is how long the end of an abandoned history is kept.
 const forgetAfter = 30 * 24 * time.Hour
 
 // nows returns the times from which the age of a full copy is measured. The first is last, the time
@@ -161,7 +174,7 @@ func (f *finder) nows(last time.Time) []time.Time {
 // unless it ended more than age before now. Even a single history needs this: an older file that is
 // open but receives no records is part of it, and makes copies that lack the later records.
 func (f *finder) protected(now time.Time, keep int, age time.Duration) map[string]bool {
-	stays := map[string]bool{}
+	stays := f.followedCopy(now, age)
 	for _, end := range append(f.histories(), f.salvagedEnds()...) {
 		if now.Sub(end.newest(math.MaxUint64).Time) > age {
 			continue
@@ -182,84 +195,128 @@ func (f *finder) protected(now time.Time, keep int, age time.Duration) map[strin
 	return stays
 }
 
-// pruneLogs removes the segments that no full copy leads to. busy are the objects of full copies that are being made: one of them may be the first of its
-// generation.
-func pruneLogs(ctx context.Context, f *finder, busy []string, p *Pruned) error {
+// logs removes the segments that no full copy precedes, and the generations that are then empty.
+func (p *pruner) logs(ctx context.Context) error {
+	busy, err := copiesInProgress(ctx, p.c)
+	if err != nil {
+		return err
+	}
 	reached := map[string]bool{} // generations whose log has a full copy before its end
-	for i, g := range f.all {
-		s := f.starts[g]
-		if s == nil && g.started || slices.Contains(busy, fmt.Sprintf("%s%016x", busyIn, g.opening)) { // it cannot be read now, or is new
+	for i, g := range p.all {
+		s := p.starts[g]
+		if s == nil && g.started || slices.Contains(busy, busyName(g.opening)) { // It is unreadable, or its first copy may be in progress.
 			reached[g.name] = true
 			continue
 		}
 		fromBefore := s != nil && s.Follows != nil && reached[s.Follows.Generation]
 		reached[g.name] = fromBefore || len(g.copies) > 0
-		if fromBefore || i == len(f.all)-1 && len(g.copies) == 0 {
+		if fromBefore || i == len(p.all)-1 && len(g.copies) == 0 {
 			continue
 		}
-		for _, part := range g.log {
-			if len(g.copies) > 0 && part.last > g.copies[0].change {
-				continue
-			}
-			if err := f.c.delete(ctx, g.object(part.name())); err != nil {
-				return err
-			}
-			p.Segments++
+		err := p.removeSegments(ctx, g, func(s segment) bool { return len(g.copies) == 0 || s.last <= g.copies[0].change })
+		if err == nil && len(g.copies) == 0 {
+			err = p.c.delete(ctx, g.object(startName))
 		}
-		if len(g.copies) == 0 && i < len(f.all)-1 {
-			if err := f.c.delete(ctx, g.object(startName)); err != nil {
-				return err
+		if err != nil {
+			return err
+		}
+	}
+	return p.unedited(ctx)
+}
+
+// unedited removes the uneditedHead objects of the generations that no longer have a log.
+func (p *pruner) unedited(ctx context.Context) error {
+	names, err := p.c.list(ctx, uneditedIn)
+	if err != nil {
+		return err
+	}
+	return p.remove(ctx, slices.DeleteFunc(names, func(name string) bool {
+		dir, ok := strings.CutPrefix(name, uneditedIn)
+		g := p.named(dir)
+		return !ok || parseGeneration(dir) == nil || g != nil && len(g.log) > 0
+	}), new(int))
+}
+
+// removeSegments removes the segments of a generation for which unused returns true.
+func (p *pruner) removeSegments(ctx context.Context, g *generation, unused func(segment) bool) error {
+	var names []string
+	for _, s := range g.log {
+		if unused(s) {
+			names = append(names, g.object(s.name()))
+		}
+	}
+	g.log = slices.DeleteFunc(g.log, unused)
+	return p.remove(ctx, names, &p.removed.Segments)
+}
+
+// covered removes the segments whose changes are all in a longer segment that is intact. They
+// remain if a process ends, or a delete fails, after segments were joined.
+func (p *pruner) covered(ctx context.Context) error {
+	for _, g := range p.all {
+		var joins [][]segment // each is a segment, followed by the ones that it covers
+		for rest := g.log; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].last <= rest[0].last {
+				n++
 			}
+			if n > 1 {
+				joins = append(joins, rest[:n])
+			}
+			rest = rest[n:]
+		}
+		var mu sync.Mutex
+		unused := map[segment]bool{}
+		err := inParallel(ctx, len(joins), func(ctx context.Context, i int) error {
+			_, _, err := g.readSegment(ctx, p.c, &joins[i][0])
+			if isMissing(err) || errors.Is(err, engine.ErrNewer) {
+				return nil
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, s := range joins[i][1:] {
+				unused[s] = true
+			}
+			return err
+		})
+		if err == nil {
+			err = p.removeSegments(ctx, g, func(s segment) bool { return unused[s] })
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// busyFor is how long a full copy may take. What a process that was killed has left of one is removed later.
-const busyFor = 24 * time.Hour
-
-// pruneChunks removes the chunks that no full copy names.
-func pruneChunks(ctx context.Context, c *client, p *Pruned) error {
-	there, err := readChunks(ctx, c)
+// chunks removes the chunks that no full copy lists. The order of the three lists matters: a chunk
+// in the first belongs to a copy that is either still in progress in the second or complete in the
+// third.
+func (p *pruner) chunks(ctx context.Context) error {
+	unused, err := readChunks(ctx, p.c)
 	if err != nil {
 		return err
 	}
-	busy, err := c.list(ctx, busyIn)
+	busy, err := copiesInProgress(ctx, p.c)
+	if p.removed.Busy = len(busy) > 0; err != nil || p.removed.Busy {
+		return err
+	}
+	all, err := readCatalog(ctx, p.c)
 	if err != nil {
 		return err
 	}
-	for _, name := range busy {
-		b, err := c.get(ctx, name, 100)
-		since, err2 := time.Parse(time.RFC3339, string(b))
-		if cmp.Or(err, err2) != nil || time.Since(since).Abs() < busyFor {
-			p.Busy = true
-			return nil
+	var mu sync.Mutex
+	copies := copiesOf(all)
+	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error {
+		_, chunks, err := copies[i].g.readCopy(ctx, p.c, &copies[i].full)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, id := range chunks {
+			delete(unused, chunkName(id))
 		}
-		if err := c.delete(ctx, name); err != nil {
-			return err
-		}
-	}
-	all, err := readCatalog(ctx, c) // a full copy that was complete before is in it
-	if err != nil {
 		return err
+	})
+	if p.removed.Busy = err != nil; p.removed.Busy {
+		return ctx.Err()
 	}
-	for _, g := range all {
-		for i := range g.copies {
-			_, chunks, err := g.readCopy(ctx, c, &g.copies[i])
-			if err != nil {
-				p.Busy = true
-				return errors.Join(ctx.Err())
-			}
-			for _, hash := range chunks {
-				delete(there, chunkName(hash))
-			}
-		}
-	}
-	for name := range there {
-		if err := c.delete(ctx, name); err != nil {
-			return err
-		}
-		p.Chunks++
-	}
-	return nil
+	return p.remove(ctx, slices.Collect(maps.Keys(unused)), &p.removed.Chunks)
 }

@@ -1,13 +1,12 @@
 package backup
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -17,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// madeUp puts a random backup into a target: generations that continue each other or not, with full copies, and clocks that jump.
+// madeUp puts a random backup into a target: generations that continue each other or not, with full
+// copies, and clocks that jump.
 func madeUp(t *testing.T, c *client, rng *rand.Rand) {
 	ctx := t.Context()
 	put := func(name string, head any, body []byte) {
@@ -33,7 +33,7 @@ func madeUp(t *testing.T, c *client, rng *rand.Rand) {
 		g.name = generationName(g.number, g.opening)
 		s := startHead{Object: objectFor + "start" + format, Store: "x", Opening: g.opening}
 		if before != nil && rng.IntN(3) > 0 {
-			s.Follows = &link{before.name, last, 1}
+			s.Follows = &link{Generation: before.name, Change: last, First: 1}
 		}
 		put(g.object(startName), &s, nil)
 		last = 0
@@ -96,8 +96,8 @@ func reachable(t *testing.T, c *client) map[string][]string {
 	return found
 }
 
-// TestPrune_Random prunes random backups: what a full copy that stays leads to can still be restored, the newest copies stay, and nothing is left
-// that no copy needs.
+// TestPrune_Random prunes random backups: what a full copy that stays leads to can still be
+// restored, the newest copies stay, and nothing is left that no copy needs.
 func TestPrune_Random(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, long.Pick(4, 20), 1000)) {
@@ -173,7 +173,8 @@ func TestPrune_Thinning(t *testing.T) {
 		}
 		f, err := newFinder(t.Context(), newClient(target))
 		require.NoError(t, err)
-		require.NoError(t, pruneCopies(t.Context(), f, 1, 1000*time.Hour, 0, new(Pruned)))
+		p := pruner{finder: f, keep: 1, keepFor: 1000 * time.Hour}
+		require.NoError(t, p.copies(t.Context()))
 		var left []int
 		for _, c := range f.all[0].copies {
 			left = append(left, int(c.change-1))
@@ -182,7 +183,8 @@ func TestPrune_Thinning(t *testing.T) {
 	}
 }
 
-// TestPrune_Busy: while a full copy is made, chunks that no copy names yet stay. What a killed process has left goes a day later.
+// TestPrune_Busy: while a full copy is made, chunks that no copy names yet stay. What a killed
+// process has left goes a day later.
 func TestPrune_Busy(t *testing.T) {
 	c := newClient(Dir(t.TempDir()))
 	chunk := make([]byte, minChunk)
@@ -201,34 +203,57 @@ func TestPrune_Busy(t *testing.T) {
 	assert.ErrorContains(t, err, "at least one")
 }
 
-// TestClient_BadCalls: a call that blocks ends with its time, and there are never more than maxCalls of them.
-func TestClient_BadCalls(t *testing.T) {
-	blocked := make(chan struct{})
-	defer close(blocked)
-	c := newClient(blocking{blocked})
-	c.time, c.doubt = time.Millisecond, 0
-	for range maxCalls + 5 {
-		_, err := c.list(context.Background(), "")
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-	}
-	_, err := c.list(context.Background(), "")
-	require.ErrorContains(t, err, "earlier calls")
-	_, err = List(t.Context(), nil)
-	require.ErrorContains(t, err, "no target")
+// TestPrune_Covered removes the segments that a joined one covers, but only if that one is intact,
+// and nothing that is not a part of the backup.
+func TestPrune_Covered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := &Bucket{Latency: time.Second}
+		c, g := newClient(target), generation{name: generationName(1, 1)}
+		put := func(first, last uint64) string {
+			var p packed
+			for n := first; n <= last; n++ {
+				p.add(&engine.Change{Number: n, Time: firstTime, Pos: n, Bytes: []byte("x")})
+			}
+			require.NoError(t, p.seal())
+			require.NoError(t, c.put(t.Context(), g.object(p.name()), p.object))
+			return g.object(p.name())
+		}
+		stay := []string{"archive/games/00/a", "lease", "probe", put(1, 64), put(64, 65), put(66, 67), put(66, 66), put(67, 67), put(68, 68)}
+		for _, name := range append(stay[:3:3], stay[5]) {
+			require.NoError(t, c.put(t.Context(), name, []byte("something else")))
+		}
+		for n := range uint64(64) {
+			put(n+1, n+1)
+		}
+		began := time.Now()
+		p, err := Prune(t.Context(), target, 1, 0)
+		require.NoError(t, err)
+		assert.Equal(t, Pruned{Segments: 64}, p)
+		assert.ElementsMatch(t, stay, target.Names(""))
+		assert.Less(t, time.Since(began), 32*target.Latency, "the deletes run in parallel")
+
+		for n := range uint64(64) {
+			put(n+69, n+69)
+		}
+		began = time.Now()
+		found, err := Check(t.Context(), target)
+		require.NoError(t, err)
+		assert.Equal(t, 69, found.Segments)
+		assert.Len(t, found.Problems, 1)
+		assert.Less(t, time.Since(began), 32*target.Latency, "the reads run in parallel")
+	})
 }
 
-type blocking struct{ until chan struct{} }
-
-func (b blocking) Put(context.Context, string, []byte) error { <-b.until; return nil }
-func (b blocking) Get(context.Context, string) (r io.ReadCloser, err error) {
-	<-b.until
-	return nil, nil
+// TestGapsAfter ignores the holes that an interrupted prune leaves before the first full copy.
+func TestGapsAfter(t *testing.T) {
+	log := []segment{{first: 1, last: 1}, {first: 3, last: 4}, {first: 7, last: 7}}
+	before, first, after := &generation{number: 1, log: log}, &generation{number: 2, log: log, copies: []full{{change: 4}}}, &generation{number: 3, log: log}
+	copies := copiesOf([]*generation{before, first, after})
+	assert.Empty(t, before.gapsAfter(copies))
+	assert.Equal(t, first.gaps()[1:], first.gapsAfter(copies))
+	assert.Len(t, after.gapsAfter(copies), 2)
+	assert.Len(t, before.gapsAfter(nil), 2)
 }
-func (b blocking) List(context.Context, string) (names []string, err error) {
-	<-b.until
-	return nil, nil
-}
-func (b blocking) Delete(context.Context, string) error { <-b.until; return nil }
 
 // TestNames: what has another form than the name of an object is left out.
 func TestNames(t *testing.T) {

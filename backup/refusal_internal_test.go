@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClient_TriesAgain: each call is tried again until it works, its ctx ends, or its error says that it never will.
+// TestClient_TriesAgain: each call is tried again until it works, its ctx ends, or its error says
+// that it never will.
 func TestClient_TriesAgain(t *testing.T) {
 	calls := map[string]func(ctx context.Context, c *client) error{
 		"put":    func(ctx context.Context, c *client) error { return c.put(ctx, "a", []byte("b")) },
@@ -59,16 +60,16 @@ func TestClient_TriesAgain(t *testing.T) {
 	}
 }
 
-// TestStoreChunks_Interrupted: a full copy that was interrupted goes on with what it had. The next process reads what is there, and does not store it again, but for what is
-// half.
+// TestStoreChunks_Interrupted: a full copy that was interrupted goes on with what it had. The next
+// process reads what is there, and does not store it again, but for what is half.
 func TestStoreChunks_Interrupted(t *testing.T) {
 	target := &Memory{}
 	file := make([]byte, 60*minChunk)
 	for i := range file {
-		file[i] = byte(i / minChunk)
+		file[i] = byte(1 + i/minChunk)
 	}
 	store := func(m *copier) error {
-		_, _, err := storeFile(t, m, file, sample{groups: 1})
+		_, _, err := storeFile(t, m, file)
 		return err
 	}
 	refuseFrom := func(put int) {
@@ -89,7 +90,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	for _, from := range []int{20, 20, 1} {
 		refuseFrom(from)
 		require.ErrorIs(t, store(m), fs.ErrPermission)
-		require.Eventually(t, func() bool { return len(m.c.calls) == 0 }, time.Minute, time.Millisecond, "calls that were given up still store")
+		require.Eventually(t, func() bool { return m.c.running.Load() == 0 }, time.Minute, time.Millisecond, "calls that were given up still store")
 	}
 	reads := 0
 	target.SetFault(func(_ int, what, _ string, b []byte) ([]byte, error) {
@@ -113,7 +114,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	target.Objects[half] = target.Objects[half][:10]
 	require.NoError(t, store(copierTo(target)))
 	for name, b := range target.Objects {
-		assert.Len(t, b, minChunk)
+		assert.Greater(t, len(b), 10)
 		want := puts[name]
 		if name == half {
 			want++
@@ -126,8 +127,9 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 func TestReadChunks(t *testing.T) {
 	for _, each := range []int{0, 1, fewChunks + 1} {
 		target := &Memory{Objects: map[string][]byte{"generations/x": nil}, Puts: map[string]int{}}
-		for i := range chunkDirs * each {
-			target.Objects[fmt.Sprintf("%s%02x/%02x%062x", chunksIn, i%chunkDirs, i%chunkDirs, i)] = nil
+		for i := range each {
+			target.Objects[fmt.Sprintf("%s00/%064x", chunksIn, i)] = nil
+			target.Objects[fmt.Sprintf("%s%02x/%064x", chunksIn, chunkDirs-1-i, i)] = nil
 		}
 		pages := map[string]int{}
 		target.SetFault(func(n int, _, prefix string, b []byte) ([]byte, error) {
@@ -141,7 +143,7 @@ func TestReadChunks(t *testing.T) {
 		})
 		there, err := readChunks(t.Context(), newClient(target))
 		require.NoError(t, err)
-		assert.Len(t, there, chunkDirs*each)
+		assert.Len(t, there, 2*each)
 		for name := range there {
 			assert.True(t, strings.HasPrefix(name, chunksIn))
 		}

@@ -3,15 +3,14 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"iter"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/encryption"
@@ -23,41 +22,49 @@ import (
 // Restored describes a restored file.
 type Restored struct {
 	Path     string
-	Moment   Moment // that the file shows
-	Newest   Moment // that the backup has; what was written in between is not in the file
+	Moment   Moment // the point in time of the restored state
+	Newest   Moment // the end of the backup; writes after Moment are not in the file
 	Bytes    int64
-	Machines int64     // that it has, deleted ones included
-	Copy     time.Time // of the full copy that it was made from
-	Changes  int       // that were applied to it
-	Skipped  []string  // newer full copies that are damaged: the changes since an older one led to the same state
-	Missing  string    // the last part of the log, if it was being stored when the machine was lost; "" if it is complete
+	Machines int64     // the number of machines, including deleted ones
+	Copy     time.Time // the time of the full copy that the restore started from
+	Changes  int       // the number of changes applied to that copy
+	Skipped  []string  // later full copies that are corrupt; an older copy and the log gave the same state
+	Missing  string    // the end of the log, if it was being stored when the host was lost; otherwise ""
 	Took     time.Duration
 }
 
-// Restore writes the state of a moment to a new file at path. The file gets its name when it is complete, checked and durable. It is a
-// database of its own: opened for writing it begins a new generation of a backup.
+// Restore writes the database as of a point in time to a new file at path. The file appears under
+// that name only once it is complete, verified and durable. If path exists, the error matches
+// fs.ErrExist.
 //
-// Restore returns exactly the requested moment or an error. If the moment is not in the backup, is
-// inside a transaction, or depends on a part that is missing or corrupt, the error is a
-// [*MomentError] that names the nearest earlier moment, and no file is created. A time after the
-// end of the backup is not an error; see [Moment].
+// When the file is opened for writing, it starts a new generation of the backup. If it contains the
+// latest state, that generation continues the log; otherwise it starts with a full copy.
 //
-// If the database is encrypted, keys has to be what Options.Encryption was: the backup is encrypted with the same keys. Without them the
-// error matches encryption.ErrKey.
+// Restore produces exactly the requested state or an error. If the point in time is not in the
+// backup, is inside a transaction, or depends on a part that is missing or corrupt, the error is a
+// [*MomentError] that names the nearest earlier point, and no file is created. A time after the end
+// of the backup is not an error; see [Moment]. The error matches [ErrEmpty] only if the target has
+// responded and contains neither a backup nor the remains of one.
+//
+// The backup of an encrypted database is encrypted with the same keys, so pass the value of
+// Options.Encryption as keys. Without them, the error matches encryption.ErrKey.
 func Restore(ctx context.Context, t Target, path string, when Moment, keys ...encryption.Keys) (Restored, error) {
 	r := restorer{c: newClient(t), when: when}
 	return r.restore(ctx, path, keys)
 }
 
 type restorer struct {
-	c      *client
-	when   Moment
-	origin engine.Origin // of the open database whose history is wanted; zero if when says which
-	opt    bolt.Options
-	report Restored
-	last   *Moment // the last one that was reached
-	before *Moment // the one before last
-	damage error   // of the log
+	c       *client
+	when    Moment
+	origin  engine.Origin // identifies the open database whose history to restore; zero if when selects it
+	opt     bolt.Options
+	report  Restored
+	corrupt []string // the names of the full copies that could not be read
+	last    *Moment  // the last point that was reached
+	before  *Moment  // the one before last
+	damage  error    // why the log could not be read
+
+	applied target // the last change that the file contains
 }
 
 func (r *restorer) restore(ctx context.Context, path string, keys []encryption.Keys) (Restored, error) {
@@ -74,14 +81,73 @@ func (r *restorer) restore(ctx context.Context, path string, keys []encryption.K
 	return r.report, err
 }
 
+// fileExistsError is the error for a restore that would replace a file.
+type fileExistsError struct{}
+
+func (fileExistsError) Error() string {
+	return "there is a file already: move it aside, or name a new one"
+}
+
+func (fileExistsError) Unwrap() error { return fs.ErrExist }
+
+// run lists the backup and restores the requested state. It starts over if a running server has
+// pruned a full copy in between, because the new list may offer another route.
 func (r *restorer) run(ctx context.Context) error {
-	path := r.report.Path
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, errors.New("there is a file already: move it aside, or name a new one"))
+	if _, err := os.Lstat(r.report.Path); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or[error](err, fileExistsError{})
 	}
-	dir := filepath.Dir(path)
 	f, err := newFinder(ctx, r.c)
 	if err != nil {
+		return err
+	}
+	for {
+		listed := f.copyNames()
+		err := r.restorePastLeftovers(ctx, f)
+		if !isMissing(err) {
+			return err
+		}
+		var failed error
+		if f, failed = newFinder(ctx, r.c); failed != nil {
+			return failed
+		}
+		now := f.copyNames()
+		if maps.DeleteFunc(listed, func(name string, _ bool) bool { return now[name] }); len(listed) == 0 {
+			return err
+		}
+	}
+}
+
+// restorePastLeftovers is like restoreFrom, but if the latest state cannot be restored, it retries
+// without the leftovers of killed processes.
+func (r *restorer) restorePastLeftovers(ctx context.Context, f *finder) error {
+	for {
+		err := r.restoreFrom(ctx, f)
+		if r.when != (Moment{}) || !errors.As(err, new(*MomentError)) {
+			return err
+		}
+		if dropped, failed := f.dropLeftovers(ctx); !dropped {
+			return cmp.Or(failed, err)
+		}
+	}
+}
+
+// copyNames returns the object names of all full copies.
+func (f *finder) copyNames() map[string]bool {
+	names := map[string]bool{}
+	for _, g := range f.all {
+		for _, c := range g.copies {
+			names[g.object(c.name())] = true
+		}
+	}
+	return names
+}
+
+// restoreFrom restores the requested state from the objects that f has listed.
+func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
+	path := r.report.Path
+	dir := filepath.Dir(path)
+	r.report = Restored{Path: path}
+	if err := f.requireBackup(ctx, r.when); err != nil {
 		return err
 	}
 	if r.origin.Opening != 0 {
@@ -112,10 +178,24 @@ func (r *restorer) run(ctx context.Context) error {
 		}
 		return err
 	}
+	if err := r.mark(f, to, temp.Name()); err != nil {
+		return err
+	}
 	if err := atomicfile.Rename(temp.Name(), path); err != nil {
 		return err
 	}
 	return atomicfile.SyncDir(dir)
+}
+
+// mark gives the restored file an era of its own. If the file has the latest state of a history,
+// and no corrupt copy was skipped, it can continue the log from there. Any other file starts with a
+// full copy, so that it does not depend on parts of the backup that are corrupt or about to expire.
+func (r *restorer) mark(f *finder, to target, path string) error {
+	change := r.applied.change
+	if to.until > 0 || to.change < to.g.last() || len(r.report.Skipped) > 0 || !slices.Contains(f.histories(), to.g) {
+		change = 0
+	}
+	return bolt.MarkRestored(path, r.applied.g.opening, change)
 }
 
 // tryRoutes writes the state at the end of the first route that works to a file.
@@ -130,6 +210,7 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 			inCopy = cmp.Or(inCopy, err)
 		case errors.As(err, new(*copyError)):
 			inCopy, r.report.Skipped = err, append(r.report.Skipped, err.Error())
+			r.corrupt = append(r.corrupt, routes[i].g.object(routes[i].copy.name()))
 		case errors.As(err, new(*MomentError)):
 			inLog = err
 		default:
@@ -139,7 +220,8 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 	return cmp.Or(inLog, inCopy)
 }
 
-// refuse returns the error of a moment that no route leads to, with the newest moment before it that has one.
+// refuse returns the error for a point in time that no route reaches. The error names the latest
+// earlier point that has a route.
 func (r *restorer) refuse(ctx context.Context, f *finder, to target, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
 	for _, g := range f.ancestors(to.g) {
@@ -153,7 +235,8 @@ func (r *restorer) refuse(ctx context.Context, f *finder, to target, why error) 
 	return r.withFirst(ctx, f, e)
 }
 
-// withFirst adds the first moment that can be restored to the error of an earlier one.
+// withFirst sets First in a MomentError if the requested point in time precedes the first
+// restorable one.
 func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 	e, ok := errors.AsType[*MomentError](err)
 	if !ok || e.Nearest != nil || errors.As(err, new(*HistoriesError)) {
@@ -179,42 +262,52 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 func (r *restorer) hasCopy(ctx context.Context, routes []route) bool {
 	return slices.ContainsFunc(routes, func(way route) bool {
 		_, _, err := way.g.readCopy(ctx, r.c, &way.copy)
-		return err == nil
+		return err == nil && !slices.Contains(r.corrupt, way.g.object(way.copy.name()))
 	})
 }
 
-// copyError means that a full copy cannot be read, or is not the requested moment.
+// copyError means that a full copy is unreadable or does not contain the requested state.
 type copyError struct{ err error }
 
 func (e *copyError) Error() string { return e.err.Error() }
 func (e *copyError) Unwrap() error { return e.err }
 
-// follow writes the state at the end of a route to a file.
-func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
-	h, chunks, err := way.g.readCopy(ctx, r.c, &way.copy)
-	if err == nil && way.direct() && h.Tail != tailRecord {
-		return &copyError{fmt.Errorf("%w (%s)", errEdited, h.Time.Format(time.RFC3339Nano))}
-	}
-	if err == nil {
-		err = r.expect(ctx, way, &h, chunks)
-	}
-	if err == nil {
-		err = readChunksTo(ctx, r.c, to, &h, chunks)
-	}
+// copyFailure returns the error for a failure to read a full copy.
+func copyFailure(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if isMissing(err) {
 		return &copyError{err}
 	}
+	return err
+}
+
+// follow writes the state at the end of a route to a file. It starts to read the log while the
+// chunks are still being downloaded.
+func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
+	h, hashes, err := way.g.readCopy(ctx, r.c, &way.copy)
+	if err != nil {
+		return copyFailure(ctx, err)
+	}
+	if way.direct() && h.Tail != tailRecord {
+		return &copyError{fmt.Errorf("%w (%s)", errEdited, h.Time.Format(time.RFC3339Nano))}
+	}
+	file := newDownload(&h, hashes)
+	log, err := readRoute(ctx, r.c, way, func(segments int) error { return r.c.expect(ctx, len(file.chunks)+segments) })
 	if err != nil {
 		return err
 	}
+	defer log.stop()
+	if err := file.writeTo(ctx, r.c, to); err != nil {
+		return copyFailure(ctx, err)
+	}
+	r.damage, r.applied = nil, target{g: way.g, change: h.Change}
 	r.last = &Moment{Generation: way.g.name, Pos: h.Pos, Time: h.Time}
 	r.before = r.last
 	r.report.Copy, r.report.Machines, r.report.Bytes, r.report.Changes = h.Time, h.Machines, h.Bytes, 0
 	if len(way.log) > 0 {
-		applied, err := bolt.Apply(ctx, to.Name(), &r.opt, r.changes(ctx, way), way.until)
+		applied, err := bolt.Apply(ctx, to.Name(), &r.opt, r.changes(ctx, log), way.until)
 		if r.damage != nil && ctx.Err() == nil {
 			return &MomentError{Wanted: r.when, Why: r.damage, Nearest: r.last}
 		}
@@ -234,23 +327,13 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	return nil
 }
 
-// expect tells the target how many objects will be read.
-func (r *restorer) expect(ctx context.Context, way *route, h *copyHead, chunks [][sha256.Size]byte) error {
-	n, zeros := 0, h.zeros()
-	for _, hash := range chunks {
-		if hash != zeros {
-			n++
-		}
-	}
-	return r.c.expect(ctx, n+way.segments())
-}
-
-// changes returns the changes of a route. It notes the last one that was applied.
-func (r *restorer) changes(ctx context.Context, way *route) iter.Seq2[engine.Change, error] {
+// changes returns the changes of a route, and records the last one that was applied.
+func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engine.Change, error] {
+	way := log.way
 	return func(yield func(engine.Change, error) bool) {
 		for i, part := range way.log {
 			for next := part.first; next <= part.last && !way.reached(r.last.Pos); {
-				changes, err := part.g.readCurrent(ctx, r.c, next)
+				changes, err := log.read(ctx, i, next)
 				if errors.Is(err, errIncomplete) && r.when == (Moment{}) && i == len(way.log)-1 && part.g.endsWith(next) {
 					r.report.Missing = err.Error()
 					return
@@ -272,46 +355,11 @@ func (r *restorer) changes(ctx context.Context, way *route) iter.Seq2[engine.Cha
 					if !yield(c, nil) {
 						return
 					}
-					next = c.Number + 1
+					next, r.applied = c.Number+1, target{g: part.g, change: c.Number}
 					r.before, r.last = r.last, &Moment{Generation: part.g.name, Pos: c.Pos, Time: c.Time}
 					r.report.Changes++
 				}
 			}
 		}
 	}
-}
-
-// readChunksTo writes the chunks of a full copy to a file, and makes it durable.
-func readChunksTo(ctx context.Context, c *client, to *os.File, h *copyHead, chunks [][sha256.Size]byte) error {
-	if err := to.Truncate(0); err != nil {
-		return err
-	}
-	if err := to.Truncate(h.Bytes); err != nil { // what is not written is zeros
-		return err
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	zeros := h.zeros()
-	var workers sync.WaitGroup
-	for first := range copyWorkers {
-		workers.Go(func() {
-			for i := first; i < len(chunks) && ctx.Err() == nil; i += copyWorkers {
-				if chunks[i] == zeros {
-					continue
-				}
-				b, err := readChunk(ctx, c, chunks[i], h.length(i))
-				if err == nil {
-					_, err = to.WriteAt(b, int64(i)*h.Chunk)
-				}
-				if err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	workers.Wait()
-	if err := context.Cause(ctx); err != nil {
-		return err
-	}
-	return atomicfile.Sync(to)
 }

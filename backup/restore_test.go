@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestRestore_Moments restores the newest moment, and earlier ones by their position and their time, over several openings of the database.
+// TestRestore_Moments restores the newest moment, and earlier ones by their position and their
+// time, over several openings of the database.
 func TestRestore_Moments(t *testing.T) {
 	t.Parallel()
 	for name, journal := range map[string]int64{"journal": 0, "without journal": -1} {
@@ -63,7 +64,8 @@ func TestRestore_Moments(t *testing.T) {
 	}
 }
 
-// TestRestore_Damaged damages each object of a backup in turn: what is restored is what the database had, or the error names the object and a moment that can be restored.
+// TestRestore_Damaged damages each object of a backup in turn: what is restored is what the
+// database had, or the error names the object and a moment that can be restored.
 func TestRestore_Damaged(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}
@@ -107,18 +109,19 @@ func TestRestore_Damaged(t *testing.T) {
 	assert.Positive(t, refused)
 }
 
-// TestRestore_NoCompleteCopy: a moment is only named as the nearest one if it has a full copy that was stored completely.
+// TestRestore_NoCompleteCopy: a moment is only named as the nearest one if it has a full copy that
+// was stored completely.
 func TestRestore_NoCompleteCopy(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	target := backup.Dir(filepath.Join(dir, "backup"))
 	path := filepath.Join(dir, "games.db")
-	for range 2 { // a restored database begins a generation
+	for range 2 { // A file that is restored to a position begins with a full copy.
 		g := openGames(t, path, savepoint.Options{Backup: backup.Options{Target: target}})
-		g.play(t, 5)
 		g.stored(t)
+		head := g.play(t, 5)
 		require.NoError(t, g.db.Close())
-		path, _ = restore(t, target, backup.Moment{})
+		path, _ = restore(t, target, backup.Moment{Pos: head.Pos})
 	}
 	copies, err := filepath.Glob(filepath.Join(dir, "backup", "generations", "*", "copies", "*"))
 	require.NoError(t, err)

@@ -2,8 +2,7 @@ package backup
 
 import (
 	"context"
-	"os"
-	"slices"
+	"fmt"
 	"time"
 )
 
@@ -11,16 +10,35 @@ import (
 const (
 	// logShare is the size of the file divided by the length of a log that calls for a full copy.
 	logShare = 32
-	// mostPeriods is the maximum number of periods (Options.Every) between two full copies.
+	// hourlyLog is the length below which a log calls for no copy, per hour of Options.Every. A
+	// copy uploads many chunks for a few changed pages each, which only pays off after that many
+	// changes.
+	hourlyLog = 64 << 20
+	// mostIdleLog is the same for a log of only notes and snapshots, which every restart stores.
+	mostIdleLog = 1 << 20
+	// mostSegments is the number of segments that call for a copy, however short they are. Only a
+	// log whose segments cannot be joined reaches it.
+	mostSegments = 10_000
+	// mostPeriods is the maximum number of periods (Options.Every) for which a copy is postponed if
+	// the database has changed.
 	mostPeriods = 24
 )
 
-// maxCopyAge returns the age at which the latest full copy is replaced however little has changed.
-// Purged data leaves the backup only through later copies, so it is a small part of KeepFor, short
-// enough for Keep copies to fit into KeepFor, and no longer than the distance between thinned copies.
+// shortPeriod is the Options.Every below which an idle database gets full copies too. Programs use
+// such periods in their tests to wait for the next copy.
+var shortPeriod = time.Second
+
+// maxCopyAge returns the age at which the latest full copy is replaced after any change. Purged
+// data leaves the backup only through later copies, so it is a small part of KeepFor, short enough
+// for Keep copies to fit into KeepFor, and no longer than the distance between thinned copies.
 func (o *Options) maxCopyAge() time.Duration {
 	periods := mostPeriods * min(o.Every, thinAfter)
 	return max(o.Every, min(periods, thinAfter, o.KeepFor/time.Duration(max(o.Keep, 7))))
+}
+
+// longLog returns the length of a log that calls for a full copy of a file of the given size.
+func (o *Options) longLog(size int64) int64 {
+	return max(size/logShare, int64(min(o.Every.Hours(), 1)*hourlyLog))
 }
 
 // runCopies makes full copies when they are due, until ctx is done.
@@ -30,35 +48,45 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 	case <-ctx.Done():
 		return
 	}
-	var log logCheck
-	for wait, pause, required := k.untilCheck(), shipEvery, false; ; {
+	copies.rememberStart(ctx)
+	wait := k.untilCheck()
+	if k.copyAge() >= k.opt.maxCopyAge() {
+		wait = 0
+	}
+	for pause, due := shipEvery, false; ; {
 		select {
 		case <-time.After(wait):
 		case <-k.copyNow:
-			required = true
+			due = true
 		case <-ctx.Done():
 			return
 		}
-		if !required && copies.postpone(ctx, &log) {
-			wait = k.untilCheck()
-			continue
+		var err error
+		if !due {
+			due, err = copies.check(ctx)
 		}
-		if ctx.Err() != nil {
+		if due && ctx.Err() == nil {
+			err = copies.make(ctx)
+		}
+		switch {
+		case ctx.Err() != nil:
 			return
-		}
-		err := copies.make(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		if required = err != nil; !required {
-			wait, pause, log = k.opt.Every, shipEvery, logCheck{}
+		case err == nil && due:
+			wait, pause, due = k.opt.Every, shipEvery, false
 			continue
+		case err == nil:
+			wait, pause = k.untilCheck(), shipEvery
+			continue
+		case due:
+			k.log.Warn("a full copy for the continuous backup has failed: it is tried again", "error", err)
+			k.mu.Lock()
+			k.stats.FailedCopies++
+			k.mu.Unlock()
+		default:
+			k.log.Warn("checking the continuous backup failed; retrying", "error", err)
+			err = fmt.Errorf("check the backup: %w", err)
 		}
-		k.log.Warn("a full copy for the continuous backup has failed: it is tried again", "error", err)
 		k.copyFailed(err)
-		k.mu.Lock()
-		k.stats.FailedCopies++
-		k.mu.Unlock()
 		wait, pause = 0, min(2*pause, 10*longestWait)
 		select { // A request does not shorten the pause.
 		case <-time.After(pause):
@@ -71,85 +99,26 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 // untilCheck returns the time until the current period ends. Periods are counted from the latest
 // full copy, so a restart neither adds one nor extends one.
 func (k *Continuous) untilCheck() time.Duration {
-	_, age, recent := k.latestCopy()
-	if !recent {
+	age := k.copyAge()
+	if age < 0 {
 		return 0
 	}
-	return min(k.opt.Every-age%k.opt.Every, k.opt.maxCopyAge()-age)
+	wait := k.opt.Every - age%k.opt.Every
+	if left := k.opt.maxCopyAge() - age; left > 0 {
+		return min(wait, left)
+	}
+	return wait
 }
 
-// latestCopy returns the time and age of the latest full copy. It is not recent if there is none, if
-// it has reached maxCopyAge, or if the clock was set back.
-func (k *Continuous) latestCopy() (at time.Time, age time.Duration, recent bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	age = time.Since(k.stats.Copy)
-	return k.stats.Copy, age, age >= 0 && age < k.opt.maxCopyAge()
-}
+// copyAge returns the age of the latest full copy. It is negative if the clock was set back.
+func (k *Continuous) copyAge() time.Duration { return time.Since(k.Stats().Copy) }
 
-// postpone reports whether the next full copy can wait: the latest one is recent, and the target
-// contains a short, intact log from it to the present. It then removes the copies that have expired.
-// After any error the answer is no, and the full copy either repairs the backup or reports the error.
-func (m *copier) postpone(ctx context.Context, log *logCheck) bool {
-	k := m.k
-	copied, _, recent := k.latestCopy()
-	info, err := os.Stat(k.path)
-	if !recent || err != nil {
-		return false
+// copyDue reports whether a backup that is intact needs a full copy. ways are the routes to the
+// latest change.
+func (m *copier) copyDue(f *finder, ways []route) bool {
+	o, age := &m.k.opt, m.k.copyAge()
+	if age < o.maxCopyAge() {
+		return age < 0
 	}
-	k.mu.Lock()
-	now, last := time.Now(), k.tails.last
-	k.mu.Unlock()
-	if m.awaitLog(ctx, last) != nil {
-		return false
-	}
-	f, err := newFinder(ctx, m.c)
-	if err != nil {
-		return false
-	}
-	routes := f.routes(target{g: f.named(k.writer.g.name), change: last})
-	i := slices.IndexFunc(routes, func(r route) bool { return r.copy.time.Equal(storedTime(copied)) })
-	if i < 0 || !log.short(ctx, m.c, &routes[i], info.Size()/logShare) {
-		return false
-	}
-	k.mu.Lock()
-	k.stats.Checked, k.stats.CopyError = now, ""
-	k.mu.Unlock()
-	f.c = m.c.telling(nil)
-	pruned, err := pruneExpired(ctx, f, k.opt.Keep, k.opt.KeepFor)
-	m.logPruned(ctx, pruned, err)
-	return true
-}
-
-// logCheck remembers how much of the log since the latest full copy has been read back from the
-// target, so that each period reads only its own changes.
-type logCheck struct {
-	last  map[string]uint64 // the last change that was read, by generation
-	bytes int64             // of all changes that were read
-}
-
-// short reports whether the log of a route is intact and shorter than limit bytes.
-func (l *logCheck) short(ctx context.Context, c *client, way *route, limit int64) bool {
-	if !way.complete() {
-		return false
-	}
-	if l.last == nil {
-		l.last = map[string]uint64{}
-	}
-	for _, part := range way.log {
-		for next := max(part.first, l.last[part.g.name]+1); next <= part.last && l.bytes < limit; {
-			changes, err := part.g.readCurrent(ctx, c, next)
-			if err != nil {
-				return false
-			}
-			for _, change := range changes {
-				if change.Number == next && next <= part.last {
-					l.bytes += int64(len(change.Bytes)) + perChange
-					l.last[part.g.name] = next
-					next++
-				}
-			}
-		}
-	}
-	return l.bytes < limit
+	return m.latest.changed || m.latest.hidden || o.Every < shortPeriod || keepsEdited(f, ways, o.Keep, m.latest.head.Edited)
 }

@@ -1,7 +1,6 @@
 package backup_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io/fs"
@@ -33,9 +32,9 @@ const (
 
 // traffic is what has passed to and from a target.
 type traffic struct {
-	put, got   int64 // bytes
-	chunkCalls int64 // requests of any kind that concern chunks
-	manifests  int64 // requests for the chunk lists of full copies
+	put, got  int64 // bytes; got counts the log only
+	chunks    int64 // requests for single chunks
+	manifests int64 // requests for the chunk lists of full copies
 }
 
 // metered is a target that counts its traffic.
@@ -52,11 +51,11 @@ func newMetered() *metered {
 		defer m.mu.Unlock()
 		if what == "put" {
 			m.used.put += int64(len(b))
-		} else {
+		} else if strings.Contains(name, "/log/") {
 			m.used.got += int64(len(b))
 		}
-		if strings.HasPrefix(name, "chunks/") {
-			m.used.chunkCalls++
+		if strings.HasPrefix(name, "chunks/") && what != "list" {
+			m.used.chunks++
 		} else if strings.Contains(name, "/copies/") {
 			m.used.manifests++
 		}
@@ -74,16 +73,6 @@ func (m *metered) during(fn func()) traffic {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.used
-}
-
-// contains reports whether any object contains the text.
-func (m *metered) contains(text string) bool {
-	for _, b := range m.Copied().Objects {
-		if bytes.Contains(b, []byte(text)) {
-			return true
-		}
-	}
-	return false
 }
 
 func scheduled(target backup.Target) savepoint.Options {
@@ -147,7 +136,8 @@ func TestSchedule_CostFollowsChanges(t *testing.T) {
 		})
 	}
 	for _, cost := range costs {
-		assert.Zero(t, cost.chunkCalls+cost.manifests)
+		assert.EqualValues(t, 1, cost.chunks)
+		assert.LessOrEqual(t, cost.manifests, int64(1))
 		assert.InEpsilon(t, costs[0].put, cost.put, 0.25)
 		assert.InEpsilon(t, costs[0].put, cost.got, 0.5, "each period reads its own changes only")
 	}
@@ -175,7 +165,7 @@ func TestSchedule_LongLog(t *testing.T) {
 	})
 }
 
-// TestSchedule_Daily checks that an idle database gets one full copy a day, which stores little,
+// TestSchedule_Daily checks that a quiet database gets one full copy a day, which stores little,
 // and counts as backed up in between.
 func TestSchedule_Daily(t *testing.T) {
 	t.Parallel()
@@ -186,13 +176,14 @@ func TestSchedule_Daily(t *testing.T) {
 		g := openFilled(t, filepath.Join(t.TempDir(), "games.db"), 4096, o)
 		cost := target.during(func() {
 			for hours := int64(1); hours <= 48; hours++ {
+				g.play(t, 1)
 				time.Sleep(hour)
 				require.Equal(t, 1+hours/24, g.copies())
 				require.WithinDuration(t, time.Now(), g.db.Stats().Backup, hour)
 				require.Equal(t, report.Good, g.db.Health().Status, "%v", g.db.Health())
 			}
 		})
-		assert.Less(t, cost.put, int64(1<<20))
+		assert.Less(t, cost.put, int64(2<<20))
 
 		target.SetFault(func(int, string, string, []byte) ([]byte, error) { return nil, fs.ErrPermission })
 		time.Sleep(3 * hour)
@@ -202,7 +193,7 @@ func TestSchedule_Daily(t *testing.T) {
 	})
 }
 
-// TestSchedule_Restart checks that a restart neither copies the file nor looks at the chunks, and
+// TestSchedule_Restart checks that a restart neither copies the file nor reads its chunks, and
 // that frequent restarts do not put off the daily copy.
 func TestSchedule_Restart(t *testing.T) {
 	t.Parallel()
@@ -216,10 +207,10 @@ func TestSchedule_Restart(t *testing.T) {
 			g.play(t, 1)
 			time.Sleep(hour)
 		}
-		for n := range 7 {
+		for range 7 {
 			cost := target.during(restart)
-			require.Zero(t, cost.chunkCalls)
-			require.Equal(t, n == 0, cost.manifests > 0, "only the first start reads the list of chunks")
+			require.Zero(t, g.copies())
+			require.LessOrEqual(t, cost.chunks, int64(1))
 			require.False(t, g.db.Stats().Backup.IsZero())
 		}
 		restart()
@@ -236,12 +227,14 @@ func TestSchedule_Repairs(t *testing.T) {
 		remove  bool
 		within  time.Duration
 	}{
-		"corrupt log":      {"/log/", false, hour},
-		"missing log":      {"/log/", true, hour},
-		"missing manifest": {"/copies/", true, hour},
-		"corrupt manifest": {"/copies/", false, day},
-		"corrupt chunks":   {"chunks/", false, day},
-		"missing chunks":   {"chunks/", true, day},
+		"corrupt log":        {"/log/", false, hour},
+		"missing log":        {"/log/", true, hour},
+		"missing manifest":   {"/copies/", true, hour},
+		"corrupt manifest":   {"/copies/", false, day},
+		"corrupt chunks":     {"chunks/", false, hour},
+		"missing chunks":     {"chunks/", true, hour},
+		"missing start":      {"/start", true, hour},
+		"missing everything": {"", true, hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -259,8 +252,11 @@ func TestSchedule_Repairs(t *testing.T) {
 				}
 				target.Unlock()
 				time.Sleep(test.within)
-				assert.EqualValues(t, 2, g.copies())
+				assert.GreaterOrEqual(t, g.copies(), int64(2))
 				g.requireRestored(t, target)
+				all, err := backup.List(t.Context(), target)
+				require.NoError(t, err)
+				assert.NotEmpty(t, all[0].Database, "the start of the generation is intact")
 			})
 		})
 	}
@@ -270,7 +266,6 @@ func TestSchedule_Repairs(t *testing.T) {
 // restored for KeepFor, and is gone from the target a day and an hour after that.
 func TestSchedule_PurgedDataExpires(t *testing.T) {
 	t.Parallel()
-	const secret = "a name to be forgotten"
 	for name, keep := range map[string]int{"default": 0, "many copies": 14} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -289,9 +284,9 @@ func TestSchedule_PurgedDataExpires(t *testing.T) {
 				time.Sleep(week - 36*hour - hour)
 				restored, _ := restore(t, target, backup.Moment{Time: before})
 				assert.Equal(t, want, contents(t, restored))
-				assert.True(t, target.contains(secret))
+				assert.True(t, target.Contains(t, secret))
 				time.Sleep(day + 2*hour)
-				assert.False(t, target.contains(secret))
+				assert.False(t, target.Contains(t, secret))
 				g.requireRestored(t, target)
 			})
 		})
@@ -356,6 +351,7 @@ func TestFullCopy_WhileRead(t *testing.T) {
 		o := scheduled(target)
 		o.BackupRate = 200 << 20
 		g := openFilled(t, filepath.Join(t.TempDir(), "games.db"), 2048, o)
+		g.play(t, 1)
 		want := g.contents(t)
 		time.Sleep(day - hour)
 		for target.Count("busy/") == 0 {

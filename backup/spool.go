@@ -9,27 +9,28 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A spool is an io.Writer that splits a full copy into chunks. It hashes all of them, and keeps in a
-// local file only those that may have to be stored, so a slow target does not hold up the store.
+// A spool is an io.Writer that splits a full copy into chunks. It hashes all of them, and keeps in
+// a local file only those that may have to be stored, so a slow target does not hold up the store.
 type spool struct {
 	file  *os.File
-	size  int             // of each chunk but the last
-	known map[string]bool // see knownChunks
+	size  int               // of each chunk but the last
+	known map[string]bool   // see knownChunks
+	zeros [sha256.Size]byte // the ID of a chunk of zeros, which is not stored
 
 	bytes   int64               // of the copy
-	chunks  [][sha256.Size]byte // of the copy, in order
+	chunks  [][sha256.Size]byte // the IDs of the copy's chunks, in order
 	kept    []keptChunk         // in the file, each at its index times size
 	isKept  map[string]bool
 	partial []byte // the beginning of the next chunk
 }
 
 type keptChunk struct {
-	hash   [sha256.Size]byte
-	length int
+	id, hash [sha256.Size]byte // equal if the chunk must not be compressed
+	length   int
 }
 
 func newSpool(file *os.File, size int, known map[string]bool) *spool {
-	return &spool{file: file, size: size, known: known, isKept: map[string]bool{}}
+	return &spool{file: file, size: size, known: known, zeros: sha256.Sum256(make([]byte, size)), isKept: map[string]bool{}}
 }
 
 // Write implements io.Writer.
@@ -68,19 +69,23 @@ func (s *spool) flush() error {
 
 func (s *spool) add(chunk []byte) error {
 	hash := sha256.Sum256(chunk)
-	s.chunks = append(s.chunks, hash)
+	id := hash
+	if _, plain := s.known[chunkName(hash)]; !plain && hash != s.zeros {
+		id = packedID(hash)
+	}
+	s.chunks = append(s.chunks, id)
 	s.bytes += int64(len(chunk))
-	name := chunkName(hash)
-	if s.known[name] || s.isKept[name] {
+	name := chunkName(id)
+	if id == s.zeros || s.known[name] || s.isKept[name] {
 		return nil
 	}
 	_, err := s.file.WriteAt(chunk, int64(len(s.kept))*int64(s.size))
-	s.kept, s.isKept[name] = append(s.kept, keptChunk{hash, len(chunk)}), true
+	s.kept, s.isKept[name] = append(s.kept, keptChunk{id, hash, len(chunk)}), true
 	return diskError(err)
 }
 
-// read returns the bytes of kept chunk i in new memory, which the target may keep.
-func (s *spool) read(i int) ([]byte, error) {
+// object returns the object for kept chunk i in new memory, which the target may keep.
+func (s *spool) object(i int, codec byte) ([]byte, error) {
 	b := make([]byte, s.kept[i].length)
 	if _, err := s.file.ReadAt(b, int64(i)*int64(s.size)); err != nil {
 		return nil, err
@@ -88,5 +93,8 @@ func (s *spool) read(i int) ([]byte, error) {
 	if sha256.Sum256(b) != s.kept[i].hash {
 		return nil, fmt.Errorf("%w: %s returned other bytes than were written; check the disk", engine.ErrCorrupt, s.file.Name())
 	}
-	return b, nil
+	if s.kept[i].id == s.kept[i].hash {
+		return b, nil
+	}
+	return packChunk(b, codec), nil
 }

@@ -144,8 +144,7 @@ func (s *server) say(id string, n int) point {
 
 func (s *server) now() point {
 	p := point{describe(s.t, s.Store), s.pos, time.Now()}
-	for time.Since(p.time) < 2*time.Microsecond { // Stored times have this resolution.
-	}
+	time.Sleep(2 * time.Microsecond) // Stored times have this resolution.
 	return p
 }
 
@@ -428,8 +427,8 @@ func TestRestore_InsideTransaction(t *testing.T) {
 	s.requireRestores(backup.Moment{Pos: after.pos}, after)
 }
 
-// TestRestore_SameTimeAgain rolls back repeatedly to a time between the start of a run and its first
-// record. Only that opening's generation holds the state.
+// TestRestore_SameTimeAgain rolls back repeatedly to a time between the start of a run and its
+// first record. Only that opening's generation holds the state.
 func TestRestore_SameTimeAgain(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(s *server){
@@ -512,7 +511,8 @@ func TestRestore_AfterTheLastBackedUpRecord(t *testing.T) {
 	s.requireRestores(backup.Moment{}, unsaved)
 }
 
-// TestRestore_EditedAfterRollback checks that an edit gives a rolled-back file a history of its own.
+// TestRestore_EditedAfterRollback checks that an edit gives a rolled-back file a history of its
+// own.
 func TestRestore_EditedAfterRollback(t *testing.T) {
 	t.Parallel()
 	for name, every := range map[string]time.Duration{"in the log": time.Hour, "in a full copy": 5 * time.Millisecond} {

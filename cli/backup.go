@@ -31,7 +31,7 @@ the database has corrupt values, the older backup is also kept.`,
 				rep, err = d.BackupFile(ctx, c.args[1])
 				return err
 			})
-			if errors.Is(err, savepoint.ErrReadOnly) { // it was not closed: what its journal holds has to be stored first
+			if errors.Is(err, savepoint.ErrReadOnly) { // the file was not closed cleanly, so its journal must be applied first
 				err = c.write(func(db *savepoint.DB) (err error) {
 					defer newFile(c.args[1], used(db)).show(c)()
 					rep, err = db.BackupFile(ctx, c.args[1])
@@ -62,8 +62,9 @@ func warnedOf(c *call, kept string) bool {
 	return false
 }
 
-// keepBefore makes a second name for the backup at path, which a new one will replace. done removes that again, unless the new one is damaged: then it returns
-// the name. A backup that was kept earlier stays: it is older, and more likely whole.
+// keepBefore hard-links the backup at path, which is about to be replaced, under a second name.
+// done removes the link, unless the new backup is corrupt, in which case it returns the link's
+// name. A backup that was kept earlier is not replaced: it is older, and more likely to be intact.
 func keepBefore(path string) (done func(damaged bool) string) {
 	name := path + ".before-damage"
 	if os.Link(path, name) != nil { // there is no backup yet, or one was kept earlier
@@ -73,7 +74,7 @@ func keepBefore(path string) (done func(damaged bool) string) {
 		if damaged {
 			return name
 		}
-		_ = os.Remove(name) // it is a second name only
+		_ = os.Remove(name) // it is only a hard link
 		return ""
 	}
 }

@@ -5,85 +5,22 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
 )
-
-// continuous is the flag of the verbs that use a continuous backup.
-type continuous struct {
-	from string
-	only bool // if the directory has only one backup it is meant, whatever its name
-}
-
-func (b *continuous) flag(f *flag.FlagSet) {
-	f.StringVar(&b.from, "from", "", "the `directory` of the continuous backup; default: BACKUP_DIRECTORY, or that of -config")
-}
-
-// target returns the continuous backup of the database in the file at path. The directory holds one for each database, or is one itself.
-func (b *continuous) target(c *call, path string) (backup.Target, error) {
-	o, err := c.settings()
-	if err != nil {
-		return nil, err
-	}
-	if b.from == "" {
-		b.from = o.Backup.Directory
-	}
-	if b.from == "" && o.Backup.Target != nil {
-		return o.Backup.Target, nil
-	}
-	if b.from == "" {
-		return nil, wrongf("%s: name the directory of the backup with -from", c.verb.name)
-	}
-	if _, err := os.Stat(b.from); err != nil {
-		return nil, err
-	}
-	isBackup := func(dir string) bool {
-		info, err := os.Stat(filepath.Join(dir, "generations"))
-		return err == nil && info.IsDir()
-	}
-	for _, dir := range []string{b.from, filepath.Join(b.from, filepath.Base(path))} {
-		if isBackup(dir) {
-			return backup.Dir(dir), nil
-		}
-	}
-	entries, err := os.ReadDir(b.from)
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, e := range entries {
-		if dir := filepath.Join(b.from, e.Name()); isBackup(dir) {
-			names = append(names, dir)
-		}
-	}
-	if len(names) == 0 {
-		return nil, fmt.Errorf("%s has no continuous backup", b.from)
-	}
-	if b.only && len(names) == 1 {
-		c.note("this is the backup in %s", names[0])
-		return backup.Dir(names[0]), nil
-	}
-	return nil, wrongf("%s has no backup with the name of %s: name one with -from: %s", b.from, filepath.Base(path), strings.Join(names, " "))
-}
 
 func backupsLsVerb() *verb {
 	var b continuous
 	return &verb{name: "backups ls", args: "<file.db>", group: copies, about: "which moments the continuous backup has", opens: true, flags: b.flag,
 		text: `
 List the full copies of the continuous backup of a database, and up to when each
-moment after them can be restored. The file need not be there any more.`,
-		run: func(ctx context.Context, c *call) error {
-			target, err := b.target(c, c.args[0])
-			if err != nil {
-				return err
-			}
-			generations, err := backup.List(ctx, target)
+moment after them can be restored. The database file does not have to exist.` + backupStatuses,
+		run: withBackupStatus(func(ctx context.Context, c *call) error {
+			generations, err := b.openAndList(ctx, c)
 			if err != nil {
 				return err
 			}
@@ -106,74 +43,25 @@ moment after them can be restored. The file need not be there any more.`,
 			}
 			t.flush()
 			return nil
-		}}
+		})}
 }
 
-func backupsValidateVerb() *verb {
-	var b continuous
-	return &verb{name: "backups validate", args: "<file.db>", group: copies, about: "read the whole continuous backup, and check it", opens: true, flags: b.flag,
-		text: `
-Read everything that the continuous backup of a database has, and compare it
-with what was written. Call it once a week, and restore to a new path now and
-then.`,
-		run: func(ctx context.Context, c *call) error {
-			target, err := b.target(c, c.args[0])
-			if err != nil {
-				return err
-			}
-			counted := &countedTarget{Target: target}
-			stop := counted.progress().show(c)
-			found, err := backup.Check(ctx, counted)
-			stop()
-			if err != nil {
-				return err
-			}
-			if c.json {
-				c.printJSON(found)
-			} else {
-				for _, p := range found.Problems {
-					fmt.Fprintln(c.out, printable(p.String()))
-				}
-				fmt.Fprintf(c.out, "%s, %s and %s of changes read, %s: %s\n", count(found.Copies, "full backup"), count(found.Chunks, "chunk"),
-					count(found.Segments, "segment"), size(found.Bytes), count(len(found.Problems), "problem"))
-			}
-			if !found.OK() {
-				return foundf("parts of the backup are damaged or missing")
-			}
-			return compareWithFile(ctx, c, target)
-		}}
-}
-
-// compareWithFile returns an error if a backup, however sound, would not bring back the file that the first argument names.
-func compareWithFile(ctx context.Context, c *call, target backup.Target) error {
-	d, err := c.open(ctx, c.args[0])
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			c.note("whether it is the backup of this file is not known: %v", err)
-		}
-		return nil
+// openAndList calls open and then list. If the application supplies its own Target, an empty backup
+// is not an error, because scripts rely on that.
+func (b *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generation, error) {
+	if err := b.open(c); err != nil {
+		return nil, err
 	}
-	id := d.OpenReport().Identity.ID
-	last, err := lastPosition(ctx, d)
-	if err = errors.Join(err, d.Close()); err != nil {
-		return err
+	if b.from == "" {
+		return backup.List(ctx, b.target)
 	}
-	generations, err := backup.List(ctx, target)
-	if err != nil {
-		return err
-	}
-	if ofAnother(generations, id) {
-		return foundf("this is the backup of another database: %s has none there, give it a directory of its own", c.args[0])
-	}
-	if d.live == nil && last > 0 && !slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Newest != nil && g.Newest.Pos >= last }) {
-		c.note("the file has records up to position %s, and the backup does not: %s", thousands(last), backupCatchesUp)
-	}
-	return nil
+	return b.list(ctx)
 }
 
 const backupCatchesUp = "it is complete again after the next start of the server"
 
-// ofAnother reports whether a backup was written by other databases only than the one with this id.
+// ofAnother reports whether the backup was written only by databases other than the one with this
+// ID.
 func ofAnother(generations []backup.Generation, id string) bool {
 	return slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database != "" }) &&
 		!slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database == id })
@@ -185,25 +73,24 @@ func backupsPruneVerb() *verb {
 	return &verb{name: "backups prune", args: "<file.db>", group: copies, about: "remove old full copies of the continuous backup", opens: true, asks: true,
 		text: `
 Remove full copies that are old, and the changes that only they need. A server
-with a continuous backup does this by itself.`,
+with a continuous backup does this by itself.` + backupStatuses,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
-			f.IntVar(&keep, "keep", keep, "keep this `many` of the newest full copies in any case")
+			f.IntVar(&keep, "keep", keep, "keep this `many` of the latest full copies regardless of age")
 			f.IntVar(&days, "days", days, "keep each moment of this many `days`")
 		},
-		run: func(ctx context.Context, c *call) error {
+		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if keep < 1 || days < 0 {
 				return wrongf("backups prune: use a -keep of 1 or more, and a -days of 0 or more")
 			}
-			target, err := b.target(c, c.args[0])
-			if err != nil {
+			if _, err := b.openAndList(ctx, c); err != nil {
 				return err
 			}
 			what := fmt.Sprintf("Full copies that are older than %s are removed, but for the newest %d.\nMoments before the oldest one that is left cannot be restored any more.", count(days, "day"), keep)
 			if err := c.confirm(ctx, what); err != nil {
 				return err
 			}
-			removed, err := backup.Prune(ctx, target, keep, time.Duration(days)*24*time.Hour)
+			removed, err := backup.Prune(ctx, b.target, keep, time.Duration(days)*24*time.Hour)
 			if err != nil {
 				return err
 			}
@@ -216,10 +103,11 @@ with a continuous backup does this by itself.`,
 				fmt.Fprintln(c.out, "a full copy is being made, or one is damaged: chunks stay until the next prune")
 			}
 			return nil
-		}}
+		})}
 }
 
-// askHistory returns the error of a moment that several histories have, a line for each.
+// askHistory returns the error for a point in time that exists in several histories of the backup.
+// It lists one history per line.
 func askHistory(several *backup.HistoriesError) error {
 	text := "the backup has several histories of the database, because copies of it were written to: name the one that is wanted with -generation"
 	for _, h := range several.Histories {
@@ -233,14 +121,14 @@ func askHistory(several *backup.HistoriesError) error {
 }
 
 func restoreVerb() *verb {
-	b := continuous{only: true} // the name is that of a new file
+	b := continuous{only: true} // the argument names a new file, not the original
 	var to moment
 	var nearest bool
 	var generation string
 	return &verb{name: "restore", args: "<new.db>", group: copies, about: "write any moment of the continuous backup to a new file", opens: true,
 		text: `
-Restore a database from its continuous backup: the newest moment, or an earlier
-one. There must be no file of that name; move a damaged one aside first. To
+Restore a database from its continuous backup: the latest moment, or an earlier
+one. There must be no file of that name; move a corrupt one aside first. To
 restore a copy that "backup" has made, copy it to the path of the database.
 
 A time means what the server had stored by then. "query", "log" and "show" go by
@@ -249,7 +137,9 @@ A time after the end of the backup restores the latest state, with a warning:
 after a crash, the backup may lack the last writes before that time.
 
 A position means the state right after that record, without a later purge,
-redaction or compaction. A position inside a transaction is an error.`,
+redaction or compaction. A position inside a transaction is an error.
+
+Machines whose key or archived records are missing are named in a warning.` + backupStatuses,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
 			f.Var(&to, "to", "the `moment`, where a number is a position: "+momentHelp)
@@ -261,30 +151,28 @@ redaction or compaction. A position inside a transaction is an error.`,
 			})
 			f.BoolVar(&nearest, "nearest", false, "if the moment cannot be restored, take the nearest one before it")
 		},
-		run: func(ctx context.Context, c *call) error {
+		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if !to.newest() && to.at.IsZero() && to.number == 0 {
 				return wrongf("restore: -to 0: the first position is 1")
 			}
-			target, err := b.target(c, c.args[0])
-			if err != nil {
+			if _, err := os.Lstat(c.args[0]); err == nil {
+				return fmt.Errorf("%s: %w", c.args[0], errFileExists)
+			}
+			if err := b.open(c); err != nil {
 				return err
 			}
-			o, err := c.settings()
-			if err != nil {
-				return err
+			stop := b.read.progress().show(c)
+			defer stop()
+			restored, err := b.restore(ctx, c.args[0], backup.Moment{Generation: generation, Pos: to.number, Time: to.at})
+			if errors.Is(err, backup.ErrEmpty) {
+				return backup.ErrEmpty
 			}
-			counted := &countedTarget{Target: target}
-			defer counted.progress().show(c)()
-			restored, err := backup.Restore(ctx, counted, c.args[0], backup.Moment{Generation: generation, Pos: to.number, Time: to.at}, o.Encryption)
 			if several, ok := errors.AsType[*backup.HistoriesError](err); ok {
 				return askHistory(several)
 			}
 			if e, ok := errors.AsType[*backup.MomentError](err); ok && nearest && e.Nearest != nil {
 				c.note("%v", err)
-				restored, err = backup.Restore(ctx, counted, c.args[0], *e.Nearest, o.Encryption)
-			}
-			if e, ok := errors.AsType[*backup.MomentError](err); ok && e.Nearest == nil {
-				return errors.New(err.Error()) // the advice for the others is -nearest, which has none to take
+				restored, err = b.restore(ctx, c.args[0], *e.Nearest)
 			}
 			if err != nil {
 				return err
@@ -293,8 +181,14 @@ redaction or compaction. A position inside a transaction is an error.`,
 				c.note("the requested time is after the end of the backup: writes after %s, if there were any, are not included",
 					exactly(restored.Moment.Time))
 			}
+			stop()
+			x := b.checkRestored(ctx, c, restored.Path)
+			defer x.print(c)
 			if c.json {
-				c.printJSON(restored)
+				c.printJSON(struct {
+					backup.Restored
+					External external
+				}{restored, x})
 				return nil
 			}
 			fmt.Fprintf(c.out, "%s has %s, as of position %s, %s: %s in %v\n", printable(restored.Path), count(restored.Machines, "machine"),
@@ -303,5 +197,30 @@ redaction or compaction. A position inside a transaction is an error.`,
 				fmt.Fprintf(c.out, "a newer full copy was damaged, and not needed: %s\n", printable(s))
 			}
 			return nil
-		}}
+		})}
+}
+
+// restoredCheckTime limits the check of a restored file, because a server waits for the file.
+const restoredCheckTime = 30 * time.Second
+
+// checkRestored looks for the keys and archived records that a restored file needs. The file is
+// valid whatever the result.
+func (b *continuous) checkRestored(ctx context.Context, c *call, path string) (x external) {
+	ctx, cancel := context.WithTimeout(ctx, restoredCheckTime)
+	defer cancel()
+	k, err := b.externalCheck(path)
+	if err == nil {
+		err = readStore(path, b.settings, func(store engine.Engine) error {
+			found, err := k.all(ctx, c, store)
+			x.add(found)
+			return err
+		})
+	}
+	if k != nil && ctx.Err() != nil && err != nil {
+		err = fmt.Errorf("stopped after %s", count(k.done.done.Load(), "machine"))
+	}
+	if err != nil {
+		x.skip(fmt.Errorf("%w: run \"%s check\"", err, c.name))
+	}
+	return x
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestRestore_Generation: where a copy of the database was written to as well, restore names both histories, with the flag for each, and restores the one that is named.
+// TestRestore_Generation: where a copy of the database was written to as well, restore names both
+// histories, with the flag for each, and restores the one that is named.
 func TestRestore_Generation(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))
@@ -61,7 +62,8 @@ func TestRestore_Generation(t *testing.T) {
 	}
 }
 
-// TestBackup_Kept: a database that was set back is backed up to where a newer backup is. That one is kept, and the verb says where.
+// TestBackup_Kept: a database that was set back is backed up to where a newer backup is. That one
+// is kept, and the verb says where.
 func TestBackup_Kept(t *testing.T) {
 	t.Chdir(t.TempDir())
 	play := func() {
@@ -94,7 +96,8 @@ func TestBackup_Kept(t *testing.T) {
 	assert.Equal(t, newer, kept)
 }
 
-// TestBackups_NotThatOfTheFile: a sound backup is of no use if it is that of another file of the same name, or lacks what a command has written.
+// TestBackups_NotThatOfTheFile: a sound backup is of no use if it is that of another file of the
+// same name, or lacks what a command has written.
 func TestBackups_NotThatOfTheFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("BACKUP_DIRECTORY", "backups")

@@ -37,7 +37,7 @@ beside them a transaction of bbolt for each event. The files are removed.`,
 		}}
 }
 
-// rates are appends a second.
+// rates holds the measured appends per second.
 type rates struct {
 	Writers   int     `json:"writers"`
 	Savepoint float64 `json:"savepoint"`
@@ -52,7 +52,7 @@ func runBench(ctx context.Context, c *call, dir string, took time.Duration) erro
 	row := func(cells ...string) {
 		if !c.json {
 			fmt.Fprintf(c.out, "%-8s %12s %12s\n", cells[0], cells[1], cells[2])
-			c.out.Flush() // each part takes seconds; a bufio.Writer keeps its error
+			c.out.Flush() // each part takes seconds; a write error is sticky and reported later
 		}
 	}
 	if !c.json {
@@ -77,12 +77,13 @@ func runBench(ctx context.Context, c *call, dir string, took time.Duration) erro
 	return nil
 }
 
-// noted is the event of the benchmark, and its machines count them.
+// noted is the benchmark's event. The state counts how often it was applied.
 type noted struct{ Text string }
 
 func (noted) Apply(n *struct{ Notes int }, _ savepoint.Meta) error { n.Notes++; return nil }
 
-// appends returns how many events a second writers append that wait for the disk, each to a machine of its own.
+// appends measures the events per second that the writers can append. Each writer has its own
+// machine and waits for every append to be durable.
 func appends(ctx context.Context, path string, writers int, took time.Duration) (rate float64, err error) {
 	db, err := savepoint.Open(path, nil)
 	if err != nil {

@@ -66,7 +66,8 @@ func runs(b *testing.B, to io.Writer, args ...string) {
 	require.Zero(b, cli.Run(context.Background(), args, nil, to, &errs, cli.Kind(scores)), "%v: %s", args, &errs)
 }
 
-// BenchmarkLs lists 100,000 machines, or as many as LS_MACHINES says. first-ms is when the first ones are printed.
+// BenchmarkLs lists 100,000 machines, or as many as LS_MACHINES says. first-ms is when the first
+// ones are printed.
 func BenchmarkLs(b *testing.B) {
 	machines, err := strconv.Atoi(cmp.Or(os.Getenv("LS_MACHINES"), "100000"))
 	require.NoError(b, err)
@@ -97,7 +98,8 @@ func BenchmarkExport(b *testing.B) {
 	b.ReportMetric(float64(records)*float64(b.N)/b.Elapsed().Seconds(), "records/s")
 }
 
-// BenchmarkShow shows a machine of 10,000 records after the last one, and after one in the middle, where no snapshot is left.
+// BenchmarkShow shows a machine of 10,000 records after the last one, and after one in the middle,
+// where no snapshot is left.
 func BenchmarkShow(b *testing.B) {
 	path := playedFile(b, 1, 10_000)
 	for _, at := range []string{"10000", "5000"} {

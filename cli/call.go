@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
@@ -19,21 +20,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/settings"
 )
 
-// call is one run of a verb.
+// A call is one invocation of a command.
 type call struct {
 	*program
 	verb *verb
-	args []string // without flags
+	args []string // the arguments, without flags
 
 	stdin    io.Reader
 	out      *bufio.Writer // to stdout
 	stderr   io.Writer
-	painter                    // of stdout
-	terminal bool              // stdout is one
-	warned   sync.Map          // texts
-	hooks    []savepoint.Hooks // of the verb, in place of those of the program
+	painter                    // for stdout
+	terminal bool              // stdout is a terminal
+	warned   sync.Map          // the set of warnings already printed
+	hooks    []savepoint.Hooks // set by the command; they replace the application's hooks
 
-	// The flags that several verbs have.
+	// Flags that several commands share.
 	json     bool
 	yes      bool
 	config   string
@@ -42,7 +43,7 @@ type call struct {
 }
 
 func newCall(p *program, stdin io.Reader, stdout, stderr io.Writer) *call {
-	return &call{program: p, stdin: stdin, out: bufio.NewWriterSize(stdout, 64<<10), stderr: stderr, painter: painterFor(stdout), terminal: isTerminal(stdout)}
+	return &call{program: p, stdin: stdin, out: bufio.NewWriterSize(&escaper{w: stdout}, 64<<10), stderr: stderr, painter: painterFor(stdout), terminal: isTerminal(stdout)}
 }
 
 // isTerminal reports whether a stream is a character device other than /dev/null.
@@ -59,13 +60,14 @@ func isTerminal(stream any) bool {
 	return err != nil || !os.SameFile(info, null)
 }
 
-// note prints something that does not belong to the output of the verb, after what was printed so far.
+// note prints a message to stderr. It flushes stdout first, so that the two stay in order.
 func (c *call) note(format string, args ...any) {
-	c.out.Flush() // a bufio.Writer keeps its error
-	fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(fmt.Sprintf(format, args...))))
+	c.out.Flush() // a write error is sticky and reported later
+	fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(withoutSecrets(fmt.Sprintf(format, args...)))))
 }
 
-// folded breaks what follows the name of the program into lines that fit on a terminal. Elsewhere a message is one line.
+// folded wraps a message so that it fits on a terminal after the binary's name. If stderr is not a
+// terminal, the message stays on one line.
 func (c *call) folded(text string) string {
 	if !isTerminal(c.stderr) {
 		return text
@@ -73,15 +75,15 @@ func (c *call) folded(text string) string {
 	return strings.Join(wrap(text, lineWidth-len(c.name)-3), "\n  ")
 }
 
-// The exit codes.
+// The exit statuses.
 const (
 	exitGood  = 0
-	exitFound = 1 // something bad
-	exitWrong = 2 // use
-	exitCould = 3 // not
+	exitFound = 1 // problems found
+	exitWrong = 2 // usage error
+	exitCould = 3 // the command failed
 )
 
-// exitError is an error with another exit code than exitCould.
+// An exitError is an error with an explicit exit status. Other errors exit with exitCould.
 type exitError struct {
 	code int
 	error
@@ -89,20 +91,20 @@ type exitError struct {
 
 func (e *exitError) Unwrap() error { return e.error }
 
-// wrongf returns an error about how the command was called.
+// wrongf returns a usage error.
 func wrongf(format string, args ...any) error {
 	return &exitError{exitWrong, fmt.Errorf(format, args...)}
 }
 
-// foundf returns the error of a verb that did what it was asked for, and has found something bad.
+// foundf returns the error for a command that ran successfully but found problems.
 func foundf(format string, args ...any) error {
 	return &exitError{exitFound, fmt.Errorf(format, args...)}
 }
 
-// errHelp means that the help was asked for with a flag.
+// errHelp means that a flag requested help.
 var errHelp = errors.New("help")
 
-// run runs the verb that the arguments name.
+// run runs the command that the arguments name.
 func (c *call) run(ctx context.Context, args []string) error {
 	if c.only != nil {
 		return c.runVerb(ctx, c.only(), args)
@@ -137,7 +139,7 @@ func (c *call) runVerb(ctx context.Context, v *verb, args []string) error {
 	return v.run(ctx, c)
 }
 
-// flagSet returns the flags of a verb.
+// flagSet returns the flags of a command.
 func (c *call) flagSet(v *verb) *flag.FlagSet {
 	f := flag.NewFlagSet(v.name, flag.ContinueOnError)
 	f.SetOutput(io.Discard) // end prints the error, once
@@ -153,12 +155,13 @@ func (c *call) flagSet(v *verb) *flag.FlagSet {
 	if v.opens {
 		f.StringVar(&c.config, "config", "", "the `file` with the program's settings")
 		f.StringVar(&c.keys, "keys", "", "the `file` with the keys of an encrypted database")
-		f.StringVar(&c.keyStore, "key-store", "", "the `directory` with the keys of erasable machines")
+		f.StringVar(&c.keyStore, "key-store", "", "the `directory` or URL with the keys of erasable machines")
 	}
 	return f
 }
 
-// parse separates flags from arguments. Flags may be before, between and after the arguments; after -- there are none.
+// parse separates flags from arguments. Flags may appear before, between or after the arguments,
+// but not after "--".
 func (c *call) parse(args []string) error {
 	f, about := c.flagSet(c.verb), ""
 	if c.verb.name != "" {
@@ -192,10 +195,13 @@ func (c *call) parse(args []string) error {
 	if n := len(c.args); n < least || most >= 0 && n > most {
 		return wrongf("%s%s: it is called as %s %s", about, count(n, "argument"), c.called(c.verb), c.verb.args)
 	}
+	if err := c.rejectURLs(f, about); err != nil {
+		return err
+	}
 	return sayMoments(c, f, about)
 }
 
-// notNegative returns an error if a number that a flag has is below 0.
+// notNegative returns an error if an int flag is negative.
 func notNegative(f *flag.FlagSet, about string) (err error) {
 	f.Visit(func(one *flag.Flag) {
 		if n, ok := one.Value.(flag.Getter); ok {
@@ -207,7 +213,7 @@ func notNegative(f *flag.FlagSet, about string) (err error) {
 	return err
 }
 
-// nearFlag returns a question that names the flag that is most like a wrong one, "" if none is.
+// nearFlag returns a suggestion for a misspelled flag, or "" if no flag is similar.
 func nearFlag(f *flag.FlagSet, wrong string) string {
 	var names []string
 	f.VisitAll(func(one *flag.Flag) { names = append(names, one.Name) })
@@ -217,10 +223,10 @@ func nearFlag(f *flag.FlagSet, wrong string) string {
 	return ""
 }
 
-// called returns how a verb is called, without its flags and arguments.
+// called returns the binary's name followed by the command's name.
 func (c *call) called(v *verb) string { return strings.TrimSpace(c.name + " " + v.name) }
 
-// arg returns an argument, "" if it was left out.
+// arg returns argument i, or "" if it was omitted.
 func (c *call) arg(i int) string {
 	if i < len(c.args) {
 		return c.args[i]
@@ -228,10 +234,10 @@ func (c *call) arg(i int) string {
 	return ""
 }
 
-// mostLines is how many lines of an error are printed.
+// mostLines is the maximum number of lines printed for an error.
 const mostLines = 10
 
-// end prints an error with what can be done about it, and returns the exit code.
+// end prints the error, if any, with advice on how to fix it, and returns the exit status.
 func (c *call) end(ctx context.Context, err error) int {
 	if flushed := c.out.Flush(); err == nil {
 		err = flushed
@@ -243,13 +249,13 @@ func (c *call) end(ctx context.Context, err error) int {
 		fmt.Fprintf(c.stderr, "%s: stopped\n", c.name)
 		return exitCould
 	}
-	lines, prefix := strings.Split(strings.TrimRight(err.Error(), "\n"), "\n"), painterFor(c.stderr).paint(red, c.name+":")
+	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), painterFor(c.stderr).paint(red, c.name+":")
 	for i, line := range lines {
 		if i == mostLines {
 			fmt.Fprintf(c.stderr, "%s and %d more\n", prefix, len(lines)-mostLines)
 			break
 		}
-		line = strings.ReplaceAll(line, "savepoint: ", "") // the library's errors begin with it
+		line = strings.ReplaceAll(line, "savepoint: ", "") // the prefix of the library's errors
 		line = strings.ReplaceAll(line, advice.ErrSalvage.Error(), advice.Salvage(`"`+c.name+` salvage"`))
 		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(printable(line)))
 	}
@@ -278,14 +284,17 @@ func (c *call) advice(err error, code int) string {
 	if errors.Is(err, savepoint.ErrLocked) && len(c.args) > 0 && hasSocket(c.args[0]) {
 		return stop
 	}
-	if _, ok := errors.AsType[*backup.MomentError](err); ok {
+	if e, ok := errors.AsType[*backup.MomentError](err); ok {
+		if e.Nearest == nil {
+			return ""
+		}
 		return fmt.Sprintf("\"%s backups ls\" has the moments, and -nearest takes the last one before", c.name)
 	}
-	if errors.Is(err, advice.ErrSalvage) { // it says already what can be done with the file
+	if errors.Is(err, advice.ErrSalvage) { // the error already contains advice
 		return ""
 	}
 	if errors.Is(err, advice.ErrKeyStore) {
-		return "name the directory with the keys of the machines: -key-store"
+		return "name the directory or the URL of the key store: -key-store, or KEY_STORE_URL"
 	}
 	if c.verb != nil && c.verb.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {
 		return "restore a backup, or give up what is damaged: -partial -dry-run says what that is"
@@ -303,11 +312,13 @@ func (c *call) advice(err error, code int) string {
 		{savepoint.ErrNewer, "use the version of this command that belongs to the newer program"},
 		{savepoint.ErrKey, "name the file with the keys: -keys, or ENCRYPTION_KEY_FILE"},
 		{savepoint.ErrDiskFull, "free space on the disk"},
-		{fs.ErrPermission, "call the command as the user whose file it is"},
 	} {
 		if errors.Is(err, a.is) {
 			return a.what
 		}
+	}
+	if errors.Is(err, fs.ErrPermission) && errors.As(err, new(syscall.Errno)) { // An object store's permission error contains its own advice.
+		return "call the command as the user whose file it is"
 	}
 	return ""
 }
@@ -318,11 +329,12 @@ func (c *call) printJSON(v any) {
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
 	if err := e.Encode(v); err != nil {
-		fmt.Fprintf(c.stderr, "%s: %v\n", c.name, err) // a float that JSON has no form for
+		fmt.Fprintf(c.stderr, "%s: %v\n", c.name, err) // for example, a float that JSON cannot represent
 	}
 }
 
-// confirm prints what a verb will do, and asks whether it may, unless -yes was given. Where nobody can answer, it may not.
+// confirm prints what a command is about to do and asks for confirmation, unless -yes was given.
+// Without -yes, it fails if stdin is not a terminal.
 func (c *call) confirm(ctx context.Context, what string) error {
 	for line := range strings.Lines(printableLines(strings.TrimSpace(what))) {
 		fmt.Fprintln(c.stderr, c.folded(strings.TrimRight(line, "\n")))
@@ -336,7 +348,7 @@ func (c *call) confirm(ctx context.Context, what string) error {
 	fmt.Fprint(c.stderr, "Go on? [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
-		line, _ := bufio.NewReader(c.stdin).ReadString('\n') // no answer is a no
+		line, _ := bufio.NewReader(c.stdin).ReadString('\n') // no answer means no
 		answer <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {

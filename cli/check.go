@@ -19,6 +19,7 @@ func checkVerb() *verb {
 		text: `
 Compare everything that a file holds with the sums that every write keeps: so
 pages are found that are lost, older than the newest, or in another's place.
+Then look for the keys of its erasable machines, and for its archived records.
 
 It also judges a copy that cp, rsync or tar have made while the original was
 written: whether it is right, and which moment it shows. "adopt" makes a
@@ -43,21 +44,49 @@ prints where a machine first breaks each.`,
 				if err != nil {
 					return err
 				}
+				x, unread := checkExternal(ctx, c, d)
 				if c.json {
 					c.printJSON(struct {
-						Right  bool               `json:"right"`
-						Report engine.CheckReport `json:"report"`
-					}{rep.OK(), rep})
+						Right    bool               `json:"right"`
+						Report   engine.CheckReport `json:"report"`
+						External external           `json:"external"`
+					}{rep.OK() && len(x.Missing) == 0, rep, x})
 				} else {
 					printCheck(c, &rep, "compared with what was written")
 				}
-				return errors.Join(judgeMeta(d), judgeCheck(&rep))
+				x.print(c)
+				return errors.Join(judgeMeta(d), judgeCheck(&rep), x.verdict(), unread)
 			})
 			if refused != nil || errors.Is(err, savepoint.ErrCorrupt) {
 				return checkCopy(c, errors.Join(refused, err))
 			}
 			return err
 		}}
+}
+
+// checkExternal looks for the keys and archived records that an open database needs.
+func checkExternal(ctx context.Context, c *call, d *database) (x external, _ error) {
+	o, err := c.settings()
+	if err != nil {
+		return x, err
+	}
+	a, err := archiveOf(o, c.args[0])
+	if err != nil {
+		return x, err
+	}
+	k, err := newExternalCheck(o, a)
+	if err != nil {
+		return x, err
+	}
+	found, err := k.all(ctx, c, d.store)
+	if err == nil && d.live != nil {
+		found, err = k.confirm(ctx, d.store, found)
+	}
+	x.add(found)
+	if d.live != nil && o.KeyStore != nil {
+		x.Unchecked = append(x.Unchecked, `keys that the running server holds in memory were not checked: "backups validate" checks them`)
+	}
+	return x, err
 }
 
 func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, error) {
@@ -73,7 +102,8 @@ func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, er
 	return checker.Check(engine.WithRead(ctx, func(n int64) { read.done.Add(n) }))
 }
 
-// checkCopy judges a file that is refused as a database: it may be a copy that was made while its original was written.
+// checkCopy examines a file that was rejected as a database. It may be a valid copy that was made
+// while the original was being written.
 func checkCopy(c *call, refused error) error {
 	o, err := c.settings()
 	if err != nil {

@@ -1,23 +1,32 @@
-// Package cli is the command line for the databases of a program: it shows machines as they were at any moment, checks files, backs them up and
-// mends them.
+// Package cli implements the savepoint command-line tool. The tool shows machines as they were at
+// any point in time, and checks, backs up and repairs database files.
 //
-// Command savepoint is this package alone. It knows the states of packages document and keep; of other kinds it shows what is stored. A program adds its
-// kinds, and gets every verb for them:
+// The savepoint binary is this package with no options. It knows the types of packages document and
+// keep; for other kinds it shows what is stored. To get every command for your own kinds, build
+// your own binary:
 //
 //	func main() {
 //		cli.Main(cli.Kind(tableKind()))
 //	}
 //
-// docs/cli.md has all verbs. The files of the package: one for each verb, with its name, and
+// docs/cli.md describes all commands. In the source, a command is called a verb. Most commands are
+// in a file of the same name, and the shared code is in these files:
 //
-//	cli.go verb.go help.go   the program, its verbs, and what they print about themselves
-//	call.go                  one run of a verb: flags, exit codes, questions
-//	database.go names.go     opening a file; finding a machine by its name
-//	typed.go stored.go       machines with the program's types, and without them
-//	document.go record.go columns.go moment.go colour.go progress.go   what is printed, and what moments are called
-//	line.go parse.go mapping.go pgn.go   what import reads
-//	exportmarks.go           how import knows that an export is complete
-//	copy.go                  the command that copies to a database server
+//	cli.go verb.go help.go        the options, the definition of a command, and the help text
+//	call.go                       one run of a command: flags, exit statuses, confirmation
+//	database.go names.go          opening a file, and finding a machine by name
+//	typed.go stored.go            machines with and without the application's types
+//	document.go record.go         printing states and records
+//	columns.go colour.go          tables and colors
+//	progress.go                   progress bars
+//	moment.go                     parsing and printing points in time
+//	line.go parse.go              the input of import
+//	mapping.go pgn.go             mapping files and chess games for import
+//	exportmarks.go                how import detects an incomplete export
+//	url.go target.go              URLs, and the backup that -from names
+//	backupstatus.go               the exit statuses of the backup commands
+//	external.go                   keys and archived records that a file needs
+//	copy.go                       the command that copies to a database server
 package cli
 
 import (
@@ -30,21 +39,24 @@ import (
 	"syscall"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/inspect"
 	"github.com/liap-tui/savepoint/keep"
 )
 
-// Option says what the command line knows of the program.
+// An Option configures the command-line tool for your application.
 type Option func(*program)
 
-// program is what the command line knows of the program.
+// program holds the configuration that the options set.
 type program struct {
-	name    string       // of its binary
-	only    func() *verb // the one that it has, without a name; nil if it has all
+	name    string       // the name of the binary
+	only    func() *verb // the only command, which has no name; nil if all commands are available
 	kinds   []registrar
 	options savepoint.Options
+	views   []inspect.View
 }
 
-// Kind adds a kind: its machines are rebuilt, verified and changed with the program's own types and functions.
+// Kind adds a kind, so that the commands can rebuild, verify and change its machines with your
+// types and functions.
 func Kind[S any](k savepoint.Kind[S]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, typedKind[S]{k}) }
 }
@@ -55,8 +67,9 @@ func KeepKind[T any](k keep.Kind[T]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, keepRegistrar(k.Name, k)) }
 }
 
-// Options sets how the program opens its database, such as Options.KeyStore or Options.Archive. Settings of the file that -config names,
-// the environment and flags count more. Hooks, Logger, Now and Engine have no effect.
+// Options sets the options with which the database is opened, such as Options.KeyStore or
+// Options.Archive. The file that -config names, the environment and the flags override them. Hooks,
+// Logger, Now and Engine have no effect.
 func Options(o *savepoint.Options) Option {
 	return func(p *program) {
 		if o != nil {
@@ -65,20 +78,22 @@ func Options(o *savepoint.Options) Option {
 	}
 }
 
-// Name sets the name of the program, which its help and its errors begin with. The default of [Run] is savepoint; [Main] takes that of the binary.
+// Name sets the name that appears in help and error messages. The default is "savepoint" for [Run],
+// and the name of the binary for [Main].
 func Name(name string) Option { return func(p *program) { p.name = name } }
 
-// Main runs the command line of this process, and ends the process with its exit code: 0 good, 1 found something bad, 2 wrong use,
-// 3 could not.
+// Main runs the command that os.Args names, and exits the process. The exit status is 0 for
+// success, 1 if problems were found, 2 for a usage error, and 3 if the command failed. The restore
+// and backups commands also use 4 (no backup yet) and 5 (the store is unreachable).
 func Main(options ...Option) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // the second Ctrl-C ends at once
+	context.AfterFunc(ctx, stop) // a second Ctrl-C exits immediately
 	name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	os.Exit(Run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr, append([]Option{Name(name)}, options...)...))
 }
 
-// Run is Main without the process: it returns the exit code. args are the arguments after the program's name. When ctx ends, so does
-// what is under way.
+// Run is like Main, but uses the given arguments and streams, and returns the exit status instead
+// of exiting. args does not include the name of the binary. The command stops when ctx is done.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, options ...Option) int {
 	p := &program{name: "savepoint"}
 	for _, o := range options {

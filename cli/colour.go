@@ -6,7 +6,7 @@ import (
 	"runtime"
 )
 
-// style is how a text looks on a terminal: the parameter of the control sequence that selects it.
+// A style is the parameter of the terminal control sequence that selects a text attribute.
 type style string
 
 const (
@@ -15,10 +15,11 @@ const (
 	cyan style = "36"
 )
 
-// painter paints texts. The zero painter leaves them as they are.
+// A painter applies styles to strings. The zero painter leaves them unchanged.
 type painter struct{ colours bool }
 
-// painterFor returns the painter of a stream: with colours only on a terminal that has them, and not with NO_COLOR (no-color.org).
+// painterFor returns the painter for a stream. It uses colors only on a terminal that supports
+// them, and only if NO_COLOR is not set (see no-color.org).
 func painterFor(stream any) painter {
 	return painter{isTerminal(stream) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && runtime.GOOS != "windows"}
 }
@@ -32,7 +33,7 @@ func (p painter) paint(s style, text string) string {
 
 var fieldName = regexp.MustCompile(`(?m)^ *"(?:[^"\\]|\\.)*":`)
 
-// fields paints the names of fields in what pretty has printed.
+// fields colors the field names in the output of pretty.
 func (p painter) fields(doc []byte) []byte {
 	if !p.colours {
 		return doc

@@ -5,19 +5,21 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 )
 
-// columns prints rows with aligned columns. The first rows are held back until their widths are known. A row of one cell is as long as it is.
+// columns prints rows with aligned columns. It buffers the first rows to determine the widths. A
+// row with a single cell is not aligned and does not affect the widths.
 type columns struct {
 	c     *call
-	right string // for each column l or r: how it is aligned; those without a letter are l
-	cut   int    // the length at which lines end; 0 = none
-	fold  bool   // lines go on in the next one there
+	right string // the alignment of each column, l or r; the default is l
+	cut   int    // the maximum line length; 0 means no limit
+	fold  bool   // wrap long lines instead of truncating them
+	// If events is set, the last cell is an event, which long IDs and actors must not hide.
+	events bool
 
 	held   []tableRow
-	bytes  int // of held
+	bytes  int // the size of held
 	widths []int
 }
 
@@ -26,19 +28,23 @@ type tableRow struct {
 	cells []string
 }
 
-// So many rows are held back, or fewer that have so many bytes.
+// Rows are buffered until one of these limits is reached.
 const (
 	mostHeld      = 100
 	mostHeldBytes = 1 << 20
 )
 
+// In a table of events, a cell longer than maxAligned does not widen its column, and a line is cut
+// only after minEvent characters of its last cell.
+const maxAligned, minEvent = 24, 24
+
 // row adds a row.
 func (t *columns) row(cells ...string) { t.styled("", cells...) }
 
-// head adds the names of the columns.
+// head adds a header row.
 func (t *columns) head(cells ...string) { t.styled(bold, cells...) }
 
-// styled adds a row that looks different. What could move the cursor of a terminal is replaced.
+// styled adds a row with a style. It replaces characters that could move the terminal's cursor.
 func (t *columns) styled(s style, cells ...string) {
 	for i := range cells {
 		cells[i] = printable(cells[i])
@@ -50,7 +56,7 @@ func (t *columns) styled(s style, cells ...string) {
 	}
 }
 
-// flush prints the rows that were held back.
+// flush prints the buffered rows.
 func (t *columns) flush() {
 	for _, r := range t.held {
 		for i, cell := range r.cells {
@@ -60,15 +66,18 @@ func (t *columns) flush() {
 			if i == len(t.widths) {
 				t.widths = append(t.widths, 0)
 			}
-			t.widths[i] = max(t.widths[i], utf8.RuneCountInString(cell))
+			if n := utf8.RuneCountInString(cell); !t.events || n <= maxAligned {
+				t.widths[i] = max(t.widths[i], n)
+			}
 		}
 	}
 	for _, r := range t.held {
 		var line strings.Builder
+		cut := t.cut
 		for i, cell := range r.cells {
 			pad := ""
 			if len(r.cells) > 1 {
-				pad = strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell))
+				pad = strings.Repeat(" ", max(0, t.widths[i]-utf8.RuneCountInString(cell)))
 			}
 			if i < len(t.right) && t.right[i] == 'r' {
 				cell = pad + cell
@@ -77,6 +86,9 @@ func (t *columns) flush() {
 			}
 			if i > 0 {
 				line.WriteString("  ")
+			}
+			if t.events && cut > 0 && i > 0 && i == len(r.cells)-1 {
+				cut = max(cut, utf8.RuneCountInString(line.String())+minEvent)
 			}
 			line.WriteString(cell)
 		}
@@ -89,40 +101,18 @@ func (t *columns) flush() {
 			fmt.Fprintln(t.c.out, t.c.paint(r.style, part))
 			text = "    " + text[len(part):]
 		}
-		fmt.Fprintln(t.c.out, t.c.paint(r.style, shorten(text, t.cut)))
+		fmt.Fprintln(t.c.out, t.c.paint(r.style, shorten(text, cut)))
 	}
 	clear(t.held)
 	t.held, t.bytes = t.held[:0], 0
 }
 
-// shorten cuts a line; at 0 it stays whole.
+// shorten truncates a line to most characters. A limit of 0 means no limit.
 func shorten(line string, most int) string {
 	if most == 0 || utf8.RuneCountInString(line) <= most {
 		return line
 	}
 	return string([]rune(line)[:most-3]) + "..."
-}
-
-// printable replaces control characters.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r == '\t' {
-			return ' '
-		}
-		if unicode.IsControl(r) {
-			return '?'
-		}
-		return r
-	}, s)
-}
-
-// printableLines replaces control characters in lines.
-func printableLines(s string) string {
-	lines := strings.Split(s, "\n")
-	for i := range lines {
-		lines[i] = printable(lines[i])
-	}
-	return strings.Join(lines, "\n")
 }
 
 // quoted returns names in quotes, separated by commas.
@@ -154,7 +144,7 @@ func count[N int | int64 | uint64](n N, noun string) string {
 	return thousands(n) + " " + noun
 }
 
-// size returns a number of bytes for a reader.
+// size formats a number of bytes in a human-readable unit.
 func size(n int64) string {
 	switch {
 	case n < 1<<10:
@@ -167,7 +157,7 @@ func size(n int64) string {
 	return fmt.Sprintf("%.2f GiB", float64(n)/(1<<30))
 }
 
-// round keeps about three digits of a time.
+// round rounds a duration to about three significant digits.
 func round(d time.Duration) time.Duration {
 	unit := time.Duration(1)
 	for d/unit >= 1000 {

@@ -15,8 +15,8 @@ func compactVerb() *verb {
 	return &verb{name: "compact", args: "<file.db> <machine>", group: changes, about: "move the old records of a machine to the archive", opens: true,
 		text: `
 Move the records of a machine, or those up to a moment, from the file to the
-archive: the directory beside the file that has its name and ".archive", or that
-of the program. The machine and its newest state stay as they are.
+archive: the directory <file.db>.archive, the one below BACKUP_URL, or the
+program's own. The machine and its latest state stay as they are.
 With -undo the records come back. It needs the program's types; those of package
 document are known.`,
 		flags: func(f *flag.FlagSet) {

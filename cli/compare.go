@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/statedoc"
 )
 
-// compare returns an error if the database has another record than the line says.
+// compare returns an error if the record in the database differs from the line.
 func (i *importer) compare(ctx context.Context, m *importedMachine, l *importedLine) error {
 	differs, known, err := i.differs(ctx, m, m.at, l)
 	if err == nil && !known {
@@ -33,7 +33,8 @@ func (i *importer) compare(ctx context.Context, m *importedMachine, l *importedL
 	return fmt.Errorf("%w: %s/%s is there with another history: its record %d %s. %s", savepoint.ErrConflict, l.kind, l.id, m.at, differs, advice)
 }
 
-// differs says what a record that is there has that the line does not, or "". It is not known if the record is not there any more.
+// differs describes how an existing record differs from the line, or returns "" if it does not.
+// known is false if the record is no longer in the database.
 func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, l *importedLine) (what string, known bool, err error) {
 	switch {
 	case l.Name == snapshotName:
@@ -68,7 +69,8 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 	return what, err == nil, nil
 }
 
-// snapshotDiffers is differs for a state: one that the log begins with, or a snapshot with tags.
+// snapshotDiffers is like differs, but for a state: the one that the log begins with, or a tagged
+// snapshot.
 func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uint64) (what string, known bool, err error) {
 	tagged := l.Name == snapshotName
 	for s, err := range i.db.Snapshots(ctx, l.kind, l.id, savepoint.SnapshotRange{}) {
@@ -98,11 +100,12 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 	return "", false, nil
 }
 
-// stateDiffers says where the state after a record differs from another one, or "". It is "" too if the state is not kept any more.
+// stateDiffers describes how the state after a record differs from other. It returns "" if they are
+// equal, or if the state is no longer stored.
 func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uint64, other any) string {
 	note, _, _ := kindnote.Read(ctx, carry.Engine(i.db), m.named()) // The kind may have been renamed.
 	log := machinelog.Log{Source: carry.Engine(i.db), Key: record.MachineKey(cmp.Or(note.StoredAs, m.named()), m.id)}
-	if s, _ := log.Snapshot(ctx, seq); s != nil { // as it is stored, whatever its version and form
+	if s, _ := log.Snapshot(ctx, seq); s != nil { // compare it as stored, whatever its version and form
 		if stored, err := statedoc.Document(s.State); err == nil && codec.Equal(stored, other) {
 			return ""
 		}
@@ -119,20 +122,21 @@ func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uin
 	if _, object := other.(map[string]any); !object {
 		return difference(state, other, text)
 	}
-	if other, err = m.event(record.Replaced, other); err != nil { // of an older version
+	if other, err = m.event(record.Replaced, other); err != nil { // the line is from an older version
 		return ""
 	}
 	return difference(state, other, text)
 }
 
-// What the pages of machines may hold.
+// Limits on the pages of existing records that are cached for comparison.
 const (
 	pagedMachines = 64
 	pagedRecords  = 256
 	pagedBytes    = 1 << 20
 )
 
-// recordAt returns a record that was there before the import. It is nil if it cannot be read, or is not kept.
+// recordAt returns a record that existed before the import, or nil if the record is unreadable or
+// no longer stored.
 func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64) (*thereRecord, error) {
 	find := func() *thereRecord {
 		at := slices.IndexFunc(m.page, func(r thereRecord) bool { return r.seq == seq })
@@ -156,7 +160,7 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 		r := thereRecord{seq: seq, Envelope: *e}
 		r.Seed = slices.Clone(e.Seed)
 		if len(e.Payload) > 0 {
-			r.event, _ = statedoc.Document(e.Payload) // nil, if it is damaged
+			r.event, _ = statedoc.Document(e.Payload) // nil if it is corrupt
 		}
 		r.Payload = nil
 		m.page = append(m.page, r)
@@ -171,8 +175,8 @@ func (m *importedMachine) matches(l *importedLine, r *thereRecord) bool {
 	return m.difference(l, r, func(doc any) any { return doc }) == ""
 }
 
-// difference says what a record has that a line does not, or "". text returns the readable form of
-// an event.
+// difference describes how a record differs from a line, or returns "" if it does not. text returns
+// the readable form of an event.
 func (m *importedMachine) difference(l *importedLine, r *thereRecord, text func(any) any) string {
 	if l.timed && r.Time != l.Time {
 		return "is of " + exactly(timeOf(r.Time))
@@ -182,7 +186,7 @@ func (m *importedMachine) difference(l *importedLine, r *thereRecord, text func(
 	}
 	for _, f := range []struct {
 		name, have, want string
-		said             bool // a line need not have it
+		said             bool // false if the line omits this optional field
 	}{
 		{"from", r.From, l.From, l.From != ""}, {"to", r.To, l.To, l.To != ""}, {"version", versionText(r.Version), versionText(l.Version), l.Version != 0},
 		{"actor", r.Actor, l.Actor, true}, {"origin", savepoint.Origin(r.Origin).String(), savepoint.Origin(l.Origin).String(), true},
@@ -204,13 +208,14 @@ func (m *importedMachine) difference(l *importedLine, r *thereRecord, text func(
 	if codec.Equal(r.event, want) {
 		return ""
 	}
-	if same, err := m.event(l.Name, want); err == nil { // with the fields that the line leaves out
+	if same, err := m.event(l.Name, want); err == nil { // fill in the fields that the line omits
 		want = same
 	}
 	return difference(r.event, want, text)
 }
 
-// difference says where two documents differ, or "". text returns the readable form of either.
+// difference describes where two documents differ, or returns "" if they are equal. text returns
+// the readable form of a document.
 func difference(have, want any, text func(any) any) string {
 	if codec.Equal(have, want) {
 		return ""

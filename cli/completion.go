@@ -27,14 +27,14 @@ Print a script that completes verbs and flags in a shell: bash, zsh or fish.
 		}}
 }
 
-// flagNames returns the flags of a verb, each with its -.
+// flagNames returns the flags of a command, each with its leading dash.
 func flagNames(c *call, v *verb) (names []string) {
 	c.flagSet(v).VisitAll(func(f *flag.Flag) { names = append(names, "-"+f.Name) })
 	return names
 }
 
-// words returns the first words of all verbs, and what may follow them if that is no file: the second word of a verb, or the argument of
-// completion and help.
+// words returns the first word of every command, and for each the words other than file names that
+// may follow it: the second word of a command, or the argument of completion and help.
 func words() (first []string, second map[string][]string) {
 	second = map[string][]string{}
 	for _, v := range verbs() {
@@ -74,7 +74,7 @@ func bashScript(c *call) string {
 	return b.String()
 }
 
-// letter keeps what may be in the name of a function.
+// letter replaces a character that is not valid in a shell function name with an underscore.
 func letter(r rune) rune {
 	if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
 		return r
@@ -82,7 +82,7 @@ func letter(r rune) rune {
 	return '_'
 }
 
-// zsh reads the script of bash.
+// zshScript reuses the bash script through bashcompinit.
 func zshScript(c *call) string {
 	return "autoload -U +X bashcompinit && bashcompinit\n" + bashScript(c)
 }
@@ -94,7 +94,7 @@ func fishScript(c *call) string {
 	}
 	first, second := words()
 	fmt.Fprintf(&b, "complete -c %s -n '__fish_is_first_token' -f -a %s\n", c.name, quote(strings.Join(first, " ")))
-	after := func(words string) string { // the words of the command line before the one that is completed
+	after := func(words string) string { // a test for the words that precede the one being completed
 		return quote(fmt.Sprintf(`set -l words (commandline -opc); test "$words[2..]" = "%s"`, words))
 	}
 	for _, one := range first {

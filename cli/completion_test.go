@@ -36,7 +36,8 @@ func TestCompletion_Bash(t *testing.T) {
 	assert.Equal(t, "autoload -U +X bashcompinit && bashcompinit\n"+script, good(t, "completion", "zsh"))
 }
 
-// TestCompletion_Fish: each verb and flag has a line. Whether fish takes them is not tested where it is not installed.
+// TestCompletion_Fish: each verb and flag has a line. Whether fish takes them is not tested where
+// it is not installed.
 func TestCompletion_Fish(t *testing.T) {
 	script := good(t, "completion", "fish")
 	for _, want := range []string{

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/encryption"
@@ -17,12 +16,14 @@ import (
 	"github.com/liap-tui/savepoint/engine/transfer"
 )
 
-// Shards opens a shard of a database server for a command that copies: place is the URL that was given, and name "" if none was. If write is false, a server may
-// have the shard open.
+// Shards opens a shard on a database server for the command that [Copies] creates. place is the URL
+// that the user gave, and name is the name of the shard, or "" if none was given. If write is
+// false, a running server may have the shard open.
 type Shards func(ctx context.Context, place, name string, write bool) (transfer.Target, error)
 
-// Copies makes the program a command with one purpose: it copies a database from a file to a shard of a database server, and back. Its flags, its exit codes and
-// what it prints are like those of the verbs. example is the URL that its help shows.
+// Copies turns the binary into a single-purpose command that copies a database from a file to a
+// shard on a database server, or back. Its flags, exit statuses and output follow the conventions
+// of the other commands. example is the URL shown in its help.
 func Copies(example string, open Shards) Option {
 	return func(p *program) { p.only = func() *verb { return copyVerb(example, open) } }
 }
@@ -60,8 +61,6 @@ No server may open the target before the exit code is 0.`,
 		}}
 }
 
-func isURL(place string) bool { return strings.Contains(place, "://") }
-
 func (o *copier) run(ctx context.Context) (err error) {
 	if isURL(o.c.args[0]) == isURL(o.c.args[1]) {
 		return wrongf("name a file and a URL, in the order from and to")
@@ -82,7 +81,7 @@ func (o *copier) run(ctx context.Context) (err error) {
 // copied is what the command prints with -json.
 type copied struct {
 	transfer.Report
-	Digest string // of both sides; "" if they are not known to be equal
+	Digest string // the digest of both sides; "" if they are not known to be equal
 }
 
 func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Target) error {
@@ -169,7 +168,7 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 		if err != nil {
 			return nil, nil, err
 		}
-		if err := os.Remove(moment); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a command that was killed
+		if err := os.Remove(moment); err != nil && !errors.Is(err, fs.ErrNotExist) { // left behind by a run that was killed
 			return nil, nil, errors.Join(err, b.Close())
 		}
 		return b, b.Close, nil
@@ -184,7 +183,7 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 	return b, func() error { return errors.Join(b.Close(), os.Remove(moment)) }, nil
 }
 
-// backupLive lets the server that has a file open write a copy of it.
+// backupLive asks the server that has a file open to write a copy of it.
 func (o *copier) backupLive(ctx context.Context, file, to string) error {
 	live, err := admin.Dial(ctx, file)
 	if err != nil {

@@ -29,7 +29,8 @@ func copies(t *testing.T, shards string, args ...string) (code int, stdout, stde
 	return code, out.String(), errs.String()
 }
 
-// TestCopies copies the file of a running server to a shard and back, and once more what has changed.
+// TestCopies copies the file of a running server to a shard and back, and once more what has
+// changed.
 func TestCopies(t *testing.T) {
 	path, db, s := live(t, savepoint.Options{})
 	shards, back := t.TempDir(), filepath.Join(t.TempDir(), "back.db")

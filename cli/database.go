@@ -14,17 +14,18 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
-	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/offsite"
 	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// settings returns how the program opens its database: what it sets itself, then the file of settings, the environment and the flags.
+// settings returns the options for opening the database. It starts with the application's options,
+// and then applies the config file, the environment and the flags.
 func (c *call) settings() (*savepoint.Options, error) {
 	o := &c.options
 	var err error
@@ -39,14 +40,23 @@ func (c *call) settings() (*savepoint.Options, error) {
 	if c.keys != "" {
 		o.Encryption = encryption.File(c.keys)
 	}
-	if c.keyStore != "" {
+	if isURL(c.keyStore) {
+		o.KeyStore, o.KeyStoreURL = nil, c.keyStore
+	} else if c.keyStore != "" {
 		o.KeyStore = keystore.Dir(c.keyStore)
 	}
+	if o.KeyStore == nil && o.KeyStoreURL != "" {
+		if o.KeyStore, err = offsite.KeyStore(o.KeyStoreURL); err != nil {
+			return nil, fmt.Errorf("the key store's URL: %w", err)
+		}
+	}
+	o.KeyStoreURL = ""
 	o.Logger = slog.New(&warnings{c: c})
 	return o, nil
 }
 
-// warnings is a slog.Handler that prints what the library warns of like other messages of the command.
+// warnings is a slog.Handler that prints the library's warnings in the same format as the command's
+// other messages.
 type warnings struct {
 	c     *call
 	muted atomic.Bool
@@ -72,10 +82,11 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// warn prints a warning, once: a verb may open the file again and again.
+// warn prints a warning. It prints each one only once, because a command may open the file
+// repeatedly.
 func (c *call) warn(text string) {
 	if _, said := c.warned.LoadOrStore(text, true); !said {
-		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(text)))
+		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(withoutSecrets(text))))
 	}
 }
 
@@ -85,12 +96,12 @@ func (w *warnings) WithAttrs([]slog.Attr) slog.Handler { return w }
 // WithGroup implements slog.Handler.
 func (w *warnings) WithGroup(string) slog.Handler { return w }
 
-// database is a database that is open for reading. Nothing in its file is changed.
+// A database is a database that is open read-only. Its file is never changed.
 type database struct {
 	*savepoint.DB
-	live    *admin.Client // the server that has the file open; nil if nobody has
+	live    *admin.Client // the server that has the file open, or nil
 	program *program
-	store   engine.Engine // what DB reads
+	store   engine.Engine // the engine that DB reads
 	texts   *readable.Reader
 }
 
@@ -100,7 +111,7 @@ func (c *call) read(ctx context.Context, fn func(*database) error) error {
 	if err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { _ = d.Close() })() // ends what does not look at ctx; the error is that of fn
+	defer context.AfterFunc(ctx, func() { _ = d.Close() })() // interrupts work that ignores ctx; fn reports the error
 	err = fn(d)
 	return errors.Join(err, d.Close())
 }
@@ -116,7 +127,7 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	if err == nil && store == nil {
 		store, err = openStore(path, o)
 	}
-	if errors.Is(err, savepoint.ErrLocked) { // a server that has just started may have its socket by now
+	if errors.Is(err, savepoint.ErrLocked) { // a server that has just started may have created its socket by now
 		if again, dialed := d.dial(ctx, path); dialed == nil && again != nil {
 			store, err = again, nil
 		} else if hasSocket(path) {
@@ -130,7 +141,8 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 		o.KeyStore = nil // the server has decrypted everything
 	}
 	d.store = store
-	// What follows belongs to the file, which is open, or writes. What reading finds is returned: it need not be logged too.
+	// Clear the options that apply to opening the file, which is already open, or that cause
+	// writes. Reads return their errors, so there is no need to log them too.
 	o.Logger = slog.New(slog.DiscardHandler)
 	o.Engine, o.ReadOnly, o.Encryption, o.HideIDs, o.Backup, o.Mirrors, o.VacuumAtOpen = store, true, nil, false, backup.Options{}, nil, 0
 	c.quiet(o, path)
@@ -141,7 +153,7 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	return d, nil
 }
 
-// hasSocket reports whether a server has made an admin socket for a file. It may be left of a crash.
+// hasSocket reports whether a file has an admin socket. The socket may be left over from a crash.
 func hasSocket(path string) bool {
 	_, err := os.Lstat(admin.SocketOf(path))
 	return err == nil
@@ -153,7 +165,7 @@ func (d *database) dial(ctx context.Context, path string) (engine.Engine, error)
 		return nil, nil
 	}
 	live, err := admin.Dial(ctx, path)
-	if errors.Is(err, engine.ErrUnavailable) { // the socket is left of a crash
+	if errors.Is(err, engine.ErrUnavailable) { // the socket is left over from a crash
 		return nil, nil
 	}
 	if err != nil {
@@ -163,11 +175,11 @@ func (d *database) dial(ctx context.Context, path string) (engine.Engine, error)
 	return live, nil
 }
 
-// quiet switches off what a server does in the background: a verb does what it says, and nothing else.
+// quiet disables a server's background work, so that a command does only what it was asked to do.
 func (c *call) quiet(o *savepoint.Options, path string) {
 	o.ScrubEvery, o.RetainEvery, o.NoVerify, o.NoRecoverAll, o.Hooks = -1, -1, true, true, c.hooks
 	if o.Archive == nil {
-		o.Archive = archive.Dir(path + ".archive")
+		o.Archive, _ = localArchive(path)
 	}
 }
 
@@ -187,6 +199,15 @@ func openStore(path string, o *savepoint.Options) (engine.Engine, error) {
 	return hidden, nil
 }
 
+// readStore calls fn with the store of a file that no server has open.
+func readStore(path string, o *savepoint.Options, fn func(engine.Engine) error) error {
+	store, err := openStore(path, o)
+	if err != nil {
+		return err
+	}
+	return errors.Join(fn(store), store.Close())
+}
+
 // write opens the file that the first argument names for writing, calls fn and closes it.
 func (c *call) write(fn func(*savepoint.DB) error) error {
 	o, err := c.settings()
@@ -197,11 +218,18 @@ func (c *call) write(fn func(*savepoint.DB) error) error {
 	return c.writeWith(o, fn)
 }
 
+// writeWith is write with the given settings. It neither takes a lease nor restores a missing file.
 func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) error {
 	path := c.args[0]
+	target, err := targetOf(o, path)
+	if err != nil {
+		return err
+	}
+	if o.Archive, err = archiveOf(o, path); err != nil {
+		return err
+	}
 	c.quiet(o, path)
-	target := o.Backup.WithDefaults(path).Target
-	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a copy for a trial, which must not begin a history in the backup
+	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a trial copy, which must not start a new history in the backup
 	if _, err := os.Stat(path); o.MustExist && errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", path, fs.ErrNotExist)
 	}
@@ -219,7 +247,8 @@ func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) err
 	return errors.Join(err, db.Close())
 }
 
-// hasBackup reports whether there is a continuous backup in a target, or may be because it does not respond.
+// hasBackup reports whether a target contains a continuous backup. It also returns true if the
+// target does not respond.
 func hasBackup(target backup.Target) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -227,7 +256,8 @@ func hasBackup(target backup.Target) bool {
 	return err != nil || len(generations) > 0
 }
 
-// writable returns an error if a file cannot be written to, before the user is asked whether it may be.
+// writable returns an error if the file cannot be written to. It is called before the user is asked
+// for confirmation.
 func (c *call) writable(ctx context.Context) error {
 	return c.read(ctx, func(d *database) error {
 		if d.live != nil {
@@ -237,11 +267,12 @@ func (c *call) writable(ctx context.Context) error {
 	})
 }
 
-// errLive refuses what would write to the file of a running server.
+// errLive is the error for a command that would write to the file of a running server.
 var errLive = fmt.Errorf("%w: a running server has the file open: over its socket it can be read and backed up", savepoint.ErrLocked)
 
-// change changes a machine in two steps, so that nobody waits for the file while the user is asked. In the first one the file is open for reading: look
-// returns what will be done, "" if nothing has to be. In the second one do does it, after a yes.
+// change changes a machine in two stages, so that the file is not locked while the user is asked
+// for confirmation. First, with the file open read-only, look returns a description of the change,
+// or "" if there is nothing to do. Then, if the user confirms, do makes the change.
 func (c *call) change(ctx context.Context, look func(*database, savepoint.Head, machines) (string, error), do func(savepoint.Head, machines) error) error {
 	var head savepoint.Head
 	var what string

@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/readable"
 )
 
-// pretty appends a document in lines: what fits into a line is in one. The document starts at column used, below a line that is indented.
+// pretty appends a document, keeping each value on one line if it fits. The document starts at
+// column used, on a line that is indented by indent.
 func pretty(dst []byte, v any, indent, used int) []byte {
 	f := jsonform.Form{Wide: true}
 	one := f.Append(nil, v)
@@ -42,7 +43,7 @@ func pretty(dst []byte, v any, indent, used int) []byte {
 	return append(dst, one...)
 }
 
-// plain reports whether a list has neither lists nor maps in it.
+// plain reports whether a list contains only scalar values.
 func plain(list []any) bool {
 	return !slices.ContainsFunc(list, func(v any) bool {
 		switch v.(type) {

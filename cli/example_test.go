@@ -19,7 +19,8 @@ func (w won) Apply(s *score, _ savepoint.Meta) error { s.Points += w.Points; ret
 
 var scores = savepoint.Kind[score]{Name: "score", Events: savepoint.Events[score]{"won": won{}}}
 
-// The main function of a program is one line with Main. Run is the same for a program that prints elsewhere.
+// The main function of a program is one line with Main. Run is the same for a program that prints
+// elsewhere.
 func ExampleRun() {
 	dir, err := os.MkdirTemp("", "")
 	if err != nil {

@@ -49,7 +49,7 @@ so that import detects a truncated export.`,
 					return err
 				}
 				stop := func() {}
-				if !c.terminal { // where the records go
+				if !c.terminal { // if stdout is a terminal, progress would mix with the records
 					stop = e.records.show(c)
 				}
 				err := e.run(ctx)
@@ -72,7 +72,7 @@ so that import detects a truncated export.`,
 		}}
 }
 
-// exporter prints machines. Several are read at once, and printed in their order.
+// An exporter prints machines. It reads several concurrently, and prints them in order.
 type exporter struct {
 	c       *call
 	d       *database
@@ -86,7 +86,7 @@ type exporter struct {
 
 	last     uint64            // the last position to print
 	versions map[string]uint64 // by kind: the version that is likely to import its machines
-	renamed  map[string]string // the program's names of kinds whose stored names it no longer lists
+	renamed  map[string]string // the application's names for kinds whose stored names it no longer lists
 }
 
 // begin fixes the position at which the export ends, so that it contains all or nothing of a write
@@ -131,16 +131,17 @@ func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
 	e.gaps = append(e.gaps, printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
 }
 
-// archivedHelp says what to do about records from before the beginning of a log.
+// archivedHelp is the advice about records that precede the start of a log.
 const archivedHelp = "\"compact -undo\" takes back those that are in the archive"
 
-// noteReaders names the readers of the feed: their positions mean nothing in a database that the records are imported to.
+// noteReaders warns about each reader of the feed, because its position is meaningless in the
+// database that imports the records.
 func (e *exporter) noteReaders(ctx context.Context) {
 	contents, ok := contract.As[engine.Contents](e.d.store)
 	if !ok {
 		return
 	}
-	notes, _ := contents.Notes(ctx) // the export is whole without them
+	notes, _ := contents.Notes(ctx) // the export is complete without them
 	for _, note := range notes {
 		if name, ok := strings.CutPrefix(note, "feed/"); ok {
 			e.c.note("after an import the reader %q begins again, with other positions: delete what it has built, or it counts records twice", name)
@@ -148,19 +149,20 @@ func (e *exporter) noteReaders(ctx context.Context) {
 	}
 }
 
-// exported is what one batch of machines is printed as. The pieces come while the batch is read: a machine may be larger than the memory.
+// exported is the output for one batch of machines. It is delivered in pieces while the batch is
+// read, because a machine may not fit in memory.
 type exported struct {
 	pieces chan []byte
-	err    error // once pieces is closed
+	err    error // valid once pieces is closed
 }
 
-// A batch ends when it has one of these.
+// A batch ends when it reaches one of these limits.
 const (
 	batchRecords  = 4096
 	batchMachines = 256
 )
 
-// pieceBytes is the size of a piece, if no record is larger.
+// pieceBytes is the size at which a piece is sent. A large record can make a piece exceed it.
 const pieceBytes = 256 << 10
 
 func (e *exporter) run(ctx context.Context) error {
@@ -194,7 +196,8 @@ func (e *exporter) run(ctx context.Context) error {
 	return cmp.Or(failed, out.end(failed == nil, e.lost.Load()))
 }
 
-// list reads machines in batches, each in a goroutine of its own, and queues what they will be printed as.
+// list splits the machines into batches, reads each batch in its own goroutine, and queues their
+// output.
 func (e *exporter) list(ctx context.Context, queue chan<- *exported) error {
 	if err := checkKind(ctx, e.d, e.kind); err != nil {
 		return err
@@ -253,7 +256,7 @@ type printer struct {
 	*exporter
 	ctx    context.Context
 	pieces chan<- []byte
-	lines  []byte // that were not sent yet
+	lines  []byte // output that has not been sent yet
 }
 
 func (p *printer) send() error {
@@ -268,7 +271,7 @@ func (p *printer) send() error {
 
 var exact = jsonform.Form{Exact: true}
 
-// line adds a record as a line, with what only the file has of it.
+// line appends a record as a line, with additional fields that only the export contains.
 func (p *printer) line(r *savepoint.AnyRecord, more ...lineField) error {
 	r.Kind = cmp.Or(p.renamed[r.Kind], r.Kind)
 	p.lines = exact.Record(p.lines, r)
@@ -288,8 +291,8 @@ type lineField struct {
 	value any
 }
 
-// machine prints the states from before a machine's log, the state that the log begins with, and the
-// records, each followed by its snapshot if an import needs that.
+// machine prints the states from before a machine's log, the state that the log begins with, and
+// the records, each followed by its snapshot if an import needs that.
 func (p *printer) machine(h *savepoint.Head) error {
 	head, snaps, err := p.snapshots(h)
 	if err != nil {
@@ -323,8 +326,8 @@ func (p *printer) logOf(h *savepoint.Head) machinelog.Log {
 	return machinelog.Log{Source: carry.Engine(p.d.DB), Key: record.MachineKey(h.Kind, h.ID)}
 }
 
-// snapshots returns the head of a machine, and its snapshots except for corrupt ones after the base.
-// Only the first state of the machine has its State.
+// snapshots returns the head of a machine, and its snapshots except for corrupt ones after the
+// base. Only the first state of the machine has its State.
 func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot, error) {
 	log := p.logOf(h)
 	var all []*record.Snapshot
@@ -346,7 +349,8 @@ func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot
 	return head, slices.DeleteFunc(all, func(s *record.Snapshot) bool { return s.Seq > head.Base && s.Version == 0 }), err
 }
 
-// state prints a state that no record leads to, and with it the one before record 1, if that is not nil.
+// state prints a state that no record in the log produces. If initial is not nil, the line also
+// includes it as the state before record 1.
 func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[string]any) error {
 	doc, fields, err := p.stateOf(h, s)
 	if err != nil {
@@ -389,8 +393,8 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: baseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
 }
 
-// snapshot prints the snapshot of a record if it has tags, or is of another version than the one that
-// imports it. Only then does the line contain the state: otherwise import computes it.
+// snapshot prints the snapshot of a record if it has tags, or is of another version than the one
+// that imports it. Only then does the line contain the state: otherwise import computes it.
 func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) error {
 	if !other && len(s.Tags) == 0 {
 		return nil
@@ -407,7 +411,8 @@ func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) er
 	return p.line(r, fields...)
 }
 
-// stateOf returns the state of a snapshot, or nil if it is lost, and the fields that its line needs.
+// stateOf returns the state of a snapshot, or nil if it is lost, and the fields that its line
+// needs.
 func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, fields []lineField, err error) {
 	one, err := p.logOf(h).Snapshot(p.ctx, s.Seq)
 	if one == nil {
@@ -423,10 +428,10 @@ func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, field
 // tailField is true on a line whose data is the document of a record.StateTail.
 const tailField = "tail"
 
-// What import knows lines by that are no records.
+// These values identify the lines of an export that are not records.
 const (
-	baseReason   = record.SnapshotBase // of a _replaced: the log begins with it
-	snapshotName = "_snapshot"         // a snapshot of a record
+	baseReason   = record.SnapshotBase // the reason of a _replaced that the log begins with
+	snapshotName = "_snapshot"         // the event name of a record's snapshot
 )
 
 func timeText(micros int64) string { return timeOf(micros).Format("2006-01-02T15:04:05.000000Z") }

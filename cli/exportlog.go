@@ -17,7 +17,8 @@ import (
 // carry.Record.AfterGap.
 const afterGapField = "after_gap"
 
-// logPrinter prints the records of one machine, each followed by its snapshot if an import needs it.
+// logPrinter prints the records of one machine, each followed by its snapshot if an import needs
+// it.
 type logPrinter struct {
 	*printer
 	h     *savepoint.Head
@@ -98,7 +99,7 @@ func (p *logPrinter) hold(r *savepoint.AnyRecord) error {
 	if err := p.flush(r); err != nil {
 		return err
 	}
-	// A whole state needs no mark, except where import would take it for a part of a log.
+	// A full state needs no mark, except where import would mistake it for a part of a log.
 	begins := p.held.Seq == 0 && p.head.Base == 0
 	p.held, p.fields = *r, p.fields[:0]
 	if r.Seq == 1 {
@@ -118,7 +119,7 @@ func (p *logPrinter) hold(r *savepoint.AnyRecord) error {
 
 // flush prints the held record and its snapshot. The next record is nil after the last one.
 func (p *logPrinter) flush(next *savepoint.AnyRecord) error {
-	if p.held.Name == "" { // there is none, or it is printed already
+	if p.held.Name == "" { // nothing is held, or it was already printed
 		return nil
 	}
 	if next != nil && next.Time.Equal(p.held.Time) { // the records of one write share their time
@@ -183,7 +184,7 @@ func (p *logPrinter) crossGaps(next *savepoint.AnyRecord) error {
 		case gap.Why != nil:
 			p.lost.Add(int64(n))
 			p.noteGap(p.h, "%s unreadable, and not in the export", which)
-		case whole && next.Report != "": // a recovery has given them up, and its record says so
+		case whole && next.Report != "": // a recovery discarded them, and its record reports that
 		default:
 			p.skipped += n
 			p.noteGap(p.h, "%s lost, and not in the export", which)
@@ -195,7 +196,7 @@ func (p *logPrinter) crossGaps(next *savepoint.AnyRecord) error {
 	return nil
 }
 
-// standIn holds a record in the place of the missing one that a snapshot belongs to.
+// standIn holds a substitute for the missing record that a snapshot belongs to.
 func (p *logPrinter) standIn(s *record.Snapshot) error {
 	doc, fields, err := p.stateOf(p.h, s)
 	if err != nil || doc == nil {

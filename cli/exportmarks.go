@@ -25,7 +25,7 @@ type markingWriter struct {
 
 const lineEnd = "}\n"
 
-// write writes whole lines. It holds back the end of the last one, which may need a mark.
+// write writes complete lines. It holds back the end of the last one, which may need a mark.
 func (w *markingWriter) write(lines []byte) error {
 	if len(lines) == 0 {
 		return nil

@@ -128,7 +128,8 @@ func TestImport_Incomplete(t *testing.T) {
 	}
 }
 
-// TestImport_Pieces imports exports that were concatenated, split, filtered or mixed with other lines.
+// TestImport_Pieces imports exports that were concatenated, split, filtered or mixed with other
+// lines.
 func TestImport_Pieces(t *testing.T) {
 	t.Parallel()
 	ab, cd := transfers(t, "a", "b"), transfers(t, "c", "d")

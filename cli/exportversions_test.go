@@ -67,8 +67,8 @@ func (d *deployment) saw(what string, result any, err error) {
 	d.log = append(d.log, fmt.Sprint(what, ": ", result))
 }
 
-// serve runs random operations with one version, looks at every point of every machine, and may roll
-// back to version 1. It reports whether all machines are of version 1 afterwards.
+// serve runs random operations with one version, looks at every point of every machine, and may
+// roll back to version 1. It reports whether all machines are of version 1 afterwards.
 func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.Event[S], operations int) bool {
 	ctx, rng := d.t.Context(), d.rng
 	db := must(savepoint.Open(d.path, &savepoint.Options{Now: func() time.Time { return d.now }, Logger: slog.New(slog.DiscardHandler), NoVerify: true, RetainEvery: -1}))
@@ -166,8 +166,8 @@ type doubled earned
 
 func (e doubled) Apply(c *chest, _ savepoint.Meta) error { c.Gold += 2 * e.Gold; return nil }
 
-// TestExport_OlderSnapshots checks that a state which version 1 has computed survives an import by a
-// version that would compute another one, and that a rollback finds it after a compaction.
+// TestExport_OlderSnapshots checks that a state which version 1 has computed survives an import by
+// a version that would compute another one, and that a rollback finds it after a compaction.
 func TestExport_OlderSnapshots(t *testing.T) {
 	t.Parallel()
 	ctx, path, next := t.Context(), filepath.Join(t.TempDir(), "from.db"), chests
@@ -240,8 +240,8 @@ func TestImport_KeepsVersions(t *testing.T) {
 	})
 }
 
-// TestImport_SnapshotOnly imports the events of version 1 into a version 2 that keeps none. Those of
-// an export stay in the log, as they do in the original. Those of another log cannot be stored.
+// TestImport_SnapshotOnly imports the events of version 1 into a version 2 that keeps none. Those
+// of an export stay in the log, as they do in the original. Those of another log cannot be stored.
 func TestImport_SnapshotOnly(t *testing.T) {
 	t.Parallel()
 	_, next, path := eventSourced(t)
@@ -268,7 +268,8 @@ func TestImport_NewerMachine(t *testing.T) {
 	assert.NoFileExists(t, to)
 }
 
-// TestExport_RenamedKind moves the machines of a kind whose program no longer lists its former name.
+// TestExport_RenamedKind moves the machines of a kind whose program no longer lists its former
+// name.
 func TestExport_RenamedKind(t *testing.T) {
 	t.Parallel()
 	path, renamed := filepath.Join(t.TempDir(), "from.db"), tins
@@ -297,7 +298,8 @@ func TestImport_DocumentVersions(t *testing.T) {
 	assert.Contains(t, out, "3 records of 3 machines imported")
 }
 
-// TestImport_EarlierReleases imports what the command of each release has exported of the same games.
+// TestImport_EarlierReleases imports what the command of each release has exported of the same
+// games.
 func TestImport_EarlierReleases(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"0.1.0", "0.2.0"} {

@@ -31,7 +31,7 @@ func helpVerb() *verb {
 		}}
 }
 
-// printHelp prints the list of all verbs.
+// printHelp prints the list of all commands.
 func (c *call) printHelp(w io.Writer) {
 	fmt.Fprintf(w, "usage: %s <verb> [flags] <file.db> [arguments]\n", c.name)
 	all := verbs()
@@ -49,7 +49,8 @@ Exit codes: 0 good, 1 found something bad, 2 wrong use, 3 could not.
 `, c.name)
 }
 
-// printVerbs prints the verbs of two words that begin with one, and reports whether there are any.
+// printVerbs prints the help for all two-word commands that start with first, and reports whether
+// there are any.
 func (c *call) printVerbs(first string) (found bool) {
 	for _, v := range verbs() {
 		if strings.HasPrefix(v.name, first+" ") {
@@ -63,7 +64,7 @@ func (c *call) printVerbs(first string) (found bool) {
 	return found
 }
 
-// printVerb prints what a verb does, and its flags.
+// printVerb prints a command's usage, description and flags.
 func (c *call) printVerb(w io.Writer, v *verb) {
 	fmt.Fprint(w, "usage: ", c.usage(v), "\n\n", strings.TrimSpace(v.text), "\n")
 	if flags := c.flagTexts(v); flags != "" {
@@ -71,7 +72,7 @@ func (c *call) printVerb(w io.Writer, v *verb) {
 	}
 }
 
-// usage returns how a verb is called.
+// usage returns the usage line of a command.
 func (c *call) usage(v *verb) string {
 	u := c.called(v)
 	if c.flagTexts(v) != "" {
@@ -81,11 +82,11 @@ func (c *call) usage(v *verb) string {
 }
 
 const (
-	flagWidth = 18 // of the names of flags
+	flagWidth = 18 // the width of the column of flag names
 	lineWidth = 80
 )
 
-// flagTexts returns the flags of a verb, one a line or more.
+// flagTexts returns the help for a command's flags, with one or more lines for each.
 func (c *call) flagTexts(v *verb) string {
 	var b strings.Builder
 	c.flagSet(v).VisitAll(func(f *flag.Flag) {
@@ -110,7 +111,7 @@ func (c *call) flagTexts(v *verb) string {
 	return b.String()
 }
 
-// wrap breaks a text into lines.
+// wrap breaks text into lines that fit in width.
 func wrap(text string, width int) (lines []string) {
 	line := ""
 	for word := range strings.FieldsSeq(text) {

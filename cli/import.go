@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -46,9 +47,13 @@ package document. The file is UTF-8 or UTF-16. A line may have 12 MiB, and 128
 MiB with a whole state: an event may have 1 MiB and a state 64 MiB as they are
 stored, if the program does not set other limits.
 
-With -map the file is that of another program: JSON lines of any form, or chess
-games in PGN. The mapping file says which records they become. examples/import
-in the source of savepoint has two, and says what a mapping file consists of.`,
+With -map the file comes from another program: JSON lines of any form, CSV with
+a header row, or chess games in PGN. The mapping file, of at most 1 MiB,
+specifies which records they become. Values are converted to the types of the
+event's fields, and {payload.phase} also reads JSON in a text column. Each
+game's lines must be in order, oldest first. For an SQLite file, import prints
+the sqlite3 command that converts it. See examples/import in the source of
+savepoint for examples and the fields of a mapping file.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&mapPath, "map", "", "the mapping `file` for the lines of another program")
 			f.BoolVar(&partial, "partial", false, "accept an export that lacks some of its lines")
@@ -70,10 +75,14 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		if err != nil {
 			return err
 		}
-		read = m.lines
+		var pass *mapper // the mapper of the latest pass
+		read = func(in io.Reader, limits lineLimits) iter.Seq2[*importedLine, error] {
+			pass = newMapper(m, c.kinds, limits)
+			return pass.lines(in)
+		}
 		defer func() {
 			if failed == nil && i.records > 0 {
-				m.noteUnseen(c)
+				pass.warn(c)
 			}
 		}()
 	}
@@ -97,10 +106,14 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		c.kinds[n] = k.importing()
 	}
 	source := func() iter.Seq2[*importedLine, error] {
-		return read(countedReader{io.NopCloser(in), &i.read.done}, limitsOf(o))
+		buffered := bufio.NewReader(countedReader{io.NopCloser(in), &i.read.done})
+		if err := rejectBinary(c, buffered, mapPath); err != nil {
+			return func(yield func(*importedLine, error) bool) { yield(&importedLine{}, err) }
+		}
+		return read(buffered, limitsOf(o))
 	}
 	if mapPath != "" {
-		if err := i.rehearse(ctx, in, source()); err != nil {
+		if err := i.rehearse(ctx, in, source); err != nil {
 			return err
 		}
 	}
@@ -118,7 +131,8 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	if i.lineErr != nil {
 		return i.line.failed(i.lineErr)
 	}
-	// A machine must stay in memory while its records are of a version that the program cannot load.
+	// A machine must stay in memory while its records have a version that the application cannot
+	// load.
 	o.Cache.Off, o.Cache.Machines, o.Cache.TTL = false, 0, -1
 	if o.Cache.Bytes > 0 {
 		o.Cache.Bytes = max(o.Cache.Bytes, 32<<20)
@@ -146,14 +160,14 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	})
 }
 
-// importer appends records. It does not wait for each one: the disk makes many durable at once.
+// An importer appends records. It does not wait for each one, so that many are committed together.
 type importer struct {
 	c     *call
 	db    *savepoint.DB
 	kinds map[string]machines
 	read  progress
 
-	snapshotOnly map[string]bool    // the kinds that are registered with another strategy than that
+	snapshotOnly map[string]bool    // SnapshotOnly kinds that were registered with a strategy that keeps records
 	strategy     savepoint.Strategy // Options.Strategy during the import of an export
 
 	next    func() (*importedLine, error, bool)
@@ -162,52 +176,52 @@ type importer struct {
 
 	names   map[machineName]bool             // all machines of the input
 	seen    map[machineName]*importedMachine // the machines of the current run
-	paged   []*importedMachine               // those with a page, the newest last
+	paged   []*importedMachine               // the machines with a cached page, latest last
 	changed bool                             // the current run has stored something
-	waiting []waitingLine                    // lines that may not be on the disk yet, in their order
+	waiting []waitingLine                    // lines that may not be durable yet, in order
 	records int
-	passed  int // records that were there already
-	left    int // lines out of which the mapping makes no record
-	drawn   int // records whose random numbers the file does not have
-	unread  int // records that were there already, and are not in the database any more
+	passed  int // records that already existed
+	left    int // lines that the mapping skips
+	drawn   int // records whose random seed is missing from the input
+	unread  int // records that already existed, but are no longer in the database
 }
 
 type machineName struct{ kind, id string }
 
-// importedMachine is a machine of which the import has lines. They need not follow each other.
+// An importedMachine is a machine that has lines in the input. The lines need not be consecutive.
 type importedMachine struct {
 	machines
 	id     string
-	typed  bool   // the program has its kind; otherwise it is a document
-	had    uint64 // its newest record before the import
+	typed  bool   // the application has its kind; otherwise it is a document
+	had    uint64 // its latest record before the import
 	newest uint64
 	base   uint64 // its log begins after this record
-	line   uint64 // the seq of the newest line
-	at     uint64 // the number of that record in the database
-	last   int    // the number of the newest line in the file
-	alike  bool   // only what they say tells that its lines are records that were there: see counted
+	line   uint64 // the seq on its latest line
+	at     uint64 // the seq of that record in the database
+	last   int    // the line number of its latest line
+	alike  bool   // its lines were matched to existing records by content alone; see counted
 
-	unknown error // why the program cannot compute its state; see carry.Record
-	deleted bool  // by the newest line
+	unknown error // why the application cannot compute its state; see carry.Record
+	deleted bool  // its latest line deletes it
 
-	page []thereRecord // some of those that were there
+	page []thereRecord // a cached page of its existing records
 }
 
-// thereRecord is a record of the database, with its payload as a document.
+// A thereRecord is an existing record in the database, with its payload as a document.
 type thereRecord struct {
 	seq uint64
 	record.Envelope
 	event any
 }
 
-// waitingLine is a line whose record is on its way to the disk.
+// A waitingLine is a line whose record is not yet known to be durable.
 type waitingLine struct {
 	ack    *savepoint.Ack
 	line   *importedLine
-	counts bool // as a record
+	counts bool // the line counts as a record
 }
 
-// pending is how many records may wait for the disk.
+// pending is the maximum number of records that are not yet durable.
 const pending = 2048
 
 // advance reads the next line.
@@ -237,8 +251,8 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 	return nil
 }
 
-// run imports lines into db, up to the end of the input or, with untilExport, up to the first line of
-// an export.
+// run imports lines into db, up to the end of the input or, with untilExport, up to the first line
+// of an export.
 func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
 	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
 	i.paged, i.changed = nil, false
@@ -267,14 +281,14 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 	return cmp.Or(i.unreadable(), i.unsure())
 }
 
-// unreadable returns an error if the program cannot compute the latest state of a machine.
+// unreadable returns an error if the application cannot compute the latest state of a machine.
 func (i *importer) unreadable() error {
 	var first *importedMachine
 	for _, m := range i.seen {
 		newer := errors.Is(m.unknown, savepoint.ErrNewer)
 		switch {
 		case m.unknown == nil, m.deleted && newer:
-		case !m.typed && (newer || errors.Is(m.unknown, savepoint.ErrNoMigration)): // only its own program knows the versions
+		case !m.typed && (newer || errors.Is(m.unknown, savepoint.ErrNoMigration)): // only the kind's own application knows its versions
 		case first == nil || m.last < first.last:
 			first = m
 		}
@@ -285,9 +299,15 @@ func (i *importer) unreadable() error {
 	return fmt.Errorf("line %d: this program cannot compute the latest state of %s/%s: %w", first.last, first.named(), first.id, first.unknown)
 }
 
-func (l *importedLine) failed(err error) error { return fmt.Errorf("line %d: %w", l.number, err) }
+// failed adds the line number to an error, unless the error is about the entire input.
+func (l *importedLine) failed(err error) error {
+	if l.number == 0 {
+		return err
+	}
+	return fmt.Errorf("line %d: %w", l.number, err)
+}
 
-// settle waits until at most some records wait for the disk.
+// settle waits until no more than most records are waiting to become durable.
 func (i *importer) settle(most int) error {
 	for len(i.waiting) > most {
 		if err := i.waiting[0].ack.Err(); err != nil {
@@ -315,7 +335,7 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 	if l.History && !m.typed && l.Name[0] != '_' && !slices.Contains(m.events(), l.Name) {
 		return fmt.Errorf("%w %q (if the kind was renamed, list this name in Kind.FormerNames)", errNoTypes, l.kind)
 	}
-	if l.auxiliary() && (l.Seq != m.line || m.at <= m.had) { // its record was there already
+	if l.auxiliary() && (l.Seq != m.line || m.at <= m.had) { // its record already existed
 		return nil
 	}
 	if l.Seq > 0 && l.Seq <= m.line && (l.Name != snapshotName || l.Seq < m.line) {
@@ -325,7 +345,7 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 		return err
 	}
 	there := m.at <= m.newest && !l.auxiliary()
-	if there && l.Name == snapshotName && m.at == m.newest { // the newest record may have got its tags, or not
+	if there && l.Name == snapshotName && m.at == m.newest { // the latest record may or may not have its tags yet
 		var err error
 		if _, there, err = i.snapshotDiffers(ctx, l, m.at); err != nil {
 			return err
@@ -338,8 +358,8 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 	return i.put(ctx, m, l)
 }
 
-// auxiliary reports whether a line is a snapshot without tags, which export prints only because the
-// importing program could not compute it.
+// auxiliary reports whether a line is an untagged snapshot, which export prints only because the
+// importing application could not compute it.
 func (l *importedLine) auxiliary() bool {
 	return l.History && l.Name == snapshotName && len(l.Tags) == 0
 }
@@ -404,7 +424,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	l.Mark = l.marked(m.at)
 	l.After, l.Seq, l.Unknown = m.newest, m.at, m.unknown
 	l.Prunable = i.snapshotOnly[m.named()]
-	drew := l.Seed != nil || l.Version == 0 // in a line without a version no record was exported
+	drew := l.Seed != nil || l.Version == 0 // a line without a version is not from an export
 	ack, err := carry.Put(ctx, i.db, m.named(), l.id, &l.Record)
 	if err != nil {
 		return i.explained(m, l, err)
@@ -420,7 +440,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	return nil
 }
 
-// marked returns which record an error mark is about, if the line becomes a record with another number.
+// marked returns the seq that an error mark refers to, adjusted for the line being stored at seq.
 func (l *importedLine) marked(seq uint64) uint64 {
 	if moved := l.Seq - seq; l.Mark > moved {
 		return l.Mark - moved
@@ -428,16 +448,21 @@ func (l *importedLine) marked(seq uint64) uint64 {
 	return l.Mark
 }
 
-// explained returns the error of a record that was refused. This program may well have the types of the kind: then there is no other one to call.
+// explained improves the error for a rejected event. The advice for ErrBadEvent is to run the
+// binary that has the kind's types, which does not help if this is that binary, or if the name is
+// mistyped.
 func (i *importer) explained(m *importedMachine, l *importedLine, err error) error {
-	if !m.typed || !errors.Is(err, savepoint.ErrBadEvent) {
+	if !errors.Is(err, savepoint.ErrBadEvent) {
 		return err
 	}
 	events := m.events()
-	if slices.Contains(events, l.Name) {
+	near := cmp.Or(settings.Nearest(l.Name, events), settings.Nearest(strings.ToLower(l.Name), events))
+	switch {
+	case !m.typed && (near == "" || l.History):
+		return err
+	case slices.Contains(events, l.Name):
 		return fmt.Errorf("the data of the event is wrong: %v", err) // without the advice of ErrBadEvent
 	}
-	near := settings.Nearest(l.Name, events)
 	if near != "" {
 		near = "is it " + near + "? "
 	}
@@ -462,9 +487,9 @@ func (i *importer) print() {
 	}
 }
 
-// rehearse reads all lines that a mapping makes of a file before one of them is stored, and goes back to the first one. Whoever has to correct the mapping then
-// has no machines with the ids of the old one, which would stay beside the new ones. What comes from another program can be read only once.
-func (i *importer) rehearse(ctx context.Context, in io.Reader, lines iter.Seq2[*importedLine, error]) error {
+// rehearse maps all lines of a file without storing any, and then rewinds it, so that a faulty
+// mapping leaves no machines behind. It does nothing for a pipe, which can be read only once.
+func (i *importer) rehearse(ctx context.Context, in io.Reader, lines func() iter.Seq2[*importedLine, error]) error {
 	file, ok := in.(io.Seeker)
 	if !ok {
 		return nil
@@ -475,16 +500,9 @@ func (i *importer) rehearse(ctx context.Context, in io.Reader, lines iter.Seq2[*
 	}
 	i.read.total.Store(2 * i.read.total.Load())
 	defer i.read.show(i.c)()
-	newest := map[machineName]uint64{}
-	for l, err := range lines {
+	for l, err := range lines() {
 		if err == nil {
 			err = ctx.Err()
-		}
-		if name := (machineName{l.kind, l.id}); err == nil && l.Seq > 0 {
-			if l.Seq <= newest[name] {
-				err = errTwice(l)
-			}
-			newest[name] = l.Seq
 		}
 		if err != nil {
 			return l.failed(err)

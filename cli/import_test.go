@@ -111,8 +111,9 @@ var badLines = []struct {
 	{"a gap", "is missing|import those between first|initial belongs to record 1", func(l string) string { return regexp.MustCompile(`"seq":`).ReplaceAllString(l, `"seq":9`) }},
 }
 
-// TestImport_EndsAtTheBadLine spoils one line of a random file after the other. Each import names the line and ends there, the next one goes on from there, and
-// in the end the database is that of one good import.
+// TestImport_EndsAtTheBadLine spoils one line of a random file after the other. Each import names
+// the line and ends there, the next one goes on from there, and in the end the database is that of
+// one good import.
 func TestImport_EndsAtTheBadLine(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, 1, 20)) {
@@ -144,7 +145,8 @@ func TestImport_EndsAtTheBadLine(t *testing.T) {
 	}
 }
 
-// TestImport_AnotherHistory changes what a random line says of a record that is there: the import names the line, and changes nothing.
+// TestImport_AnotherHistory changes what a random line says of a record that is there: the import
+// names the line, and changes nothing.
 func TestImport_AnotherHistory(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
@@ -176,7 +178,8 @@ func TestImport_AnotherHistory(t *testing.T) {
 	}
 }
 
-// TestImport_Parts: the second part of a file goes on after the first one, also with another program's numbers, and is refused without it.
+// TestImport_Parts: the second part of a file goes on after the first one, also with another
+// program's numbers, and is refused without it.
 func TestImport_Parts(t *testing.T) {
 	t.Parallel()
 	lines := randomLines(rand.New(rand.NewPCG(1, 1)), 12)
@@ -223,7 +226,8 @@ func TestImport_Encodings(t *testing.T) {
 	assert.NoFileExists(t, filepath.Join(dir, "none.db"))
 }
 
-// TestExport_Purses moves machines whose states do not follow from their events alone, and texts, keys and times that JSON has no form for.
+// TestExport_Purses moves machines whose states do not follow from their events alone, and texts,
+// keys and times that JSON has no form for.
 func TestExport_Purses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -312,7 +316,8 @@ func rename(from, to string) func(savepoint.Doc) (savepoint.Doc, error) {
 	return func(d savepoint.Doc) (savepoint.Doc, error) { return savepoint.Doc{to: d[from]}, nil }
 }
 
-// TestExport_OlderVersions moves machines that an older version of their kind has written, and some that were migrated in between.
+// TestExport_OlderVersions moves machines that an older version of their kind has written, and some
+// that were migrated in between.
 func TestExport_OlderVersions(t *testing.T) {
 	t.Parallel()
 	first, second := tins, chests
@@ -364,8 +369,9 @@ func within[S any](t *testing.T, path string, k savepoint.Kind[S], fn func(*save
 	require.NoError(t, db.Close())
 }
 
-// TestImport_NextPart imports a log of dice rolls in parts whose lines have no seq. With times the parts follow each other, also after a second import of one and
-// where they overlap; without them nothing is taken for what is there without a word.
+// TestImport_NextPart imports a log of dice rolls in parts whose lines have no seq. With times the
+// parts follow each other, also after a second import of one and where they overlap; without them
+// nothing is taken for what is there without a word.
 func TestImport_NextPart(t *testing.T) {
 	t.Parallel()
 	rolls := func(timed bool, from, to int) string {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -19,8 +20,8 @@ func infoVerb() *verb {
 	return &verb{name: "info", args: "<file.db>", group: looks, about: "what a file holds, and how it was left", opens: true,
 		text: `
 Print which file it is, how it was left, its kinds with their machines, and what
-takes its space. With BACKUP_DIRECTORY or -config it also says which moments the
-continuous backup has.`,
+takes its space. With BACKUP_URL, BACKUP_DIRECTORY or -config it also shows
+which moments the continuous backup contains.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				i, err := infoOf(ctx, c, d)
@@ -42,19 +43,19 @@ type fileInfo struct {
 	Path     string          `json:"path"`
 	Bytes    int64           `json:"bytes"`
 	Identity engine.Identity `json:"identity"`
-	Clean    bool            `json:"clean"` // the last program has closed it
+	Clean    bool            `json:"clean"` // the last process closed the file
 	History  fileHistory     `json:"history"`
 	Machines int64           `json:"machines"`
 	Kinds    []kindInfo      `json:"kinds"`
 	Usage    engine.Usage    `json:"usage"`
 	Backup   *backupInfo     `json:"backup,omitempty"`
-	Server   *admin.Status   `json:"server,omitempty"` // that has it open
+	Server   *admin.Status   `json:"server,omitempty"` // the server that has the file open
 }
 
 type fileHistory struct {
-	ID       string `json:"id"` // of the newest era
+	ID       string `json:"id"` // the ID of the latest era
 	Openings int    `json:"openings"`
-	Position uint64 `json:"position"` // of the newest record
+	Position uint64 `json:"position"` // the position of the latest record
 }
 
 type kindInfo struct {
@@ -64,13 +65,14 @@ type kindInfo struct {
 	Versions map[string]int64 `json:"versions"`
 	Phases   map[string]int64 `json:"phases"`
 	Events   []string         `json:"events"`
-	Types    bool             `json:"types"` // the program has them
+	Types    bool             `json:"types"` // the application has the kind's types
 }
 
 type backupInfo struct {
 	Directory string    `json:"directory"`
+	URL       string    `json:"url,omitempty"`
 	Copies    int       `json:"copies"`
-	Oldest    time.Time `json:"oldest"` // moment that can be restored
+	Oldest    time.Time `json:"oldest"` // the earliest point in time that can be restored
 	Newest    time.Time `json:"newest"`
 }
 
@@ -118,21 +120,21 @@ func infoOf(ctx context.Context, c *call, d *database) (*fileInfo, error) {
 	return i, err
 }
 
-// inspectBackup returns what the continuous backup has; nil if the settings name none.
+// inspectBackup summarizes the continuous backup. It returns nil if none is configured.
 func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, error) {
 	o, err := c.settings()
 	if err != nil {
 		return nil, err
 	}
-	target := o.Backup.WithDefaults(path).Target
+	target, err := targetOf(o, path)
 	if target == nil {
-		return nil, nil
+		return nil, err
 	}
 	generations, err := backup.List(ctx, target)
 	if err != nil {
 		return nil, fmt.Errorf("the backup: %w", err)
 	}
-	b := &backupInfo{Directory: o.Backup.Directory}
+	b := &backupInfo{Directory: o.Backup.Directory, URL: withoutSecrets(o.Backup.URL)}
 	if ofAnother(generations, id) {
 		c.note("%v", backup.ErrOther)
 		return b, nil
@@ -157,7 +159,7 @@ func (i *fileInfo) print(c *call) {
 	u := &i.Usage
 	line("file", "%s: %s, %s free", i.Path, size(i.Bytes), size(u.FreePages*u.PageBytes))
 	id := &i.Identity
-	by := "" // it is not known of a file that salvage has made
+	by := "" // unknown for a file that salvage created
 	if id.Library != "" {
 		by = " by version " + id.Library
 	}
@@ -178,9 +180,9 @@ func (i *fileInfo) print(c *call) {
 	line("history", "%s, %s, newest record at position %s", i.History.ID, count(i.History.Openings, "opening"), thousands(i.History.Position))
 	line("journal", "%s only in it", count(u.Journal.Records, "record"))
 	if b := i.Backup; b != nil && b.Copies == 0 {
-		line("backups", "none in %s that can be restored: there is no full backup yet", b.Directory)
+		line("backups", "none in %s that can be restored: there is no full backup yet", cmp.Or(b.URL, b.Directory))
 	} else if b != nil {
-		line("backups", "%s in %s, each moment from %s to %s", count(b.Copies, "full backup"), b.Directory, stamp(b.Oldest), stamp(b.Newest))
+		line("backups", "%s in %s, each moment from %s to %s", count(b.Copies, "full backup"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
 	}
 
 	t := columns{c: c, right: "lrrl"}
@@ -232,7 +234,7 @@ func printBuckets(c *call, u *engine.Usage) {
 	for _, b := range u.Buckets {
 		t.row(b.Name, thousands(b.Entries), size(b.KeyBytes+b.ValueBytes), size(b.Pages*u.PageBytes))
 	}
-	if u.PageBytes > 0 { // what follows adds up to the length of the file
+	if u.PageBytes > 0 { // with these rows, the table adds up to the file size
 		t.row("(free pages)", "", "", size(u.FreePages*u.PageBytes))
 		t.row("(header and lists)", "", "", size(u.SystemPages*u.PageBytes))
 		if reserved := u.Reserved(); reserved > 0 {

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestJSON runs each verb that has -json with it: what it prints is JSON, one value or a line each, and nothing else.
+// TestJSON runs each verb that has -json with it: what it prints is JSON, one value or a line each,
+// and nothing else.
 func TestJSON(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))
@@ -55,7 +56,7 @@ func TestJSON(t *testing.T) {
 		{"redact rooms.db b 1 -actor -yes", false}, {"purge rooms.db b -yes", false}, {"vacuum rooms.db", false}, {"salvage rooms.db whole.db", false},
 		{"keys ls rooms.db", true}, {"keys rotate rooms.db -keys keys.txt -yes", true}, {"bench . -time 1ms", false}, {"version -json", false},
 	}
-	tested := map[string]bool{}
+	tested := map[string]bool{"rehearse": true} // It needs a kind: see requireGates.
 	for _, c := range tests {
 		args := strings.Fields(c.args)
 		tested[args[0]], tested[args[0]+" "+args[1]] = true, true

@@ -84,7 +84,7 @@ it, for backups need them. A server needs the new file of keys before it starts.
 			}
 			return c.write(func(db *savepoint.DB) error {
 				var read progress
-				read.total.Store(2 * used(db)) // it is read once more at the end, to see which keys are in use
+				read.total.Store(2 * used(db)) // the file is read again at the end, to find which keys are in use
 				stop := read.show(c)
 				use, err := db.Rekey(engine.WithRead(ctx, func(n int64) { read.done.Add(n) }))
 				stop()
@@ -97,12 +97,13 @@ it, for backups need them. A server needs the new file of keys before it starts.
 		}}
 }
 
-// nextKey returns the id of the key that is to be added, 0 if the newest one has not encrypted everything yet.
+// nextKey returns the ID of the key to add, or 0 if some data is not yet encrypted with the latest
+// key.
 func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		c.keys = ""
 		defer func() { c.keys = path }()
-		return 1, c.writable(ctx) // and not encrypted yet
+		return 1, c.writable(ctx) // the database is not encrypted yet
 	}
 	newest, err := encryption.File(path).Current()
 	if err != nil {
@@ -124,7 +125,8 @@ func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 	return id, err
 }
 
-// addKey adds a new key to a file of keys, durably. A new file gets the owner of the database: its server reads it.
+// addKey durably appends a new key to a key file. A new file gets the same owner as the database,
+// because the server must read it.
 func addKey(path string, id uint32, database string) error {
 	var secret [encryption.SecretLen]byte
 	rand.Read(secret[:])

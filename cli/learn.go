@@ -21,9 +21,13 @@ func learnVerb() *verb {
 	return &verb{name: "learn", args: "<file.db> [kind]", group: checks, about: "infer the rules that all states of a kind keep", opens: true, asks: true,
 		text: `
 Infer invariants from the histories of a kind, print them, and write them to a
-file that you can edit. "check -rules" finds the states that break them. It
-takes ten machines, better hundreds, and the program's types or its running
-server; the types of package document are known.`,
+file that you can edit. "check -rules" finds the states that break them. Read
+the core rules, which come first: conserved totals, values that never repeat,
+numbers that match, and fields that only one event changes.
+
+Use several hundred machines. With too few, some rules hold only by chance, and
+a warning tells you how many to use. The command needs your types or your
+running server; the types of package document are built in.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&path, "rules", "rules.json", "the `file` to write")
 			f.StringVar(&from.Prefix, "prefix", "", "only from machines whose id begins with this `text`")
@@ -43,7 +47,7 @@ server; the types of package document are known.`,
 				}
 				rules, err := invariant.Learn(ctx, d.DB, kind, from)
 				if err != nil && from.Prefix != "" && d.store.Limits().Unordered {
-					return err // the prefix is what is unsupported
+					return err // here ErrUnsupported refers to the prefix
 				} else if err != nil {
 					return lackOfTypes(err, kind)
 				}
@@ -52,7 +56,9 @@ server; the types of package document are known.`,
 		}}
 }
 
-// withStates registers a kind, or the only one, and returns its name. Without its types a server or the file may still have every state.
+// withStates registers a kind and returns its name. An empty kind means the file's only kind.
+// Missing types are not an error, because a running server or the file may still provide every
+// state.
 func withStates(ctx context.Context, d *database, kind string) (string, error) {
 	if kind == "" {
 		kinds, err := d.Kinds(ctx)
@@ -97,7 +103,12 @@ func writeRules(c *call, path string, rules *invariant.Rules) error {
 	if c.json {
 		c.printJSON(rules)
 	} else {
-		fmt.Fprintf(c.out, "%s\nwritten to %s\n", printableLines(rules.String()), printable(path))
+		report := *rules
+		report.Warning = "" // It follows on standard error, where a long list cannot hide it.
+		fmt.Fprintf(c.out, "%s\n\nwritten to %s\n", printableLines(report.String()), printable(path))
+	}
+	if rules.Warning != "" {
+		c.note("warning: %s", rules.Warning)
 	}
 	return nil
 }
@@ -108,7 +119,7 @@ func readRules(path string) (*invariant.Rules, error) {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, 8<<20)) // more than Parse takes
+	text, err := io.ReadAll(io.LimitReader(f, 8<<20)) // more than Parse accepts
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +130,8 @@ func readRules(path string) (*invariant.Rules, error) {
 	return rules, nil
 }
 
-// nameViolations makes recoveries name what a state breaks of the rules in a file, if there is one, and returns their kind.
+// nameViolations makes recoveries report which rules in the given file the recovered state breaks,
+// and returns the kind of those rules. It does nothing if path is empty.
 func nameViolations(c *call, path string) (kind string, err error) {
 	if path == "" {
 		return "", nil
@@ -149,7 +161,8 @@ func checkRules(ctx context.Context, c *call, path string) error {
 	})
 }
 
-// printViolations prints the first machines that break each rule, and all with -json.
+// printViolations prints the first machines that break each rule, or all of them with -json. If any
+// does, it also repeats the warning in the rules.
 func printViolations(ctx context.Context, c *call, d *database, rules *invariant.Rules) (failed error) {
 	const shown = 10
 	list, byRule := jsonList{c: c}, map[string]int{}
@@ -167,7 +180,7 @@ func printViolations(ctx context.Context, c *call, d *database, rules *invariant
 		}
 		switch byRule[v.Rule]++; {
 		case c.json:
-			text, _ := json.Marshal(v) // strings and a number
+			text, _ := json.Marshal(v) // cannot fail: only strings and a number
 			list.add(text)
 		case byRule[v.Rule] <= shown:
 			fmt.Fprintln(c.out, printable(fmt.Sprintf("%s/%s at %d: %s, but %s", v.Kind, v.ID, v.Seq, v.Rule, v.Found)))
@@ -182,6 +195,9 @@ func printViolations(ctx context.Context, c *call, d *database, rules *invariant
 		fmt.Fprintf(c.out, "and %s more of the same rules: -json prints all\n", thousands(hidden))
 	case wrong == 0 && failed == nil:
 		fmt.Fprintf(c.out, "all states of %s keep %s\n", printable(rules.Kind), count(len(rules.Rules), "rule"))
+	}
+	if wrong > 0 && rules.Warning != "" {
+		c.note("these may be false alarms: %s", rules.Warning)
 	}
 	if wrong > 0 {
 		return errors.Join(foundf("rules are broken in %s", count(wrong, "machine")), failed)

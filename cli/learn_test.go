@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-// TestLearn learns from a running server without the types, and then finds and mends a machine with them.
+// TestLearn learns from a running server without the types, and then finds and mends a machine with
+// them.
 func TestLearn(t *testing.T) {
 	path, db, s := live(t, savepoint.Options{})
 	rules := path + ".json"
@@ -39,10 +40,12 @@ func TestLearn(t *testing.T) {
 	says(0, "`Points` never falls (6 machines)", "learn", path, "-rules", rules)
 	says(2, "-yes", "learn", path, "-rules", rules)
 	says(0, "from 12 machines", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
+	says(0, ".json\nsavepoint: warning: 12 machines are too few", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
 	says(0, "keep 1 rule", "check", path, "-rules", rules)
 
 	round(-4)
 	says(1, "and 2 more", "check", path, "-rules", rules)
+	says(1, "these may be false alarms: 12 machines are too few", "check", path, "-rules", rules)
 	_, out, _ := run(t, "check", path, "-rules", rules, "-json")
 	var found []invariant.Violation
 	require.NoError(t, json.Unmarshal([]byte(out), &found))

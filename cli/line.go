@@ -1,14 +1,13 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"maps"
-	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,78 +23,23 @@ import (
 	"github.com/liap-tui/savepoint/internal/when"
 )
 
-// importedLine is a line of an import: what export has printed, or a mapping has made.
+// An importedLine is one line of an import, either printed by export or produced by a mapping.
 type importedLine struct {
 	carry.Record
-	number int // in the file
+	number int // the line number in the input
 	kind   string
 	id     string
-	mapped bool // Seq is the order, and not the number in the database
+	mapped bool // Seq gives only the order, not the seq in the database
 	timed  bool // it has a time
 	summed bool // it has a KeySum
 	event  any  // the document of the payload
-	first  any  // that of First
+	first  any  // the document of First
 	tail   bool // event is the document of a record.StateTail
 	placed bool // it has a position
 	marks  exportMarks
 }
 
-// lineLimits are the sizes up to which records can be stored.
-type lineLimits struct{ event, state int }
-
-func limitsOf(o *savepoint.Options) lineLimits {
-	l := lineLimits{event: 1 << 20, state: 64 << 20}
-	if o.MaxEvent > 0 {
-		l.event = o.MaxEvent
-	}
-	if o.MaxState > 0 {
-		l.state = o.MaxState
-	}
-	return l
-}
-
-// JSON takes more bytes than what is stored: small times, bytes and keys most of all.
-const (
-	eventInJSON = 12
-	stateInJSON = 2
-)
-
-// wholeState is in a line that has a whole state. In a text its quotes would be escaped.
-var wholeState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + snapshotName + `)"`)
-
-// longest returns how many bytes a line with this beginning may have.
-func (l lineLimits) longest(begin []byte) int {
-	if wholeState.Match(begin) {
-		return max(eventInJSON*l.event, stateInJSON*l.state)
-	}
-	return eventInJSON * l.event
-}
-
-// object parses a line, which has to be a JSON object.
-func (l lineLimits) object(line []byte) (map[string]any, error) {
-	text := bytes.TrimSpace(line)
-	if text[0] != '{' {
-		what := fmt.Sprintf("it begins with %.20q", text)
-		if text[0] == '[' {
-			what = `it is a list: "jq -c .[]" puts its elements into lines`
-		}
-		return nil, fmt.Errorf("it is no JSON object: %s", what)
-	}
-	most := l.event
-	if len(text) > most && wholeState.Match(text[:min(len(text), 64<<10)]) { // each value takes a byte or more
-		most = max(most, l.state)
-	}
-	v, err := parseJSON(text, most)
-	if err != nil {
-		if len(text) < 3 || errors.Is(err, errIncomplete) {
-			return nil, fmt.Errorf(`%w: the input may be truncated; if an object is in several lines, "jq -c ." puts it into one`, err)
-		}
-		return nil, fmt.Errorf("it is no JSON object: %w", err)
-	}
-	return v.(map[string]any), nil
-}
-
-// exportedLines returns the lines that export has printed.
+// exportedLines parses lines in the format that export prints.
 func exportedLines(in io.Reader, limits lineLimits) iter.Seq2[*importedLine, error] {
 	return func(yield func(*importedLine, error) bool) {
 		for text, err := range textfile.Lines(in, limits.longest) {
@@ -111,7 +55,7 @@ func exportedLines(in io.Reader, limits lineLimits) iter.Seq2[*importedLine, err
 }
 
 func (l *importedLine) parse(text []byte, limits lineLimits) error {
-	fields, err := limits.object(text)
+	fields, err := limits.object(text, exportJSON)
 	if err != nil {
 		return err
 	}
@@ -126,11 +70,10 @@ func (l *importedLine) parse(text []byte, limits lineLimits) error {
 			return fmt.Errorf("it has %s and %s: remove one", seen[known], name)
 		}
 		seen[known] = name
-		v, err := unmarked(fields[name])
-		if err == nil && v != nil {
-			err = set(l, v)
+		if fields[name] == nil {
+			continue
 		}
-		if err != nil {
+		if err := set(l, fields[name]); err != nil {
 			return fmt.Errorf("%s %w", name, err)
 		}
 	}
@@ -145,7 +88,7 @@ func unknownField(name string) error {
 	return fmt.Errorf("the field %q is unknown: %sa mapping file (-map) reads lines of other forms", name, near)
 }
 
-// check looks for what is missing, and for what does not belong together.
+// check rejects a line with missing or conflicting fields.
 func (l *importedLine) check() error {
 	switch {
 	case l.id == "":
@@ -156,7 +99,7 @@ func (l *importedLine) check() error {
 		return errors.New("tail belongs to a _replaced or a _snapshot")
 	case l.first != nil && l.Seq > 1:
 		return errors.New("initial belongs to record 1")
-	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // what is shown of a first record
+	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // this reason is displayed for a first record, but not stored
 		l.Reason = ""
 	case (l.Revision != 0 || l.RevisionName != "") && l.Name != record.Replaced:
 		return errors.New("revision belongs to a _replaced")
@@ -167,7 +110,7 @@ func (l *importedLine) check() error {
 			return errors.New("snapshot belongs to a _replaced with the reason base")
 		}
 	default:
-		if l.Snapshot == nil { // of an older version of export
+		if l.Snapshot == nil { // printed by an older version of export
 			l.Snapshot = &record.Snapshot{Time: l.Time, Created: l.Time, Reason: baseReason}
 		}
 		s := l.Snapshot
@@ -176,7 +119,7 @@ func (l *importedLine) check() error {
 	return nil
 }
 
-// lineFields has the fields of a line, each with what it sets.
+// lineFields maps each field of a line to the function that sets it.
 var lineFields = map[string]func(*importedLine, any) error{
 	"kind":          textField(func(l *importedLine) *string { return &l.kind }),
 	"id":            textField(func(l *importedLine) *string { return &l.id }),
@@ -193,7 +136,7 @@ var lineFields = map[string]func(*importedLine, any) error{
 	"error":         textField(func(l *importedLine) *string { return &l.Error }),
 	"report":        textField(func(l *importedLine) *string { return &l.Report }),
 	"seq":           numberField(func(l *importedLine) *uint64 { return &l.Seq }),
-	"pos":           func(l *importedLine, _ any) error { l.placed = true; return nil }, // the record gets another one
+	"pos":           func(l *importedLine, _ any) error { l.placed = true; return nil }, // the record gets a new position
 	"revision":      numberField(func(l *importedLine) *uint64 { return &l.Revision }),
 	"marked":        numberField(func(l *importedLine) *uint64 { return &l.Mark }),
 	"data":          func(l *importedLine, v any) error { l.event = v; return nil },
@@ -267,7 +210,7 @@ func textIn(v any) (string, error) {
 	case string:
 		return v, nil
 	case bool, int64, uint64, float64:
-		return "", fmt.Errorf("is %v: put it in quotes", v)
+		return "", fmt.Errorf("is %v: put it in quotes", textOf(v))
 	}
 	return "", errors.New("has to be a text in quotes")
 }
@@ -295,6 +238,9 @@ func numberField(field func(*importedLine) *uint64) func(*importedLine, any) err
 }
 
 func numberIn(v any) (uint64, error) {
+	if f, ok := v.(float64); ok && isExactInteger(f) {
+		v = int64(f)
+	}
 	if n, ok := v.(int64); ok && n >= 0 {
 		return uint64(n), nil
 	}
@@ -309,7 +255,7 @@ func durationIn(v any) (int64, error) {
 	return 0, fmt.Errorf("is %v: use an integer number of microseconds, without quotes", shortly(v))
 }
 
-// shortly returns what a message says of a value.
+// shortly formats a value for an error message, truncating it if necessary.
 func shortly(v any) string {
 	if s, ok := v.(string); ok {
 		return strconv.Quote(shorten(s, 40))
@@ -318,12 +264,11 @@ func shortly(v any) string {
 }
 
 func microsIn(v any) (int64, error) {
-	text, isText := v.(string)
+	text := textOf(v)
 	t, err := parseStamp(text)
-	if isText && err != nil {
-		t, err = when.Date(text)
-	} else if !isText {
-		t, err = timeIn(v)
+	if err != nil {
+		t, err = when.Logged(text, "", time.Now())
+		err = withFormatHelp(err)
 	}
 	if err == nil && !time.UnixMicro(t.UnixMicro()).Equal(t.Truncate(time.Microsecond)) {
 		err = fmt.Errorf("%v cannot be stored: use one within 290,000 years of 1970", v)
@@ -342,7 +287,7 @@ func versionIn(v any) (uint64, error) {
 	return packVersion(savepoint.V(major, minor, patch)), nil
 }
 
-// snapshotField sets what export prints of a state that no record leads to.
+// snapshotField parses the metadata that export prints for a state that no record produces.
 func snapshotField(l *importedLine, v any) error {
 	s := &record.Snapshot{}
 	fields, _ := v.(map[string]any)
@@ -404,7 +349,7 @@ func snapshotField(l *importedLine, v any) error {
 	return err
 }
 
-// encode sets the payloads from the documents.
+// encode sets the payloads from the documents, and releases the documents, which may be large.
 func (l *importedLine) encode() (err error) {
 	if l.event == nil && l.Name[0] != '_' { // an event without fields
 		l.event = map[string]any{}
@@ -423,5 +368,11 @@ func (l *importedLine) encode() (err error) {
 		l.Snapshot.State = l.Payload
 	}
 	l.Unsummed = !l.summed
+	l.event, l.first = nil, nil
+	if len(l.Payload)+len(l.First) > 2<<20 {
+		// A document can take a hundred times its encoded size, and the database is about to decode
+		// a second copy. The collector's own pacing would let both exist at the same time.
+		runtime.GC()
+	}
 	return err
 }

@@ -46,7 +46,8 @@ func live(t *testing.T, o savepoint.Options) (path string, db *savepoint.DB, s *
 	return path, db, s
 }
 
-// TestLive_Exact: over the socket of a running server a command without types shows every moment, and the socket goes with the server.
+// TestLive_Exact: over the socket of a running server a command without types shows every moment,
+// and the socket goes with the server.
 func TestLive_Exact(t *testing.T) {
 	path, db, _ := live(t, savepoint.Options{})
 	code, out, errs := run(t, "show", path, "ann", "-at", "3", "-json")
@@ -71,7 +72,8 @@ func TestLive_Exact(t *testing.T) {
 	assert.Contains(t, out, "3 events from there")
 }
 
-// TestLive_Tail follows a server while it writes: no record is missing and none comes twice, and the command ends with the server.
+// TestLive_Tail follows a server while it writes: no record is missing and none comes twice, and
+// the command ends with the server.
 func TestLive_Tail(t *testing.T) {
 	path, db, s := live(t, savepoint.Options{})
 	r, w := io.Pipe()
@@ -99,7 +101,8 @@ func TestLive_Tail(t *testing.T) {
 	assert.Contains(t, errs.String(), "the server has closed")
 }
 
-// TestLive_NoSocket: a database works without the socket where that cannot be made, and the log says why.
+// TestLive_NoSocket: a database works without the socket where that cannot be made, and the log
+// says why.
 func TestLive_NoSocket(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "scores.db")
@@ -116,7 +119,8 @@ func TestLive_NoSocket(t *testing.T) {
 	assert.Contains(t, log.String(), "is no socket")
 }
 
-// TestRead_ChangesNothing runs each verb that reads on a file that was closed, and on one whose program was killed: not a byte is changed.
+// TestRead_ChangesNothing runs each verb that reads on a file that was closed, and on one whose
+// program was killed: not a byte is changed.
 func TestRead_ChangesNothing(t *testing.T) {
 	path, db, _ := live(t, savepoint.Options{})
 	killed := path + ".killed"

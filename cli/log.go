@@ -33,7 +33,7 @@ holds. What the library has stored by itself is in brackets.`,
 				}
 				p, most := newRecordPrinter(c, false, wide), r.Limit
 				if !since.IsZero() || !until.IsZero() {
-					r.Limit = 0 // of those in between
+					r.Limit = 0 // the limit applies after filtering by time
 				}
 				printed := 0
 				for r, err := range d.records(ctx, head, r) {

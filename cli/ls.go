@@ -38,7 +38,7 @@ its ids (HideIDs), they come in no particular order and -prefix does not work.`,
 
 type lsOptions struct {
 	savepoint.ListOptions
-	recent int // if it is above 0, only so many machines, the newest first
+	recent int // if positive, list only this many machines, most recently written first
 }
 
 func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
@@ -97,7 +97,7 @@ func (p *headPrinter) print(h *savepoint.Head, err error) {
 		p.table.styled(look, h.Kind, h.ID, strconv.FormatUint(h.Seq, 10), phase, stamp(h.Updated))
 	}
 	if p.printed++; p.printed == mostHeld {
-		p.c.out.Flush() // the first ones at once: the list may be long; a bufio.Writer keeps its error
+		p.c.out.Flush() // show the first rows early, since the list may be long; a write error is sticky
 	}
 }
 
@@ -108,13 +108,14 @@ func (p *headPrinter) end() {
 	}
 }
 
-// newestHeads keeps the heads with the newest records. It is a heap with the oldest of them first.
+// newestHeads keeps the most recently written heads, in a heap with the oldest at the root.
 type newestHeads struct {
 	most  int
 	heads []savepoint.Head
 }
 
-// byActivity orders heads by their newest records, the oldest first. Positions are in the order of writing; clocks may jump.
+// byActivity orders heads by their latest records, oldest first. It compares positions, which
+// follow the order of writes, because clocks may jump.
 func byActivity(a, b savepoint.Head) int { return cmp.Compare(a.Pos, b.Pos) }
 
 func (n *newestHeads) Len() int           { return len(n.heads) }
@@ -137,7 +138,7 @@ func (n *newestHeads) add(h savepoint.Head) {
 	}
 }
 
-// sorted returns the heads, the newest first.
+// sorted returns the heads, most recently written first.
 func (n *newestHeads) sorted() []savepoint.Head {
 	slices.SortFunc(n.heads, func(a, b savepoint.Head) int { return byActivity(b, a) })
 	return n.heads

@@ -20,7 +20,8 @@ func good(t *testing.T, args ...string) string {
 	return out
 }
 
-// TestImport_Recorded imports the form in which the original server of Liap Tui has recorded its games: rooms whose lines are mixed.
+// TestImport_Recorded imports the form in which the original server of Liap Tui has recorded its
+// games: rooms whose lines are mixed.
 func TestImport_Recorded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rooms.db")
 	args := []string{"import", path, mappings + "rooms.jsonl", "-map", mappings + "liaptui.json"}
@@ -77,7 +78,8 @@ func TestImport_PGN(t *testing.T) {
 	}
 }
 
-// TestImport_MappingErrors: what a mapping file does not fit is an error with the number of the line, and not left out in silence.
+// TestImport_MappingErrors: what a mapping file does not fit is an error with the number of the
+// line, and not left out in silence.
 func TestImport_MappingErrors(t *testing.T) {
 	const rest = `"events":[{"if":{"type":"move","to.0":"*"},"event":"update","data":{"Set":{"to":"{to.0}"}}},{"if":{"type":"noise"}}]}`
 	const mapped = `{"kind":"k","id":"{room}","time":"{at}",` + rest
@@ -90,7 +92,7 @@ func TestImport_MappingErrors(t *testing.T) {
 		"no JSON":          {mapped, `room a`, "line 1: it is no JSON object"},
 		"an unknown field": {`{"kinds":"k"}`, ``, `unknown field "kinds"`},
 		"no kind":          {`{"id":"a",` + rest, ``, "it needs kind, id and events"},
-		"another form":     {`{"form":"csv","kind":"k","id":"a",` + rest, ``, `form is "csv": use "json" or "pgn"`},
+		"another form":     {`{"form":"xml","kind":"k","id":"a",` + rest, ``, `form is "xml": use one of "json", "csv", "pgn"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -103,7 +105,8 @@ func TestImport_MappingErrors(t *testing.T) {
 	}
 }
 
-// TestImport_Values: a time is a text or a number of seconds, milliseconds or microseconds, and values of fields that a line does not have are left out.
+// TestImport_Values: a time is a text or a number of seconds, milliseconds or microseconds, and
+// values of fields that a line does not have are left out.
 func TestImport_Values(t *testing.T) {
 	dir := t.TempDir()
 	path, file, m := filepath.Join(dir, "new.db"), filepath.Join(dir, "lines"), filepath.Join(dir, "map.json")
@@ -123,14 +126,15 @@ func TestImport_Values(t *testing.T) {
 	}
 }
 
-// TestMapping_Mistyped names a field that no line has, wherever the mapping uses it, and none that some line has.
+// TestMapping_Mistyped names a field that no line has, wherever the mapping uses it, and none that
+// some line has.
 func TestMapping_Mistyped(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("json", []byte(`{"game":1}`+"\n"+`{"game":1,"move":"e4"}`), 0o600))
 	require.NoError(t, os.WriteFile("pgn", []byte("[White \"Ann\"]\n\n1. e4 *\n"), 0o600))
 	for _, form := range []string{"json", "pgn"} {
 		for _, place := range []string{`"actor":"{NAME}"`, `"if":{"NAME":"*"}`, `"data":{"Reason":"it is {NAME}"}`, `"data":{"Set":{"a":[{"b":"{NAME}"}]}}`} {
-			for name, want := range map[string]string{"move": "^$", "mvoe": "no line had: {mvoe}"} {
+			for name, want := range map[string]string{"move": `^$|^savepoint: {move} was missing on 1 line[^\n]*\n$`, "mvoe": "no line had: {mvoe}"} {
 				mapping := `{"form":"` + form + `","kind":"k","id":"{game}","events":[{"event":"update",` + strings.ReplaceAll(place, "NAME", name) + `},{"event":"update"}]}`
 				require.NoError(t, os.WriteFile("map", []byte(mapping), 0o600))
 				code, _, errs := run(t, "import", "new.db", form, "-map", "map")

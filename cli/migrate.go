@@ -104,7 +104,7 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 	return nil
 }
 
-// migrationsJSON returns reports with the texts of their errors.
+// migrationsJSON converts reports to their JSON form, with errors as strings.
 func migrationsJSON(reports []*savepoint.MigrateReport) any {
 	type migration struct {
 		Kind     string                    `json:"kind"`

@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -15,11 +14,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/when"
 )
 
-// moment is a moment as users write it: a number, a time, or how long ago. The zero moment is the newest one. It is a flag.Value.
+// A moment is a flag.Value for a point in time: a number, a time, or a duration before now. The
+// zero value means the latest point.
 type moment struct {
 	text   string
-	number uint64    // of a record, or a position
-	at     time.Time // zero: number counts
+	number uint64    // a seq or a position
+	at     time.Time // if zero, number applies
 }
 
 const momentHelp = "a number, " + when.Help
@@ -33,7 +33,7 @@ var errEmpty = errors.New("it is empty: leave the flag out, or name a moment")
 func (m *moment) Set(text string) error {
 	*m = moment{text: text}
 	switch text {
-	case "": // a variable of a script that is not set
+	case "": // probably an unset variable in a script
 		return errEmpty
 	case "latest":
 		return nil
@@ -54,10 +54,10 @@ func (m *moment) Set(text string) error {
 // String implements flag.Value.
 func (m *moment) String() string { return m.text }
 
-// newest reports whether no moment was given.
+// newest reports whether m means the latest point.
 func (m *moment) newest() bool { return m.text == "" || m.text == "latest" }
 
-// point returns the moment of a machine, where a number is that of a record.
+// point returns m as a point in a machine's history, where a number is a seq.
 func (m *moment) point() savepoint.Point {
 	switch {
 	case m.newest():
@@ -68,7 +68,7 @@ func (m *moment) point() savepoint.Point {
 	return savepoint.AtTime(m.at)
 }
 
-// timeFlag is a time as users write it. It is a flag.Value.
+// A timeFlag is a flag.Value for a time.
 type timeFlag struct {
 	time.Time
 	text  string
@@ -97,7 +97,9 @@ func (t *timeFlag) String() string {
 	return stamp(t.Time)
 }
 
-// sayMoments prints which moments the flags with times name: a time of day is one of many, and the clock on the wall may be that of another zone.
+// sayMoments prints the time that each time flag resolved to, because a time of day does not
+// specify the day, and the user may be in a different time zone. It returns an error if -until is
+// before -since.
 func sayMoments(c *call, f *flag.FlagSet, about string) error {
 	times := map[string]time.Time{}
 	f.Visit(func(one *flag.Flag) {
@@ -105,7 +107,7 @@ func sayMoments(c *call, f *flag.FlagSet, about string) error {
 		case *moment:
 			times[one.Name] = v.at
 		case *timeFlag:
-			if v.ahead && v.Before(times["since"]) { // flags are visited by name
+			if v.ahead && v.Before(times["since"]) { // flags are visited in lexical order, so since is already set
 				if next, ok := when.Next(v.text, times["since"]); ok { // -since 08:00 -until 20:00 at noon
 					v.Time = next
 				}
@@ -124,31 +126,12 @@ func sayMoments(c *call, f *flag.FlagSet, about string) error {
 	return nil
 }
 
-// here returns what the clocks of this machine show at a moment, unless that is UTC.
+// here formats t in the local time zone, or returns "" if that zone is UTC.
 func here(t time.Time) string {
 	if _, offset := t.Local().Zone(); offset == 0 {
 		return ""
 	}
 	return ", here " + t.Local().Format("2006-01-02 15:04:05 -0700")
-}
-
-// timeIn returns the time that a value of another program means: a text, or a number of seconds since 1970. It is zero for no value, and for a date with
-// question marks, as PGN has them.
-func timeIn(v any) (time.Time, error) {
-	switch v := v.(type) {
-	case nil:
-		return time.Time{}, nil
-	case int64:
-		return when.Count(v)
-	case float64:
-		return when.Number(v)
-	case string:
-		if v == "" || strings.Contains(v, "?") {
-			return time.Time{}, nil
-		}
-		return when.Date(v)
-	}
-	return time.Time{}, fmt.Errorf("%v is no time: use a date and time, or a number of seconds since 1970", v)
 }
 
 // stamp returns a time to the second, in UTC.

@@ -22,8 +22,9 @@ func TestMoment(t *testing.T) {
 	assert.True(t, m.newest())
 }
 
-// TestVerbs_Moments gives each flag that takes a moment one that is still to come, which it refuses, and a time of day that is to come today: then it
-// takes yesterday's, and says so. An empty text is refused, too.
+// TestVerbs_Moments gives each flag that takes a moment one that is still to come, which it
+// refuses, and a time of day that is to come today: then it takes yesterday's, and says so. An
+// empty text is refused, too.
 func TestVerbs_Moments(t *testing.T) {
 	parse := func(v *verb, args ...string) (string, error) {
 		var said bytes.Buffer

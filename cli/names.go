@@ -10,14 +10,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/carry"
 )
 
-// headOf returns the head of a machine, the zero Head if there is none, and after which record its log begins. That of a damaged head has only Kind and ID.
+// headOf returns the head of a machine and the seq after which its log begins. It returns the zero
+// Head if the machine does not exist. For a corrupt head, only Kind and ID are set.
 func headOf(ctx context.Context, db *savepoint.DB, kind, id string) (savepoint.Head, uint64, error) {
 	head, base, err := carry.Head(ctx, db, kind, id)
 	return head.(savepoint.Head), base, err
 }
 
-// heads calls fn for those machines of a kind, or of all kinds, that o selects, in the order of kinds and ids.
-// Hidden ids come in no particular order. An error of fn ends it.
+// heads calls fn for each machine that o selects, in order of kind and ID. An empty kind means all
+// kinds. Hidden IDs come in no particular order. It stops when fn returns an error.
 func (d *database) heads(ctx context.Context, kind string, o savepoint.ListOptions, fn func(savepoint.Head, error) error) error {
 	kinds := []savepoint.KindInfo{{Name: kind}}
 	if kind == "" {
@@ -39,8 +40,9 @@ func (d *database) heads(ctx context.Context, kind string, o savepoint.ListOptio
 	return nil
 }
 
-// find returns the head of the machine that the user calls name: its id, or its kind, a slash and its id. Kinds and ids may have slashes themselves, so such a name
-// may fit several machines; two slashes between kind and id fit one. The head of a machine whose stored head is damaged has only Kind and ID.
+// find returns the head of the machine that the user names, as id or as kind/id. Kinds and IDs may
+// contain slashes, so such a name can match several machines; kind//id is unambiguous. For a
+// corrupt head, only Kind and ID are set.
 func (d *database) find(ctx context.Context, name string) (savepoint.Head, error) {
 	kinds, err := d.Kinds(ctx)
 	if err != nil {
@@ -78,7 +80,8 @@ func (d *database) find(ctx context.Context, name string) (savepoint.Head, error
 	return savepoint.Head{}, wrongf("several machines have this name: use %s", strings.Join(names, " or "))
 }
 
-// named is headOf without the damage, which is found by what reads the machine.
+// named is like headOf, but ignores a corrupt head. The corruption is reported when the machine is
+// read.
 func (d *database) named(ctx context.Context, kind, id string) (savepoint.Head, error) {
 	head, _, err := headOf(ctx, d.DB, kind, id)
 	if head.Kind != "" {
@@ -87,12 +90,13 @@ func (d *database) named(ctx context.Context, kind, id string) (savepoint.Head, 
 	return head, err
 }
 
-// longer returns a remark that names some machines whose ids begin with what the user has written, "" if there is none.
+// longer suggests some machines whose IDs start with what the user typed, or returns "" if there
+// are none.
 func (d *database) longer(ctx context.Context, kinds []savepoint.KindInfo, begin string) string {
 	var names []string
 	for _, k := range kinds {
 		for head := range d.List(ctx, k.Name, savepoint.ListOptions{Prefix: begin, Limit: 3, Deleted: true}) {
-			if head.ID != "" { // hidden ids have no beginning
+			if head.ID != "" { // hidden IDs cannot be searched by prefix
 				names = append(names, head.ID)
 			}
 		}

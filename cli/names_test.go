@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestNames: each machine can be named, also where kinds and ids have slashes; a name that fits several is refused with those that fit one.
+// TestNames: each machine can be named, also where kinds and ids have slashes; a name that fits
+// several is refused with those that fit one.
 func TestNames(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rooms.db")
 	db, err := savepoint.Open(path, nil)

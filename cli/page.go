@@ -17,6 +17,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
+// Picture makes the page command draw the games whose state has the type S, as described at
+// [inspect.PictureOf]. Their kind must be added too. While a server has the file open, pictures
+// appear only in that server's own inspector.
+func Picture[S any](draw func(state *S) string) Option {
+	return func(p *program) { p.views = append(p.views, inspect.PictureOf(draw)) }
+}
+
 func pageVerb() *verb {
 	address := "localhost:0"
 	return &verb{name: "page", args: "<file.db>", group: looks, about: "a page that shows any machine at any moment", opens: true, plain: true,
@@ -37,7 +44,7 @@ stored. A server can start meanwhile, and the page goes on with it.`,
 			}
 			defer l.Close()
 			p := &page{c: c, ctx: ctx}
-			if _, err := p.begin(); err != nil { // what is wrong with the file is said at once
+			if _, err := p.begin(); err != nil { // report problems with the file immediately
 				return err
 			}
 			defer p.close()
@@ -47,7 +54,7 @@ stored. A server can start meanwhile, and the page goes on with it.`,
 				return err
 			}
 			server := &http.Server{Handler: p, ReadHeaderTimeout: 10 * time.Second}
-			defer context.AfterFunc(ctx, func() { _ = server.Close() })() // its error is that of Serve
+			defer context.AfterFunc(ctx, func() { _ = server.Close() })() // Serve reports the error
 			if err = server.Serve(l); ctx.Err() != nil {
 				return nil
 			}
@@ -55,7 +62,7 @@ stored. A server can start meanwhile, and the page goes on with it.`,
 		}}
 }
 
-// listen takes the port of an address. It returns what to open in a browser, too.
+// listen listens on an address, and also returns the URL to open in a browser.
 func listen(address string) (net.Listener, string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || port == "" {
@@ -70,8 +77,9 @@ func listen(address string) (net.Listener, string, error) {
 	return l, fmt.Sprintf("http://%s/", net.JoinHostPort(cmp.Or(host, "localhost"), fmt.Sprint(l.Addr().(*net.TCPAddr).Port))), nil
 }
 
-// page serves a database, and has it open only while somebody asks: a server that starts meanwhile gets the file, and the page then reads it over the
-// server's socket.
+// A page serves the inspector, and keeps the database open only while it handles requests. A server
+// that starts in the meantime can therefore open the file, and the inspector then reads through
+// that server's socket.
 type page struct {
 	c   *call
 	ctx context.Context
@@ -81,16 +89,20 @@ type page struct {
 	handler  http.Handler
 	requests int
 	idle     *time.Timer
-	served   bool      // the newest opening has found a server
-	turn     time.Time // when the newest turn of the streams begins
+	served   bool      // the latest open found a running server
+	turn     time.Time // when the streams' latest turn starts
 }
 
-// The database is closed when nobody has asked for idleTime. In a file that nobody writes to nothing can be followed: a stream ends after streamTime, and the
-// page asks again a second later. The streams of all tabs share turns, between which the file is free: a server waits a second for it.
+// A file is closed after idleTime without a request. The polls and streams of all tabs take turns
+// together, and between turns the file is free for a starting server, which waits a second for it.
+// A stream of a file ends after streamTime, because nothing can change while the file is open here.
+// A connection to a server blocks no one, and is kept between polls, so that they can measure
+// rates.
 const (
-	idleTime   = 200 * time.Millisecond
-	streamTime = 500 * time.Millisecond
-	turnsApart = 900 * time.Millisecond
+	idleTime       = 200 * time.Millisecond
+	servedIdleTime = 5 * time.Second
+	streamTime     = 500 * time.Millisecond
+	turnsApart     = 900 * time.Millisecond
 )
 
 // ServeHTTP implements http.Handler.
@@ -119,7 +131,8 @@ func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.handler.ServeHTTP(w, r)
 }
 
-// nextTurn returns when a stream may begin. It joins the present turn during its first half.
+// nextTurn returns when a stream may start. A stream joins the current turn during the turn's first
+// half.
 func (p *page) nextTurn() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -131,11 +144,11 @@ func (p *page) nextTurn() time.Time {
 	return p.turn
 }
 
-// begin opens the database, unless it is open. The caller calls end.
+// begin opens the database if it is not already open. The caller must call end.
 func (p *page) begin() (*database, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.db != nil && p.requests == 0 && (p.db.live != nil) != hasSocket(p.c.args[0]) { // a server has ended or started
+	if p.db != nil && p.requests == 0 && p.outdated() {
 		p.closeIdle()
 	}
 	if p.db == nil {
@@ -146,7 +159,7 @@ func (p *page) begin() (*database, error) {
 		if db.live == nil { // a server rebuilds the states itself
 			p.register(db)
 		}
-		p.db, p.handler, p.served = db, inspect.Handler(db.DB, inspect.Options{}), db.live != nil
+		p.db, p.handler, p.served = db, inspect.Handler(db.DB, inspect.Options{Views: p.c.program.views}), db.live != nil
 	}
 	if p.idle != nil {
 		p.idle.Stop()
@@ -155,7 +168,17 @@ func (p *page) begin() (*database, error) {
 	return p.db, nil
 }
 
-// register makes the program's types known. Of a kind that they do not fit the stored states are shown.
+// outdated reports whether a server has started or stopped since the database was opened.
+func (p *page) outdated() bool {
+	if p.db.live == nil {
+		return hasSocket(p.c.args[0])
+	}
+	_, err := p.db.live.Status(p.ctx)
+	return err != nil
+}
+
+// register registers the application's kinds. If the types do not match a stored kind, the
+// inspector shows its stored states.
 func (p *page) register(db *database) {
 	kinds, err := db.Kinds(p.ctx)
 	for i := range kinds {
@@ -172,7 +195,11 @@ func (p *page) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.requests--; p.requests == 0 {
-		p.idle = time.AfterFunc(idleTime, p.close)
+		idle := idleTime
+		if p.served {
+			idle = servedIdleTime
+		}
+		p.idle = time.AfterFunc(idle, p.close)
 	}
 }
 
@@ -182,7 +209,7 @@ func (p *page) close() {
 	p.closeIdle()
 }
 
-// closeIdle closes the database if nobody asks for anything. The caller holds mu.
+// closeIdle closes the database if no request is in progress. The caller must hold mu.
 func (p *page) closeIdle() {
 	if p.db == nil || p.requests > 0 {
 		return

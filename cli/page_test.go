@@ -20,7 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 )
 
-// served runs the verb page, and returns what reads an address of it, and what ends it as Ctrl-C does.
+// served runs the verb page, and returns what reads an address of it, and what ends it as Ctrl-C
+// does.
 func served(t *testing.T, path string, options ...cli.Option) (get func(string) string, end func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -48,8 +49,8 @@ func served(t *testing.T, path string, options ...cli.Option) (get func(string) 
 		}
 }
 
-// TestPage shows a file that is not in use: without the types the stored states, and with them each. A server that starts meanwhile gets the file, and the page
-// goes on with its states.
+// TestPage shows a file that is not in use: without the types the stored states, and with them
+// each. A server that starts meanwhile gets the file, and the page goes on with its states.
 func TestPage(t *testing.T) {
 	path, db, _ := live(t, savepoint.Options{})
 	require.NoError(t, db.Close())

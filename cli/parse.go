@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,35 +9,81 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint"
 )
 
-// parseDocument parses what jsonform.Form has written with exact, and any other JSON.
+// parseDocument parses JSON, including the marks that jsonform.Form writes when Exact is set.
 func parseDocument(text []byte) (any, error) {
-	v, err := parseJSON(text, math.MaxInt)
+	r := jsonReader{dialect: exportJSON, left: math.MaxInt, perField: math.MaxInt}
+	v, err := r.parse(text)
 	if err != nil {
 		return nil, err
 	}
-	return unmarked(v)
+	return r.resolved(v)
 }
 
-// deepest is how deep JSON may be nested: more than the library stores.
+// deepest is the maximum nesting depth of JSON. It exceeds the depth that the library can store.
 const deepest = 200
 
-// jsonReader reads one JSON value as a document, and keeps only what it has read.
-type jsonReader struct {
-	dec  *json.Decoder
-	text []byte
-	most int // values
+// A dialect determines how a jsonReader represents values.
+type dialect int
+
+const (
+	exportJSON  dialect = iota // objects such as {"$time": ...} are marks, and stand for other values
+	foreignJSON                // numbers with an exponent become exponentials
+)
+
+// An exponential is a JSON number with an exponent. Its text shows whether it has lost digits.
+type exponential struct {
+	text  string
+	value float64
 }
 
-// parseJSON returns the document that a text is, which has at most so many values. Marks stay as they are.
-func parseJSON(text []byte, most int) (any, error) {
-	r := jsonReader{dec: json.NewDecoder(bytes.NewReader(text)), text: text, most: most}
+// withPlainNumbers returns a copy of v with a float64 in place of each exponential.
+func withPlainNumbers(v any) any {
+	switch v := v.(type) {
+	case exponential:
+		return v.value
+	case []any:
+		list := make([]any, len(v))
+		for i, e := range v {
+			list[i] = withPlainNumbers(e)
+		}
+		return list
+	case map[string]any:
+		fields := make(map[string]any, len(v))
+		for name, e := range v {
+			fields[name] = withPlainNumbers(e)
+		}
+		return fields
+	}
+	return v
+}
+
+// A jsonReader parses JSON into a document. To bound its memory, it counts values as the codec
+// does: each key is one, and a mark is only the value that it stands for.
+type jsonReader struct {
+	dialect  dialect
+	left     int // values that may still be read
+	perField int // the limit for each field of the outermost object
+
+	dec   *json.Decoder
+	floor int // the value of left at which the current field is too large
+}
+
+// A markedValue is an object whose only key starts with $. Inside a mark such as $map, it is an
+// ordinary object, so only its parent can resolve it.
+type markedValue struct {
+	name  string
+	value any
+}
+
+// parse returns the value of text. In exportJSON it may be a markedValue.
+func (r *jsonReader) parse(text []byte) (any, error) {
+	r.dec = json.NewDecoder(bytes.NewReader(text))
 	r.dec.UseNumber()
 	v, err := r.value(0)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -60,7 +105,7 @@ func (r *jsonReader) value(depth int) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.most--; r.most < 0 {
+	if r.left--; r.left < r.floor {
 		return nil, fmt.Errorf("%w: it has more values than can be stored in a record", savepoint.ErrTooLarge)
 	}
 	if depth > deepest {
@@ -68,7 +113,11 @@ func (r *jsonReader) value(depth int) (any, error) {
 	}
 	switch t := t.(type) {
 	case json.Number:
-		return numberOf(t.String())
+		v, err := numberOf(t.String())
+		if err == nil && r.dialect == foreignJSON && strings.ContainsAny(t.String(), "eE") {
+			v = exponential{t.String(), v.(float64)}
+		}
+		return v, err
 	case json.Delim:
 		if t == '[' {
 			return r.list(depth)
@@ -82,6 +131,9 @@ func (r *jsonReader) list(depth int) (any, error) {
 	list := []any{}
 	for r.dec.More() {
 		v, err := r.value(depth + 1)
+		if err == nil {
+			v, err = r.resolved(v)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -94,36 +146,73 @@ func (r *jsonReader) list(depth int) (any, error) {
 func (r *jsonReader) object(depth int) (any, error) {
 	fields := map[string]any{}
 	for r.dec.More() {
-		name, err := r.dec.Token()
+		key, err := r.dec.Token()
 		if err != nil {
 			return nil, err
+		}
+		name := key.(string)
+		if r.left--; depth == 0 {
+			r.floor = max(0, r.left-r.perField)
+		} else if depth == 1 && name == "_tail" { // a state and any number of events
+			r.floor = 0
 		}
 		v, err := r.value(depth + 1)
 		if err != nil {
 			return nil, err
 		}
-		if _, twice := fields[name.(string)]; twice {
+		if _, twice := fields[name]; twice {
 			return nil, fmt.Errorf("it has the field %q twice: remove one", name)
 		}
-		fields[name.(string)] = v
+		if r.dialect == exportJSON && len(fields) == 0 && strings.HasPrefix(name, "$") && !r.dec.More() {
+			_, err := r.dec.Token()
+			return markedValue{name, v}, err
+		}
+		if fields[name], err = r.resolved(v); err != nil {
+			return nil, err
+		}
 	}
 	_, err := r.dec.Token()
 	return fields, err
 }
 
-// halfCharacter returns an error if a text in JSON has half a character of UTF-16. They would all become the same one.
+// resolved returns the value that v stands for if it is a mark, and otherwise v.
+func (r *jsonReader) resolved(v any) (any, error) {
+	m, ok := v.(markedValue)
+	if !ok {
+		return v, nil
+	}
+	r.left += 2 // the object and its key
+	content, err := r.literal(m.value)
+	if err != nil {
+		return nil, err
+	}
+	return unmark(m.name, content)
+}
+
+// literal returns v as an ordinary object if it is a mark, and otherwise v.
+func (r *jsonReader) literal(v any) (any, error) {
+	m, ok := v.(markedValue)
+	if !ok {
+		return v, nil
+	}
+	content, err := r.resolved(m.value)
+	return map[string]any{m.name: content}, err
+}
+
+// halfCharacter returns an error if a JSON string contains an unpaired UTF-16 surrogate. Decoding
+// would turn them all into the same replacement character.
 func halfCharacter(text []byte) error {
 	for rest := text; ; {
 		at := bytes.Index(rest, []byte(`\u`))
 		if at < 0 {
 			return nil
 		}
-		escaped := at > 0 && (at-len(bytes.TrimRight(rest[:at], `\`)))%2 == 1 // the backslash itself
+		escaped := at > 0 && (at-len(bytes.TrimRight(rest[:at], `\`)))%2 == 1 // the backslash is itself escaped
 		rest = rest[at+len(`\u`):]
 		if escaped || len(rest) < 4 {
 			continue
 		}
-		c, _ := strconv.ParseUint(string(rest[:4]), 16, 16) // it is JSON
+		c, _ := strconv.ParseUint(string(rest[:4]), 16, 16) // the text is valid JSON
 		if rest = rest[4:]; !utf16.IsSurrogate(rune(c)) {
 			continue
 		}
@@ -137,30 +226,6 @@ func halfCharacter(text []byte) error {
 	}
 }
 
-// unmarked returns a document with the values that are marked in objects.
-func unmarked(v any) (any, error) {
-	switch v := v.(type) {
-	case []any:
-		for i, e := range v {
-			var err error
-			if v[i], err = unmarked(e); err != nil {
-				return nil, err
-			}
-		}
-	case map[string]any:
-		for name, e := range v {
-			if len(v) == 1 && strings.HasPrefix(name, "$") {
-				return unmark(name, e)
-			}
-			var err error
-			if v[name], err = unmarked(e); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return v, nil
-}
-
 func numberOf(text string) (v any, err error) {
 	if strings.ContainsAny(text, ".eE") {
 		v, err = strconv.ParseFloat(text, 64)
@@ -171,85 +236,4 @@ func numberOf(text string) (v any, err error) {
 		return nil, fmt.Errorf("the number %.40s is too large: put it in quotes", text)
 	}
 	return v, nil
-}
-
-// unmark returns the value that is marked in an object.
-func unmark(mark string, v any) (any, error) {
-	text, _ := v.(string)
-	fields, isMap := v.(map[string]any)
-	switch {
-	case mark == "$bytes":
-		return base64.StdEncoding.DecodeString(text)
-	case mark == "$text":
-		b, err := base64.StdEncoding.DecodeString(text)
-		return string(b), err
-	case mark == "$time":
-		return parseStamp(text)
-	case mark == "$float":
-		return strconv.ParseFloat(text, 64)
-	case mark == "$map" && isMap:
-		for name, e := range fields {
-			var err error
-			if fields[name], err = unmarked(e); err != nil {
-				return nil, err
-			}
-		}
-		return fields, nil
-	case mark == "$texts" && isMap:
-		texts := make(map[string]any, len(fields))
-		for name, e := range fields {
-			key, err := base64.StdEncoding.DecodeString(name)
-			if err != nil {
-				return nil, err
-			}
-			if texts[string(key)], err = unmarked(e); err != nil {
-				return nil, err
-			}
-		}
-		return texts, nil
-	case mark == "$numbered" && isMap:
-		return numbered(fields)
-	}
-	return nil, fmt.Errorf("%s is no mark of a value: put the object that has it into {\"$map\": ...}", mark)
-}
-
-// numbered returns a map whose keys are numbers.
-func numbered(fields map[string]any) (any, error) {
-	numbers, large := map[int64]any{}, map[uint64]any{}
-	for name, e := range fields {
-		v, err := unmarked(e)
-		if err != nil {
-			return nil, err
-		}
-		if n, err := strconv.ParseInt(name, 10, 64); err == nil {
-			numbers[n] = v
-		}
-		if n, err := strconv.ParseUint(name, 10, 64); err == nil {
-			large[n] = v
-		}
-	}
-	switch len(fields) {
-	case len(numbers):
-		return numbers, nil
-	case len(large):
-		return large, nil
-	}
-	return nil, errors.New("$numbered has a key that is no number")
-}
-
-// parseStamp reads a time as export prints it. The year may have any number of digits, and a sign.
-func parseStamp(text string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339Nano, text)
-	if err == nil {
-		return t.UTC(), nil
-	}
-	if end := strings.IndexByte(text[min(1, len(text)):], '-') + 1; end > 1 {
-		if year, wrong := strconv.Atoi(text[:end]); wrong == nil && (year < 0 || year > 9999) {
-			like := 2000 + (year%400+400)%400 // it has the same days
-			if t, err = time.Parse(time.RFC3339Nano, strconv.Itoa(like)+text[end:]); err == nil {
-				return t.AddDate(year-like, 0, 0).UTC(), nil
-			}
-		}
-	}
-	return t, fmt.Errorf("%q is no time: use a form such as 2026-12-21T08:30:00Z", text)
 }

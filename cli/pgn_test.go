@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestImport_Sites imports what sites export, with the mapping that is shipped: games without a round, with one that is "-", and with half a date; two games
-// of the same players on one day are two machines. The file is as it is, and as PowerShell saves it.
+// TestImport_Sites imports what sites export, with the mapping that is shipped: games without a
+// round, with one that is "-", and with half a date; two games of the same players on one day are
+// two machines. The file is as it is, and as PowerShell saves it.
 func TestImport_Sites(t *testing.T) {
 	const players = "[White \"anna\"]\n[Black \"Jörg\"]\n"
 	text := "[Event \"Rated blitz game\"]\n[Site \"https://chess.example/abcd1234\"]\n[Date \"2026.12.20\"]\n" + players + "[UTCDate \"2026.12.20\"]\n[UTCTime \"17:14:13\"]\n[Variant \"Standard\"]\n\n" +
@@ -46,7 +47,8 @@ func TestImport_NoDate(t *testing.T) {
 	}
 }
 
-// TestImport_CorrectedMapping: two games with one name are refused before one of them is stored, so that a better id leaves none under the old one.
+// TestImport_CorrectedMapping: two games with one name are refused before one of them is stored, so
+// that a better id leaves none under the old one.
 func TestImport_CorrectedMapping(t *testing.T) {
 	dir := t.TempDir()
 	path, file, m := filepath.Join(dir, "chess.db"), filepath.Join(dir, "games.pgn"), filepath.Join(dir, "map.json")

@@ -8,7 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// place sets which record of the machine a line is.
+// place determines which seq of the machine a line corresponds to.
 func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLine) (err error) {
 	counted := l.Seq == 0
 	if counted {
@@ -30,7 +30,7 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 	case l.Name != record.Replaced && !l.AfterGap:
 		err = fmt.Errorf("record %d of %s/%s follows record %d: what is between them is missing here. If it is in a later line, sort the lines by seq. If it is lost, remove seq from all lines of the machine: their order counts then",
 			l.Seq, l.kind, l.id, m.line)
-	default: // after records that were lost or given up
+	default: // after records that were lost or discarded
 		at = m.at + l.Seq - m.line
 	}
 	if err == nil {
@@ -39,7 +39,8 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 	return err
 }
 
-// first returns which record the first line of a machine is. Those of another program may begin with any number.
+// first returns the seq for a machine's first line. Lines from another program may start at any
+// number.
 func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
 	if l.Seq == 1 || l.Snapshot != nil || l.AfterGap {
 		return l.Seq, nil
@@ -66,8 +67,10 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 		l.Seq, l.kind, l.id, m.had)
 }
 
-// counted returns which record the first line of a machine is if the lines have no numbers. A log may come in parts, and the same part again: the time of a
-// line tells whether it is one of the records that are there. Where it does not, the line is taken for one that is like it.
+// counted returns the seq for a machine's first line if the lines have no seqs. A log may be
+// imported in parts, and the same part may be imported twice. The line's time shows whether it is
+// one of the existing records. If the time does not settle that, the line is assumed to be an
+// existing record with the same content.
 func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
 	if m.had == 0 || l.first != nil || l.Snapshot != nil {
 		return 1, nil
@@ -102,11 +105,12 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 	if l.Time == newest {
 		return m.had + 1, nil
 	}
-	return 1, nil // which differs
+	return 1, nil // the comparison with record 1 then reports the conflict
 }
 
-// unsure says for which machines only the content of the lines tells that they were imported before. It returns an error if they may as well be the next part
-// of a log, of which nothing was stored.
+// unsure warns about machines whose lines were taken as already imported based only on their
+// content. It returns an error if those lines could equally be the next part of a log, because none
+// of them were stored.
 func (i *importer) unsure() error {
 	alike, short := 0, machineName{}
 	for name, m := range i.seen {
@@ -129,11 +133,9 @@ func (i *importer) unsure() error {
 	return nil
 }
 
-// again takes a line with a number that an earlier line of the machine has: the same record once more, or one of another history.
+// again handles a line with the same seq as an earlier line of the machine. It is either a
+// duplicate, or a record from a different history.
 func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLine) error {
-	if l.mapped {
-		return errTwice(l)
-	}
 	if n := len(i.waiting); n > 0 {
 		if err := i.waiting[n-1].ack.Err(); err != nil {
 			return err

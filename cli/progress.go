@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"os"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/backup"
 )
 
 // How often progress is printed: as a bar on a terminal, otherwise as a line.
@@ -20,19 +18,19 @@ const (
 	drawEvery = 100 * time.Millisecond
 	lineEvery = 10 * time.Second
 	barWidth  = 20
-	rateOver  = 10 * time.Second // the rate is that of so long: the steps of a verb are not equally fast
+	rateOver  = 10 * time.Second // the window for the rate, because the stages of a command differ in speed
 )
 
-// progress is how far a verb has come. The zero progress is one of bytes, of which it is not known how many there will be.
+// progress tracks how far a command has come. The zero value counts bytes, with an unknown total.
 type progress struct {
-	noun  string // what is counted; "" = bytes
+	noun  string // the unit; "" means bytes
 	done  atomic.Int64
-	total atomic.Int64          // 0 = not known
-	look  func() (int64, int64) // returns done and total, where nothing sets them; nil otherwise
-	marks []mark                // how far it was, for the rate: of line alone
+	total atomic.Int64          // 0 if unknown
+	look  func() (int64, int64) // if not nil, polled for done and total instead
+	marks []mark                // earlier samples for the rate; used only by line
 }
 
-// mark is how far the work had come after a time.
+// A mark is a sample of the work done after some elapsed time.
 type mark struct {
 	took time.Duration
 	done int64
@@ -43,7 +41,7 @@ func (p *progress) set(done, total int64) {
 	p.total.Store(total)
 }
 
-// machines is set for numbers of machines.
+// machines is like set, but takes the int counts of machines.
 func (p *progress) machines(done, total int) { p.set(int64(done), int64(total)) }
 
 // text returns a number with its noun.
@@ -54,7 +52,7 @@ func (p *progress) text(n int64) string {
 	return count(n, p.noun)
 }
 
-// show prints to stderr how far the work has come, until stop is called.
+// show prints the progress to stderr until stop is called.
 func (p *progress) show(c *call) (stop func()) {
 	bar := isTerminal(c.stderr)
 	every, form, end := lineEvery, "%s\n", ""
@@ -84,7 +82,8 @@ func (p *progress) show(c *call) (stop func()) {
 	})
 }
 
-// line returns how far the work has come after a time, in at most as many characters as fit beside the cursor of a terminal.
+// line formats the progress after the given elapsed time. A bar is truncated to fit on a terminal
+// line, with room for the cursor.
 func (p *progress) line(took time.Duration, bar bool) string {
 	done, total := p.done.Load(), p.total.Load()
 	if p.look != nil {
@@ -93,7 +92,7 @@ func (p *progress) line(took time.Duration, bar bool) string {
 	if done == 0 {
 		return fmt.Sprintf("%v", took.Round(time.Second))
 	}
-	if p.look != nil && total <= 0 { // it has read first: a rate would say nothing
+	if p.look != nil && total <= 0 { // the command read before it wrote, so a rate would be meaningless
 		return fmt.Sprintf("%s, %v", p.text(done), took.Round(time.Second))
 	}
 	rate := p.rate(mark{took, done})
@@ -113,7 +112,7 @@ func (p *progress) line(took time.Duration, bar bool) string {
 	return shorten("["+strings.Repeat("=", full)+strings.Repeat(" ", barWidth-full)+"] "+text, lineWidth-1)
 }
 
-// rate returns how much is done in a second.
+// rate returns the recent amount of work per second.
 func (p *progress) rate(now mark) float64 {
 	if len(p.marks) == 0 {
 		p.marks = append(p.marks, mark{})
@@ -126,17 +125,18 @@ func (p *progress) rate(now mark) float64 {
 	return float64(max(now.done-from.done, 0)) / max((now.took-from.took).Seconds(), 0.001)
 }
 
-// used returns how many bytes of its file a database needs.
+// used returns the number of bytes in use in a database's file.
 func used(db *savepoint.DB) int64 {
 	s := db.Stats()
 	return s.FileBytes - s.FileFree
 }
 
-// newFile returns the progress of what writes a new file at path: all that does first writes one beside it, whose name has .savepoint- in it.
+// newFile returns the progress of an operation that writes a new file at path. Every such operation
+// first writes a temporary file in the same directory, with ".savepoint-" in its name.
 func newFile(path string, total int64) *progress {
 	dir := filepath.Dir(path)
 	return &progress{look: func() (done, of int64) {
-		entries, _ := os.ReadDir(dir) // the verb reports the error
+		entries, _ := os.ReadDir(dir) // the command reports the error
 		for _, e := range entries {
 			if info, err := e.Info(); err == nil && strings.Contains(e.Name(), ".savepoint-") {
 				done += info.Size()
@@ -146,38 +146,7 @@ func newFile(path string, total int64) *progress {
 	}}
 }
 
-// countedTarget counts what is read from a continuous backup. Of its objects only the number is known before they are read: how many bytes there will be
-// follows from those that were.
-type countedTarget struct {
-	backup.Target
-	bytes, objects, expected atomic.Int64
-}
-
-// Expect is called by backup.Restore.
-func (t *countedTarget) Expect(objects int) { t.expected.Store(t.objects.Load() + int64(objects)) }
-
-// progress returns how far the reading has come.
-func (t *countedTarget) progress() *progress {
-	return &progress{look: func() (done, total int64) {
-		done, read, expected := t.bytes.Load(), t.objects.Load(), t.expected.Load()
-		if read > 0 && expected > 0 {
-			total = int64(float64(done) / float64(read) * float64(max(read, expected)))
-		}
-		return done, total
-	}}
-}
-
-// Get implements backup.Target.
-func (t *countedTarget) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	r, err := t.Target.Get(ctx, name)
-	if r != nil {
-		t.objects.Add(1)
-		r = countedReader{r, &t.bytes}
-	}
-	return r, err
-}
-
-// countedReader counts what is read.
+// countedReader counts the bytes read.
 type countedReader struct {
 	io.ReadCloser
 	bytes *atomic.Int64

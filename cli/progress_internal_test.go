@@ -14,7 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestProgress_Line: with a total there is a bar on a terminal, a part elsewhere, and the time that is left.
+// TestProgress_Line: with a total there is a bar on a terminal, a part elsewhere, and the time that
+// is left.
 func TestProgress_Line(t *testing.T) {
 	for _, test := range []struct {
 		noun        string
@@ -37,7 +38,8 @@ func TestProgress_Line(t *testing.T) {
 	}
 }
 
-// TestProgress_NewFile: what a verb has written of a new file is counted before the file has its name.
+// TestProgress_NewFile: what a verb has written of a new file is counted before the file has its
+// name.
 func TestProgress_NewFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new.db")
 	p := newFile(path, 4000)
@@ -47,7 +49,8 @@ func TestProgress_NewFile(t *testing.T) {
 	assert.Contains(t, p.line(time.Second, false), ", 3s left")
 }
 
-// TestProgress_Rate: the time that is left follows from the last seconds, for the steps of a verb are not equally fast.
+// TestProgress_Rate: the time that is left follows from the last seconds, for the steps of a verb
+// are not equally fast.
 func TestProgress_Rate(t *testing.T) {
 	var p progress
 	for second := range int64(41) {
@@ -61,12 +64,13 @@ func TestProgress_Rate(t *testing.T) {
 	assert.Contains(t, p.line(time.Minute, false), "0 bytes a second", "and no time left")
 }
 
-// TestProgress_CountedTarget: of a continuous backup it is known how much there is to read, as soon as a part of it was.
+// TestProgress_CountedTarget: of a continuous backup it is known how much there is to read, as soon
+// as a part of it was.
 func TestProgress_CountedTarget(t *testing.T) {
 	dir := backup.Dir(t.TempDir())
 	require.NoError(t, dir.Put(t.Context(), "start", nil))
 	require.NoError(t, dir.Put(t.Context(), "a", make([]byte, 1000)))
-	target := &countedTarget{Target: dir}
+	target := &meteredTarget{Target: dir}
 	p := target.progress()
 	read := func() {
 		r, err := target.Get(t.Context(), "a")

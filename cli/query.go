@@ -65,10 +65,11 @@ is printed if it matches all flags. With -json the array has the records.`,
 		}}
 }
 
-// queryPage is how many records are asked for at once.
+// queryPage is the number of records requested per page.
 const queryPage = 1000
 
-// query prints what a query finds, and reports whether there may be more than q.Limit. A limit of 0 is none.
+// query prints the records that q matches, and reports whether there may be more than q.Limit. A
+// limit of 0 means no limit.
 func (p *recordPrinter) query(ctx context.Context, d *database, q savepoint.Query) (more bool, err error) {
 	for left := q.Limit; ; {
 		q.Limit = queryPage
@@ -97,7 +98,8 @@ func (p *recordPrinter) query(ctx context.Context, d *database, q savepoint.Quer
 	}
 }
 
-// printer returns a printer for records of all machines. It names their kinds if there are several.
+// printerFor returns a printer for records of all machines. It shows their kinds if the file has
+// several.
 func printerFor(ctx context.Context, d *database, c *call, wide bool) (*recordPrinter, error) {
 	kinds, err := d.Kinds(ctx)
 	p := newRecordPrinter(c, true, wide)
@@ -105,7 +107,8 @@ func printerFor(ctx context.Context, d *database, c *call, wide bool) (*recordPr
 	return p, err
 }
 
-// checkKind returns an error that lists the kinds of the file if it has none of this name. An empty name is every kind.
+// checkKind returns an error that lists the file's kinds if none has the given name. An empty name
+// means all kinds.
 func checkKind(ctx context.Context, d *database, name string) error {
 	if name == "" {
 		return nil

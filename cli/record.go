@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// jsonList prints an array, an element a line.
+// jsonList prints a JSON array with one element per line.
 type jsonList struct {
 	c *call
 	n int
@@ -41,19 +41,19 @@ func (l *jsonList) end() {
 type recordPrinter struct {
 	c     *call
 	named bool // the rows name the machine
-	kinds bool // and its kind
-	wide  bool // whole lines, with the phases
+	kinds bool // the rows also name its kind
+	wide  bool // untruncated lines, with the phases
 	lines bool // JSON lines
 
 	table columns
 	list  jsonList
 	buf   []byte
-	day   string // of the last heading
+	day   string // the day in the last heading
 	lost  int    // records that could not be printed
 }
 
 func newRecordPrinter(c *call, named, wide bool) *recordPrinter {
-	p := &recordPrinter{c: c, named: named, wide: wide, table: columns{c: c, right: "r", cut: lineWidth}, list: jsonList{c: c}}
+	p := &recordPrinter{c: c, named: named, wide: wide, table: columns{c: c, right: "r", cut: lineWidth, events: true}, list: jsonList{c: c}}
 	if named {
 		p.table.right = "lr"
 	}
@@ -100,9 +100,9 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error) {
 	p.table.row(append(cells, r.Actor, data)...)
 }
 
-// shown returns what is printed of an event. Lines that are cut have no room for empty fields,
-// except in a patch of package keep, where such a field has just been cleared. Nor do they show what
-// that package derives from a game's fields.
+// shown returns the part of an event to print. Truncated lines omit empty fields to save space,
+// except in a patch of package keep, where an empty field has just been cleared. They also omit the
+// data that package keep derives from a game's fields.
 func (p *recordPrinter) shown(r *savepoint.AnyRecord) any {
 	fields, ok := r.Event.(map[string]any)
 	if !ok || p.wide || p.table.fold {
@@ -132,7 +132,7 @@ func (p *recordPrinter) json() {
 	p.c.out.Write(append(p.buf, '\n'))
 }
 
-// problem prints in the place of a record why it cannot be read.
+// problem prints the error for an unreadable record in that record's place.
 func (p *recordPrinter) problem(r *savepoint.AnyRecord, err error) {
 	p.lost++
 	text := strings.TrimPrefix(err.Error(), "savepoint: ")
@@ -147,7 +147,8 @@ func (p *recordPrinter) problem(r *savepoint.AnyRecord, err error) {
 	p.table.styled(red, "! "+text)
 }
 
-// end prints what was held back. The error says how many records could not be read.
+// end prints the buffered rows. It returns an error with the number of unreadable records, if there
+// were any.
 func (p *recordPrinter) end() error {
 	p.table.flush()
 	if p.c.json && !p.lines {

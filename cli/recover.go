@@ -89,7 +89,7 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		return what, nil
 	}, func(head savepoint.Head, m machines) error {
 		want := o.options()
-		want.IfSeq = head.Seq // what was shown
+		want.IfSeq = head.Seq // the head that the user was shown
 		rep, err := m.Recover(ctx, head.ID, want)
 		if err != nil {
 			return err
@@ -107,7 +107,7 @@ func printRecover(c *call, rep *report.Recover) error {
 	return nil
 }
 
-// all rebuilds all machines. With -partial it mends those that are damaged.
+// all rebuilds all machines. With -partial, it repairs the corrupt ones.
 func (o *recoverFlags) all(ctx context.Context, c *call) error {
 	if o.to.text != "" || o.beforeError || o.takeBack || o.rules != "" {
 		return wrongf("recover: -rules, -to, -before-error and -take-back need a machine")

@@ -60,13 +60,14 @@ The old bytes stay in free space of the file until "vacuum", and in backups.`,
 		}}
 }
 
-// redaction is what is removed.
+// A redaction specifies what to remove from records.
 type redaction struct {
 	fields [][]string
 	actor  bool
 }
 
-// look returns what will be done. A field that a record does not have is an error: it was mistyped, and would stay.
+// look describes the change. It is an error if a record lacks one of the fields: the name is
+// probably mistyped, and the data would stay.
 func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, seqs []uint64) (string, error) {
 	what := fmt.Sprintf("Of %s/%s these records are changed:\n", head.Kind, head.ID)
 	for _, seq := range seqs {
@@ -110,7 +111,8 @@ func (r *redaction) change(m *savepoint.Meta, event any) (any, error) {
 	return event, nil
 }
 
-// clearField makes a value in a document empty, and reports whether it was there.
+// clearField sets the value at path in a document to its zero value, and reports whether the path
+// exists.
 func clearField(doc any, path []string) bool {
 	last := len(path) == 1
 	switch in := doc.(type) {
@@ -140,7 +142,7 @@ func clearField(doc any, path []string) bool {
 	return false
 }
 
-// empty returns the empty value of the type that v has.
+// empty returns the zero value for the type of v.
 func empty(v any) any {
 	switch v.(type) {
 	case string:

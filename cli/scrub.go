@@ -71,7 +71,7 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 	return errors.Join(judgeMeta(d), judgeCheck(&rep))
 }
 
-// judgeMeta returns the error of a file that has lost one of its two meta pages.
+// judgeMeta returns an error if one of the file's two meta pages is corrupt.
 func judgeMeta(d *database) error {
 	if r := d.OpenReport(); !r.MetaDamaged || r.MetaHealed {
 		return nil
@@ -87,7 +87,7 @@ func printCheck(c *call, r *engine.CheckReport, how string) {
 	}
 }
 
-// judgeCheck returns the error of a check that has found something.
+// judgeCheck returns an error if a check found problems.
 func judgeCheck(r *engine.CheckReport) error {
 	switch {
 	case len(r.Differs) > 0:

@@ -47,7 +47,7 @@ the state is older than the moment. Games of package keep need no types.`,
 		}}
 }
 
-// notExact returns the error of a state that is not that of the moment, nil if it is.
+// notExact returns an error if the state is older than the requested point in time.
 func (s *shown) notExact() error {
 	if s.lost != nil {
 		return fmt.Errorf("the state is that after record %d: %w", s.Seq, s.lost)
@@ -58,7 +58,7 @@ func (s *shown) notExact() error {
 	return fmt.Errorf("%w %q: the state is that after record %d, and the moment is after record %d", errNoTypes, s.Kind, s.Seq, s.last())
 }
 
-// show prints a state.
+// printState prints a state, followed by any events that could not be applied to it.
 func printState(c *call, s *shown) error {
 	if c.json {
 		printStateJSON(c, s)
@@ -99,7 +99,7 @@ func (s *shown) title() string {
 
 func printStateJSON(c *call, s *shown) {
 	head := s.Head
-	head.Behind = 0 // the events say it
+	head.Behind = 0 // the events show this
 	b := jsonform.Head(nil, &head, nil)
 	b = jsonform.Form{}.Append(append(b[:len(b)-1], `,"state":`...), s.state.Text)
 	if len(s.after) > 0 {
@@ -112,10 +112,10 @@ func printStateJSON(c *call, s *shown) {
 	c.out.Write(append(b, "}\n"...))
 }
 
-// mostDifferences is how many differences are printed.
+// mostDifferences is the maximum number of differences printed.
 const mostDifferences = 1000
 
-// difference prints what is different in the state b.
+// printDifferences prints the differences between states a and b.
 func printDifferences(c *call, a, b *shown) error {
 	for _, s := range []*shown{a, b} {
 		if err := s.notExact(); err != nil {

@@ -19,7 +19,8 @@ type said struct{ Text string }
 
 func (e said) Apply(t *talk, _ savepoint.Meta) error { t.Said = append(t.Said, e.Text); return nil }
 
-// TestShow_Damaged: where records after a stored state are damaged, a program without the types shows that state, and says what is missing.
+// TestShow_Damaged: where records after a stored state are damaged, a program without the types
+// shows that state, and says what is missing.
 func TestShow_Damaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "talks.db")
 	db, err := savepoint.Open(path, nil)
@@ -56,7 +57,8 @@ type pair struct {
 	B        string
 }
 
-// TestShow_Forms shows states of all forms, with and without the type of the kind: as they are stored.
+// TestShow_Forms shows states of all forms, with and without the type of the kind: as they are
+// stored.
 func TestShow_Forms(t *testing.T) {
 	showsForm(t, talk{Said: []string{"one"}}, `{"Said":["one"]}`)
 	showsForm(t, pair{A: 1, B: "b"}, `[1,"b"]`)

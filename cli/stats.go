@@ -56,7 +56,7 @@ phase, actors, and how long it took from one record to the next.`,
 		}}
 }
 
-// analyze counts what the records of a machine say, or those of each kind if machine is empty.
+// analyze returns the statistics of one machine, or of each kind if machine is empty.
 func analyze(ctx context.Context, d *database, machine string, o analysis.Options, read *progress) (reports []*analysis.Report, err error) {
 	if machine != "" {
 		head, err := d.find(ctx, machine)
@@ -109,7 +109,7 @@ func recordsOf(ctx context.Context, d *database, h savepoint.Head, read *progres
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		for r, err := range d.records(ctx, h, savepoint.EventRange{}) {
 			if doc, ok := r.Event.(map[string]any); ok && r.Name == "transition" {
-				action, _ := doc["Action"].(string) // one of package document counts by its action
+				action, _ := doc["Action"].(string) // a transition of package document is counted by its action
 				r.Event = document.Transition{Action: action}
 			}
 			read.done.Add(1)
@@ -134,7 +134,7 @@ func printAnalysis(c *call, r *analysis.Report) {
 		return
 	}
 	fmt.Fprintf(c.out, "from %s to %s UTC", stamp(r.First), stamp(r.Last))
-	if r.Last.Sub(r.First) > 24*time.Hour { // of less there is no number for a day
+	if r.Last.Sub(r.First) > 24*time.Hour { // a daily rate needs more than a day of records
 		fmt.Fprintf(c.out, ", %s a day", thousands(int64(math.Round(r.PerDay))))
 	}
 	fmt.Fprintln(c.out)

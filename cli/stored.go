@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// records yields the records of a machine with their events as readable documents, also those that a recovery gave up.
+// records yields the records of a machine with their events as readable documents. It includes
+// records that a recovery discarded.
 func (d *database) records(ctx context.Context, h savepoint.Head, r savepoint.EventRange) iter.Seq2[savepoint.AnyRecord, error] {
 	r.GivenUp = true
 	return func(yield func(savepoint.AnyRecord, error) bool) {
@@ -27,7 +28,8 @@ func (d *database) records(ctx context.Context, h savepoint.Head, r savepoint.Ev
 	}
 }
 
-// asStored returns a record without the reason that the library gives to the first event of a machine: what is printed of it is what is stored.
+// asStored removes the reason that the library adds to a machine's first event, so that the record
+// is printed as it is stored.
 func asStored(r *savepoint.AnyRecord) *savepoint.AnyRecord {
 	if r.Reason == record.Created && !strings.HasPrefix(r.Name, "_") {
 		r.Reason = ""
@@ -37,17 +39,19 @@ func asStored(r *savepoint.AnyRecord) *savepoint.AnyRecord {
 
 func timeOf(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
 
-// shown is the state of a machine at a moment.
+// shown is the state of a machine at a point in time.
 type shown struct {
 	savepoint.Head
 	state readable.Document
-	// after are the records from the state to the moment. The program's types would be needed to apply them. If there is none, the state is that of
-	// the moment.
+	// after holds the records between the state and the requested point, which cannot be applied
+	// without the application's types. It is empty if the state is exact.
 	after []savepoint.AnyRecord
-	lost  error // why the records after these cannot be read; nil if they are all there
+	lost  error // why further records cannot be read; nil if after is complete
 }
 
-// stateAt returns the state of a machine at a moment: as the program or the running server rebuilds it if they have the types, or the newest one that is stored.
+// stateAt returns the state of a machine at a point in time. If this binary or the running server
+// has the types, it rebuilds the state. Otherwise the result is the latest stored state up to that
+// point.
 func (d *database) stateAt(ctx context.Context, head savepoint.Head, m *moment) (*shown, error) {
 	if d.live != nil {
 		if s, err := d.shownAt(ctx, head, m); err != nil || s.Behind == 0 {
@@ -76,7 +80,7 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *moment) 
 	if err != nil || s.Behind == 0 {
 		return s, err
 	}
-	if s.Seq == 0 { // it began as this
+	if s.Seq == 0 { // the initial state
 		s.Created, s.Updated = head.Created, head.Created
 	}
 	if _, base, err := headOf(ctx, d.DB, head.Kind, head.ID); err != nil {
@@ -103,10 +107,10 @@ func storedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoin
 	for st, err := range db.States(carry.With(ctx, &stored), kind, id, p) {
 		return st.Head, stored, err
 	}
-	return savepoint.Head{}, stored, savepoint.ErrNotFound // there always is a first value
+	return savepoint.Head{}, stored, savepoint.ErrNotFound // unreachable: there is always a first value
 }
 
-// last returns the number of the record that the moment is right after.
+// last returns the seq of the last record at or before the requested point.
 func (s *shown) last() uint64 {
 	if n := len(s.after); n > 0 {
 		return s.after[n-1].Seq

@@ -74,7 +74,7 @@ func (o *tailOptions) print(ctx context.Context, c *call, d *database) error {
 	return p.end()
 }
 
-// lastPosition returns the last position that was given.
+// lastPosition returns the latest position that has been assigned.
 func lastPosition(ctx context.Context, d *database) (uint64, error) {
 	f, ok := contract.As[engine.Feeder](d.store)
 	if !ok {
@@ -84,7 +84,7 @@ func lastPosition(ctx context.Context, d *database) (uint64, error) {
 	return h.Last, err
 }
 
-// followFrom prints each record after a position as soon as it is durable, until ctx ends.
+// followFrom prints each record after a position as soon as it is durable, until ctx is done.
 func (o *tailOptions) followFrom(ctx context.Context, d *database, p *recordPrinter, from uint64) error {
 	flush := func() error {
 		p.table.flush()

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/readable"
 )
 
-// reader returns a readable.Reader that uses the program's types even if a command does not
+// reader returns a readable.Reader that uses the application's types even if a command does not
 // register them.
 func (p *program) reader(db *savepoint.DB) *readable.Reader {
 	r := readable.New(db)

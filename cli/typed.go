@@ -16,10 +16,10 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// errNoTypes means that the program does not have the types of a kind.
+// errNoTypes means that this binary does not have the types of a kind.
 var errNoTypes = errors.New("this program does not have the types of the kind")
 
-// registrar registers a kind of the program.
+// A registrar registers one of the application's kinds.
 type registrar interface {
 	names() []string // its name and its former ones
 	version() savepoint.Version
@@ -33,7 +33,7 @@ type registrar interface {
 	keepingRecords(fallback savepoint.Strategy) (registrar, bool)
 }
 
-// machines are the machines of a registered kind: a [savepoint.Store] without its type parameter.
+// machines is a [savepoint.Store] without its type parameter.
 type machines interface {
 	Verify(ctx context.Context, id string) (*report.Verify, error)
 	Recover(ctx context.Context, id string, o savepoint.RecoverOptions) (*report.Recover, error)
@@ -48,11 +48,13 @@ type machines interface {
 
 	// named returns the name of the kind.
 	named() string
-	// redact changes records of a machine. change gets the document of each event, and what is recorded with it.
+	// redact changes records of a machine. change receives the metadata and the document of each
+	// event.
 	redact(ctx context.Context, id string, seqs []uint64, change func(m *savepoint.Meta, event any) (any, error)) error
-	// events returns the names of the kind's events, in their order.
+	// events returns the sorted names of the kind's events.
 	events() []string
-	// event returns the document that is stored of an event, of a state if the event is _replaced.
+	// event converts doc to the document that would be stored for the named event, or for a state
+	// if name is _replaced.
 	event(name string, doc any) (any, error)
 }
 
@@ -104,7 +106,7 @@ func (m typedMachines[S]) redact(ctx context.Context, id string, seqs []uint64, 
 	})
 }
 
-// eventOf returns the event of a document, in the form of like.
+// eventOf decodes a document into an event of the same type as like.
 func eventOf[S any](like savepoint.Event[S], doc any) (savepoint.Event[S], error) {
 	t := reflect.TypeOf(like)
 	pointer := t.Kind() == reflect.Pointer
@@ -121,7 +123,7 @@ func eventOf[S any](like savepoint.Event[S], doc any) (savepoint.Event[S], error
 	return ev.Interface().(savepoint.Event[S]), nil
 }
 
-// fromDocument sets *v to what a document says.
+// fromDocument decodes a document into *v.
 func fromDocument(doc, v any) error {
 	b, err := codec.Marshal(doc)
 	if err != nil {
@@ -141,7 +143,7 @@ func (m typedMachines[S]) event(name string, doc any) (any, error) {
 		return codec.Normalize(&state)
 	}
 	like := m.kind.Events[name]
-	if like == nil || doc == nil { // what the library has stored by itself
+	if like == nil || doc == nil { // a record that the library itself wrote
 		return doc, nil
 	}
 	ev, err := eventOf(like, doc)
@@ -151,8 +153,9 @@ func (m typedMachines[S]) event(name string, doc any) (any, error) {
 	return codec.Normalize(ev)
 }
 
-// machines returns the machines of a kind with the program's types. The error matches errNoTypes if the program has none: then it is no kind of
-// package document either.
+// machines registers a kind with the application's types and returns its store. The error matches
+// errNoTypes if the application does not have the kind, and it is not a kind of package document or
+// keep either.
 func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (machines, error) {
 	for _, k := range p.kinds {
 		if slices.Contains(k.names(), kind) {

@@ -49,7 +49,7 @@ good copies of them, which "salvage" finds.`,
 				return err
 			}
 			if after, err := os.Stat(c.args[0]); err == nil {
-				rep.Before, rep.After = before.Size(), after.Size() // the open file is longer
+				rep.Before, rep.After = before.Size(), after.Size() // the file is larger while it is open
 			}
 			if c.json {
 				c.printJSON(rep)

@@ -9,23 +9,23 @@ import (
 	"github.com/liap-tui/savepoint/internal/settings"
 )
 
-// verb is one command.
+// A verb is one command of the tool.
 type verb struct {
-	name  string // of one or two words: "ls", "backups ls"
-	args  string // "<file.db> [kind]": those in [] may be left out, and the last one is repeated if it ends in "..."
-	group string // under which help lists it
-	about string // in a few words
-	text  string // for its own help, in lines of at most 80 characters
+	name  string // one or two words: "ls", "backups ls"
+	args  string // "<file.db> [kind]"; [] marks an optional argument, and "..." a repeated last one
+	group string // the heading under which help lists it
+	about string // a summary of a few words
+	text  string // its help text, in lines of at most 80 characters
 
 	flags func(*flag.FlagSet) // adds its own flags; nil if it has none
 	run   func(context.Context, *call) error
 
-	opens bool // it opens a database: it has the flags for keys and settings
-	plain bool // what it prints is text only: it has no -json
-	asks  bool // it asks before it does something: it has -yes
+	opens bool // it opens a database, so it has the flags for keys and settings
+	plain bool // it prints only text, so it has no -json flag
+	asks  bool // it asks for confirmation, so it has a -yes flag
 }
 
-// The groups of verbs, in the order of help.
+// The groups of commands, in the order in which help lists them.
 const (
 	looks   = "look into a file"
 	checks  = "check it"
@@ -37,7 +37,7 @@ const (
 
 var groups = []string{looks, checks, copies, changes, mends, others}
 
-// arity returns how many arguments the verb takes; most is -1 without a limit.
+// arity returns the minimum and maximum number of arguments. most is -1 if there is no limit.
 func (v *verb) arity() (least, most int) {
 	for arg := range strings.FieldsSeq(v.args) {
 		if most++; !strings.HasPrefix(arg, "[") {
@@ -50,7 +50,7 @@ func (v *verb) arity() (least, most int) {
 	return least, most
 }
 
-// findVerb returns the verb that the arguments begin with, and the arguments after it.
+// findVerb returns the command that args starts with, and the remaining arguments.
 func findVerb(args []string) (*verb, []string, error) {
 	all := verbs()
 	for _, words := range []int{2, 1} {

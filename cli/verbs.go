@@ -1,10 +1,11 @@
 package cli
 
-// verbs returns all verbs, in the order of help. Each call returns new ones, because their flags keep what was given.
+// verbs returns all commands, in the order in which help lists them. Each call returns new values,
+// because a command stores its parsed flags.
 func verbs() []*verb {
 	return []*verb{
 		infoVerb(), lsVerb(), showVerb(), logVerb(), queryVerb(), tailVerb(), statsVerb(), pageVerb(),
-		checkVerb(), scrubVerb(), verifyVerb(), learnVerb(),
+		checkVerb(), scrubVerb(), verifyVerb(), rehearseVerb(), learnVerb(),
 		backupVerb(), restoreVerb(), backupsLsVerb(), backupsValidateVerb(), backupsPruneVerb(), exportVerb(), importVerb(), adoptVerb(),
 		recoverVerb(), forkVerb(), compactVerb(), migrateVerb(), redactVerb(), purgeVerb(),
 		vacuumVerb(), salvageVerb(), keysLsVerb(), keysRotateVerb(),

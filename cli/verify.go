@@ -62,7 +62,7 @@ func verifierOf(ctx context.Context, d *database, kind string) (verifier, error)
 	return d.program.machines(ctx, d.DB, kind)
 }
 
-// verification counts what a verify has found.
+// A verification accumulates the results of the verify command.
 type verification struct {
 	c      *call
 	d      *database
@@ -72,7 +72,7 @@ type verification struct {
 	list     jsonList
 	events   int
 	states   int
-	wrong    int      // machines
+	wrong    int      // machines with problems
 	unproven int      // machines without a state to compare
 	skipped  []string // kinds without types
 }
@@ -103,7 +103,7 @@ func (v *verification) all(ctx context.Context) error {
 	return v.end()
 }
 
-// kind verifies the machines of a kind, several at once.
+// kind verifies the machines of a kind concurrently.
 func (v *verification) kind(ctx context.Context, m verifier, kind string) error {
 	heads := make(chan savepoint.Head, mostHeld)
 	var workers sync.WaitGroup
@@ -114,7 +114,7 @@ func (v *verification) kind(ctx context.Context, m verifier, kind string) error 
 			}
 		})
 	}
-	err := v.d.heads(ctx, kind, savepoint.ListOptions{Deleted: true}, func(h savepoint.Head, _ error) error { // Verify reports a damaged head
+	err := v.d.heads(ctx, kind, savepoint.ListOptions{Deleted: true}, func(h savepoint.Head, _ error) error { // Verify reports a corrupt head
 		heads <- h
 		return ctx.Err()
 	})
@@ -161,13 +161,14 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 	}
 }
 
-// withoutMachine returns the text of an error without its beginning, which names the machine: what is printed names it already.
+// withoutMachine returns the message of an error without the prefix that names the machine, because
+// the output already names it.
 func withoutMachine(err error, call, kind, id string) string {
 	text := strings.TrimPrefix(err.Error(), "savepoint: ")
 	return strings.TrimPrefix(text, fmt.Sprintf("%s %s %q: ", call, kind, id))
 }
 
-// end prints the sums. With -json the array has the problems only.
+// end prints the totals. With -json, the output is an array of the problems only.
 func (v *verification) end() error {
 	if v.c.json {
 		v.list.end()

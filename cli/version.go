@@ -22,7 +22,8 @@ newer format.`,
 		}}
 }
 
-// libraryVersion returns the version of the module savepoint in this program; "(devel)" if it was built from a checkout.
+// libraryVersion returns the version of the savepoint module in this binary, or "(devel)" if it was
+// built from a checkout.
 func libraryVersion() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -1,5 +1,5 @@
-// Package document has a ready kind for machines whose state has no Go type of its own: the state is a
-// [savepoint.Doc], and two events change it.
+// Package document provides a ready-made kind for machines whose state has no Go type of its own.
+// The state is a [savepoint.Doc], and two events change it.
 package document
 
 import (
@@ -19,12 +19,12 @@ func init() {
 	codec.DocumentsOnly[reflect.TypeFor[Update]()] = true
 }
 
-// Phase is the field of a Doc that names the machine's phase.
+// Phase is the name of the Doc field that holds the machine's phase.
 const Phase = "phase"
 
-// Kind returns a kind for machines whose state is a [savepoint.Doc], with the
-// events "transition" ([Transition]) and "update" ([Update]). Its fields may be
-// changed, for example the strategy or the events, before it is registered.
+// Kind returns a kind whose state is a [savepoint.Doc], with the events "transition" ([Transition])
+// and "update" ([Update]). You can change its fields, such as the strategy or the events, before
+// you register it.
 func Kind(name string) savepoint.Kind[savepoint.Doc] {
 	return savepoint.Kind[savepoint.Doc]{
 		Name:   name,
@@ -34,17 +34,17 @@ func Kind(name string) savepoint.Kind[savepoint.Doc] {
 	}
 }
 
-// Transition is the event that goes from one phase to another: To becomes the
-// phase of the Doc, Update is merged into it as in [Update].
+// Transition is the event that changes the phase. It sets the phase of the Doc to To, and merges
+// its Update field into the Doc as the [Update] event does.
 type Transition struct {
 	Action  string
-	From    string // the phase before has to be this one; empty = any
-	To      string // empty = the phase stays
+	From    string // the required current phase; empty means any
+	To      string // empty means that the phase does not change
 	Payload any
 	Update  map[string]any
 }
 
-// Check refuses a transition that starts from another phase.
+// Check rejects the transition if From is set and the machine is in a different phase.
 func (t Transition) Check(d *savepoint.Doc, _ savepoint.Meta) error {
 	if have := phase(d); t.From != "" && t.From != have {
 		return conceal.Error{Err: fmt.Errorf("transition %q is from phase %q, the machine is in %q", t.Action, t.From, have)}
@@ -52,8 +52,8 @@ func (t Transition) Check(d *savepoint.Doc, _ savepoint.Meta) error {
 	return nil
 }
 
-// Label returns the Action, by which savepoint.Query finds transitions and package analysis counts
-// them.
+// Label returns Action. savepoint.Query finds transitions by this label, and package analysis
+// counts them by it.
 func (t Transition) Label() string { return t.Action }
 
 // Apply sets the phase and merges the update.
@@ -68,15 +68,15 @@ func (t Transition) Apply(d *savepoint.Doc, _ savepoint.Meta) error {
 	return nil
 }
 
-// Update is the event that changes fields: Set is merged into the Doc level by
-// level, then the fields in Remove are removed.
+// Update is the event that changes fields. It merges Set into the Doc recursively, and then deletes
+// the fields listed in Remove.
 type Update struct {
 	Set    map[string]any
 	Remove []string
 	Reason string
 }
 
-// Apply merges and removes.
+// Apply merges Set and deletes the fields in Remove.
 func (u Update) Apply(d *savepoint.Doc, _ savepoint.Meta) error {
 	if *d == nil {
 		*d = savepoint.Doc{}
@@ -88,7 +88,8 @@ func (u Update) Apply(d *savepoint.Doc, _ savepoint.Meta) error {
 	return nil
 }
 
-// merge puts from into to; maps with string keys are merged, the rest replaced.
+// merge copies the entries of from into to. Maps with string keys are merged recursively, and other
+// values are replaced.
 func merge(to, from map[string]any) {
 	for name, v := range from {
 		old, isMap := to[name].(map[string]any)

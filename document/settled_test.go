@@ -17,8 +17,9 @@ type counting struct{}
 
 func (counting) Apply(d *savepoint.Doc, _ savepoint.Meta) error { (*d)["n"] = len(*d); return nil }
 
-// TestKind_LiveAsStored merges values that have another form in the file, and values that share memory. Nothing walks through the state after the
-// package's own events, and still it is what would come back from the file; so it is in a kind that has an event of the program, too.
+// TestKind_LiveAsStored merges values that have another form in the file, and values that share
+// memory. Nothing walks through the state after the package's own events, and still it is what
+// would come back from the file; so it is in a kind that has an event of the program, too.
 func TestKind_LiveAsStored(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	shared := map[string]any{"a": []int{1}}

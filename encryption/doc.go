@@ -1,6 +1,7 @@
-// Package encryption has the keys with which a database is encrypted.
+// Package encryption provides the keys with which a database is encrypted at rest.
 //
-// Set savepoint.Options.Encryption to [File], or to [Keys] of your own, and what the file holds of states, events and phases is
-// encrypted with AES-256-GCM before it is written. docs/PRIVACY.md shows how keys are made, replaced and removed, and
-// lists what can be read without a key.
+// Set savepoint.Options.Encryption to [File] or to your own implementation of [Keys]. States,
+// events and phases are then encrypted with AES-256-GCM before they are written to the file.
+// docs/PRIVACY.md explains how to create, rotate and remove keys, and lists what remains readable
+// without a key.
 package encryption

@@ -14,38 +14,40 @@ import (
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
-// File returns the keys in a text file. Each line has the id of a key, a blank, and its secret in 64 hexadecimal digits; empty lines
-// and lines that begin with # are skipped; the text is UTF-8 or UTF-16. The key with the highest id is the current one. This makes the first key, and with another number a later one:
+// File returns the keys in a text file, which is encoded in UTF-8 or UTF-16. Each line contains a
+// key's ID, a space, and its secret as 64 hexadecimal digits. Empty lines and lines that begin with
+// # are ignored. The key with the highest ID is the current one. This command creates the first
+// key; repeat it with a higher number to add another:
 //
 //	(umask 077; echo "1 $(openssl rand -hex 32)" >> savepoint.keys)
 //
-// The file is read when a key is asked for, and not before. It is refused if everybody may read it, or if others than its owner may write it;
-// on Windows its permissions are not checked.
+// The file is not read until a key is requested. It is rejected if it is world-readable, or
+// writable by anyone but its owner. Permissions are not checked on Windows.
 func File(path string) Keys {
-	if abs, err := filepath.Abs(path); err == nil && path != "" { // the program may change its directory
+	if abs, err := filepath.Abs(path); err == nil && path != "" { // The working directory may change later.
 		path = abs
 	}
 	return keyFile(path)
 }
 
-// keyFile is the path of a file with keys.
+// keyFile is the path of a key file.
 type keyFile string
 
-// longestFile is the largest size of a file with keys.
+// longestFile is the maximum size of a key file.
 const longestFile = 1 << 20
 
-// Current returns the key with the highest id.
+// Current returns the key with the highest ID.
 func (f keyFile) Current() (Key, error) {
 	return f.find("it has no key", func(have, id uint32) bool { return id > have })
 }
 
-// Key returns the key with an id.
+// Key returns the key with the given ID.
 func (f keyFile) Key(id uint32) (Key, error) {
 	return f.find(fmt.Sprintf("it has no key %d", id), func(_, other uint32) bool { return other == id })
 }
 
-// find returns the last key for which better returns true. It is called with the id of the key that was found before, or 0, and with
-// that of the next one.
+// find returns the last key for which better returns true. better receives the ID of the best key
+// so far, or 0, and the ID of the next key.
 func (f keyFile) find(none string, better func(have, id uint32) bool) (found Key, err error) {
 	file, err := f.read()
 	defer clear(file)
@@ -80,7 +82,7 @@ func (f keyFile) find(none string, better func(have, id uint32) bool) (found Key
 	return found, nil
 }
 
-// parseLine parses an id and a secret. Its errors do not hold anything of the line.
+// parseLine parses an ID and a secret. Its errors never quote the line.
 func parseLine(line []byte) (Key, error) {
 	fields := bytes.Fields(line)
 	if len(fields) != 2 {
@@ -98,7 +100,7 @@ func parseLine(line []byte) (Key, error) {
 	return NewKey(uint32(id), random)
 }
 
-// read returns what is in the file.
+// read returns the contents of the file.
 func (f keyFile) read() ([]byte, error) {
 	file, err := os.Open(string(f))
 	if err != nil {

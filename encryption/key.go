@@ -8,36 +8,41 @@ import (
 	"log/slog"
 )
 
-// ErrKey is matched when a key is missing, cannot be read, or is not the one that a file was
-// encrypted with. Nothing was changed.
+// ErrKey is matched by the error for a key that is missing, unreadable, or not the one that the
+// file was encrypted with. The failed call has changed nothing.
 var ErrKey = errors.New("savepoint: encryption key")
 
-// Keys is where a database gets its keys from. Its methods are called by functions that open a file (savepoint.Open, backup.Restore,
-// salvage.File, and Store.Recover where it restores a backup) and by DB.Rekey, in the goroutine of the caller. Of other calls only those
-// wait for them that read something from an archive or a mirror that was encrypted with an earlier key, the first time. So they may take their time. A panic is returned as an error that matches ErrKey.
+// Keys supplies a database's encryption keys.
+//
+// Its methods are called, in the caller's goroutine, by DB.Rekey and by the functions that open a
+// file: savepoint.Open, backup.Restore, salvage.File, and Store.Recover when it restores a backup.
+// The only other calls that wait for them are those that read archive or mirror data encrypted with
+// an earlier key, and only the first time. The methods may therefore be slow. A panic is returned
+// as an error that matches ErrKey.
 type Keys interface {
 	// Current returns the key that new values are encrypted with.
 	Current() (Key, error)
-	// Key returns the key with an id, for values that were encrypted earlier.
+	// Key returns the key with the given ID, to decrypt older values.
 	Key(id uint32) (Key, error)
 }
 
 // SecretLen is the length of a key's secret in bytes.
 const SecretLen = 32
 
-// Key is a secret for XAES-256-GCM (https://c2sp.org/XAES-256-GCM), with the id by which encrypted values refer to it. It does not
-// show the secret when it is printed or logged. Keys may be copied, and used by several goroutines. The zero value is no key.
+// A Key is a secret for XAES-256-GCM (https://c2sp.org/XAES-256-GCM), together with the ID by which
+// encrypted values refer to it. Printing or logging a Key does not reveal the secret. A Key may be
+// copied and is safe for concurrent use. The zero value is not a valid key.
 type Key struct{ secret *secret }
 
-// secret holds what a key's ciphers are derived from.
+// secret holds the material from which a key's ciphers are derived.
 type secret struct {
 	id    uint32
 	block cipher.Block
 	mask  [aes.BlockSize]byte // K1 of CMAC
 }
 
-// NewKey returns the key with an id above 0 and a secret of SecretLen random bytes. It does not keep the slice, which the caller may
-// overwrite afterwards.
+// NewKey returns a key with the given ID, which must not be 0, and a secret of SecretLen random
+// bytes. It does not retain the slice, so the caller may overwrite it afterwards.
 func NewKey(id uint32, random []byte) (Key, error) {
 	if id == 0 {
 		return Key{}, fmt.Errorf("%w: its id is 0: use ids from 1", ErrKey)
@@ -59,7 +64,7 @@ func NewKey(id uint32, random []byte) (Key, error) {
 	return Key{s}, nil
 }
 
-// ID returns the id, 0 of the zero value.
+// ID returns the key's ID, or 0 for the zero Key.
 func (k Key) ID() uint32 {
 	if k.secret == nil {
 		return 0
@@ -67,13 +72,14 @@ func (k Key) ID() uint32 {
 	return k.secret.id
 }
 
-// The parts of a nonce: a cipher is derived from the first, and takes the second as its own nonce.
+// A nonce has two parts. A cipher is derived from the prefix, and uses the rest as its own nonce.
 const (
 	PrefixLen = 12
 	NonceLen  = PrefixLen + 12
 )
 
-// Cipher returns the AES-256-GCM cipher for all nonces that begin with the prefix. It may be used by several goroutines.
+// Cipher returns the AES-256-GCM cipher for all nonces that begin with prefix. The cipher is safe
+// for concurrent use.
 func (k Key) Cipher(prefix [PrefixLen]byte) cipher.AEAD {
 	var derived [SecretLen]byte
 	for i := range 2 { // the KDF in counter mode of NIST SP 800-108r1, with CMAC
@@ -92,21 +98,22 @@ func (k Key) Cipher(prefix [PrefixLen]byte) cipher.AEAD {
 			return aead
 		}
 	}
-	panic(err) // the length of the key is right
+	panic(err) // unreachable: the key has a valid length
 }
 
-// Check returns 8 bytes that only this secret leads to. They do not show anything of it.
+// Check returns an 8-byte check value that identifies the secret without revealing anything about
+// it.
 func (k Key) Check() (sum [8]byte) {
-	var prefix [PrefixLen]byte // no value has this one: theirs are random
+	var prefix [PrefixLen]byte // Stored values have random prefixes, so none uses this one.
 	copy(sum[:], k.Cipher(prefix).Seal(nil, make([]byte, NonceLen-PrefixLen), nil, []byte("savepoint key")))
 	return sum
 }
 
-// String returns "key" and the id.
+// String returns "key" followed by the ID.
 func (k Key) String() string { return fmt.Sprint("key ", k.ID()) }
 
-// GoString is String.
+// GoString returns the same text as String.
 func (k Key) GoString() string { return k.String() }
 
-// LogValue returns String.
+// LogValue returns the result of String as a slog.Value.
 func (k Key) LogValue() slog.Value { return slog.StringValue(k.String()) }

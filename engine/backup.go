@@ -6,23 +6,24 @@ import (
 	"time"
 )
 
-// Backuper is an Engine that can copy its store while it is used.
+// A Backuper is an Engine that can back up its store while it is in use.
 type Backuper interface {
-	// Backup writes a copy of the store, as it is at one moment, to a file at path: everything
-	// that was committed before the call, and each later step whole or not at all. Commits go on
-	// meanwhile.
+	// Backup writes a point-in-time copy of the store to a file at path. The copy contains
+	// everything that was committed before the call, and each later step either entirely or not at
+	// all. Commits continue during the backup.
 	//
-	// The copy gets its name when it is complete, checked and durable. A file at path is replaced
-	// only if it is a backup of the same store that nobody has written to since. One that contains
-	// records that the store lacks, or that predates a salvage, is kept under another name. After
-	// an error, or if ctx is canceled, there is no copy and the file at path is unchanged.
+	// The copy gets its final name only once it is complete, verified and durable. An existing file
+	// at path is replaced only if it is a backup of the same store and has not been written to
+	// since. If it contains records that the store lacks, or predates a salvage, it is kept under
+	// another name. After an error, or if ctx is canceled, there is no copy and the file at path is
+	// unchanged.
 	Backup(ctx context.Context, path string, o BackupOptions) (BackupReport, error)
 }
 
-// BackupOptions say how a backup is made.
+// BackupOptions configures a backup.
 type BackupOptions struct {
-	Rate int64 // how many bytes a second are copied at most, 0 = no limit
-	// Temporary is a copy that is read and removed: it is not made durable.
+	Rate int64 // maximum bytes copied per second; 0 = no limit
+	// Temporary means that the copy will be read and then removed, so it is not made durable.
 	Temporary bool
 	// Stream, if not nil, allows the engine to write the copy to it instead of creating the file,
 	// which saves the disk space. The report's Path is then empty. The bytes are checked only after
@@ -35,13 +36,14 @@ type BackupOptions struct {
 type BackupReport struct {
 	Path     string
 	Kept     string    // the new name of the backup that was at Path, if it was kept; otherwise ""
-	Bytes    int64     // length of the file
-	Pos      uint64    // the position of the newest record in it
+	Bytes    int64     // size of the file
+	Pos      uint64    // position of the latest record in the backup
 	Change   uint64    // the Number of the last Change in it; 0 if the engine has no Subscriber
-	Machines int64     // that it has, deleted ones included
-	Time     time.Time // the moment that it shows
-	// Damaged is the number of values that were damaged before: the copy has them as they are.
+	Machines int64     // number of machines, including deleted ones
+	Time     time.Time // the point in time that the backup reflects
+	// Damaged is the number of values that were already corrupt in the store. They are copied
+	// unchanged.
 	Damaged int64
 	Took    time.Duration
-	Paused  time.Duration // for which writers had to wait
+	Paused  time.Duration // how long writers were blocked
 }

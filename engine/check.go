@@ -8,60 +8,62 @@ import (
 	"time"
 )
 
-// Checker is an Engine that can compare everything it stores with what was written.
+// A Checker is an Engine that can verify that its store contains exactly what was written.
 type Checker interface {
-	// Check reads all stored values and compares them with sums that every write keeps:
-	// so it finds values that are lost, older than the newest, or in another's place,
-	// although each of them is sound by itself. It reads piece by piece, a few
-	// megabytes each: a commit waits for one piece at most, and what is committed
-	// meanwhile is taken into account. A ctx that ends, ends it with its error; the
-	// report is that of the part that was read. ErrUnsupported is matched if the store
-	// has no sums yet.
+	// Check reads all stored values and compares them with running checksums that every write
+	// updates. This detects values that are lost, stale or misplaced, even if each one is valid in
+	// itself.
+	//
+	// Check reads in chunks of a few megabytes. A commit waits for at most one chunk, and
+	// concurrent commits are taken into account. If ctx is done, Check returns ctx.Err() and a
+	// report on the part that it has read. The error matches ErrUnsupported if the store has no
+	// checksums yet.
 	Check(ctx context.Context) (CheckReport, error)
 }
 
 type onRead struct{}
 
-// WithRead returns a ctx with which a [Checker], and a [Rekeyer], calls fn after each piece that it has read, with the bytes of that piece. fn must not call
-// the engine.
+// WithRead returns a context that makes a [Checker] or a [Rekeyer] report its progress: fn is
+// called after each chunk with the number of bytes in that chunk. fn must not call the engine.
 func WithRead(ctx context.Context, fn func(read int64)) context.Context {
 	return context.WithValue(ctx, onRead{}, fn)
 }
 
-// HaveRead calls the function of WithRead, if ctx has one. Engines call it outside of their locks.
+// HaveRead calls the function that WithRead attached to ctx, if any. Engines call it without
+// holding their locks.
 func HaveRead(ctx context.Context, read int64) {
 	if fn, ok := ctx.Value(onRead{}).(func(int64)); ok {
 		fn(read)
 	}
 }
 
-// CheckReport is what a Check found.
+// A CheckReport describes the findings of a Check.
 type CheckReport struct {
-	// Entries is the number of values that were read. It is 0 where nothing was compared.
+	// Entries is the number of values read. It is 0 if nothing was compared.
 	Entries int64
-	// Bytes are those of their keys and of the values as they are stored.
+	// Bytes is the total stored size of those values and their keys.
 	Bytes int64
-	// Damaged is the number of values whose own checksum, or key, is wrong. Reading the
-	// machine, or the note, that has such a value reports the damage.
+	// Damaged is the number of values with a wrong checksum or key. Reading the machine or note
+	// that such a value belongs to reports the corruption.
 	Damaged int64
-	// Differs are the buckets that do not hold what was written to them, apart from
-	// damaged values.
+	// Differs lists the buckets whose contents differ from what was written, for reasons other than
+	// corrupt values.
 	Differs []Difference
 	Time    time.Duration
 }
 
-// OK reports whether values were compared and each of them is the one that was written.
+// OK reports whether any values were compared and all of them match what was written.
 func (r CheckReport) OK() bool { return r.Entries > 0 && r.Damaged == 0 && len(r.Differs) == 0 }
 
-// Difference is a bucket that does not hold what was written to it: pages of it are
-// lost, older than the newest, or in the place of others.
+// A Difference describes a bucket whose contents differ from what was written, because some of its
+// pages are lost, stale or misplaced.
 type Difference struct {
 	Bucket  string
-	Entries int64 // values that it holds
-	Written int64 // values that it should hold
+	Entries int64 // number of values that it contains
+	Written int64 // number of values that it should contain
 }
 
-// String returns the difference in words.
+// String returns a description of the difference.
 func (d Difference) String() string {
 	if d.Entries == d.Written {
 		return fmt.Sprintf("bucket %s has %d entries, but not those that were written", d.Bucket, d.Entries)

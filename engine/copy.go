@@ -5,33 +5,36 @@ import (
 	"time"
 )
 
-// CopyHolds describes what an engine keeps for other programs that copy its file while it is
-// written. Only the bbolt engine on Linux does that.
+// CopyHolds describes the pages that an engine preserves for other programs that copy its file
+// while it is being written. Only the bbolt engine on Linux does this.
 type CopyHolds struct {
-	Now     int   // programs that have the file open, and for which something is kept
-	Bytes   int64 // of pages that cannot be used again before they have closed it, about
-	Begun   int64 // how often a program has opened the file
-	GivenUp int64 // how often something was not kept until the end: the copy is refused when it is opened
+	Now     int   // programs that have the file open and for which pages are preserved
+	Bytes   int64 // approximate size of the pages that cannot be reused until they close it
+	Begun   int64 // number of times that a program has opened the file
+	GivenUp int64 // number of holds released early; such a copy is rejected when it is opened
 }
 
-// CopyReport describes a copy of a file that was made, by another program, while the file was written.
+// A CopyReport describes a copy that another program made of a file while it was being written.
 type CopyReport struct {
-	// Complete reports that the copy has everything that was acknowledged before it began. If it is false,
-	// records that were acknowledged may be missing, and nothing in the copy shows whether any are: the journal has used their places again.
+	// Complete reports whether the copy contains everything that was acknowledged before copying
+	// began. If it is false, acknowledged records may be missing. The copy cannot show whether any
+	// are, because the journal has reused their space.
 	Complete bool
-	Pos      uint64    // the position of the newest record that the copy has
-	Time     time.Time // of that record; zero if there is none
-	Machines int64     // that it has, deleted ones included
-	Replayed int64     // records that only the journal held
-	// Beyond is the number of groups of writes that the copy has and that were left out, because groups before them are
-	// missing: they were written while the copy was made. BeyondPos is the position before the newest of them.
+	Pos      uint64    // position of the latest record in the copy
+	Time     time.Time // time of that record; zero if there is none
+	Machines int64     // number of machines, including deleted ones
+	Replayed int64     // records that were only in the journal
+	// Beyond is the number of groups of writes that are in the copy but were skipped, because
+	// earlier groups are missing. They were written while the copy was being made. BeyondPos is the
+	// position just before the latest of them.
 	Beyond    int64
 	BeyondPos uint64
 }
 
-// Pauser is an Engine that can keep its files as they are for a while.
+// A Pauser is an Engine that can temporarily stop modifying its files.
 type Pauser interface {
-	// Pause makes the store's files hold everything that was committed, calls fn, and returns its error. Nothing is
-	// written to the files while fn runs: commits wait. ctx ends the waiting before fn, and not fn.
+	// Pause flushes everything that was committed to the store's files, calls fn, and returns its
+	// error. Nothing is written to the files while fn runs; commits wait. ctx can cancel the wait
+	// before fn starts, but does not interrupt fn.
 	Pause(ctx context.Context, fn func() error) error
 }

@@ -5,12 +5,12 @@ import (
 	"context"
 )
 
-// Count is how many machines have the same kind, schema version and phase.
+// A Count is the number of machines with a given kind, schema version and phase.
 type Count struct {
 	Kind     uint32
-	Schema   uint64 // of their newest write
-	Phase    string // after it; OtherPhases for those of which an engine keeps no count of their own
-	Deleted  bool   // their newest write deleted them
+	Schema   uint64 // schema version of their latest write
+	Phase    string // phase after that write; OtherPhases for phases that the engine does not count separately
+	Deleted  bool   // their latest write deleted them
 	Machines int64
 }
 
@@ -26,13 +26,13 @@ func (c Count) Compare(o Count) int {
 	return cmp.Or(cmp.Compare(c.Kind, o.Kind), cmp.Compare(c.Schema, o.Schema), cmp.Compare(c.Phase, o.Phase), deleted)
 }
 
-// OtherPhases is the Phase of a Count that sums up many phases: an engine counts at
-// least 256 phases of a schema version by name. It is no phase itself.
+// OtherPhases is the Phase of a Count that combines the phases that are not counted separately. An
+// engine counts at least 256 phases per schema version by name. OtherPhases is not a real phase.
 const OtherPhases = "\x00"
 
-// Versions returns how many machines of a kind an engine has per schema version of their
-// newest write. Deleted ones are included up to the version newest: nobody who reads that
-// version needs the others. The map is the caller's.
+// Versions returns the number of machines of a kind, by the schema version of their latest write.
+// Deleted machines are counted only if their version is at most newest, because a reader of that
+// version never needs the others. The caller owns the map.
 func Versions(ctx context.Context, e Engine, kind uint32, newest uint64) (map[uint64]int64, error) {
 	counts, err := e.Counts(ctx)
 	if err != nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// logEngine is a small engine: a file to which every step is appended, and everything that is in the file in
-// memory. It has the methods of engine.Engine and none of the other interfaces.
+// logEngine is a small engine: a file to which every step is appended, and everything that is in
+// the file in memory. It has the methods of engine.Engine and none of the other interfaces.
 type logEngine struct {
 	mu       sync.RWMutex
 	file     *os.File
@@ -50,8 +50,8 @@ type entry struct {
 	Empty bool   // gob makes no difference between nil and a length of 0
 }
 
-// openLog opens the file, or creates it. What a crash has left of an entry at the end is cut off: no call has
-// returned that it is stored.
+// openLog opens the file, or creates it. What a crash has left of an entry at the end is cut off:
+// no call has returned that it is stored.
 func openLog(path string) (*logEngine, error) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -109,9 +109,10 @@ func (e *logEngine) append(en *entry) error {
 // usable returns why nothing can be done with the engine, or nil.
 func (e *logEngine) usable(ctx context.Context) error { return cmp.Or(ctx.Err(), e.failed) }
 
-// Commit judges the steps one after the other, each on what those before it leave, and makes
-// all that it accepts durable at once. After an error of the file the group is in doubt: the error
-// does not match ErrNothingStored, so that savepoint does not write again before the file is opened again.
+// Commit judges the steps one after the other, each on what those before it leave, and makes all
+// that it accepts durable at once. After an error of the file the group is in doubt: the error does
+// not match ErrNothingStored, so that savepoint does not write again before the file is opened
+// again.
 func (e *logEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -169,8 +170,8 @@ func (e *logEngine) apply(en *entry) {
 	}
 }
 
-// write stores an accepted write and returns the position of its last record. A Load may still read the machine as
-// it was, so that is replaced and not changed.
+// write stores an accepted write and returns the position of its last record. A Load may still read
+// the machine as it was, so that is replaced and not changed.
 func (e *logEngine) write(w *engine.Write) uint64 {
 	if w.Purge {
 		delete(e.machines, w.Machine)
@@ -378,8 +379,8 @@ type moved struct{ To string }
 
 func (m moved) Apply(g *chess, _ savepoint.Meta) error { g.Moves = append(g.Moves, m.To); return nil }
 
-// An engine of your own is passed to savepoint.Open. This one stores everything in one file, to which
-// steps are appended. Its test runs the conformance suite, see TestExample_Conformance.
+// An engine of your own is passed to savepoint.Open. This one stores everything in one file, to
+// which steps are appended. Its test runs the conformance suite, see TestExample_Conformance.
 func Example() {
 	dir, err := os.MkdirTemp("", "engine")
 	if err != nil {

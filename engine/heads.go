@@ -2,10 +2,13 @@ package engine
 
 import "context"
 
-// HeadReader is an Engine that reads the heads of many machines at once, in fewer round trips than a Load of each takes.
+// A HeadReader is an Engine that can read the heads of many machines in fewer round trips than one
+// Load per machine.
 type HeadReader interface {
-	// Heads calls fn for those of the machines that exist. Their keys are in the order of their bytes, each of them once, and fn is called in this
-	// order. Head.Bytes is lent. A damaged head is passed to fn with Head.Err set to a *Damage, as by Scan. Each head is of one moment, but all of them together need
-	// not be. The rules for fn, Stop and ctx are those of [Engine].
+	// Heads calls fn for each of the given machines that exists. The keys in machines are unique
+	// and sorted in byte order, and fn is called in that order. Head.Bytes is borrowed. As with
+	// Scan, a corrupt head is passed to fn with Head.Err set to a *Damage. Each head is consistent
+	// in itself, but different heads may be read at different times. The rules for fn, Stop and ctx
+	// are described on [Engine].
 	Heads(ctx context.Context, machines []string, fn func(machine string, h Head) error) error
 }

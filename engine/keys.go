@@ -2,19 +2,21 @@ package engine
 
 import "context"
 
-// Rekeyer is an Engine whose store can be encrypted.
+// A Rekeyer is an Engine whose store can be encrypted.
 type Rekeyer interface {
-	// KeyUse returns how much of the store is encrypted with which key. It reads the whole store in short steps.
+	// KeyUse reports how much of the store is encrypted with each key. It reads the entire store, a
+	// little at a time.
 	KeyUse(ctx context.Context) ([]KeyUse, error)
-	// Rekey takes the current key of the source for all new writes, and encrypts with it what older keys have encrypted, and what
-	// is not encrypted. Writes and reads go on meanwhile. It returns what KeyUse returns at the end. After an error, or a ctx that ends, what
-	// was done stays, and another call goes on with the rest.
+	// Rekey switches all new writes to the key source's current key, and uses that key to encrypt
+	// everything that is unencrypted or encrypted with an older key. Reads and writes continue in
+	// the meantime. It returns what KeyUse reports at the end. If Rekey fails or ctx is done, its
+	// progress is kept, and another call does the rest.
 	Rekey(ctx context.Context) ([]KeyUse, error)
 }
 
-// KeyUse is what one key has encrypted in a store.
+// KeyUse describes how much of a store is encrypted with one key.
 type KeyUse struct {
-	Key    uint32 // its id; 0 = what could be encrypted, and is not
+	Key    uint32 // the key's ID; 0 = values that could be encrypted but are not
 	Values int64
-	Bytes  int64 // of the values as they are stored
+	Bytes  int64 // stored size of the values
 }

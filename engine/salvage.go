@@ -5,52 +5,58 @@ import (
 	"time"
 )
 
-// SalvageReport describes what was found in a damaged file, and what of it the new file has.
+// A SalvageReport describes what was found in a corrupt file and how much of it was saved to the
+// new file.
 type SalvageReport struct {
-	// Bytes is the length of the damaged file, and Unreadable how many of them the disk did not return.
+	// Bytes is the size of the corrupt file. Unreadable is the number of those bytes that could not
+	// be read from the disk.
 	Bytes, Unreadable int64
-	// Tree reports that the newest transaction of the file was found. If not, what is newest was decided value by value: the newest
-	// writes may be lost without a trace, and a machine that was purged shortly before may be back.
+	// Tree reports that the file's latest transaction was found. If it was not, the latest version
+	// of each value was chosen individually. The latest writes may then be lost undetectably, and a
+	// recently purged machine may reappear.
 	Tree bool
-	// Closed reports that the last program had closed the file. If not, the newest writes were in the journal only, and what is damaged
-	// there is lost without a trace.
+	// Closed reports that the last process closed the file. If it did not, the latest writes were
+	// only in the journal, and any that are corrupt there are lost undetectably.
 	Closed bool
-	// Machines, Records and Snapshots are those of the new file. Machines includes deleted ones.
+	// Machines, Records and Snapshots count the contents of the new file. Machines includes deleted
+	// ones.
 	Machines, Records, Snapshots int64
 	// Lost is the number of records that are known to be lost.
 	Lost int64
-	// Purged is the number of machines that were found and left out, because they had been purged.
+	// Purged is the number of machines that were found but omitted because they had been purged.
 	Purged int64
-	// Encrypted is the number of machines whose values cannot be read, because their key is not there or a newer version has written them: they
-	// were carried over as they are. What is lost of them is known from the pages that are missing, and the new file does not have it as a gap.
+	// Encrypted is the number of machines whose values cannot be read, because their key is
+	// unavailable or a newer version wrote them. They were copied unchanged. Their losses are
+	// inferred from the missing pages, and are not recorded as gaps in the new file.
 	Encrypted int64
-	// Nameless is the number of machines of which records were found, but neither the name, nor a head where the records are encrypted. They are
-	// not in the new file.
+	// Nameless is the number of machines whose records were found without the machine's name or, if
+	// the records are encrypted, without a head. They are not in the new file.
 	Nameless int64
-	// Damaged are the machines that are not whole, by name, at most 10,000 of them. DamagedMachines is how many there are.
+	// Damaged lists up to 10,000 of the machines that are not intact, by name. DamagedMachines is
+	// their total number.
 	Damaged         []SalvagedMachine
 	DamagedMachines int64
 	Took            time.Duration
 }
 
-// SalvagedMachine is a machine of which something was lost.
+// A SalvagedMachine is a machine that has lost data.
 type SalvagedMachine struct {
-	Kind, ID string // as the file has them: a kind that was renamed has its first name
-	Seq      uint64 // the newest record that is known
+	Kind, ID string // as stored in the file: a renamed kind has its original name
+	Seq      uint64 // the latest known record
 	Lost     []LostRecords
-	// Head reports that the newest head was lost and made again from the records. Records after Seq may have been lost without
-	// a trace.
+	// Head reports that the latest head was lost and was rebuilt from the records. Records after
+	// Seq may have been lost undetectably.
 	Head bool
-	// Newest reports that what is left leads to the newest state. If not, the program gets the machine back with
-	// Store.Recover and its option Partial.
+	// Newest reports that the remaining data is enough to rebuild the latest state. If it is not,
+	// the application can recover the machine by calling Store.Recover with the Partial option.
 	Newest bool
 }
 
 // LostRecords is a range of consecutive records that are lost.
 type LostRecords struct {
 	From, To uint64
-	// At is the offset in the damaged file of the value that had the first of them, if that is known; otherwise 0: no page of
-	// the file has them.
+	// At is the offset in the corrupt file of the value that contained the first lost record. It is
+	// 0 if the offset is unknown because no page of the file contains the records.
 	At int64
 }
 

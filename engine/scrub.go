@@ -2,25 +2,27 @@ package engine
 
 import "context"
 
-// Scrubber is an Engine that can read all that it stores from its disk, little by little, so that damage is found while backups
-// still have the good bytes.
+// A Scrubber is an Engine that can gradually read everything it stores from disk, so that
+// corruption is found while backups still contain the intact data.
 type Scrubber interface {
-	// Scrub reads each page and each value, past the caches of the system where the system allows it, and compares them with their
-	// checksums and with the sums that every write keeps. It reads some pages at a time, so that no write waits for longer
-	// than that takes. A ctx that ends, ends it with its error, and so does an error of Pass.Rest. The report is that of the
-	// part that was read.
+	// Scrub reads every page and value, bypassing the operating system's caches where possible. It
+	// verifies them against their own checksums and against the running checksums that every write
+	// updates. It reads a few pages at a time, and a write waits for at most one such read. If ctx
+	// is done or Pass.Rest returns an error, Scrub returns that error and a report on the part that
+	// it has read.
 	Scrub(ctx context.Context, p Pass) (CheckReport, error)
 }
 
-// Pass is how a Scrub goes over the store.
+// A Pass configures one run of Scrub.
 type Pass struct {
 	// From is a place that an earlier scrub passed to Rest, or "" for the beginning. The scrub
-	// continues at about that place. It may start earlier, if it needs to in order to compare sums.
+	// resumes near that place. It may start earlier if that is necessary to compare checksums.
 	From string
-	// Rest is called after each piece, outside of all locks, with the place that was reached and the bytes that were read since the last
-	// call. It may sleep.
+	// Rest is called after each chunk, with no locks held. It receives the place reached and the
+	// number of bytes read since the previous call. It may sleep.
 	Rest func(place string, read int64) error
-	// Found is called with each damaged value and its bytes, which are borrowed. Machine is "" where the value belongs to none, or where
-	// a whole page is damaged: then Why says which.
+	// Found is called with each corrupt value and its stored bytes, which are borrowed.
+	// Damage.Machine is "" if the value belongs to no machine, or if an entire page is corrupt;
+	// Damage.Why then identifies it.
 	Found func(d *Damage, stored []byte)
 }

@@ -2,8 +2,10 @@ package engine
 
 import "hash/fnv"
 
-// ShardOf returns in which of n shards a machine is, from 0 to n-1. The result is the same in all programs for the same kind and id, in every version. When n grows, only the machines
-// move that the new shards get; but moving machines needs a copy, so a fleet should start with more shards than it will have processes.
+// ShardOf returns which of n shards a machine belongs to, from 0 to n-1. For a given kind, id and
+// n, the result is the same in every process and every version of the library. When n grows, the
+// only machines that move are those assigned to the new shards. Moving machines requires a copy,
+// however, so a fleet should start with more shards than it will have processes.
 func ShardOf(kind, id string, n int) int {
 	h := fnv.New64a()
 	h.Write([]byte(kind))

@@ -2,8 +2,9 @@ package engine
 
 import "fmt"
 
-// Check returns an error if the step breaks a rule that Step and Write state, so
-// that no engine accepts it, whatever is stored. Engines refuse such a step alone.
+// Check returns an error if the step breaks a rule documented on Step or Write, which makes it
+// invalid for every engine regardless of what is stored. Engines reject such a step without
+// affecting the rest of its group.
 func (s Step) Check() error {
 	for i := range s.Writes {
 		if err := s.Writes[i].check(); err != nil {
@@ -73,9 +74,9 @@ func (w *Write) checkRestore() error {
 	return nil
 }
 
-// Conflict returns a *Conflict unless the write builds on a head with this seq and token,
-// which are zero where the machine does not exist. An engine that has found a head whose
-// token is damaged passes Was for it.
+// Conflict returns a *Conflict unless the write is based on a head with the given seq and token.
+// Both are zero if the machine does not exist. If the stored token is corrupt, the engine passes
+// Was as the token.
 func (w *Write) Conflict(seq uint64, token [16]byte) error {
 	other := w.Was != token && w.Was != [16]byte{}
 	if w.Expect == seq && !other {
@@ -84,15 +85,15 @@ func (w *Write) Conflict(seq uint64, token [16]byte) error {
 	return &Conflict{Machine: w.Machine, Want: w.Expect, Have: seq, Other: w.Expect == seq}
 }
 
-// Items returns how many values the write stores or removes, for Limits.MaxItems: its events,
-// snapshots, dropped snapshots and restored events, and the head.
+// Items returns the number of values that the write stores or removes, as counted by
+// Limits.MaxItems: its events, snapshots, dropped snapshots and restored events, plus the head.
 func (w *Write) Items() int {
 	return 1 + len(w.Events) + len(w.Snapshots) + len(w.Drop) + len(w.Restore)
 }
 
-// Check returns an error that matches ErrTooLarge or ErrUnsupported if the step is beyond the
-// limits: those of its writes, its items, its keys and the bytes of its events, snapshots and
-// heads.
+// Check returns an error that matches ErrTooLarge or ErrUnsupported if the step exceeds the limits.
+// It checks the number of writes and items, the length of the keys, and the total size of the
+// events, snapshots and heads.
 func (l Limits) Check(s *Step) error {
 	if len(s.Writes) > 1 && !l.AtomicAcross {
 		return fmt.Errorf("step of %d machines: %w", len(s.Writes), ErrUnsupported)

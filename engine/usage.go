@@ -2,47 +2,49 @@ package engine
 
 import "context"
 
-// Bucketer is an Engine that knows what takes the space of its store.
+// A Bucketer is an Engine that can report how its store's space is used.
 type Bucketer interface {
-	// Buckets returns what each bucket of the store holds. It reads the store
-	// piece by piece: Commit is never kept waiting for the whole of it, and no
-	// piece of space is kept from being used again for long. So each bucket is of
-	// about one moment, and the sums are exact where nothing is committed
-	// meanwhile. A ctx that ends, ends it with its error.
+	// Buckets returns the size of each bucket in the store. It reads the store in chunks, so that
+	// Commit never waits for the entire scan and freed space is never kept from reuse for long. The
+	// figures for a bucket therefore only approximate a single point in time; the totals are exact
+	// if nothing is committed during the call. If ctx is done, Buckets returns ctx.Err().
 	Buckets(ctx context.Context) (Usage, error)
 }
 
-// Usage is what the store of an engine holds, and the space it takes.
+// Usage describes the contents of an engine's store and the space that they occupy.
 //
-// If nothing is committed meanwhile, Pages is the sum of FreePages, SystemPages
-// and the Pages of all buckets.
+// If nothing was committed while it was measured, Pages is the sum of FreePages, SystemPages and
+// the Pages of all buckets.
 type Usage struct {
-	// Buckets are all buckets, in the order of their names.
+	// Buckets lists all buckets, sorted by name.
 	Buckets []Bucket
-	// FileBytes is the length of the file, 0 in memory. What the file has beyond
-	// its pages is reserved for growing.
+	// FileBytes is the size of the file, or 0 for an in-memory store. Any space beyond the file's
+	// pages is reserved for growth.
 	FileBytes int64
-	// PageBytes is the length of a page, 0 where there are none: then all numbers
-	// of pages are 0.
+	// PageBytes is the page size. It is 0 if the store has no pages, and all page counts are then 0
+	// too.
 	PageBytes int64
-	// Pages are the pages of the file, used and free ones.
+	// Pages is the number of pages in the file, both used and free.
 	Pages int64
-	// FreePages are the pages that hold nothing. They are used again before the
-	// file grows; those that reads under way still hold are among them.
+	// FreePages is the number of unused pages, including those still held by reads in progress.
+	// They are reused before the file grows.
 	FreePages int64
-	// SystemPages are the file's own: its header, the list of buckets and the
+	// SystemPages is the number of pages used for the file's header, its list of buckets and its
 	// list of free pages.
 	SystemPages int64
-	// Journal is what is stored in the journal only, and in no bucket yet.
+	// Journal describes the data that is in the journal but not yet in a bucket.
 	Journal JournalUsage
 }
 
-// Reserved returns the bytes that the file has beyond its pages: space that the disk has promised for what only the journal holds, and for deletes on a
-// full disk. Closing the file returns it.
+// Reserved returns the number of bytes in the file beyond its pages. This disk space is allocated
+// in advance for data that is still only in the journal, and for deletes on a full disk. Closing
+// the file releases it.
 func (u *Usage) Reserved() int64 { return max(0, u.FileBytes-u.Pages*u.PageBytes) }
 
-// Moved returns the bytes of the pages that were counted twice or not at all, because something was committed while the buckets were read: negative if
-// they were counted twice. So the pages of all buckets, FreePages, SystemPages, Reserved and Moved are the length of the file.
+// Moved returns the size in bytes of the pages that were missed or counted twice because of commits
+// while the buckets were being read. It is negative if pages were counted twice. The pages of all
+// buckets, FreePages, SystemPages, Reserved and Moved therefore account for the exact size of the
+// file.
 func (u *Usage) Moved() int64 {
 	pages := u.Pages - u.FreePages - u.SystemPages
 	for i := range u.Buckets {
@@ -51,18 +53,18 @@ func (u *Usage) Moved() int64 {
 	return pages * u.PageBytes
 }
 
-// Bucket is one bucket of a store: a name and what it holds.
+// A Bucket describes the size of one bucket in a store.
 type Bucket struct {
-	Name       string // the engine's own
-	Entries    int64  // keys
-	KeyBytes   int64  // of all keys
-	ValueBytes int64  // of all values as they are stored, compressed or not
-	Pages      int64  // whole pages; 0 of a small bucket that is part of the list of buckets
+	Name       string // engine-specific
+	Entries    int64  // number of keys
+	KeyBytes   int64  // total size of the keys
+	ValueBytes int64  // total size of the values as stored, compressed or not
+	Pages      int64  // number of pages; 0 for a small bucket stored inline in the list of buckets
 }
 
-// JournalUsage is what a checkpoint will move from the journal to the buckets.
-// The space of the journal itself is that of its bucket, full or empty.
+// JournalUsage describes the data that a checkpoint will move from the journal to the buckets. The
+// journal's own space is counted in its bucket, whether the journal is full or empty.
 type JournalUsage struct {
-	Records int64 // events
-	Bytes   int64 // of the writes with these events, snapshots and heads, before compression
+	Records int64 // number of events
+	Bytes   int64 // uncompressed size of the writes, including their events, snapshots and heads
 }

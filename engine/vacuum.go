@@ -5,21 +5,22 @@ import (
 	"time"
 )
 
-// Vacuumer is an Engine that can give the free space in its store back while it is used.
+// A Vacuumer is an Engine that can reclaim the free space in its store while it is in use.
 type Vacuumer interface {
-	// Vacuum replaces the store by one that has the same content and next to no free space. Reads and
-	// commits go on meanwhile; commits wait for a short time at the end. rate limits how many bytes a
-	// second are copied, 0 = no limit.
+	// Vacuum replaces the store with one that has the same contents and almost no free space. Reads
+	// and commits continue in the meantime, except that commits wait briefly at the end. rate is
+	// the maximum number of bytes copied per second; 0 means no limit.
 	//
-	// After a crash there is the old store or the new one, whole. After an error, and when ctx ends, the old
-	// one is in use as before. The exception is an error that matches ErrStopped: the new one is in use and
-	// has everything, but whether the next start finds it is not sure, so that nothing is written any more.
+	// A crash leaves either the old store or the new one, intact. If Vacuum fails or ctx is done,
+	// the old store remains in use. The exception is an error that matches ErrStopped: the new
+	// store is then in use and complete, but it is uncertain whether a restart would find it, so
+	// the engine accepts no more writes.
 	Vacuum(ctx context.Context, rate int64) (VacuumReport, error)
 }
 
 // VacuumReport describes a vacuum.
 type VacuumReport struct {
-	Before, After int64 // length of the file
+	Before, After int64 // size of the file
 	Took          time.Duration
-	Paused        time.Duration // for which writers had to wait
+	Paused        time.Duration // how long writers were blocked
 }

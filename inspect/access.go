@@ -1,17 +1,18 @@
 package inspect
 
 import (
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"strings"
 )
 
-// headers are those of every answer. The page runs its own files only, and cannot make markup of a text: an id or a state stays data whatever it
-// contains.
+// headers are set on every response. They let the inspector run only its own scripts and stop it
+// from turning a string into markup, so an ID or a state is treated as data whatever it contains.
 var headers = http.Header{
-	"Content-Security-Policy": {"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"Content-Security-Policy": {"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"},
 	"X-Content-Type-Options":       {"nosniff"},
 	"Referrer-Policy":              {"no-referrer"},
@@ -19,42 +20,64 @@ var headers = http.Header{
 	"Cross-Origin-Resource-Policy": {"same-origin"},
 }
 
-// foreign reports whether a page of another site, or of another server on this machine, loads something. Such a page could not read the answer, but it could
-// keep the server busy.
+// foreign reports whether a page of another site, or of another server on this host, makes a
+// request other than by opening a link. Such a page cannot read the response, but it could keep the
+// server busy or start a download from a frame. Browsers send these headers only to localhost and
+// over HTTPS.
 func foreign(r *http.Request) bool {
-	site := r.Header.Get("Sec-Fetch-Site") // of browsers
-	return (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Mode") != "navigate"
+	site := r.Header.Get("Sec-Fetch-Site")
+	link := r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
+	return (site == "cross-site" || site == "same-site") && !link
 }
 
-// local reports whether a request comes from this machine, and from a process that may read the file anyway: of the user who runs the server, or of root. Its Host
-// has to be a name of the machine, too: a site whose name leads to 127.0.0.1 could otherwise read the games through the browser of whoever visits it.
+// guardOf returns the function that admits requests. Its error is shown to the client.
+func guardOf(allow func(*http.Request) bool) func(*http.Request) error {
+	return func(r *http.Request) error {
+		if allow != nil {
+			if !allow(r) {
+				return errors.New("the server's inspect.Options.Allow has refused this request")
+			}
+			return nil
+		}
+		if err := checkLocal(r); err != nil {
+			return fmt.Errorf("this page shows games to the user who runs the server, on the same machine, but %w; inspect.Options.Allow can let others in", err)
+		}
+		return nil
+	}
+}
+
+// checkLocal accepts a request from a process on this host that could read the file anyway, because
+// it runs as the server's user or as root. The Host header must name this host too. Otherwise a
+// site whose name resolves to 127.0.0.1 could read the games through a visitor's browser.
 //
-// By its user a proxy on this machine differs from a browser on it. A proxy need not say that it is one: nginx, as it is installed, adds no header, and names the
-// server as the Host.
-func local(r *http.Request) bool {
+// Only its user distinguishes a local proxy from a local browser: by default, nginx adds no header
+// and sets Host to the server's address.
+func checkLocal(r *http.Request) error {
 	for _, proxied := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip", "Via"} {
 		if r.Header.Get(proxied) != "" {
-			return false
+			return errors.New("the request came through a proxy")
 		}
 	}
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil || !from.Addr().Unmap().IsLoopback() || !isLoopback(r.Host) {
-		return false
+		return errors.New("the request is not from and to localhost")
 	}
-	to, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	if !ok {
-		return true // not from a socket
+	switch to := r.Context().Value(http.LocalAddrContextKey).(type) {
+	case nil: // The application called the handler directly.
+		return nil
+	case *net.TCPAddr:
+		return checkUser(unmapped(from), unmapped(to.AddrPort()))
+	default:
+		return errors.New("the request did not arrive over TCP, so its user is unknown")
 	}
-	uid, known := userOf(unmapped(from), unmapped(to.AddrPort()))
-	return !known || uid == 0 || int(uid) == os.Geteuid()
 }
 
-// unmapped returns the address of an IPv4 connection as one, also if the server listens for both.
+// unmapped converts an IPv4-mapped address, as a dual-stack listener reports it, to plain IPv4.
 func unmapped(a netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(a.Addr().Unmap().WithZone(""), a.Port())
 }
 
-// isLoopback reports whether the host of an address, with or without a port, is a name of this machine.
+// isLoopback reports whether host, with or without a port, is localhost or a loopback address.
 func isLoopback(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h

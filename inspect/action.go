@@ -27,10 +27,10 @@ const (
 	mostActionBytes  = 16 << 10
 	mostReasonBytes  = 1000
 	shownDifferences = 10
-	snapshotTag      = "inspect" // keeps a snapshot, and so its reason, from being pruned
+	snapshotTag      = "inspect" // protects a snapshot, and so its reason, from pruning
 )
 
-// store has the methods of a *savepoint.Store[S] that do not depend on S.
+// store lists methods of *savepoint.Store[S] whose signatures do not depend on S.
 type store interface {
 	Snapshot(ctx context.Context, id string, opts ...savepoint.WriteOption) (savepoint.SnapshotInfo, error)
 	Fork(ctx context.Context, id string, p savepoint.Point, newID string, opts ...savepoint.WriteOption) (savepoint.Head, error)
@@ -39,7 +39,7 @@ type store interface {
 	Rebuild(ctx context.Context, id string, o savepoint.RebuildOptions) (*report.Rebuild, error)
 }
 
-// action is a request to change the database, or to say what that would do.
+// An action is a request to change the database, or to preview that change.
 type action struct {
 	Action string `json:"action"`
 	DryRun bool   `json:"dry_run"`
@@ -48,7 +48,7 @@ type action struct {
 	ID     string `json:"id"`
 	At     uint64 `json:"at"`
 	NewID  string `json:"new_id"`
-	Head   uint64 `json:"head"` // of revert: the newest record that the user has seen
+	Head   uint64 `json:"head"` // for revert: the latest record that the user has seen
 
 	h     *handler
 	actor string
@@ -56,11 +56,11 @@ type action struct {
 	head  savepoint.Head
 }
 
-// outcome is what an action has done, or would do.
+// An outcome describes what an action did, or would do.
 type outcome struct {
 	Text        string   `json:"text"`
-	Differences []string `json:"differences,omitempty"` // from the newest state, the first ones
-	Head        uint64   `json:"head,omitempty"`        // the newest record before the action
+	Differences []string `json:"differences,omitempty"` // the first differences from the latest state
+	Head        uint64   `json:"head,omitempty"`        // the latest record before the action
 }
 
 func said(format string, args ...any) outcome { return outcome{Text: fmt.Sprintf(format, args...)} }
@@ -68,7 +68,7 @@ func said(format string, args ...any) outcome { return outcome{Text: fmt.Sprintf
 var actions = map[string]struct {
 	do func(*action, context.Context) (outcome, error)
 
-	machine, at bool // what it needs
+	machine, at bool // the parameters that the action requires
 }{
 	"snapshot": {(*action).snapshot, true, false},
 	"fork":     {(*action).fork, true, true},
@@ -116,15 +116,16 @@ func (h *handler) action(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, out)
 }
 
-// actionOf reads a request of somebody who may act. Two checks keep other sites out, each of them enough: browsers say where a request comes from, and they send
-// JSON to another site only if that agrees beforehand, which this one never does.
+// actionOf authorizes an action request and decodes it. Two independent checks block cross-site
+// requests. First, browsers report the origin of a request. Second, they send JSON to another site
+// only after a CORS preflight, which this handler never approves.
 func (h *handler) actionOf(w http.ResponseWriter, r *http.Request) (*action, error) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
 		return nil, refusef(http.StatusMethodNotAllowed, "use POST for an action")
 	}
-	if err := new(http.CrossOriginProtection).Check(r); err != nil {
-		return nil, refusef(http.StatusForbidden, "other sites cannot act here: %w", err)
+	if err := checkOrigin(r); err != nil {
+		return nil, err
 	}
 	a, ok := &action{h: h}, false
 	if h.actor != nil {
@@ -137,7 +138,7 @@ func (h *handler) actionOf(w http.ResponseWriter, r *http.Request) (*action, err
 		return nil, refusef(http.StatusUnsupportedMediaType, "send the action with Content-Type: application/json")
 	}
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, mostActionBytes))
-	d.DisallowUnknownFields() // a dry_run that is misspelled must not act
+	d.DisallowUnknownFields() // a misspelled dry_run must not run the action
 	if err := d.Decode(a); err != nil {
 		return nil, wrongf("the action cannot be read: %w; send a JSON object of at most %d bytes", err, mostActionBytes)
 	}
@@ -151,7 +152,7 @@ func (a *action) options() []savepoint.WriteOption {
 	return []savepoint.WriteOption{savepoint.By(a.actor), savepoint.Because(a.Reason), savepoint.OriginAdmin}
 }
 
-// signed is the reason for where no actor is stored.
+// signed returns the reason followed by the actor, for places that do not store an actor.
 func (a *action) signed() string {
 	if a.actor == "" {
 		return a.Reason
@@ -175,7 +176,7 @@ func (a *action) snapshot(ctx context.Context) (outcome, error) {
 	return said("The state after move %d is stored as a snapshot.", s.Seq), err
 }
 
-// keepsRecords reports whether the kind has records, in which a reason can be stored.
+// keepsRecords reports whether the kind stores records, which can hold a reason.
 func (a *action) keepsRecords(ctx context.Context) bool {
 	for _, err := range a.h.db.Events(ctx, a.Kind, a.ID, savepoint.EventRange{Limit: 1}) {
 		return !errors.Is(err, savepoint.ErrUnsupported)
@@ -183,7 +184,8 @@ func (a *action) keepsRecords(ctx context.Context) bool {
 	return true
 }
 
-// note stores the reason of what was done in a snapshot of a machine, where no record has it.
+// note stores the reason for an action in a snapshot of the machine. It is used when no record
+// holds the reason.
 func (a *action) note(ctx context.Context, id, done string) error {
 	a.ID, a.Reason = id, done+": "+a.Reason
 	if _, err := a.snapshot(context.WithoutCancel(ctx)); err != nil {
@@ -210,7 +212,7 @@ func (a *action) fork(ctx context.Context) (outcome, error) {
 	return said("%q begins with the state after move %d.", a.NewID, a.At), err
 }
 
-// revert is a recovery, so that it also ends a quarantine.
+// revert uses Recover, so that it also ends a quarantine.
 func (a *action) revert(ctx context.Context) (outcome, error) {
 	if a.DryRun {
 		return a.wouldRevert(ctx)
@@ -248,7 +250,7 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 	for _, rule := range r.Violations {
 		out.Text += " That state breaks the rule that " + rule + "."
 	}
-	if now, err := a.h.textAt(ctx, texts, a.Kind, a.ID, savepoint.AtSeq(a.head.Seq)); err == nil { // in quarantine there is none
+	if now, err := a.h.textAt(ctx, texts, a.Kind, a.ID, savepoint.AtSeq(a.head.Seq)); err == nil { // a quarantined machine has no latest state
 		out.Differences = differences(&now, &then, shownDifferences)
 	}
 	return out, nil
@@ -301,7 +303,7 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 		return said("Copies the database, up to %.1f MB, to a new file in %s, with your reason in a text file beside it. Games go on meanwhile.", float64(db.Stats().FileBytes)/1e6, dir), nil
 	}
 	path := filepath.Join(dir, filepath.Base(db.Path())+time.Now().UTC().Format(".20060102-150405.000")+".backup")
-	note, err := os.OpenFile(path+".txt", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // first: it claims the name
+	note, err := os.OpenFile(path+".txt", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // created first, to reserve the name
 	if err != nil {
 		return outcome{}, err
 	}

@@ -20,7 +20,8 @@ import (
 
 func operator(*http.Request) (string, bool) { return "operator", true }
 
-// post sends the fields of an action as the page does. It is of the machine a, unless they name another.
+// post sends the fields of an action as the page does. It is of the machine a, unless they name
+// another.
 func post(h http.Handler, fields string, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodPost, "http://localhost/x/action", strings.NewReader(`{"kind":"tables","id":"a",`+fields+`}`))
 	r.RemoteAddr = "127.0.0.1:9"
@@ -158,7 +159,8 @@ func TestAction_Rebuild(t *testing.T) {
 	assert.Regexp(t, `"actor":"operator".*"because":"new rules"`, everything(s.DB()))
 }
 
-// TestQuarantine reads the report of a game that the program cannot replay, takes the game back to its good prefix, and searches across what was taken back.
+// TestQuarantine reads the report of a game that the program cannot replay, takes the game back to
+// its good prefix, and searches across what was taken back.
 func TestQuarantine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.db")
 	s, _ := program(t, path, Bet{})
@@ -179,7 +181,8 @@ func TestQuarantine(t *testing.T) {
 	assert.Equal(t, 3, f.unread)
 }
 
-// TestHooks shows what the program's hooks have found: in the overview, and before a game is taken back.
+// TestHooks shows what the program's hooks have found: in the overview, and before a game is taken
+// back.
 func TestHooks(t *testing.T) {
 	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Hooks: []savepoint.Hooks{{
 		Health: func() []report.HealthReason {
@@ -194,7 +197,8 @@ func TestHooks(t *testing.T) {
 	assert.Contains(t, answer[outcome](t, post(h, `"action":"revert","at":1,"dry_run":true`)).Text, "breaks the rule that Pot is even")
 }
 
-// TestAction_StatesOnly acts on a kind that keeps no records: the reason is in a snapshot, or the preview refuses.
+// TestAction_StatesOnly acts on a kind that keeps no records: the reason is in a snapshot, or the
+// preview refuses.
 func TestAction_StatesOnly(t *testing.T) {
 	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Strategy: savepoint.SnapshotOnly}))
 	defer db.Close()

@@ -22,18 +22,18 @@ import (
 //go:embed page
 var page embed.FS
 
-// file is a file of the page.
+// A file is one of the inspector's static files.
 type file struct {
 	name, tag string
 	content   []byte
 }
 
-// files are the files of the page, by name.
+// files holds the static files by name.
 var files = func() map[string]file {
 	all := map[string]file{}
 	entries, err := page.ReadDir("page")
 	if err != nil {
-		panic(err) // it is part of the program
+		panic(err) // the directory is embedded in the binary
 	}
 	for _, e := range entries {
 		b, err := page.ReadFile("page/" + e.Name())
@@ -45,7 +45,7 @@ var files = func() map[string]file {
 	return all
 }()
 
-// types are those that the system may not know, or name otherwise.
+// types lists the media types that the system may not know, or may name differently.
 var types = map[string]string{".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".html": "text/html; charset=utf-8", ".svg": "image/svg+xml"}
 
 func (f file) serve(w http.ResponseWriter, r *http.Request) {
@@ -54,12 +54,13 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 		kind = mime.TypeByExtension(path.Ext(f.name))
 	}
 	w.Header().Set("Content-Type", kind)
-	w.Header().Set("Cache-Control", "no-cache") // asks each time, and gets it if the program is another one
+	w.Header().Set("Cache-Control", "no-cache") // revalidate every time, so that a new binary takes effect
 	w.Header().Set("ETag", f.tag)
 	http.ServeContent(w, r, f.name, time.Time{}, bytes.NewReader(f.content))
 }
 
-// writeJSON writes a value as JSON. An error of writing means that the client has gone.
+// writeJSON writes a value as JSON. It ignores a write error, which means that the client has
+// disconnected.
 func writeJSON(w http.ResponseWriter, v any) error {
 	w.Header().Set("Content-Type", "application/json")
 	e := json.NewEncoder(w)
@@ -68,14 +69,14 @@ func writeJSON(w http.ResponseWriter, v any) error {
 	return nil
 }
 
-// writeBytes writes JSON.
+// writeBytes writes a response that is already encoded as JSON.
 func writeBytes(w http.ResponseWriter, b []byte) error {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(append(b, '\n')) // the client may have gone
+	_, _ = w.Write(append(b, '\n')) // the client may have disconnected
 	return nil
 }
 
-// requestError is an error of the request, with the status of the answer.
+// A requestError is an error in the request, with the HTTP status to respond with.
 type requestError struct {
 	error
 	status int
@@ -87,7 +88,7 @@ func refusef(status int, format string, args ...any) error {
 
 func wrongf(format string, args ...any) error { return refusef(http.StatusBadRequest, format, args...) }
 
-// seqOf returns the number of a record in a query, 0 if it is left out.
+// seqOf parses the named query parameter as a seq. It returns 0 if the parameter is absent.
 func seqOf(q url.Values, name string) (uint64, error) {
 	seq, err := strconv.ParseUint(cmp.Or(q.Get(name), "0"), 10, 63)
 	if err != nil {
@@ -96,7 +97,7 @@ func seqOf(q url.Values, name string) (uint64, error) {
 	return seq, nil
 }
 
-// limitOf returns how many things a query asks for.
+// limitOf returns the number of items that the query parameter n asks for.
 func limitOf(q url.Values, usual, most int) (int, error) {
 	n, err := strconv.Atoi(cmp.Or(q.Get("n"), strconv.Itoa(usual)))
 	if err != nil || n < 1 || n > most {
@@ -105,7 +106,7 @@ func limitOf(q url.Values, usual, most int) (int, error) {
 	return n, nil
 }
 
-// writeError writes why there is no answer.
+// writeError writes err as a JSON response with a matching HTTP status.
 func writeError(w http.ResponseWriter, err error) {
 	status := http.StatusInternalServerError
 	refused, wrong := errors.AsType[requestError](err)
@@ -128,5 +129,5 @@ func writeError(w http.ResponseWriter, err error) {
 	_ = writeJSON(w, map[string]string{"error": plain(err)})
 }
 
-// plain returns the text of an error without the name of the library.
+// plain returns the message of an error without the "savepoint: " prefix.
 func plain(err error) string { return strings.TrimPrefix(err.Error(), "savepoint: ") }

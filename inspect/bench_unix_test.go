@@ -59,7 +59,8 @@ func measure(b *testing.B, name string, request func() *httptest.ResponseRecorde
 	})
 }
 
-// BenchmarkJump shows random moves of a long game: a state with the one before it, and the timeline around it.
+// BenchmarkJump shows random moves of a long game: a state with the one before it, and the timeline
+// around it.
 func BenchmarkJump(b *testing.B) {
 	for _, moves := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprint("moves=", moves), func(b *testing.B) {
@@ -88,8 +89,9 @@ func BenchmarkOverview(b *testing.B) {
 	}
 }
 
-// BenchmarkOpenPages is the processor time of a server that appends 20,000 events a second to 10,000 games: alone, with 100 overviews, and with 100 pages that
-// each follow another game. The clients are in the same process and count too. An iteration is a second: use -benchtime 20x.
+// BenchmarkOpenPages is the processor time of a server that appends 20,000 events a second to
+// 10,000 games: alone, with 100 overviews, and with 100 pages that each follow another game. The
+// clients are in the same process and count too. An iteration is a second: use -benchtime 20x.
 func BenchmarkOpenPages(b *testing.B) {
 	for _, view := range []string{"none", "live", "follow"} {
 		b.Run(view, func(b *testing.B) {
@@ -125,7 +127,8 @@ func BenchmarkOpenPages(b *testing.B) {
 	}
 }
 
-// openPage asks what a page asks: it reads a stream, and the newest two states whenever a game has moved.
+// openPage asks what a page asks: it reads a stream, and the newest two states whenever a game has
+// moved.
 func openPage(ctx context.Context, b *testing.B, server *httptest.Server, view string, id int) {
 	open := func(view, query string) io.ReadCloser {
 		r, err := server.Client().Do(must(http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/%s?kind=tables&id=%d%s", server.URL, view, id, query), nil)))

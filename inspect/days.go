@@ -13,13 +13,14 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// countTime is how long records are counted, unless all are asked for: a look at the page does not read a large file to its end.
+// countTime limits the time spent counting records, so that opening the view does not read an
+// entire large file. The parameter all removes the limit.
 const countTime = 2 * time.Second
 
-// counts is what package analysis says of a kind.
+// counts holds the results of package analysis for one kind.
 type counts struct {
 	Kind     string    `json:"kind"`
-	Partial  bool      `json:"partial"` // the time was over before all machines were read
+	Partial  bool      `json:"partial"` // time ran out before all machines were read
 	Machines int       `json:"machines"`
 	Lost     int       `json:"lost"`
 	All      counted   `json:"all"`
@@ -29,10 +30,10 @@ type counts struct {
 	Actors   []counted `json:"actors"`
 }
 
-// counted is a number of records, and the seconds since the record before each.
+// counted is a number of records, with percentiles of the seconds since the previous record.
 type counted struct {
 	Name    string  `json:"name,omitempty"`
-	From    string  `json:"from,omitempty"` // of a path, which leads to the phase Name
+	From    string  `json:"from,omitempty"` // for a path: the phase that precedes Name
 	Records int     `json:"records"`
 	P50     float64 `json:"p50,omitempty"`
 	P95     float64 `json:"p95,omitempty"`
@@ -42,7 +43,8 @@ func countedOf(name, from string, n int, took *report.Latency) counted {
 	return counted{name, from, n, took.P50.Seconds(), took.P95.Seconds()}
 }
 
-// days returns counts and durations of a kind's records. The default is the first kind that has machines.
+// days serves the counts and durations of a kind's records. The default is the first kind that has
+// machines.
 func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	since, until, err := windowOf(q)
@@ -86,7 +88,8 @@ func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, c)
 }
 
-// recordsOf returns the records of the machines that were written since a time, until ctx ends. It notes in c what it leaves out.
+// recordsOf yields the records of the machines that were written since the given time, until ctx is
+// done. It reports what it skips in c.
 func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) iter.Seq2[savepoint.AnyRecord, error] {
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		pass := func(rec savepoint.AnyRecord, err error) bool {
@@ -98,7 +101,7 @@ func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) ite
 				c.Lost++
 				return true
 			}
-			return errors.Is(err, savepoint.ErrNotFound) || yield(rec, err) // purged meanwhile
+			return errors.Is(err, savepoint.ErrNotFound) || yield(rec, err) // ErrNotFound: purged since it was listed
 		}
 		for head, err := range h.db.List(ctx, c.Kind, savepoint.ListOptions{Deleted: true, Since: since}) {
 			if err != nil && head.ID != "" { // One unreadable machine does not end the count.

@@ -1,76 +1,126 @@
-// Package inspect shows a database in a browser: what it does now, its machines, and any game at any move. It is mounted in one line:
+// Package inspect is a web UI for a savepoint database. The inspector shows the database's current
+// activity, its machines, and any game at any move. Mount it with one line:
 //
 //	http.Handle("/debug/savepoint/", inspect.Handler(db, inspect.Options{}))
 //
-// With the zero [Options] the page only reads, and only for the user who runs the server, on the same machine. The key ? lists the keys.
+// With the zero [Options], the inspector is read-only, and admits only the user who runs the
+// server, on the same host. Press ? to list the keyboard shortcuts.
 //
 // # Views
 //
-//   - Overview: writes and their latency, machines by phase, health, space and backups.
-//   - Machines: the newest ones, or a search by id, phase, age and the values of fields.
-//   - A game: its timeline, and the state after any move with what the move changed. It can be played back, compared with another move, searched, followed live,
-//     and shown as a player sees it ([ViewOf]). Above 10,000 moves, a slider over the whole game chooses the part that the timeline shows. A game whose newest
-//     state cannot be rebuilt shows why, and up to which move it is good.
-//   - Records: those of all machines, with the filters of [savepoint.Query].
-//   - Days: records, and the time between them, by day in UTC. Counting stops after two seconds; the page then says so and offers to count all.
+//   - Overview: writes and their latency, machines by phase, health, disk space and backups.
+//   - Machines: the most recently written machines, or a search by ID, phase, age and field values.
+//   - A game: its timeline, and the state after any move, with the changes that the move made. You
+//     can play the game back, compare two moves, search it, follow it live, and see it as a player
+//     does ([ViewOf]). Above 10,000 moves, a slider over the entire game selects the part that the
+//     timeline shows. If the latest state cannot be rebuilt, the inspector shows the cause and the
+//     last good move.
+//   - Records: the records of all machines, with the filters of [savepoint.Query].
+//   - Days: the number of records, and the time between them, for each UTC day. Counting stops
+//     after two seconds; the inspector then says so and offers to count everything.
 //
-// Download saves a view as JSON: of a game, the whole state at the move and all records. A page that is open while the server restarts goes on by itself.
-// Up to 256 pages are kept up to date; the more there are, the less often those that follow a game are, from ten times a second down to every three seconds.
+// The Download button saves a view as JSON. For a game, the file contains the full state at the
+// selected move and all records. An open window resumes automatically after the server restarts.
+// Visible windows poll for updates: the overview once a second, and a game two to ten times a
+// second, or less often if the server answers slowly. They hold no connection, so any number of
+// them work over HTTP/1.1, behind a buffering proxy, and behind middleware such as
+// [http.TimeoutHandler].
 //
 // UUIDs, decimals, addresses and the numbers of package math/big are shown and searched as text. So
 // is any other type that is stored as bytes and has a MarshalText or String method, if its kind is
-// registered. Other bytes are shown in base64. A protobuf field is shown with its number, as in
-// rank#1, which a search may omit.
+// registered. Other byte strings are shown as numbers, or in base64 above 64 KiB. A protobuf field
+// is shown with its number, as in rank#1, which a search may omit.
+//
+// Lists of rows, square flat lists, and maps keyed by coordinates ("3,14", "e4", [2]int or a struct
+// with X and Y) are drawn as grids if their name or contents suggest a board. A name that ends in
+// Board or Grid is enough, and "Show as list" switches back. Long lists and maps show their start
+// and the parts that changed, and buttons expand the rest.
+//
+// # Pictures
+//
+// A game can draw itself. Pass a function from its state to SVG, and the inspector shows the
+// picture above the state at every move, except in a player's view. A click enlarges it. See
+// [PictureOf].
+//
+//	inspect.Options{Views: []inspect.View{inspect.PictureOf(drawBoard)}}
+//
+// # Behind a proxy
+//
+// The inspector uses only relative URLs, so it works under any host name and path prefix. Set
+// [Options.Allow], because the default admits local requests only. For actions over plain HTTP, the
+// proxy must forward the Host header with its port; otherwise they are rejected as cross-site
+// requests, with a message that names this setting. For nginx:
+//
+//	location /games/ {
+//		proxy_pass http://127.0.0.1:8080/; # The final slash strips the prefix.
+//		proxy_set_header Host $http_host;
+//		proxy_set_header X-Forwarded-For $remote_addr;
+//	}
 //
 // # Searching for fields
 //
-// A search has up to 16 conditions, separated by blanks or commas, and all of them hold. Among machines it looks at the newest states; in a game, at the whole
-// state after each move. Upper and lower case are the same.
+// A search consists of up to 16 conditions, separated by spaces or commas, which must all hold. In
+// the list of machines, it tests each machine's latest state. In a game, it tests the full state
+// after each move. Searches are case-insensitive.
 //
 //	Round=3              a field of that name, at any depth, has the value; also "round 3"
 //	Score>=50            also <, <= and >; != holds if no such field has the value
-//	Name~bot             contains the text
-//	Name="Bot 1"         a text with blanks
-//	Hand=14              a list has the element
-//	Players.2.Score<0    a path; Players.Score is that of any player
+//	Name~bot             the field contains the string
+//	Name="Bot 1"         a string with spaces
+//	Hand=14              a list contains the element
+//	Players.2.Score<0    a path; Players.Score matches the score of any player
 //	Piles                in a game: the move changed the field
 //
-// So "Round=3 Piles" and the button Last show who took the last pile in round 3.
+// For example, search for "Round=3 Piles" and click Last to see who took the last pile in round 3.
 //
 // # Actions
 //
-// With [Options.Actions] a game has the button Actions, and the overview has Back up now. Each action first says what it would do, and needs a reason:
+// If [Options.Actions] is set, a game has an Actions button, and the overview has a "Back up now"
+// button. Each action first shows a preview, and requires a reason:
 //
-//	action    calls           the reason and the actor are in
-//	snapshot  Store.Snapshot  the snapshot, which has the tag "inspect" and so is not pruned
+//	action    calls           the reason and the actor are stored in
+//	snapshot  Store.Snapshot  the snapshot, which is tagged "inspect" and so is not pruned
 //	fork      Store.Fork      the first record of the new machine
-//	revert    Store.Recover   the record with the earlier state; refused if the game has gone on since the preview
+//	revert    Store.Recover   the record with the earlier state
 //	mark      Store.Mark      the mark
-//	rebuild   Store.Rebuild   the record with the new state, or a snapshot if the state is the same
-//	backup    DB.BackupFile   a text file beside the copy; old copies are not removed
+//	rebuild   Store.Rebuild   the record with the new state, or a snapshot if it is unchanged
+//	backup    DB.BackupFile   a text file next to the backup; old backups are not removed
 //
-// A kind that keeps no records has its reasons in such snapshots, and cannot be marked or rebuilt. Forms and scripts of other sites cannot start an action.
+// A revert is rejected if the game has continued since the preview. For a kind that keeps no
+// records, reasons are stored in tagged snapshots, and mark and rebuild are not available. Forms
+// and scripts on other sites cannot start an action.
 //
 // # Addresses
 //
-// Every address returns JSON to a client that does not ask for HTML, and to a browser with json in the query. Whole numbers have all their digits.
+// Every address returns JSON to a client that does not ask for HTML, and to a browser if the query
+// has the parameter json. Integers keep all of their digits.
 //
 //	curl 'http://127.0.0.1:8080/debug/savepoint/machine?kind=cards&id=game-1&at=41'
 //
-// A moment (at, from) is the number of a record or a time; a time may be how long ago it was, as in 10m. An answer with next or more is a part: ask again with
-// that next, or with its to as after.
+// A point in time (at, from) is a record's seq or a time. A time may be relative: 10m means ten
+// minutes ago. A response with next or more is partial. To continue, repeat the request with that
+// next, or with the response's to as after.
 //
 //	./          the overview
-//	machines    kind, id (its beginning), phase, within, idle, where, n, next
-//	machine     kind, id, at, from, as: a state, and its differences from another
-//	states      kind, id, at, as, n: up to 500 states in a row
-//	timeline    kind, id, after or around: up to 10,000 records in columns, and the outline of a longer game
+//	machines    kind, id (a prefix), phase, within, idle, where, n, next
+//	machine     kind, id, at, from, as, picture, bytes: a state, and its differences from another
+//	states      kind, id, at, as, n, picture, bytes: up to 500 consecutive states
+//	timeline    kind, id, after or around: up to 10,000 records in columns, and the outline
+//	            of a longer game
 //	find        kind, id, where, event, actor, after: the moves that match
-//	quarantine  kind, id: the report of a machine that cannot be rebuilt, {} of any other
-//	records     kind, id, event, actor, from and to (phases), origin, tag, correlation, since, until, n, next; records over 8 KB come without data
-//	download    the filters of records, and at: all that match, as a file
+//	quarantine  kind, id: a report on a machine that cannot be rebuilt, or {} for any other
+//	records     kind, id, event, actor, from and to (phases), origin, tag, correlation, since,
+//	            until, n, next; records over 8 KB are listed without their data
+//	download    the filters of records, and at: all matching records, as a file
 //	days        kind, since, until, all
-//	live        server-sent events of the overview
-//	follow      kind, id, after: server-sent events of a game; "reset" tells a client that has fallen behind to read the timeline again
-//	action      POST, as application/json: action, reason or dry_run, kind, id, at, new_id (fork), head (revert: that of the dry run)
+//	live        server-sent events for the overview
+//	follow      kind, id, after: server-sent events for a game; "reset" tells a client that
+//	            has fallen behind to reload the timeline
+//	action      POST, as application/json: action, reason or dry_run, kind, id, at, new_id
+//	            (for fork), head (for revert; the head that the dry run returned)
+//
+// Byte strings are encoded in base64, or as lists of numbers with bytes=list. With the parameter
+// picture, a state includes its SVG as "picture", or "picture_error". With the parameter poll, live
+// and follow return their current events as one JSON object instead of a stream. At most 256
+// streams can be open; the more there are, the less often follow checks for moves.
 package inspect

@@ -83,11 +83,36 @@ func ExampleViewOf() {
 	// {"Hand":[7,9]}
 }
 
+func ExamplePictureOf() {
+	db, _ := dealt()
+	defer db.Close()
+	picture := inspect.PictureOf(func(r *Round) string {
+		svg := `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 40">`
+		for i, card := range r.Hands["north"] {
+			svg += fmt.Sprintf(`<text x="%d" y="25">%d</text>`, 20*i, card)
+		}
+		return svg + "</svg>"
+	})
+	server := httptest.NewServer(inspect.Handler(db, inspect.Options{Views: []inspect.View{picture}}))
+	defer server.Close()
+
+	// A browser shows the picture above the state, at every move.
+	r := must(http.Get(server.URL + "/machine?kind=round&id=r-1&picture"))
+	defer r.Body.Close()
+	var state struct{ Picture string }
+	if err := json.NewDecoder(r.Body).Decode(&state); err != nil {
+		panic(err)
+	}
+	fmt.Println(state.Picture)
+	// Output: <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 40"><text x="0" y="25">7</text><text x="20" y="25">9</text></svg>
+}
+
 func ExampleOptions_actions() {
 	db, rounds := dealt()
 	defer db.Close()
 	server := httptest.NewServer(inspect.Handler(db, inspect.Options{
-		// Whoever may look may act: without Allow, that is the user who runs the server. A server with logins returns the user's name.
+		// Whoever may look may act: without Allow, that is the user who runs the server. A server
+		// with logins returns the user's name.
 		Actions:         func(*http.Request) (actor string, ok bool) { return "operator", true },
 		BackupDirectory: "/var/backups/games",
 	}))

@@ -13,22 +13,23 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// findTime is how long one request searches a game, the replay up to its first state not counted.
+// findTime limits how long one request searches a game, not counting the replay up to its first
+// state.
 const findTime = 250 * time.Millisecond
 
-// finding is a part of a search for moves.
+// A finding is one page of the results of a search for moves.
 type finding struct {
-	Runs    runs     `json:"runs"`    // of the records that match
+	Runs    runs     `json:"runs"`    // the records that match
 	To      uint64   `json:"to"`      // the last record that was searched
-	More    bool     `json:"more"`    // there are records after it
+	More    bool     `json:"more"`    // more records follow To
 	Unread  uint64   `json:"unread"`  // records that could not be compared
-	Unknown []string `json:"unknown"` // names of fields that no state had
+	Unknown []string `json:"unknown"` // field names that occurred in no state
 
 	query url.Values
 	head  savepoint.Head
 }
 
-// runs are numbers of records: each run has the first and the last of some that follow each other.
+// runs is a set of seqs, stored as the first and last seq of each consecutive run.
 type runs [][2]uint64
 
 func (r *runs) add(seq uint64) {
@@ -39,7 +40,8 @@ func (r *runs) add(seq uint64) {
 	}
 }
 
-// find returns the moves of a game, after a record, that have an event, an actor, and a state with certain values.
+// find serves the moves of a game, after a given record, that match an event, an actor and
+// conditions on the state.
 func (h *handler) find(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	conditions, err := parseWhere(q.Get("where"))
@@ -92,7 +94,8 @@ func (h *handler) findRecords(ctx context.Context, f *finding) error {
 	return nil
 }
 
-// findStates replays the game. Where that cannot go on, it begins again at the next state that is stored.
+// findStates searches by replaying the game. If the replay fails, it resumes at the next stored
+// state.
 func (h *handler) findStates(ctx context.Context, f *finding, conditions where) error {
 	kind, id, base := f.head.Kind, f.head.ID, h.base(ctx, &f.head)
 	var start time.Time
@@ -129,7 +132,8 @@ func (h *handler) findStates(ctx context.Context, f *finding, conditions where) 
 	return nil
 }
 
-// storedAfter returns the first record after seq whose whole state is stored, in a snapshot or in the log; head.Seq+1 if there is none.
+// storedAfter returns the first record after seq whose full state is stored, in a snapshot or in
+// the log. It returns head.Seq+1 if there is none.
 func (h *handler) storedAfter(ctx context.Context, head *savepoint.Head, seq uint64) uint64 {
 	next := head.Seq + 1
 	for s, err := range h.db.Snapshots(ctx, head.Kind, head.ID, savepoint.SnapshotRange{}) {

@@ -1,14 +1,16 @@
 package inspect
 
 import (
+	"context"
 	"net/http"
 	"time"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/sse"
 )
 
-// followEvery returns how often a machine that is followed is looked at: ten times a second, and less often while many pages are open, so that together
-// they take little from the games.
+// followEvery returns the interval at which a followed machine is checked for moves. That is ten
+// times a second, or less often while many streams are open, to limit their load on the server.
 func (h *handler) followEvery() time.Duration {
 	return min(max(time.Duration(len(h.streams))*25*time.Millisecond, 100*time.Millisecond), 3*time.Second)
 }
@@ -27,23 +29,35 @@ func (h *handler) follow(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return h.missing(ctx, kind, id)
 	}
+	if isPoll(r) {
+		events, err := h.news(ctx, &head, after)
+		if err != nil {
+			return err
+		}
+		return writeEvents(w, events)
+	}
 	return h.stream(w, r, func(s *sse.Stream) {
 		for ; ok; head, ok = h.head(ctx, kind, id) { // until it is purged or the database is closed
-			var b []byte
-			switch {
-			case head.Seq < after || head.Seq-after > mostRecords:
-				b = appendEvent(b, "reset", head.Seq)
-			case head.Seq > after:
-				t := newTimeline(&head)
-				if h.fill(ctx, t, &head, after) != nil {
-					return
-				}
-				b = appendEvent(b, "records", t)
-			}
-			after = head.Seq
-			if b != nil && s.Send(b) != nil || !wait(s, h.followEvery()) {
+			events, err := h.news(ctx, &head, after)
+			if err != nil || send(s, events) != nil || !wait(s, h.followEvery()) {
 				return
 			}
+			after = head.Seq
 		}
 	})
+}
+
+// news returns the events that bring a client up to date, from the seq after to head.
+func (h *handler) news(ctx context.Context, head *savepoint.Head, after uint64) ([]event, error) {
+	switch {
+	case head.Seq == after:
+		return nil, nil
+	case head.Seq < after || head.Seq-after > mostRecords:
+		return []event{newEvent("reset", head.Seq)}, nil
+	}
+	t := newTimeline(head)
+	if err := h.fill(ctx, t, head, after); err != nil {
+		return nil, err
+	}
+	return []event{newEvent("records", t)}, nil
 }

@@ -11,30 +11,39 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Options say who may look, and who may act. The zero Options are right for a developer's own machine.
+// Options controls who may use the inspector and who may run actions. The zero value is suitable
+// for development on your own computer.
 type Options struct {
-	// Allow reports whether a request may see the games, all of them and with what players hide from each other. Default: only requests from
-	// the machine that the server runs on, by a name of that machine, of the user who runs the server or of root. So a proxy on the same machine
-	// lets nobody in, as long as it runs as another user. Where the system does not tell the user of a connection, which Linux does, only a proxy that
-	// adds a header such as X-Forwarded-For or Via is refused: there set Allow if a proxy on the same machine passes requests on to the server.
+	// Allow reports whether a request may see the games, including what players hide from each
+	// other.
+	//
+	// The default accepts only requests from the server's host that are addressed to localhost and
+	// have no proxy header such as X-Forwarded-For. On Linux the client must also be known to run
+	// as the server's user or as root.
+	//
+	// The default cannot recognize a proxy on the same host that adds no such header, which is how
+	// nginx behaves by default. On Linux, that proxy lets everyone in if it runs as root or as the
+	// server's user; on other systems it always does. Always set Allow behind a proxy.
 	Allow func(*http.Request) bool
-	// Actions reports whether a request that Allow has let in may also change the database, and who makes it: actor is stored with the change, beside
-	// the reason that the page asks for. Default nil: the page only reads.
+	// Actions reports whether a request that Allow has admitted may also change the database, and
+	// identifies who is making it. The actor is stored with the change, along with the reason that
+	// the inspector asks for. If Actions is nil, the inspector is read-only.
 	Actions func(*http.Request) (actor string, ok bool)
-	// BackupDirectory is where the action "backup" writes its copies. It has to exist. Default: the directory of the database's file.
+	// BackupDirectory is the directory to which the "backup" action writes. It must exist. The
+	// default is the directory of the database file.
 	BackupDirectory string
-	// Views let the page show a game as one of its players sees it: one for each kind, see [ViewOf].
+	// Views add ways to show a game. Each kind can have one [ViewOf] and one [PictureOf].
 	Views []View
 }
 
-// Handler returns the page of a database, for any path that ends in a slash. The kinds that are registered are shown at every moment, others with the states
-// that are stored. A handler that nobody looks at costs nothing. Handler panics if two of Options.Views are of the same kind.
+// Handler returns the inspector of a database, for any path that ends in a slash. It shows every
+// state of the registered kinds, and the stored states of other kinds. It does no work while no
+// page is open. Handler panics if Options.Views contains two views of one kind, or two pictures of
+// one type.
 func Handler(db *savepoint.DB, opts Options) http.Handler {
-	h := &handler{db: db, allow: opts.Allow, actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), streams: make(chan struct{}, mostStreams)}
-	if h.allow == nil {
-		h.allow = local
-	}
-	// The views are the names in one directory. So neither the handler nor a proxy before it has to know where it is mounted.
+	h := &handler{db: db, admit: guardOf(opts.Allow), actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, mostStreams)}
+	// All views are names in one directory, so neither the handler nor a proxy in front of it needs
+	// to know where it is mounted.
 	h.views = map[string]address{
 		"":           {page: true, data: h.overview},
 		"machines":   {page: true, data: h.machines},
@@ -54,22 +63,23 @@ func Handler(db *savepoint.DB, opts Options) http.Handler {
 }
 
 type handler struct {
-	db      *savepoint.DB
-	allow   func(*http.Request) bool
-	actor   func(*http.Request) (string, bool) // nil without actions
-	backups string
-	players map[string]View // by kind
-	pulse   pulse
-	views   map[string]address
-	streams chan struct{} // places for open streams
-	phases  phaseOrders
-	newest  newestHeads
+	db       *savepoint.DB
+	admit    func(*http.Request) error
+	actor    func(*http.Request) (string, bool) // nil if actions are disabled
+	backups  string
+	players  map[string]View // by kind
+	pictures pictures
+	pulse    pulse
+	views    map[string]address
+	streams  chan struct{} // a semaphore that limits open streams
+	phases   phaseOrders
+	newest   newestHeads
 }
 
-// address is one address of the page.
+// An address is one endpoint of the inspector.
 type address struct {
-	post bool // it takes POST, and checks the method itself
-	page bool // a browser gets the page, which asks for the data
+	post bool // accepts POST, and checks the method itself
+	page bool // a browser gets the HTML page, which then requests the data
 	data func(http.ResponseWriter, *http.Request) error
 }
 
@@ -82,8 +92,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "pages of other sites may link to this one, and load nothing from it", http.StatusForbidden)
 		return
 	}
-	if !h.allow(r) {
-		http.Error(w, "this page shows games to the user who runs the server, on the same machine; inspect.Options.Allow can let others in", http.StatusForbidden)
+	if err := h.admit(r); err != nil {
+		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
 	name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
@@ -107,7 +117,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil { // a filter would be left out without a word
+	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil { // otherwise a filter would be ignored silently
 		writeError(w, wrongf("the address cannot be read: %w; write %% as %%25 and ; as %%3B", err))
 	} else if err := v.data(w, r); err != nil {
 		writeError(w, err)

@@ -116,7 +116,8 @@ func TestMachine_EachMoment(t *testing.T) {
 	assert.Len(t, last.Differences, 2)
 }
 
-// TestMachine_AtTime reads times as people type them into an address, and says which moment was taken.
+// TestMachine_AtTime reads times as people type them into an address, and says which moment was
+// taken.
 func TestMachine_AtTime(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 2)
@@ -267,7 +268,8 @@ func TestHandler_Mounted(t *testing.T) {
 	}
 }
 
-// TestHandler_Shutdown looks at pages while their server shuts down, which waits for all requests: the streams end by themselves.
+// TestHandler_Shutdown looks at pages while their server shuts down, which waits for all requests:
+// the streams end by themselves.
 func TestHandler_Shutdown(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 3)
@@ -309,7 +311,8 @@ func TestHandler_Closed(t *testing.T) {
 	}
 }
 
-// TestPage_Closed reads the files of the page: nothing in them names another host, or makes markup of a text.
+// TestPage_Closed reads the files of the page: nothing in them names another host, or makes markup
+// of a text.
 func TestPage_Closed(t *testing.T) {
 	require.NoError(t, fs.WalkDir(os.DirFS("page"), ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -324,7 +327,8 @@ func TestPage_Closed(t *testing.T) {
 	}))
 }
 
-// TestHandler_OtherFiles shows machines that keep states only, and those of a file that hides their ids.
+// TestHandler_OtherFiles shows machines that keep states only, and those of a file that hides their
+// ids.
 func TestHandler_OtherFiles(t *testing.T) {
 	keys := filepath.Join(t.TempDir(), "keys")
 	require.NoError(t, os.WriteFile(keys, fmt.Appendf(nil, "1 %064x\n", 7), 0o600))
@@ -367,7 +371,8 @@ func (e built) Apply(z *zone, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestMachine_Order: a state and an event show their fields as the types declare them, and numbers all their digits, also if nobody knows the types.
+// TestMachine_Order: a state and an event show their fields as the types declare them, and numbers
+// all their digits, also if nobody knows the types.
 func TestMachine_Order(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zones.db")
 	db, err := savepoint.Open(path, nil)

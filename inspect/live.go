@@ -3,6 +3,7 @@ package inspect
 import (
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,78 +12,96 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// sample is what the database did in one second.
+// A sample is the database's activity during one second.
 type sample struct {
-	Time   int64   `json:"time"`   // in milliseconds since 1970
-	Writes float64 `json:"writes"` // a second
-	Reads  float64 `json:"reads"`  // a second
-	P50    float64 `json:"p50"`    // of the writes, in milliseconds
+	Time   int64   `json:"time"`   // Unix time in milliseconds
+	Writes float64 `json:"writes"` // per second
+	Reads  float64 `json:"reads"`  // per second
+	P50    float64 `json:"p50"`    // write latency in milliseconds
 	P99    float64 `json:"p99"`
-	Queue  int     `json:"queue"` // writes that wait for the disk
+	Queue  int     `json:"queue"` // writes waiting for the disk
 }
 
-// live sends a sample each second, and the overview with the latest machines every other second.
+// live sends a sample each second, and the overview with the latest machines every other second. A
+// poll gets the most recent version of each.
 func (h *handler) live(w http.ResponseWriter, r *http.Request) error {
-	b, err := h.appendOverview(r.Context(), nil, new(time.Time))
+	if isPoll(r) {
+		_, current, err := h.beat(r.Context())
+		if err != nil {
+			return err
+		}
+		return writeEvents(w, current)
+	}
+	events, err := h.overviewEvents(r.Context(), new(time.Time))
 	if err != nil {
 		return err
 	}
 	return h.stream(w, r, func(s *sse.Stream) {
-		for err == nil && s.Send(b) == nil && wait(s, time.Second) {
-			b, err = h.beat(s.Context()) // fails once the database is closed
+		for err == nil && send(s, events) == nil && wait(s, time.Second) {
+			events, _, err = h.beat(s.Context()) // fails once the database is closed
 		}
 	})
 }
 
-// pulse is what all streams of live send in one second. The first of them makes it, so that nothing runs while no page is open.
+// pulse caches the events of live for one second. The first client in each second computes them, so
+// nothing runs while no page is open.
 type pulse struct {
-	mu     sync.Mutex
-	at     time.Time
-	stats  report.Stats
-	events []byte
-	latest time.Time // when the latest machines are due
+	mu      sync.Mutex
+	at      time.Time
+	stats   report.Stats
+	fresh   []event   // computed in this second
+	current []event   // the most recent event of each name
+	latest  time.Time // when the latest machines are due
 }
 
-// beat returns the events of this second.
-func (h *handler) beat(ctx context.Context) ([]byte, error) {
+// beat returns the events of this second, and the most recent event of each name.
+func (h *handler) beat(ctx context.Context) (fresh, current []event, err error) {
 	p := &h.pulse
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	if now.Unix() == p.at.Unix() {
-		return p.events, nil
+		return p.fresh, p.current, nil
 	}
 	stats, _, err := h.status(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var b []byte
-	if since := now.Sub(p.at); since < 5*time.Second { // otherwise nobody has looked
-		b = appendEvent(b, "sample", sampleOf(&p.stats, &stats, now, since.Seconds()))
-	}
-	if b == nil || now.Unix()/2 != p.at.Unix()/2 {
-		if b, err = h.appendOverview(ctx, b, &p.latest); err != nil {
-			return nil, err
+	since := now.Sub(p.at)
+	watched := since < 5*time.Second // Otherwise a sample would cover too long a time.
+	if !watched || now.Unix()/2 != p.at.Unix()/2 {
+		if fresh, err = h.overviewEvents(ctx, &p.latest); err != nil {
+			return nil, nil, err
 		}
 	}
-	p.at, p.stats, p.events = now, stats, b
-	return b, nil
+	if watched {
+		fresh = append(fresh, newEvent("sample", sampleOf(&p.stats, &stats, now, since.Seconds())))
+	}
+	current = slices.Clone(fresh)
+	for _, old := range p.current {
+		if old.name != "sample" && !slices.ContainsFunc(fresh, func(e event) bool { return e.name == old.name }) {
+			current = append(current, old)
+		}
+	}
+	p.at, p.stats, p.fresh, p.current = now, stats, fresh, current
+	return fresh, current, nil
 }
 
-// appendOverview appends the overview, and the latest machines unless it is before *due. Where those are hard to find, they are due less often.
-func (h *handler) appendOverview(ctx context.Context, b []byte, due *time.Time) ([]byte, error) {
+// overviewEvents returns the overview and, once *due has passed, the latest machines. The longer
+// those take to find, the later they are due again.
+func (h *handler) overviewEvents(ctx context.Context, due *time.Time) ([]event, error) {
 	o, err := h.overviewOf(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b = appendEvent(b, "overview", o)
+	events := []event{newEvent("overview", o)}
 	if start := time.Now(); start.After(*due) {
-		if list, err := h.latest(ctx, o.Kinds); err == nil { // the list of machines says what is wrong
-			b = appendEvent(b, "latest", list)
+		if list, err := h.latest(ctx, o.Kinds); err == nil { // The list of machines reports the error.
+			events = append(events, newEvent("latest", list))
 		}
 		*due = start.Add(min(200*time.Since(start), 10*time.Second))
 	}
-	return b, nil
+	return events, nil
 }
 
 func sampleOf(before, now *report.Stats, at time.Time, seconds float64) sample {
@@ -99,7 +118,8 @@ func sampleOf(before, now *report.Stats, at time.Time, seconds float64) sample {
 		P50: quantile(took[:], all, 0.5), P99: quantile(took[:], all, 0.99), Queue: now.Queue.Steps}
 }
 
-// quantile returns the time in which a part of the operations has ended, in milliseconds. within has how many took at most each of the bounds.
+// quantile estimates the given quantile of the operations' latency, in milliseconds. within holds
+// the cumulative count for each histogram bound.
 func quantile(within []int64, all int64, part float64) float64 {
 	want, low, below := part*float64(all), 0.0, 0.0
 	if all <= 0 {

@@ -19,36 +19,43 @@ import (
 	"github.com/liap-tui/savepoint/internal/when"
 )
 
-// Limits of an answer.
+// Limits on a response.
 const (
-	mostDifferences = 1000    // of two states
-	mostStates      = 500     // in a row
-	statesBytes     = 1 << 20 // after which a row of states ends
+	mostDifferences = 1000    // between two states
+	mostStates      = 500     // consecutive states
+	statesBytes     = 1 << 20 // a list of states ends once it exceeds this size
 )
 
-// state is a state, and the document of it that has its fields in their order.
+// A state is a machine's state with the forms in which it is displayed, including a document that
+// preserves the order of its fields.
 type state struct {
 	savepoint.State[savepoint.Doc]
 	text    map[string]any // Value, with UUIDs, decimals and the like as text
 	ordered any
-	viewers []string        // the names of those whose views can be shown
-	seen    json.RawMessage // what the one sees who was asked for; nil if nobody was
+	form    jsonform.Form   // how ordered and the record are encoded
+	viewers []string        // the names of the players whose views are available
+	seen    json.RawMessage // the requested player's view; nil if none was requested
+	picture picture
 }
 
-// statesFrom is States of the database, with the order of the fields, and as the player sees them whom the query names.
+// statesFrom is like DB.States, but also preserves the order of fields, and applies the view of the
+// player that the query names.
 func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
 		var stored carry.Stored
 		for st, err := range h.db.States(carry.With(ctx, &stored), q.Get("kind"), q.Get("id"), p) {
 			one := state{State: st, text: textOf(ctx, texts, &st, &stored)}
-			one.ordered = one.text
+			one.ordered, one.form.ByteLists = one.text, q.Get("bytes") == "list"
 			if ordered, unread := codec.Ordered(stored.State); err == nil && unread == nil {
-				if _, ok := ordered.(codec.Fields); ok { // a state that is stored as a list has names in Value only
+				if _, ok := ordered.(codec.Fields); ok { // a state stored as a list has field names only in Value
 					one.ordered = texts.State(ctx, &st.Head, stored.Typed, ordered)
 				}
 			}
 			if err == nil {
 				err = h.players[st.Kind].show(&one, &stored, q.Get("as"))
+			}
+			if err == nil && one.seen == nil && q.Has("picture") { // A picture may show what a player's view hides.
+				one.picture = h.pictures.of(&stored)
 			}
 			if !yield(one, err) || err != nil {
 				return
@@ -57,7 +64,8 @@ func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.
 	}
 }
 
-// machine returns the state of a machine at the moment at, with the record that led to it; with from also what is different from that moment.
+// machine serves the state of a machine at the point at, with the record that produced it. With the
+// parameter from, it adds the differences from the state at that point.
 func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	at, err := momentOf(q.Get("at"))
@@ -92,7 +100,8 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	return writeBytes(w, b)
 }
 
-// states returns up to n states in a row, the first of them at the moment at. They cost one replay together, so that a game can be played back.
+// states serves up to n consecutive states, starting at the point at. They share one replay, which
+// makes it cheap to play a game back.
 func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	n, err := limitOf(q, 1, mostStates)
@@ -103,27 +112,29 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	b, given := []byte(`{"states":[`), 0
+	b, given, drawing := []byte(`{"states":[`), 0, time.Duration(0)
 	texts := readable.New(h.db)
 	for st, err := range h.statesFrom(r.Context(), texts, q, at.Point) {
 		switch {
 		case err == nil:
 			b = h.appendMoment(r.Context(), texts, jsonform.Form{}.Comma(b, given), &st)
-		case given == 0: // who asks for more than there is gets less
+		case given == 0: // an error after the first state only shortens the list
 			if b, err = h.appendProblem(r.Context(), texts, b, q, err); err != nil {
 				return err
 			}
 		}
-		if given++; given == n || len(b) > statesBytes {
+		drawing += st.picture.took
+		if given++; given == n || len(b) > statesBytes || drawing > maxDrawingTime {
 			break
 		}
 	}
 	return writeBytes(w, at.append(append(b, "]}"...)))
 }
 
-// appendProblem appends a record whose state cannot be rebuilt, and why. It returns the error if there is no such record.
+// appendProblem appends a record whose state cannot be rebuilt, with the cause. It returns problem
+// if the record does not exist.
 func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b []byte, q url.Values, problem error) ([]byte, error) {
-	seq, _ := strconv.ParseUint(q.Get("at"), 10, 63) // 0 is no record
+	seq, _ := strconv.ParseUint(q.Get("at"), 10, 63) // 0 matches no record
 	rec, ok := h.record(ctx, texts, q.Get("kind"), q.Get("id"), seq)
 	if !ok {
 		return b, problem
@@ -136,8 +147,9 @@ func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b [
 	return append(jsonform.Form{}.Record(append(b, `,"record":`...), &rec), '}'), nil
 }
 
-// appendMoment appends a state as a JSON object: its head, the record that led to it, and its document. If that is an older one, the rest is that of the
-// moment, and behind says how many records are between them.
+// appendMoment appends a state as a JSON object with its head, the record that produced it, and its
+// document. If the document is older than the requested point, the other members describe that
+// point, and "behind" is the number of records between the two.
 func (h *handler) appendMoment(ctx context.Context, texts *readable.Reader, b []byte, st *state) []byte {
 	head := st.Head
 	head.Seq += head.Behind
@@ -145,29 +157,30 @@ func (h *handler) appendMoment(ctx context.Context, texts *readable.Reader, b []
 	if ok && head.Behind > 0 {
 		head.Pos, head.Phase, head.Version, head.Updated = rec.Pos, rec.To, rec.Version, rec.Time
 	}
-	if st.Seq == 0 && head.Behind > 0 { // it had not begun
+	if st.Seq == 0 && head.Behind > 0 { // the state is from before the first record
 		newest, _ := h.head(ctx, st.Kind, st.ID)
 		head.Created = newest.Created
 	}
 	b = jsonform.Head(b, &head, nil)
-	b = b[:len(b)-1] // of the }
+	b = b[:len(b)-1] // remove the closing brace
 	if st.seen != nil {
-		rec.Event = nil // a view says nothing of events
+		rec.Event = nil // a player's view does not cover events
 	}
 	if ok {
-		b = jsonform.Form{}.Record(append(b, `,"record":`...), &rec)
+		b = st.form.Record(append(b, `,"record":`...), &rec)
 		b = append(strconv.AppendInt(append(b[:len(b)-1], `,"took_us":`...), rec.Took.Microseconds(), 10), '}')
 	}
+	b = st.picture.append(b)
 	if len(st.viewers) > 0 {
 		b = jsonform.Form{}.Append(append(b, `,"viewers":`...), st.viewers)
 	}
 	if st.seen != nil {
 		return append(append(append(b, `,"state":`...), st.seen...), '}')
 	}
-	return append(jsonform.Form{}.Append(append(b, `,"state":`...), st.ordered), '}')
+	return append(st.form.Append(append(b, `,"state":`...), st.ordered), '}')
 }
 
-// record returns a record of a machine. ok is false if there is none that can be read.
+// record returns a record of a machine. ok is false if the record is missing or unreadable.
 func (h *handler) record(ctx context.Context, texts *readable.Reader, kind, id string, seq uint64) (rec savepoint.AnyRecord, ok bool) {
 	if seq == 0 {
 		return rec, false
@@ -180,7 +193,7 @@ func (h *handler) record(ctx context.Context, texts *readable.Reader, kind, id s
 	return rec, false
 }
 
-// docAt returns a state that is to be compared, and not shown.
+// docAt returns the state at p, without preparing it for display.
 func (h *handler) docAt(ctx context.Context, kind, id string, p savepoint.Point) (st savepoint.State[savepoint.Doc], err error) {
 	for st, err = range h.db.States(ctx, kind, id, p) {
 		break
@@ -192,21 +205,21 @@ func (h *handler) stateAt(ctx context.Context, texts *readable.Reader, q url.Val
 	for st, err := range h.statesFrom(ctx, texts, q, m.Point) {
 		return st, err
 	}
-	return st, savepoint.ErrNotFound // there always is a first value
+	return st, savepoint.ErrNotFound // unreachable: there is always a first value
 }
 
-// moment is the one that an address names.
+// A moment is a point in time that a request names.
 type moment struct {
 	savepoint.Point
-	time time.Time // zero unless it is a time
+	time time.Time // zero unless the point was given as a time
 }
 
-// lostPlus is an offset whose + was not escaped in the address, so that it became a blank.
+// lostPlus matches a time zone offset whose + was not escaped in the URL and so became a space.
 var lostPlus = regexp.MustCompile(`(:[0-9.]+) ([0-9]{2}:?[0-9]{2})$`)
 
 func withPlus(text string) string { return lostPlus.ReplaceAllString(text, "$1+$2") }
 
-// momentOf returns the moment that a text names: the number of a record, a time, or nothing for the newest.
+// momentOf parses a seq or a time. An empty string or "latest" means the latest record.
 func momentOf(text string) (moment, error) {
 	if text == "" || text == "latest" {
 		return moment{Point: savepoint.Latest()}, nil
@@ -221,7 +234,8 @@ func momentOf(text string) (moment, error) {
 	return moment{savepoint.AtTime(t), t}, nil
 }
 
-// append adds the time that was taken to a JSON object: that of a text such as 08:30 is on one of many days.
+// append adds the resolved time to a JSON object, because an input such as 08:30 does not specify
+// the day.
 func (m moment) append(b []byte) []byte {
 	if m.time.IsZero() {
 		return b

@@ -20,33 +20,34 @@ import (
 	"github.com/liap-tui/savepoint/internal/when"
 )
 
-// A request for machines ends after searchTime, with what it has found and with where the next one goes on: so a page comes without a wait whatever the file
-// holds.
+// A search for machines stops after searchTime, and returns its results so far with a cursor. The
+// response is therefore fast however large the file is.
 const (
 	searchTime   = 60 * time.Millisecond
 	machinesPage = 50
 	mostMachines = 1000
-	mostSorted   = 20_000 // machines whose heads are read to find the newest ones; where there are more, the newest records lead to them
+	mostSorted   = 20_000 // up to this many machines are sorted by their heads; more are found through the latest records
 )
 
-// search is a request for machines.
+// A search is a request for machines.
 type search struct {
 	texts        *readable.Reader // for where
 	handler      *handler
 	ctx          context.Context
-	kind, prefix string // only this kind; only ids that begin with this
+	kind, prefix string // filters on the kind and the ID prefix
 	phase        string
-	where        where     // of the newest state
-	since, until time.Time // of the newest record
+	where        where     // conditions on the latest state
+	since, until time.Time // bounds on the time of the latest record
 	next         string
 	most         int
 	deadline     time.Time
 
 	found  []json.RawMessage
-	unread int // machines whose newest state could not be compared with where
+	unread int // machines whose latest state could not be tested against where
 }
 
-// machines returns those with the newest records first. A search by the beginning of ids or by fields has the order of ids.
+// machines serves a list of machines, most recently written first. A search by ID prefix or by
+// fields is ordered by ID.
 func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	s := search{handler: h, ctx: r.Context(), texts: readable.New(h.db), kind: q.Get("kind"), prefix: q.Get("id"), phase: q.Get("phase"), next: q.Get("next"),
@@ -80,13 +81,15 @@ func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, map[string]any{"machines": s.found, "next": next, "unread": s.unread, "unknown": s.where.unknown()})
 }
 
-// The overview lists latestMachines. Up to fewMachines, it costs little to read all heads for that.
+// The overview lists latestMachines machines. With up to fewMachines in the database, it is cheap
+// to find them by reading all heads.
 const (
 	latestMachines = 11
 	fewMachines    = 1000
 )
 
-// latest returns the machines that the overview lists. On a busy server the last few records name them.
+// latest returns the machines that the overview lists. On a busy server the last few records name
+// them.
 func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, error) {
 	var machines int64
 	for i := range kinds {
@@ -94,7 +97,7 @@ func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, 
 	}
 	s := search{handler: h, ctx: ctx, most: latestMachines, deadline: time.Now().Add(searchTime)}
 	if machines > fewMachines {
-		page, _ := h.db.Query(ctx, savepoint.Query{Newest: true, Limit: 4 * latestMachines}) // run has other ways
+		page, _ := h.db.Query(ctx, savepoint.Query{Newest: true, Limit: 4 * latestMachines}) // on an error, fall back to run
 		seen := map[[2]string]bool{}
 		for i := range page.Records {
 			r := &page.Records[i]
@@ -114,7 +117,7 @@ func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, 
 	return s.found[:min(len(s.found), latestMachines)], err
 }
 
-// Cursors begin with how the list is ordered.
+// The prefix of a cursor identifies the order of the list.
 const (
 	byID       = "id:"
 	byRecord   = "record:"
@@ -131,7 +134,7 @@ func (s *search) run() (next string, err error) {
 	heads, err := s.handler.newest.heads(s.ctx, s.handler.db)
 	if err == nil && heads == nil {
 		next, err := s.fromRecords("")
-		if errors.Is(err, savepoint.ErrUnsupported) || err == nil && next == "" && len(s.found) == 0 { // an engine that cannot search; kinds that keep no records
+		if errors.Is(err, savepoint.ErrUnsupported) || err == nil && next == "" && len(s.found) == 0 { // the engine cannot query, or the kinds keep no records
 			return s.list()
 		}
 		return next, err
@@ -139,19 +142,19 @@ func (s *search) run() (next string, err error) {
 	return s.fromHeads(heads), err
 }
 
-// newestHeads are the heads of all machines, that with the newest record first.
+// newestHeads caches the heads of all machines, most recently written first.
 type newestHeads struct {
 	mu  sync.Mutex
 	all []listed
 }
 
-// listed is a head, and why it cannot be read.
+// listed is a head, with the error if it cannot be read.
 type listed struct {
 	savepoint.Head
 	problem error
 }
 
-// heads returns nil if there are too many. What it returns is at most a second old.
+// heads returns all heads, or nil if there are too many. The result is at most a second old.
 func (n *newestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -178,7 +181,7 @@ func (n *newestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, er
 			all = append(all, listed{head, err})
 		}
 	}
-	slices.SortFunc(all, func(a, b listed) int { return cmp.Compare(b.Pos, a.Pos) }) // those that are damaged are the last: their position is 0
+	slices.SortFunc(all, func(a, b listed) int { return cmp.Compare(b.Pos, a.Pos) }) // corrupt heads have position 0 and sort last
 	n.all = all
 	time.AfterFunc(time.Second, n.forget)
 	return all, nil
@@ -190,7 +193,8 @@ func (n *newestHeads) forget() {
 	n.all = nil
 }
 
-// fromHeads finds machines in the order of their newest records. Those that are damaged come at once, for they share a position.
+// fromHeads lists machines in the order of their latest records. Corrupt heads are all on one page,
+// because they share a position.
 func (s *search) fromHeads(heads []listed) (next string) {
 	before, err := strconv.ParseUint(strings.TrimPrefix(s.next, byPosition), 10, 64)
 	for i := range heads {
@@ -207,10 +211,11 @@ func (s *search) fromHeads(heads []listed) (next string) {
 	return ""
 }
 
-// full reports whether the page ends here.
+// full reports whether the page of results is full or the time is up.
 func (s *search) full() bool { return len(s.found) >= s.most || time.Now().After(s.deadline) }
 
-// fromRecords reads the records of all machines backwards. A machine is found at its newest one.
+// fromRecords reads the records of all machines backward, and lists each machine at its latest
+// record.
 func (s *search) fromRecords(cursor string) (next string, err error) {
 	seen := map[string]bool{}
 	for !s.full() {
@@ -234,7 +239,7 @@ func (s *search) fromRecords(cursor string) (next string, err error) {
 	return byRecord + cursor, nil
 }
 
-// list reads the heads in the order of kinds and ids.
+// list reads the heads in order of kind and ID.
 func (s *search) list() (next string, err error) {
 	kinds, err := s.handler.db.Kinds(s.ctx)
 	if err != nil {
@@ -250,13 +255,13 @@ func (s *search) list() (next string, err error) {
 			after = ""
 		}
 		for head, err := range s.handler.db.List(s.ctx, name, savepoint.ListOptions{Prefix: s.prefix, After: after}) {
-			if errors.Is(err, savepoint.ErrUnsupported) { // hidden ids have no beginning
+			if errors.Is(err, savepoint.ErrUnsupported) { // hidden IDs cannot be searched by prefix
 				if head, ok := s.handler.head(s.ctx, name, s.prefix); ok && s.matches(&head) {
 					s.found = append(s.found, jsonform.Head(nil, &head, nil))
 				}
 				break
 			}
-			if head.ID == "" { // the list has ended
+			if head.ID == "" { // the listing itself failed
 				return "", err
 			}
 			if err != nil || s.matches(&head) {
@@ -274,7 +279,7 @@ func (s *search) matches(h *savepoint.Head) bool {
 	return (s.phase == "" || h.Phase == s.phase) && !h.Updated.Before(s.since) && (s.until.IsZero() || !h.Updated.After(s.until)) && s.holds(h)
 }
 
-// holds reports whether the newest state of a machine has the values that are asked for.
+// holds reports whether the latest state of a machine satisfies the search conditions.
 func (s *search) holds(h *savepoint.Head) bool {
 	if s.where == nil {
 		return true
@@ -287,22 +292,23 @@ func (s *search) holds(h *savepoint.Head) bool {
 	return s.where.holds(st.text)
 }
 
-// head returns the head of a machine, also of a deleted one.
+// head returns the head of a machine, even if the machine is deleted.
 func (h *handler) head(ctx context.Context, kind, id string) (head savepoint.Head, ok bool) {
 	if found, _, err := carry.DurableHead(ctx, h.db, kind, id); !errors.Is(err, savepoint.ErrCorrupt) {
 		head = found.(savepoint.Head)
 		return head, err == nil && head.ID != ""
 	}
-	// The head is damaged. The newest record has the same, but for the beginning.
+	// The head is corrupt. The latest record holds the same information, except for the creation
+	// time.
 	for r := range h.db.Events(ctx, kind, id, savepoint.EventRange{Newest: true}) {
-		if r.Seq > 0 { // otherwise it is an error, such as that there may be newer ones
+		if r.Seq > 0 { // otherwise r is only an error, such as that later records may exist
 			return savepoint.Head{Kind: kind, ID: id, Seq: r.Seq, Pos: r.Pos, Phase: r.To, Version: r.Version, Created: r.Time, Updated: r.Time}, true
 		}
 	}
 	return head, false
 }
 
-// missing returns why there is no head of a machine.
+// missing returns the error for a machine whose head was not found.
 func (h *handler) missing(ctx context.Context, kind, id string) error {
 	if _, err := h.db.Kinds(ctx); err != nil {
 		return err // the database is closed

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// overview is the state of a database.
+// An overview summarizes the state of a database.
 type overview struct {
 	Path          string        `json:"path"`
 	UptimeSeconds int64         `json:"uptime_seconds"`
@@ -25,7 +25,8 @@ type overview struct {
 	Backup        backup        `json:"backup"`
 	Scrub         scrub         `json:"scrub"`
 	Quarantined   []quarantined `json:"quarantined"`
-	Actions       bool          `json:"actions,omitempty"` // who asks may act; never set in a stream
+	ReadOnly      bool          `json:"read_only,omitempty"` // read-only and not through a server, so there are no writes to count
+	Actions       bool          `json:"actions,omitempty"`   // the client may run actions; never set in a stream
 }
 
 type health struct {
@@ -45,7 +46,7 @@ type kind struct {
 	Machines   int64    `json:"machines"`
 	Deleted    int64    `json:"deleted,omitempty"`
 	Events     []string `json:"events,omitempty"`
-	Phases     []phase  `json:"phases"` // in the order in which machines come through them
+	Phases     []phase  `json:"phases"` // in the order in which machines reach them
 }
 
 type phase struct {
@@ -53,10 +54,10 @@ type phase struct {
 	Machines int64  `json:"machines"`
 }
 
-// space is in bytes.
+// space holds sizes in bytes.
 type space struct {
 	File     int64 `json:"file"`
-	Free     int64 `json:"free"` // of the file
+	Free     int64 `json:"free"` // free space within the file
 	DiskFree int64 `json:"disk_free"`
 	Disk     int64 `json:"disk"`
 }
@@ -109,7 +110,8 @@ func (h *handler) overviewOf(ctx context.Context) (*overview, error) {
 	for _, r := range condition.Reasons {
 		o.Health.Reasons = append(o.Health.Reasons, reason(r))
 	}
-	_, served := contract.As[server](carry.Engine(h.db)) // it has the types
+	_, served := contract.As[server](carry.Engine(h.db)) // the server has the types
+	o.ReadOnly = !served && carry.Options(h.db).(*savepoint.Options).ReadOnly
 	for i := range kinds {
 		k := &kinds[i]
 		order := h.phases.of(ctx, h.db, k)
@@ -130,7 +132,8 @@ type server interface {
 	Status(context.Context) (admin.Status, error)
 }
 
-// status returns how the database does: over an admin socket it is that of the server.
+// status returns the statistics and health of the database. Over an admin socket, it returns the
+// server's.
 func (h *handler) status(ctx context.Context) (report.Stats, report.Health, error) {
 	server, ok := contract.As[server](carry.Engine(h.db))
 	if !ok {
@@ -140,16 +143,17 @@ func (h *handler) status(ctx context.Context) (report.Stats, report.Health, erro
 	return s.Stats, s.Health, err
 }
 
-// phaseOrders are the phases of each kind in the order in which its first machines came through them: so each phase has one place and one colour.
+// phaseOrders holds the phases of each kind, in the order in which its first machines reached them.
+// This gives each phase a stable position and color.
 type phaseOrders struct {
 	mu    sync.Mutex
 	kinds map[string][]string
 }
 
-// recordsForOrder is from how many records of a kind the order of its phases is taken.
+// recordsForOrder is the number of a kind's records from which the order of its phases is derived.
 const recordsForOrder = 1000
 
-// of returns the phases that are known of a kind, which may be more than machines are in now.
+// of returns the known phases of a kind, including phases that no machine is currently in.
 func (o *phaseOrders) of(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -163,9 +167,9 @@ func (o *phaseOrders) of(ctx context.Context, db *savepoint.DB, k *savepoint.Kin
 		}
 	}
 	if order == nil && k.Machines > 0 {
-		page, err := db.Query(ctx, savepoint.Query{Kind: k.Name, Limit: recordsForOrder}) // without records the phases have the order of their names
+		page, err := db.Query(ctx, savepoint.Query{Kind: k.Name, Limit: recordsForOrder}) // without records, phases are sorted by name
 		if err != nil && ctx.Err() != nil {
-			return slices.Sorted(maps.Keys(k.Phases)) // for a client that has gone; the next one asks again
+			return slices.Sorted(maps.Keys(k.Phases)) // the client has disconnected; do not cache this order
 		}
 		for i := range page.Records {
 			add(page.Records[i].From)

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// TestPage_Silence ends the server of an open page, starts it again, and closes its database: the page says so each time, and a question that was asked
-// while the server was away is answered.
+// TestPage_Silence ends the server of an open page, starts it again, and closes its database: the
+// page says so each time, and a question that was asked while the server was away is answered.
 func TestPage_Silence(t *testing.T) {
 	t.Parallel()
 	node, err := exec.LookPath("node")

@@ -6,23 +6,32 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/view"
 )
 
-// A View lets the page show the games of one kind as their players see them. [ViewOf] makes one.
+// A View is an additional way to show games: as their players see them ([ViewOf]), or as a picture
+// ([PictureOf]).
 type View struct {
+	// Set by ViewOf.
 	kind    string
 	viewers func(state any) map[string]string
 	see     carry.See
+
+	// Set by PictureOf.
+	state reflect.Type
+	draw  func(state any) string
 }
 
-// ViewOf returns the View for [Options.Views] that shows what v shows to players, as encoding/json writes it. viewers returns who can be chosen at a state:
-// for each name in the page's list, the viewer that v knows the player as. It must not change the state, and runs in several goroutines at once.
+// ViewOf returns a View for [Options.Views] that shows what v shows to players, encoded with
+// encoding/json. viewers returns the players who can be selected at a state, as a map from the name
+// that the inspector lists to the viewer that is passed to v. It must not change the state, and it
+// runs concurrently.
 //
-// A View hides nothing: whoever may open the page can still choose the whole state.
+// A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {
 	kind, see := carry.View(v)
 	return View{
@@ -35,6 +44,9 @@ func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]stri
 func byKind(views []View) map[string]View {
 	all := map[string]View{}
 	for _, v := range views {
+		if v.draw != nil {
+			continue
+		}
 		if _, twice := all[v.kind]; twice {
 			panic(fmt.Sprintf("inspect: Options.Views has two views of kind %q: pass one", v.kind))
 		}
@@ -46,7 +58,7 @@ func byKind(views []View) map[string]View {
 // show adds the viewers to a state. If name is one of them, it replaces the state with their view.
 func (v View) show(st *state, stored *carry.Stored, name string) (err error) {
 	defer func() {
-		if p := recover(); p != nil && name != "" { // the whole state can be shown without the list
+		if p := recover(); p != nil && name != "" { // the full state can be shown without the list of viewers
 			err = fmt.Errorf("the view of %.60q panics: %v", name, p)
 		}
 	}()
@@ -82,7 +94,8 @@ func (v View) show(st *state, stored *carry.Stored, name string) (err error) {
 	return nil
 }
 
-// withNumbers gives decoded JSON the numbers of a document, so that it can be compared as one.
+// withNumbers converts the numbers in decoded JSON to the types that documents use, so that the
+// value can be compared as a document.
 func withNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:

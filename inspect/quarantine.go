@@ -9,17 +9,19 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// diagnosis is the report of a machine whose newest state cannot be rebuilt. That of any other is empty.
+// A diagnosis describes a machine whose latest state cannot be rebuilt. It is empty for any other
+// machine.
 type diagnosis struct {
 	Cause     string    `json:"cause,omitempty"`
-	Since     time.Time `json:"since,omitzero"`              // in quarantine; zero if the program is at fault, or has not asked for the machine yet
-	Head      uint64    `json:"head,omitempty"`              // the newest record
+	Since     time.Time `json:"since,omitzero"`              // start of the quarantine; zero if the application is at fault or has not loaded the machine yet
+	Head      uint64    `json:"head,omitempty"`              // the latest record
 	Good      uint64    `json:"good,omitempty"`              // the last record of the good prefix
-	Intact    uint64    `json:"intact,omitempty"`            // how many records after it can be read
-	Snapshots []uint64  `json:"damaged_snapshots,omitempty"` // by their records
+	Intact    uint64    `json:"intact,omitempty"`            // the number of readable records after Good
+	Snapshots []uint64  `json:"damaged_snapshots,omitempty"` // the seqs of corrupt snapshots
 }
 
-// quarantine reports on a machine by reading alone. A dry run of Recover would hold the machine's lock, call the program's hooks, and might restore a whole backup.
+// quarantine serves a machine's diagnosis, using only reads. A dry run of Recover would lock the
+// machine, call the application's hooks, and might restore an entire backup.
 func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
 	ctx, kind, id := r.Context(), r.URL.Query().Get("kind"), r.URL.Query().Get("id")
 	head, ok := h.head(ctx, kind, id)
@@ -53,7 +55,8 @@ func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, d)
 }
 
-// goodPrefix returns the last record that a replay reaches from the newest stored state that is good, 0 if there is none.
+// goodPrefix returns the last record that a replay reaches from the latest intact stored state, or
+// 0 if there is none.
 func (h *handler) goodPrefix(ctx context.Context, head *savepoint.Head) (good uint64) {
 	reached := func(seq uint64) bool {
 		_, err := h.docAt(ctx, head.Kind, head.ID, savepoint.AtSeq(seq))

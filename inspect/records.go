@@ -22,7 +22,7 @@ const (
 	listedBytes = 8 << 10 // a longer record is listed without its data
 )
 
-// queryOf returns the query for the filters in an address.
+// queryOf converts the filters in a URL to a query.
 func queryOf(q url.Values) (out savepoint.Query, err error) {
 	out = savepoint.Query{Kind: q.Get("kind"), ID: q.Get("id"), Name: q.Get("event"), Actor: q.Get("actor"), From: q.Get("from"), To: q.Get("to"),
 		Tag: q.Get("tag"), Correlation: q.Get("correlation")}
@@ -40,7 +40,7 @@ func queryOf(q url.Values) (out savepoint.Query, err error) {
 	return out, err
 }
 
-// windowOf returns the times since and until of an address, zero for one that is left out.
+// windowOf parses the since and until parameters. An absent one is the zero time.
 func windowOf(q url.Values) (since, until time.Time, err error) {
 	if text := q.Get("since"); text != "" {
 		if since, err = when.Past(withPlus(text), time.Now()); err != nil {
@@ -58,10 +58,10 @@ func windowOf(q url.Values) (since, until time.Time, err error) {
 	return since, until, nil
 }
 
-// records returns a page of the records of all machines, the newest first.
+// records serves a page of the records of all machines, latest first.
 func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	if q.Get("next") != "" { // a cursor is of one query, and "10m" is another time by now
+	if q.Get("next") != "" { // a cursor belongs to one query, and "10m" would now resolve to a different time
 		cursor, window, _ := strings.Cut(q.Get("next"), "|")
 		since, until, _ := strings.Cut(window, "|")
 		q["next"], q["since"], q["until"] = []string{cursor}, []string{since}, []string{until}
@@ -108,7 +108,8 @@ func appendTexts(texts []any, errs []error) []any {
 	return texts
 }
 
-// download sends all records that match as a file, the oldest first; with those of one machine, its state at the moment at.
+// download sends all matching records as a file, oldest first. For a single machine, it also
+// includes the state at the point at.
 func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	query, err := queryOf(q)
@@ -135,7 +136,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 		}
 		b = append(b, ",\n"...)
 	}
-	last := query // the download ends with the record that is the newest now, however fast others are written
+	last := query // stop at the record that is latest now, however fast new ones are written
 	last.Newest, last.Limit = true, 1
 	newest, err := h.db.Query(ctx, last)
 	if err != nil {
@@ -161,7 +162,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 			_, err = w.Write(b)
 		}
 		if err != nil {
-			panic(http.ErrAbortHandler) // so the client does not take a part for the whole
+			panic(http.ErrAbortHandler) // so that the client does not mistake a partial file for a complete one
 		}
 	}
 	return writeBytes(w, append(jsonform.Form{}.Append([]byte("\n],\"damaged\":"), damaged), '}'))

@@ -3,9 +3,11 @@ package inspect
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/sse"
 )
 
@@ -14,9 +16,9 @@ const mostStreams = 256
 
 var errStreams = errors.New("too many pages are open")
 
-// stream replies with the server-sent events that send writes. It returns an error only if the
+// stream replies with the server-sent events that run sends. It returns an error only if the
 // stream cannot be opened.
-func (h *handler) stream(w http.ResponseWriter, r *http.Request, send func(*sse.Stream)) error {
+func (h *handler) stream(w http.ResponseWriter, r *http.Request, run func(*sse.Stream)) error {
 	if r.Method != http.MethodGet {
 		return wrongf("use GET: this is a stream")
 	}
@@ -28,7 +30,7 @@ func (h *handler) stream(w http.ResponseWriter, r *http.Request, send func(*sse.
 	}
 	s := sse.Open(w, r, time.Second)
 	defer s.Close()
-	send(s)
+	run(s)
 	return nil
 }
 
@@ -44,7 +46,39 @@ func wait(s *sse.Stream, every time.Duration) bool {
 	}
 }
 
-func appendEvent(b []byte, event string, v any) []byte {
+// An event is one update of a live view.
+type event struct {
+	name string
+	data []byte // JSON
+}
+
+func newEvent(name string, v any) event {
 	data, _ := json.Marshal(v) // cannot fail for this package's types
-	return sse.Append(b, event, data)
+	return event{name, data}
+}
+
+// send writes events to a stream.
+func send(s *sse.Stream, events []event) error {
+	if len(events) == 0 {
+		return nil
+	}
+	var b []byte
+	for _, e := range events {
+		b = sse.Append(b, e.name, e.data)
+	}
+	return s.Send(b)
+}
+
+// isPoll reports whether a request asks for the current events instead of a stream. The inspector's
+// own page always polls: a stream would hold one of the browser's six connections to the server,
+// and would not pass through a buffering proxy or a ResponseWriter that cannot flush.
+func isPoll(r *http.Request) bool { return r.URL.Query().Has("poll") }
+
+// writeEvents answers a poll with a JSON object that has one member per event, in order.
+func writeEvents(w http.ResponseWriter, events []event) error {
+	b := []byte{'{'}
+	for i, e := range events {
+		b = fmt.Appendf(jsonform.Form{}.Comma(b, i), "%q:%s", e.name, e.data)
+	}
+	return writeBytes(w, append(b, '}'))
 }

@@ -12,9 +12,9 @@ import (
 
 // textOf returns the value of a state with UUIDs, decimals and the like as text.
 func textOf(ctx context.Context, texts *readable.Reader, st *savepoint.State[savepoint.Doc], stored *carry.Stored) map[string]any {
-	// A Doc has a state without named fields, such as a list, under the empty key.
+	// A Doc holds a state without named fields, such as a list, under the empty key.
 	if v, ok := st.Value[""]; ok && len(st.Value) == 1 {
-		doc, _ := codec.Document(stored.State) // States has decoded it before
+		doc, _ := codec.Document(stored.State) // cannot fail: States has already decoded it
 		if _, named := doc.(map[string]any); !named {
 			return map[string]any{"": texts.State(ctx, &st.Head, stored.Typed, v)}
 		}

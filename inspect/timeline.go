@@ -12,33 +12,35 @@ import (
 	"github.com/liap-tui/savepoint/internal/jsonform"
 )
 
-// A long history comes in two levels: a part of it record by record, and the outline of all of it. Neither costs more for a longer one.
+// A long history is served at two levels of detail: one part record by record, and an outline of
+// the entire history. The cost of each is independent of the history's length.
 const (
-	mostRecords   = 10_000 // of a part
+	mostRecords   = 10_000 // in one part
 	outlinePoints = 200
 )
 
-// timeline is the history of a machine without what its events say. It has a column for each property, so that a game of 10,000 moves is
-// some 100 KB. Names are in lists, and the columns have their indexes.
+// A timeline is the history of a machine without the event payloads. It stores one column per
+// property, so that a game of 10,000 moves takes about 100 KB. Names are listed once, and the
+// columns hold indexes into those lists.
 type timeline struct {
 	Head      json.RawMessage   `json:"head"`
 	Base      uint64            `json:"base,omitempty"`    // the log begins after this record
 	After     uint64            `json:"after"`             // the part begins after this record
 	To        uint64            `json:"to"`                // and ends with this one
-	Outline   []int             `json:"outline,omitempty"` // of a history that is longer than a part: phases at even distances, -1 where none can be read
+	Outline   []int             `json:"outline,omitempty"` // for a history longer than a part: phases at even intervals, -1 if unreadable
 	Events    []string          `json:"events"`
 	Actors    []string          `json:"actors"`
 	Phases    []string          `json:"phases"`
-	Runs      runs              `json:"runs"`  // the numbers of the records
-	Event     []int             `json:"event"` // of each record
+	Runs      runs              `json:"runs"`  // the seqs of the records
+	Event     []int             `json:"event"` // one entry per record
 	Actor     []int             `json:"actor"`
-	Phase     []int             `json:"phase"` // after it
-	Time      []int64           `json:"time"`  // in microseconds: of the first since 1970, of each other since the one before
+	Phase     []int             `json:"phase"` // the phase after the record
+	Time      []int64           `json:"time"`  // in microseconds: Unix time for the first record, then deltas
 	Snapshots []uint64          `json:"snapshots"`
-	Reasons   map[uint64]string `json:"reasons,omitempty"` // of snapshots with a tag
+	Reasons   map[uint64]string `json:"reasons,omitempty"` // for tagged snapshots
 	Marks     []mark            `json:"marks"`
 	Gaps      []gap             `json:"gaps"`
-	Problem   string            `json:"problem,omitempty"` // with the machine itself: there may be more records
+	Problem   string            `json:"problem,omitempty"` // an error with the machine itself; there may be more records
 
 	names map[string]map[string]int
 	last  int64
@@ -64,7 +66,8 @@ func newTimeline(head *savepoint.Head) *timeline {
 		Snapshots: []uint64{}, Marks: []mark{}, Gaps: []gap{}, names: map[string]map[string]int{"event": {}, "actor": {}, "phase": {}}}
 }
 
-// timeline returns a part of a machine's history: after a record, around one, or the newest.
+// timeline serves a part of a machine's history: the part after a record, the part around a record,
+// or the latest part.
 func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	after, err := seqOf(q, "after")
@@ -99,13 +102,13 @@ func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, t)
 }
 
-// base returns after which record the log of a machine begins; 0 if its head is damaged.
+// base returns the seq after which a machine's log begins, or 0 if its head is corrupt.
 func (h *handler) base(ctx context.Context, head *savepoint.Head) uint64 {
 	_, base, _ := carry.DurableHead(ctx, h.db, head.Kind, head.ID)
 	return min(base, head.Seq)
 }
 
-// outline adds the phases at even distances. It reports whether the machine keeps records.
+// outline samples the phase at even intervals. It reports whether the machine keeps records.
 func (h *handler) outline(ctx context.Context, t *timeline, head *savepoint.Head) bool {
 	for i := range uint64(outlinePoints) {
 		seq, phase := t.Base+(head.Seq-t.Base)*i/outlinePoints, -1
@@ -133,11 +136,11 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 		case isGap:
 			t.Gaps = append(t.Gaps, gap{g.From, g.To, plain(err)})
 		case errors.Is(err, savepoint.ErrUnsupported): // only snapshots are kept
-		case errors.Is(err, savepoint.ErrCorrupt) && rec.Seq == 0: // the head is damaged: the records that are found are shown
+		case errors.Is(err, savepoint.ErrCorrupt) && rec.Seq == 0: // the head is corrupt; show the records that can be found
 			t.Problem = plain(err)
 		case err != nil && rec.Seq == 0:
 			return err
-		default: // a record that the program cannot read has its Meta
+		default: // a record that the application cannot decode still has its Meta
 			t.add(&rec)
 		}
 	}
@@ -166,7 +169,7 @@ func (t *timeline) add(r *savepoint.AnyRecord) {
 	}
 }
 
-// index returns the place of a name in a list, and adds it if it is not there.
+// index returns the index of name in list, appending it if it is missing.
 func index(list *[]string, known map[string]int, name string) int {
 	i, ok := known[name]
 	if !ok {

@@ -2,32 +2,61 @@ package inspect
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"net/netip"
+	"os"
 	"syscall"
 )
 
-// userOf returns the user whose process has the end from of a connection within this machine. The kernel finds the connection by its two ends, in the
-// same time however many there are. known is false where it does not answer.
-func userOf(from, to netip.AddrPort) (uid uint32, known bool) {
-	s, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 4 /* NETLINK_SOCK_DIAG */)
+// checkUser returns an error unless the end from of a local TCP connection is known to belong to
+// this process's user or to root.
+func checkUser(from, to netip.AddrPort) error {
+	uid, err := userOf(from, to)
 	if err != nil {
-		return 0, false
+		return fmt.Errorf("the user of the connection is unknown (%w)", err)
 	}
-	defer syscall.Close(s)
-	_ = syscall.SetsockoptTimeval(s, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &syscall.Timeval{Sec: 1})
-	if syscall.Sendto(s, question(from, to), 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}) != nil {
-		return 0, false
+	if uid != 0 && int(uid) != os.Geteuid() {
+		return errors.New("the request comes from another user, such as a proxy")
 	}
-	const uidAt = syscall.NLMSG_HDRLEN + 64 // in struct inet_diag_msg
-	var answer [512]byte
-	n, _, err := syscall.Recvfrom(s, answer[:], 0)
-	if err != nil || n < uidAt+4 || binary.NativeEndian.Uint16(answer[4:]) != byFamily {
-		return 0, false
-	}
-	return binary.NativeEndian.Uint32(answer[uidAt:]), true
+	return nil
 }
 
-const byFamily = 20 // SOCK_DIAG_BY_FAMILY: the type of the question, and of its answer; an error has another one
+var errNoProcess = errors.New("no process on this machine has it open")
+
+// userOf asks the kernel who owns the end from of a connection. The lookup takes constant time.
+func userOf(from, to netip.AddrPort) (uint32, error) {
+	s, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, syscall.NETLINK_INET_DIAG)
+	if err != nil {
+		return 0, os.NewSyscallError("netlink", err)
+	}
+	defer syscall.Close(s)
+	_ = syscall.SetsockoptTimeval(s, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &syscall.Timeval{Sec: 1}) // The reply is immediate.
+	if err := syscall.Sendto(s, question(from, to), 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}); err != nil {
+		return 0, os.NewSyscallError("netlink", err)
+	}
+	var reply [512]byte
+	n, _, err := syscall.Recvfrom(s, reply[:], 0)
+	if err != nil {
+		return 0, os.NewSyscallError("netlink", err)
+	}
+	const stateAt, uidAt, inodeAt, size = 1, 64, 68, 72 // struct inet_diag_msg
+	if n < syscall.NLMSG_HDRLEN+size || binary.NativeEndian.Uint16(reply[4:]) != byFamily {
+		return 0, errNoProcess
+	}
+	// A closed socket has no inode, and the kernel reports user 0 for it. If the connection is
+	// gone, the kernel may describe a socket that listens on the same port instead.
+	msg := reply[syscall.NLMSG_HDRLEN:]
+	if binary.NativeEndian.Uint32(msg[inodeAt:]) == 0 || msg[stateAt] == tcpListen {
+		return 0, errNoProcess
+	}
+	return binary.NativeEndian.Uint32(msg[uidAt:]), nil
+}
+
+const (
+	byFamily  = 20 // SOCK_DIAG_BY_FAMILY, the type of the query and of a successful reply
+	tcpListen = 10 // TCP_LISTEN
+)
 
 // question returns a message with a struct inet_diag_req_v2 that names one TCP connection.
 func question(from, to netip.AddrPort) []byte {

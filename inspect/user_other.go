@@ -4,5 +4,5 @@ package inspect
 
 import "net/netip"
 
-// userOf is known on Linux only.
-func userOf(_, _ netip.AddrPort) (uid uint32, known bool) { return 0, false }
+// checkUser accepts every local connection, because only Linux reports its user.
+func checkUser(_, _ netip.AddrPort) error { return nil }

@@ -4,6 +4,7 @@ package inspect_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// TestHandler_OtherUser asks as a proxy does that runs on this machine as a user of its own, and says nothing of whom it asks for.
+// TestHandler_OtherUser asks as a proxy does that runs on this machine as a user of its own, and
+// says nothing of whom it asks for.
 func TestHandler_OtherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a connection to another user")
@@ -58,4 +60,65 @@ func TestHandler_OtherUser(t *testing.T) {
 			assert.Equal(t, want, r.StatusCode, "%s, user %d", network, uid)
 		}
 	}
+}
+
+// The kernel reports root as the user of a closed socket, and no user at all after a reset.
+func TestHandler_ClosedConnection(t *testing.T) {
+	db, _ := tables(t)
+	page := inspect.Handler(db, inspect.Options{})
+	for name, c := range map[string]struct {
+		end  func(*net.TCPConn) error
+		want int
+	}{
+		"open":        {func(*net.TCPConn) error { return nil }, http.StatusOK},
+		"half closed": {(*net.TCPConn).CloseWrite, http.StatusOK},
+		"closed":      {(*net.TCPConn).Close, http.StatusForbidden},
+		"reset":       {reset, http.StatusForbidden},
+		"reset, and its port is listened on": {func(c *net.TCPConn) error {
+			if err := reset(c); err != nil {
+				return err
+			}
+			if l, err := net.Listen("tcp", c.LocalAddr().String()); err == nil { // Another test may have taken it.
+				t.Cleanup(func() { l.Close() })
+			}
+			return nil
+		}, http.StatusForbidden},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			require.NoError(t, err)
+			defer l.Close()
+			client, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
+			require.NoError(t, err)
+			defer client.Close()
+			server, err := l.Accept()
+			require.NoError(t, err)
+			defer server.Close()
+			require.NoError(t, c.end(client))
+
+			w := serveFrom(t, page, server.RemoteAddr().String(), server.LocalAddr())
+			assert.Equal(t, c.want, w.Code, w.Body.String())
+		})
+	}
+}
+
+func reset(c *net.TCPConn) error { return errors.Join(c.SetLinger(0), c.Close()) }
+
+// Middleware may copy RemoteAddr from a header that the client controls.
+func TestHandler_RewrittenAddress(t *testing.T) {
+	db, _ := tables(t)
+	for _, local := range []net.Addr{&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 2}, &net.UnixAddr{Net: "unix", Name: "game.sock"}} {
+		w := serveFrom(t, inspect.Handler(db, inspect.Options{}), "127.0.0.1:1", local)
+		assert.Equal(t, http.StatusForbidden, w.Code)
+		assert.Contains(t, w.Body.String(), "is unknown")
+	}
+}
+
+// serveFrom calls h as a server does for a connection with the given ends.
+func serveFrom(t *testing.T, h http.Handler, remote string, local net.Addr) *httptest.ResponseRecorder {
+	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, local)
+	r, w := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/", nil), httptest.NewRecorder()
+	r.RemoteAddr = remote
+	h.ServeHTTP(w, r)
+	return w
 }

@@ -177,7 +177,8 @@ func TestViews(t *testing.T) {
 	assert.Panics(t, func() { inspect.Handler(db, inspect.Options{Views: []inspect.View{v, v}}) })
 }
 
-// TestLongGame reads a game that is longer than a timeline in its two levels, and follows it from too far behind, and from ahead.
+// TestLongGame reads a game that is longer than a timeline in its two levels, and follows it from
+// too far behind, and from ahead.
 func TestLongGame(t *testing.T) {
 	t.Parallel()
 	db, s := tables(t)

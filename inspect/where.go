@@ -15,13 +15,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/readable"
 )
 
-// Limits of a search for fields.
+// Limits on a field search.
 const (
 	mostWhereBytes = 1000
 	mostConditions = 16
 )
 
-// where is a search for the values of fields: all its conditions hold. The package comment has the syntax.
+// where is a search for field values. It matches if all of its conditions hold. The package comment
+// describes the syntax.
 type where []*condition
 
 // changed is the operator of a name that stands alone.
@@ -32,16 +33,17 @@ type condition struct {
 	path   []string
 	op     string
 	text   string // in lower case
-	number any    // what text is as a number, or nil
+	number any    // text parsed as a number, or nil
 
-	known  bool           // a state had the field
-	before map[string]any // for changed: the values in the state before, by their paths
+	known  bool           // some state had the field
+	before map[string]any // for changed: the values in the previous state, by path
 }
 
-// term is a name, and then an operator with a value, or a number as in "round 3", or nothing.
+// term matches a name followed by an operator and a value, by a number as in "round 3", or by
+// nothing.
 var term = regexp.MustCompile(`^("[^"]+"|[^\s,"=!<>~]+)(?:\s*(==?|!=|<=?|>=?|~)\s*("(?:[^"\\]|\\.)*"|[^\s,"=<>~][^\s,"]*)|\s+(-?[0-9]+))?(?:[\s,]+|$)`)
 
-// parseWhere returns nil for a text without conditions.
+// parseWhere parses a search. It returns nil if text has no conditions.
 func parseWhere(text string) (w where, err error) {
 	if len(text) > mostWhereBytes {
 		return nil, wrongf("where has %d bytes: use at most %d", len(text), mostWhereBytes)
@@ -68,7 +70,8 @@ func parseWhere(text string) (w where, err error) {
 	return w, nil
 }
 
-// numberOf returns a number as documents have it, nil if the text is none.
+// numberOf parses a number into one of the types that documents use. It returns nil if text is not
+// a number.
 func numberOf(text string) any {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n
@@ -82,7 +85,8 @@ func numberOf(text string) any {
 	return nil
 }
 
-// holds reports whether a state matches. What has changed is told from the state of the call before.
+// holds reports whether a state matches. Changes are detected relative to the state passed to the
+// previous call.
 func (w where) holds(state map[string]any) bool {
 	all := true
 	for _, c := range w {
@@ -91,7 +95,7 @@ func (w where) holds(state map[string]any) bool {
 	return all
 }
 
-// unknown returns the names that no state has had so far.
+// unknown returns the field names that have not occurred in any state so far.
 func (w where) unknown() []string {
 	names := []string{}
 	for _, c := range w {
@@ -124,7 +128,7 @@ func (c *condition) holds(state map[string]any) bool {
 	return match
 }
 
-// step leads to a field, or to an element of a list.
+// A step is one element of a path: a field name or an index.
 type step struct {
 	name  string
 	index bool
@@ -153,7 +157,8 @@ func walk(v any, path []step, visit func([]step, any)) {
 	}
 }
 
-// names reports whether a path ends with the condition's, in which indexes may be left out. An index alone names nothing: it is what is left of Name=Bot 1.
+// names reports whether path ends with the condition's path, which may omit indexes. An index alone
+// matches nothing, because it is what remains of an unquoted value such as Name=Bot 1.
 func (c *condition) names(path []step) bool {
 	left := len(c.path)
 	for i := len(path) - 1; i >= 0 && left > 0; i-- {
@@ -178,7 +183,8 @@ func withoutNumber(text string) string {
 	return text
 }
 
-// matches compares a value, or each element of a list. != is answered as =: it holds if no value is equal.
+// matches compares a value, or each element of a list, with the condition. It treats != like =, and
+// holds negates the result.
 func (c *condition) matches(v any) bool {
 	var order int
 	switch v := v.(type) {
@@ -224,7 +230,7 @@ func longNumber(text string) *big.Float {
 	return n
 }
 
-// exact returns a number without rounding, nil for any other value.
+// exact converts a number to a big.Float without rounding. It returns nil for any other value.
 func exact(v any) *big.Float {
 	switch v := v.(type) {
 	case int64:

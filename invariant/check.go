@@ -14,25 +14,25 @@ import (
 	"github.com/liap-tui/savepoint/internal/conceal"
 )
 
-// Violation is a state that breaks a rule.
+// A Violation reports a state that breaks a rule.
 type Violation struct {
 	Kind  string `json:"kind"`
 	ID    string `json:"id"`
-	Seq   uint64 `json:"seq"`   // it is the state right after this record
-	Rule  string `json:"rule"`  // the sentence, cut down to the subject that breaks it
-	Found string `json:"found"` // what the state has
+	Seq   uint64 `json:"seq"`   // the record that produced the state
+	Rule  string `json:"rule"`  // the rule's sentence, reduced to the subject that breaks it
+	Found string `json:"found"` // what the state contains instead
 }
 
 func (v Violation) String() string {
 	return fmt.Sprintf("%s %q at %d: %s, but %s", v.Kind, v.ID, v.Seq, v.Rule, v.Found)
 }
 
-// checker is rules that were parsed. It does not change.
+// A checker holds parsed rules. It is immutable.
 type checker struct {
 	kind, version      string
 	terms              *terms
 	claims             []*claim
-	texts              []string // of the claims
+	texts              []string // the sentence of each claim
 	required, optional []*term  // fields
 }
 
@@ -60,7 +60,8 @@ func (r *Rules) compile() (*checker, error) {
 	return c, nil
 }
 
-// violations returns the rules that a state breaks, each with a function that says how. A missing field is named in place of all rules about it.
+// violations yields the rules that a state breaks, each with a function that describes the
+// violation. A missing field is reported once, instead of every rule about it.
 func (c *checker) violations(f *frame) iter.Seq2[string, func() string] {
 	return func(yield func(string, func() string) bool) {
 		var missing []*term
@@ -84,10 +85,10 @@ func (c *checker) violations(f *frame) iter.Seq2[string, func() string] {
 }
 
 func (p *probe) needs(field *term) bool {
-	return slices.ContainsFunc(p.terms, func(t *term) bool { return t.under(field) })
+	return p.per.under(field) || slices.ContainsFunc(p.terms, func(t *term) bool { return t.under(field) })
 }
 
-// lacking says what an object has in place of a field.
+// lacking describes a missing field, and lists the object's fields that no rule names.
 func (c *checker) lacking(t *term, object map[string]any) string {
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(object)), func(name string) bool { return c.terms.byKey[termKey{t.parent, opField, name}] != nil })
 	text := "the state lacks it"
@@ -105,11 +106,13 @@ func (c *checker) advice() string {
 	return text
 }
 
-// Check compares each state of the machines that o selects with the rules, and returns the first state of a machine that breaks each rule.
-// States that a recovery has taken back are still history, and count. The kind must be registered.
+// Check tests every state of the machines that o selects against the rules. For each machine and
+// rule, it yields the first state that breaks the rule. States that a recovery has rolled back are
+// still part of the history, and are checked too. The kind must be registered.
 //
-// After the error of a single machine the loop may go on. If the rules are of another version than the machines, optional fields that no
-// state has may have been renamed: the last error names them.
+// You can continue the loop after an error for a single machine. If the rules are for a different
+// version than the machines, an optional field that occurs in no state may have been renamed; a
+// final error lists such fields.
 func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOptions) iter.Seq2[Violation, error] {
 	return func(yield func(Violation, error) bool) {
 		c, err := r.compile()
@@ -133,7 +136,7 @@ func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOpt
 	}
 }
 
-// checking is one Check. Its methods report whether it goes on.
+// checking holds the state of one Check call. Its methods report whether the call should continue.
 type checking struct {
 	*checker
 	db     *savepoint.DB
@@ -150,7 +153,7 @@ func (c *checking) machine(ctx context.Context, id string) bool {
 	told := map[string]bool{}
 	for s, err := range history(ctx, c.db, c.kind, id, savepoint.EventRange{}) {
 		if err != nil {
-			if !errors.Is(err, savepoint.ErrNotFound) && !c.fail(ctx, id, err) { // it may have been purged meanwhile
+			if !errors.Is(err, savepoint.ErrNotFound) && !c.fail(ctx, id, err) { // it may have been purged since it was listed
 				return false
 			}
 			continue
@@ -221,7 +224,8 @@ func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 	}, nil
 }
 
-// fits returns why the rules are not those of a kind with this first state. Only that of a struct shows which fields there are.
+// fits returns an error if the rules do not match a kind with this initial state and version.
+// Fields are checked only for a struct, because other states do not reveal which fields exist.
 func (c *checker) fits(first map[string]any, isStruct bool, v savepoint.Version) error {
 	var errs []error
 	f := new(frame).set(c.terms, first, cell{})
@@ -239,7 +243,8 @@ func (c *checker) fits(first map[string]any, isStruct bool, v savepoint.Version)
 	return errors.Join(errs...)
 }
 
-// document returns a state as DB.States does. names are its fields if it is stored as a list.
+// document converts a state to the form that DB.States returns. names lists its fields if it is
+// stored as a list.
 func document(state any, names []string) (map[string]any, error) {
 	v, err := codec.Normalize(state)
 	if doc, ok := v.(map[string]any); ok || err != nil {

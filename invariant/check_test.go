@@ -26,6 +26,8 @@ var sentences = []struct{ rule, first, good, bad, found string }{
 	{"the sum of `a` equals 2 times `b` minus 1", `"a":[1],"b":1`, `"a":[1,2],"b":2`, `"a":[2],"b":1`, "the sum of `a` is 2 and `b` is 1"},
 	{"`a` equals the total of `b.*.n`", `"a":0,"b":[]`, `"a":3,"b":[{"n":1},{"n":2}]`, `"a":1,"b":[]`, "`a` is 1 and the total of `b.*.n` is 0"},
 	{"`a` and `b.*` add up to 3", `"a":3,"b":[]`, `"a":1,"b":[1,1]`, `"a":1,"b":[1]`, "the sum is 2"},
+	{"`a` and `b.*` add up to 5 times the length of `b`", `"a":0,"b":[]`, `"a":3,"b":[5,2]`, `"a":3,"b":[5]`, "the sum is 8 and the length of `b` is 1"},
+	{"`a.*` adds up to `b` plus 1", `"a":[1],"b":0`, `"a":[1,2],"b":2`, `"a":[1,2],"b":3`, "the sum is 3 and `b` is 3"},
 	{"`a.*` holds 1 of 'K'", `"a":["K"]`, `"a":["Q","K"]`, `"a":["Q"]`, "the count of 'K' is 0"},
 	{"`a.*` and `b` hold no value twice", `"a":[],"b":1`, `"a":[[1,2]],"b":[2,1]`, `"a":[1,2],"b":2`, "the count of 2 is 2"},
 	{"`a` never changes", `"a":[]`, `"a":null`, `"a":[0]`, "'_replaced' takes `a` from [] to [0]"},
@@ -34,6 +36,7 @@ var sentences = []struct{ rule, first, good, bad, found string }{
 	{"`a.*` never falls", `"a":{"x":1,"y":5}`, `"a":{"w":0,"y":5}`, `"a":{"y":4}`, "'_replaced' takes `a.y` from 5 to 4"},
 	{"`a` changes by -1 to 1", `"a":5`, `"a":4`, `"a":7`, "'_replaced' takes `a` from 5 to 7"},
 	{"`a` grows only at the end", `"a":[1]`, `"a":[1,2]`, `"a":[2,1]`, "'_replaced' takes `a` from [1] to [2 1]"},
+	{"`a` and `b.*` keep their total", `"a":1,"b":[2]`, `"a":0,"b":[1,2]`, `"a":2,"b":[2]`, "'_replaced' takes the total from 3 to 4"},
 	{"`a` gains no element", `"a":[1,2,3]`, `"a":[3,1]`, `"a":[1,1]`, "'_replaced' takes `a` from [1 2 3] to [1 1]"},
 	{"in 'p', 'q' or 'r', `a` is 1", `"a":2`, `"phase":"p","a":1`, `"phase":"r","a":2`, "`a` is 2"},
 	{"except in 'p', `a` is false", `"a":false`, `"phase":"p","a":true`, `"a":true`, "`a` is true"},
@@ -57,7 +60,8 @@ func TestCheck_Sentences(t *testing.T) {
 	}
 }
 
-// TestParse_Mangled leaves out and doubles each word of each sentence: what is still accepted can be checked, and is named by a sentence.
+// TestParse_Mangled leaves out and doubles each word of each sentence: what is still accepted can
+// be checked, and is named by a sentence.
 func TestParse_Mangled(t *testing.T) {
 	db, docs := open(t, document.Kind("doc"))
 	save(t, docs, "a", `"a":[1,{"n":2}],"b":3`, `"a":"x","b":[[]]`)
@@ -97,6 +101,7 @@ func TestParse_Refuses(t *testing.T) {
 		rule("`a` is NaN"):            "expected a number",
 		rule("`a..b` is 1"):           "each dot",
 		rule("`a.*` equals `b.*`"):    "below the same *",
+		rule("`a` adds up to `b.*`"):  "`b.*` must be one number",
 		rule("`a` sometimes changes"): "expected a verb",
 	} {
 		_, err := invariant.Parse([]byte(file))
@@ -106,7 +111,8 @@ func TestParse_Refuses(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// TestCheck_Breaks: a recovery, a mark, a new life and a fork are no moves, and the moves after them are compared.
+// TestCheck_Breaks: a recovery, a mark, a new life and a fork are no moves, and the moves after
+// them are compared.
 func TestCheck_Breaks(t *testing.T) {
 	ctx := t.Context()
 	db, tables := open(t, tableKind())
@@ -144,6 +150,15 @@ func TestCheck_OtherVersion(t *testing.T) {
 	assert.ErrorContains(t, err, "the kind has version 1.0.0")
 	_, err = invariant.Validator(written("chess"), tableKind())
 	assert.ErrorContains(t, err, `of kind "chess"`)
+}
+
+// A missing scale is reported as a missing field, not as a wrong sum.
+func TestCheck_MissingScale(t *testing.T) {
+	db, docs := open(t, document.Kind("doc"))
+	save(t, docs, "a", `"a":[4]`)
+	found := check(t, written("doc", "`a.*` adds up to 2 times `seats`"), db)
+	require.Len(t, found, 1)
+	assert.Equal(t, "`seats` exists", found[0].Rule)
 }
 
 func TestCheck_Ends(t *testing.T) {

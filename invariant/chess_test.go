@@ -114,8 +114,9 @@ func reaches(own, other map[string]string, from, to string, ahead int, takes boo
 	return ok
 }
 
-// TestChess learns from every other game of the file that SAVEPOINT_PGN names, and measures on the rest. The figures in the manual are those
-// of Magnus Carlsen's games in Carlsen.pgn of github.com/marcel/pawn.
+// TestChess learns from every other game of the file that SAVEPOINT_PGN names, and measures on the
+// rest. The figures in the manual are those of Magnus Carlsen's games in Carlsen.pgn of
+// github.com/marcel/pawn.
 func TestChess(t *testing.T) {
 	path := os.Getenv("SAVEPOINT_PGN")
 	if path == "" {

@@ -6,24 +6,25 @@ import (
 	"slices"
 )
 
-// form is what a probe measures. Claims are pruned and listed in this order.
+// A form is the type of measurement that a probe takes. Claims are pruned and listed in this order.
 type form uint8
 
 const (
-	formEqual    form = iota // the first term, less a multiple of the second
+	formEqual    form = iota // the first term minus a multiple of the second
 	formAmong                // 1 for a value that the second term lacks
-	formSum                  // the total of all terms
-	formDistinct             // how many values of all terms repeat another
-	formCount                // how often all terms have a value
+	formSum                  // the total of all terms minus a multiple of per
+	formDistinct             // the number of duplicates among the values of all terms
+	formCount                // the number of occurrences of one value in all terms
 	formSet                  // 1 for a value that is not listed
-	formRange                // the values
-	formChanged              // how many values differ from the state before; this and the later forms need one
-	formAppend               // 1 for a list that does not begin as it was, -1 for one that has grown
-	formShrink               // 1 for a list with a new element, -1 for one that has lost some
-	formDelta                // the differences to the state before
+	formRange                // the values themselves
+	formChanged              // the number of changed values; this and later forms need a previous state
+	formAppend               // 1 if a list's existing elements changed, -1 if it grew at the end
+	formShrink               // 1 if a list gained an element, -1 if it only lost some
+	formDelta                // the differences from the previous state
+	formKept                 // the change in the total of all terms
 )
 
-// span is the numbers from lo to hi.
+// A span is the closed interval from lo to hi.
 type span struct{ lo, hi float64 }
 
 var (
@@ -41,12 +42,14 @@ func (s span) within(t span) bool { return s.lo >= t.lo && s.hi <= t.hi }
 func (s span) union(t span) span  { return span{min(s.lo, t.lo), max(s.hi, t.hi)} }
 func (s span) cut(t span) span    { return span{max(s.lo, t.lo), min(s.hi, t.hi)} }
 
-// probe turns a state into numbers. Learning finds the span that they stay in, and checking compares them with it.
+// A probe turns a state into numbers. Learning finds the span that contains those numbers, and
+// checking tests them against it.
 type probe struct {
 	form   form
 	terms  []*term
-	factor float64 // of formEqual
-	values []any   // of formSet; one of formCount
+	per    *term   // the single number that a formSum scales with, or nil
+	factor float64 // multiplies per, or the second term of a formEqual
+	values []any   // the set for formSet, or the single value for formCount
 	ids    []uint64
 }
 
@@ -58,7 +61,8 @@ func (p probe) with(values ...any) probe {
 	return p
 }
 
-// reading is what a probe has measured, and at which values of its first term. It is empty if there was nothing to measure.
+// A reading is the span that a probe measured, with the locations of its extremes among the values
+// of the first term. It is empty if there was nothing to measure.
 type reading struct {
 	span
 	loAt, hiAt uint64
@@ -93,9 +97,9 @@ func (p *probe) measure(f *frame) reading {
 			}
 		}
 	case formSum:
-		sum := 0.0
-		for _, t := range p.terms {
-			sum += total(f.items(t))
+		sum := p.sum(f)
+		if p.per != nil {
+			sum -= p.factor * total(f.items(p.per))
 		}
 		r.see(0, sum)
 	case formCount:
@@ -108,12 +112,23 @@ func (p *probe) measure(f *frame) reading {
 		if slices.Sort(ids); len(ids) > 1 {
 			r.see(0, float64(len(ids)-len(slices.Compact(ids))))
 		}
+	case formKept:
+		if f.before != nil {
+			r.see(0, p.sum(f)-p.sum(f.before))
+		}
 	default:
 		if f.before != nil {
 			p.measureStep(&r, f)
 		}
 	}
 	return r
+}
+
+func (p *probe) sum(f *frame) (sum float64) {
+	for _, t := range p.terms {
+		sum += total(f.items(t))
+	}
+	return sum
 }
 
 func (p *probe) measureItem(r *reading, f *frame, i int, it item) {
@@ -132,7 +147,8 @@ func (p *probe) measureItem(r *reading, f *frame, i int, it item) {
 	}
 }
 
-// beside returns the value of t that belongs to value i of a term in its scope, or its only one.
+// beside returns the value of t that corresponds to value i of another term in the same scope, or
+// the only value of t if it has just one.
 func (f *frame) beside(t *term, i int) item {
 	if t.single() {
 		i = 0
@@ -191,12 +207,12 @@ func same(a, b any) bool {
 	return identity(a) == identity(b)
 }
 
-// begins reports whether v has all elements of start in their places.
+// begins reports whether v contains all elements of start at the same indexes or keys.
 func begins(v, start any) bool {
 	return includes(v, start, func(k key, e any) uint64 { return k.below(mix(identity(e))) })
 }
 
-// contains reports whether v has all elements of part anywhere.
+// contains reports whether v contains all elements of part, in any order.
 func contains(v, part any) bool {
 	return includes(v, part, func(_ key, e any) uint64 { return identity(e) })
 }
@@ -212,7 +228,7 @@ func includes(v, part any, id func(key, any) uint64) bool {
 	return all
 }
 
-// axis is what a condition looks at.
+// An axis is the property that a condition tests: the phase, the event or the previous phase.
 type axis uint8
 
 const (
@@ -224,7 +240,7 @@ const (
 
 var axisWords = [...]string{inPhase: "in", withEvent: "with", fromPhase: "coming from"}
 
-// on returns the name that the cell has on an axis, if it has one.
+// on returns the cell's name on an axis, if it has one.
 func (c cell) on(a axis) (name string, ok bool) {
 	return [...]string{"", c.phase, c.event, c.from}[a], a <= inPhase || c.event != ""
 }
@@ -240,14 +256,16 @@ func (w *condition) covers(c cell) bool {
 	return w.axis == always || ok && slices.Contains(w.names, name) != w.except
 }
 
-// claim says that under a condition a probe stays in a span. A rule is one claim, or several in one sentence.
+// A claim states that a probe stays within a span whenever a condition holds. A rule is one claim,
+// or several that share a sentence.
 type claim struct {
 	probe
 	when condition
 	span span
 }
 
-// miss returns how far a reading is outside of the span. It is 0 at its limit, and less inside.
+// miss returns how far a reading is outside the span. The result is 0 at the limit and negative
+// inside.
 func (c *claim) miss(r reading) float64 {
 	if r.span == anything {
 		return inf
@@ -255,7 +273,7 @@ func (c *claim) miss(r reading) float64 {
 	return max(c.span.lo-r.lo, r.hi-c.span.hi)
 }
 
-// found says what a state has where it is farthest from keeping the claim.
+// found describes the values in a state that are farthest from satisfying the claim.
 func (c *claim) found(f *frame, r reading) string {
 	t, at := c.terms[0], r.hiAt
 	if c.span.lo-r.lo > r.hi-c.span.hi {
@@ -269,8 +287,12 @@ func (c *claim) found(f *frame, r reading) string {
 		return is(t) + " and " + is(c.terms[1])
 	case c.form == formSum && r.span == anything:
 		return "not all of them are numbers"
+	case c.per != nil:
+		return "the sum is " + literal(c.sum(f)) + " and " + is(c.per)
 	case c.form == formSum:
 		return "the sum is " + literal(r.hi)
+	case c.form == formKept:
+		return fmt.Sprintf("%s takes the total from %s to %s", literal(f.event), literal(c.sum(f.before)), literal(c.sum(f)))
 	case c.form == formCount:
 		return fmt.Sprintf("the count of %s is %s", brief(c.values[0]), literal(r.hi))
 	case c.form == formDistinct:

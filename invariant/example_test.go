@@ -48,13 +48,16 @@ func Example() {
 	db := must(savepoint.Open(savepoint.Memory, nil))
 	defer db.Close()
 	tables := must(savepoint.Register(db, tableKind()))
-	for game := range 40 {
+	for game := range 200 {
 		for move := range 6 {
-			must(tables.Append(ctx, fmt.Sprint("game-", game), Bet{1 + game + move}))
+			must(tables.Append(ctx, fmt.Sprint("game-", game), Bet{1 + game%40 + move}))
 		}
 	}
 
 	rules := must(invariant.Learn(ctx, db, "table", savepoint.ListOptions{}))
+	if rules.Warning != "" {
+		log.Fatal(rules.Warning) // There are too few games to trust the rules.
+	}
 	fmt.Println(rules) // json.MarshalIndent(rules, "", "\t") is the file
 
 	must(tables.Append(ctx, "game-7", Bet{500}))
@@ -62,13 +65,17 @@ func Example() {
 		fmt.Println(must(v, err))
 	}
 	// Output:
-	// table: 6 rules from 40 machines, 240 states; the unseen half dropped 0
-	// `Pot` and `Chips.*` add up to 300 (20 machines)
-	// the length of `Chips` is 3 (20 machines)
-	// `Seat` is 0 to 2 (20 machines)
-	// `Chips.*` is at most 100 (20 machines)
-	// `Pot` never falls (20 machines)
-	// `Chips.*` never rises (20 machines)
+	// table: 6 rules from 200 machines, 1200 states; the unseen half dropped 0
+	//
+	// Core rules:
+	// `Pot` and `Chips.*` add up to 300 (100 machines)
+	//
+	// Other rules:
+	// the length of `Chips` is 3 (100 machines)
+	// `Seat` is 0 to 2 (100 machines)
+	// `Chips.*` is at most 100 (100 machines)
+	// `Pot` never falls (100 machines)
+	// `Chips.*` never rises (100 machines)
 	// table "game-7" at 7: `Pot` and `Chips.*` add up to 300, but the sum is 719
 }
 

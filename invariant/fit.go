@@ -5,25 +5,27 @@ import (
 	"slices"
 )
 
-// A limit counts if one machine in so many reaches it. One that few reach is a record, and records are broken.
+// A limit is accepted only if at least one in limitShare machines reaches it. An extreme that few
+// machines reach is just the highest or lowest so far, and is likely to be exceeded.
 const (
 	limitShare    = 10
-	narrowerShare = 2 // for a limit of one phase
+	narrowerShare = 2 // replaces limitShare for a limit within one phase
 )
 
-// setting is all states, or those of one phase, event or phase before.
+// A setting selects all states, or the states with one phase, event or previous phase.
 type setting struct {
 	axis axis
 	name string
 }
 
-// extent is what a probe has measured in a setting.
+// An extent is the span that a probe measured in a setting, with the number of machines that
+// reached each end.
 type extent struct {
 	span
 	machines, atLo, atHi int
 }
 
-// add adds what one machine has.
+// add adds the span of one machine.
 func (e *extent) add(s span) {
 	if e.machines == 0 || s.lo < e.lo {
 		e.lo, e.atLo = s.lo, 0
@@ -52,7 +54,7 @@ func (e extent) limits(share int) span {
 	return s
 }
 
-// readings are what each candidate has measured in some states.
+// readings holds the span that each candidate measured over a set of states.
 type readings struct {
 	states int64
 	spans  []span
@@ -72,7 +74,7 @@ func (r *readings) add(more *readings) {
 	}
 }
 
-// fitter makes claims of what candidates have measured.
+// A fitter turns the measurements of candidates into claims.
 type fitter struct {
 	candidates []*candidate
 	cells      map[cell]*readings
@@ -82,10 +84,11 @@ type fitter struct {
 	claims     []*learned
 }
 
-// learned is a claim on its way to a rule.
+// learned is a claim that may become a rule.
 type learned struct {
 	claim
-	cells []cell // in which it says something
+	cells []cell // the cells in which the claim applies
+	topic topic
 	evidence
 }
 
@@ -124,6 +127,10 @@ func (f *fitter) fit(ts *terms) []*learned {
 			f.changes(i)
 		case formAppend, formShrink:
 			f.oneWay(i, upToZero)
+		case formKept:
+			if yes, no := f.split(i, withEvent, zero); len(yes) > 0 {
+				f.claim(i, except(withEvent, no), zero)
+			}
 		case formDelta:
 			if e := f.extents[setting{}][i]; e.exact() && e.lo != 0 {
 				f.claim(i, condition{}, e.span)
@@ -155,7 +162,8 @@ func (f *fitter) claim(i int, when condition, s span) {
 	}
 }
 
-// split returns where enough machines keep a candidate in a span, and where one does not.
+// split returns the names on an axis for which enough machines keep candidate i within s, and the
+// names for which some machine does not.
 func (f *fitter) split(i int, a axis, s span) (yes, no []string) {
 	for _, name := range f.names[a] {
 		if e := f.extents[setting{a, name}][i]; e.machines > 0 && !e.within(s) {
@@ -191,13 +199,13 @@ func (f *fitter) ranges(i int) {
 	if c.form == formCount && !all.exact() && all.hi >= float64(c.most) {
 		all.hi = inf
 	}
-	said := func(s span) span { // nothing is shorter than 0
+	said := func(s span) span { // a lower bound of 0 on a length or count is trivial
 		if (c.form == formCount || c.terms[0].op == opLength) && s.lo == 0 && s.hi > 0 {
 			s.lo = -inf
 		}
 		return s
 	}
-	f.claim(i, condition{}, span{said(all).lo, inf}) // each end stands or falls alone
+	f.claim(i, condition{}, span{said(all).lo, inf}) // each end is confirmed or dropped separately
 	f.claim(i, condition{}, span{-inf, all.hi})
 	if c.form == formCount {
 		f.grouped(i, inPhase, func(_ string, e extent) (span, bool) { return e.span, e.exact() && e.lo > 0 && !everywhere.exact() })
@@ -210,7 +218,8 @@ func (f *fitter) ranges(i int) {
 	f.grouped(i, withEvent, func(event string, e extent) (span, bool) { return e.span, e.exact() && f.sets(i, event) })
 }
 
-// sets reports whether an event changes the term of a range, to a value that the phase after it does not tell.
+// sets reports whether an event changes the term of a range candidate to a value that the resulting
+// phase does not already determine.
 func (f *fitter) sets(i int, event string) bool {
 	delta := slices.IndexFunc(f.candidates, func(c *candidate) bool { return c.form == formDelta && c.terms[0] == f.candidates[i].terms[0] })
 	for c, r := range f.cells {
@@ -239,7 +248,8 @@ func (f *fitter) changes(i int) {
 	}
 }
 
-// oneWay claims a direction if the events that move a term that way are more frequent than those that set it back.
+// oneWay claims that a term moves in one direction, if the events that move it that way are more
+// frequent than the events that move it back.
 func (f *fitter) oneWay(i int, way span) {
 	yes, no := f.split(i, withEvent, way)
 	var lead int64

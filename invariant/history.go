@@ -17,16 +17,18 @@ type state struct {
 	cell
 	head     savepoint.Head
 	doc      map[string]any
-	restored bool // by a recovery or an undo
+	actor    string // who caused the record
+	restored bool   // by a recovery or an undo
 }
 
-// history returns the states of a machine after the records in a range. It goes on after an error where it can.
+// history returns the state of a machine after each record in a range. It continues after an error
+// if it can.
 func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint.EventRange) iter.Seq2[*state, error] {
 	return func(yield func(*state, error) bool) {
 		states := cursor{ctx: ctx, db: db, kind: kind, id: id}
 		defer states.close()
 		var last *state
-		lost := false // no state can be rebuilt up to the next whole one
+		lost := false // no state can be rebuilt until the next stored full state
 		for rec, err := range db.Events(ctx, kind, id, r) {
 			if errors.Is(err, savepoint.ErrUnsupported) { // SnapshotOnly
 				if s, err := states.read(savepoint.Latest()); !errors.Is(err, savepoint.ErrDeleted) {
@@ -51,6 +53,9 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 			} else {
 				s.restored = rec.Reason == record.Restored
 			}
+			if s != nil {
+				s.actor = rec.Actor
+			}
 			if last = s; !yield(s, err) {
 				return
 			}
@@ -58,7 +63,7 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 	}
 }
 
-// isMove reports whether a record takes the game on from the state before it.
+// isMove reports whether a record continues the game from the previous state.
 func isMove(m *savepoint.Meta) bool {
 	return m.Name != record.Marked && (m.Name != record.Replaced || m.Reason == record.Saved)
 }
@@ -85,9 +90,10 @@ func (c *cursor) after(seq uint64) (*state, error) {
 	return s, err
 }
 
-// read returns the state at p, which is the one after the last unless the cursor was closed.
+// read returns the state at p. Unless the cursor was closed, p must be the point after the last
+// state read.
 func (c *cursor) read(p savepoint.Point) (*state, error) {
-	for range 2 { // a replay ends with the records that there were when it began
+	for range 2 { // a replay stops at the records that existed when it started
 		if c.next == nil {
 			c.next, c.stop = iter.Pull2(c.db.States(c.ctx, c.kind, c.id, p))
 		}
@@ -108,7 +114,8 @@ func (c *cursor) close() {
 	}
 }
 
-// framer makes the frames of consecutive states. A frame is valid until the next but one.
+// A framer builds the frames of consecutive states. It alternates between two frames, so each stays
+// valid until the second call after it.
 type framer struct {
 	terms *terms
 	two   [2]frame
@@ -124,7 +131,7 @@ func (m *framer) frame(s *state) *frame {
 	return f
 }
 
-// fatal reports whether an error of one machine is one of all others, too.
+// fatal reports whether an error for one machine would also occur for all others.
 func fatal(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrUnavailable) || errors.Is(err, errNoTypes)
 }

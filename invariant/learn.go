@@ -19,26 +19,30 @@ var ErrTooFew = errors.New("too few machines")
 
 const (
 	minMachines = 10
-	minSupport  = 3 // machines of each half in which a rule must apply
+	minSupport  = 3 // a rule must apply in this many machines of each half
 	maxMachines = 100_000
 	maxCells    = 1000
 
-	// The sample is drawn from at least so many machines and so many states, if there are.
+	// The sample is drawn from at least this many machines and states, if they exist.
 	surveyMachines = 100
 	surveyStates   = 30_000
 )
 
 var errCells = fmt.Errorf("more than %d combinations of an event with the phases before and after it: keep numbers and names out of phases", maxCells)
 
-// Learn infers the rules that all states keep in the machines of a kind that o selects. The kind must be registered. Under SnapshotOnly
-// only the newest state of each machine is read.
+// Learn infers the rules that hold in every state of the machines that o selects. The kind must be
+// registered. Under SnapshotOnly, Learn reads only the latest state of each machine.
 //
-// One half of the machines suggests rules, and the other half decides which are kept. Those that follow directly from others are left out. The same
-// machines lead to the same rules. They are taken to be right: a rule that one of them breaks is not learned. Ten are the least; with
-// fewer than some hundreds, expect rules that hold by chance.
+// Half of the machines suggest rules, and the other half decides which are kept. Rules that follow
+// directly from others are omitted, and core rules come first. The result is deterministic. Learn
+// assumes that the machines are correct: a rule that one of them breaks is not learned.
 //
-// Learn uses all processors, and memory that does not grow with the histories. It reads at most 100,000 machines and 400 paths into their
-// states, and passes over what cannot be read; [Rules.Notes] say so.
+// Use several hundred machines. Learn returns [ErrTooFew] for fewer than ten, and sets
+// [Rules.Warning] if there are too few to rule out frequent false alarms.
+//
+// Learn uses all processors, and its memory does not grow with the histories. It reads at most
+// 100,000 machines and 400 paths into their states, and skips what it cannot read; [Rules.Notes]
+// reports any such omission.
 func Learn(ctx context.Context, db *savepoint.DB, kind string, o savepoint.ListOptions) (*Rules, error) {
 	l := &learner{db: db, rules: &Rules{Kind: kind}, unread: map[string]bool{}, optional: map[*term]bool{}}
 	if err := l.run(ctx, o); err != nil {
@@ -47,17 +51,17 @@ func Learn(ctx context.Context, db *savepoint.DB, kind string, o savepoint.ListO
 	return l.rules, nil
 }
 
-// learner is one Learn.
+// A learner holds the state of one Learn call.
 type learner struct {
 	db       *savepoint.DB
 	rules    *Rules
 	machines []machine // shuffled
-	half     int       // those before it suggest
+	half     int       // machines before this index suggest rules; the rest test them
 	terms    *terms
 
 	mu       sync.Mutex
-	unread   map[string]bool // ids
-	optional map[*term]bool  // fields that a state lacks
+	unread   map[string]bool // IDs of machines that could not be read to the end
+	optional map[*term]bool  // fields that some state lacks
 }
 
 type machine struct {
@@ -82,17 +86,20 @@ func (l *learner) run(ctx context.Context, o savepoint.ListOptions) error {
 	if err != nil {
 		return err
 	}
+	seen := support{l.rules.Machines, l.rules.States}
 	if err := l.confirm(ctx, claims); err != nil {
 		return err
 	}
 	if l.rules.Machines < minMachines {
 		return l.tooFew(ctx, l.rules.Machines)
 	}
+	unseen := support{l.rules.Machines - seen.machines, l.rules.States - seen.states}
+	l.rules.Warning = warning(l.rules.Machines, unseen.machines, outliers(claims))
 	l.rules.Dropped = len(claims)
-	claims = slices.DeleteFunc(claims, func(c *learned) bool { return c.broken || c.machines < minSupport })
+	claims = slices.DeleteFunc(claims, func(c *learned) bool { return c.breakers > 0 || c.machines < minSupport })
 	l.rules.Dropped -= len(claims)
 	claims = prune(claims)
-	l.rules.Rules = merge(claims)
+	l.rules.Rules = rank(claims, unseen)
 	for _, t := range l.terms.all {
 		if l.optional[t] && slices.ContainsFunc(claims, func(c *learned) bool { return c.needs(t) }) {
 			l.rules.Optional = append(l.rules.Optional, t.path)
@@ -134,7 +141,7 @@ func (l *learner) list(ctx context.Context, o savepoint.ListOptions) error {
 	}
 	n := 0
 	for h, err := range l.db.List(ctx, l.rules.Kind, o) {
-		if err != nil && (h.ID == "" || fatal(ctx, err)) { // reading the machine finds its own error again
+		if err != nil && (h.ID == "" || fatal(ctx, err)) { // an error for one machine recurs when that machine is read
 			return err
 		}
 		if n, l.machines = n+1, append(l.machines, machine{h.ID, h.Seq, identity(h.ID)}); len(l.machines) == 2*maxMachines {
@@ -150,7 +157,7 @@ func (l *learner) list(ctx context.Context, o savepoint.ListOptions) error {
 	return nil
 }
 
-// read calls fn with the states that a machine had when it was listed.
+// read calls fn with each state that machine i had when it was listed.
 func (l *learner) read(ctx context.Context, i int, fn func(*state) error) error {
 	m := l.machines[i]
 	for s, err := range history(ctx, l.db, l.rules.Kind, m.id, savepoint.EventRange{To: m.seq}) {
@@ -168,7 +175,8 @@ func (l *learner) read(ctx context.Context, i int, fn func(*state) error) error 
 	return nil
 }
 
-// study is read with frames. It is called once for each machine, and counts it.
+// study is like read, but also passes a frame for each state. It adds the machine to the totals, so
+// it must be called once per machine.
 func (l *learner) study(ctx context.Context, i int, fn func(*state, *frame) error) error {
 	frames, optional, states := framer{terms: l.terms}, make([]bool, len(l.terms.all)), 0
 	err := l.read(ctx, i, func(s *state) error {
@@ -191,7 +199,7 @@ func (l *learner) study(ctx context.Context, i int, fn func(*state, *frame) erro
 
 // survey finds the terms and the candidates in a sample of the first half.
 func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
-	drawn := sample{cells: map[cell][]sampled{}, quota: perCell}
+	drawn := sample{cells: map[cell][]sampled{}, actors: map[string]bool{}, quota: perCell}
 	for i, n := 0, 0; i < l.half && (i < surveyMachines || n < surveyStates); i++ {
 		if err := l.read(ctx, i, func(s *state) error {
 			n++
@@ -207,7 +215,7 @@ func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
 	if len(states) == 0 {
 		return nil, l.tooFew(ctx, 0)
 	}
-	s := discover(states)
+	s := discover(states, drawn.actors)
 	if l.terms = s.terms; len(s.leftOut) > 0 {
 		l.notef("the states have more than %d paths: %d are left out, such as %.80q", maxPaths, len(s.leftOut), s.leftOut[0])
 	}
@@ -245,39 +253,47 @@ func (l *learner) fit(ctx context.Context, candidates []*candidate) ([]*learned,
 	return all.fit(l.terms), nil
 }
 
-// evidence is what the second half says about a claim.
-type evidence struct {
-	broken   bool
-	machines int // in which it applies
+// support counts machines and their states.
+type support struct {
+	machines int
 	states   int64
+}
+
+// evidence is the result of testing a claim on the second half.
+type evidence struct {
+	support      // where the claim applies
+	breakers int // how many machines break it
+	breaker  int // one of those machines
 	nearest  example
 }
 
-// example is a state that is near to breaking a claim. The zero value is none.
+// An example is a state that comes close to breaking a claim. The zero value means that there is
+// none.
 type example struct {
 	miss    float64 // 0 at the limit
 	machine int
 	text    string
 }
 
-// before reports whether e is the better example: the smallest miss, and one at the limit if there is no other.
+// before reports whether e is a better example than o. The smallest positive miss is best, and an
+// example at the limit is used only if there is no other.
 func (e example) before(o example) bool {
 	return e.text != "" && (o.text == "" || cmp.Or(cmp.Compare(unless(e.miss > 0), unless(o.miss > 0)), cmp.Compare(e.miss, o.miss), e.machine-o.machine) < 0)
 }
 
-// trial is the evidence of one machine.
+// A trial holds the evidence from one machine.
 type trial struct {
 	machine  int
 	evidence []evidence
 }
 
-// confirm collects the evidence.
+// confirm tests the claims on the second half of the machines.
 func (l *learner) confirm(ctx context.Context, claims []*learned) error {
 	return parallel.Do(ctx, runtime.GOMAXPROCS(0), len(l.machines)-l.half, func(i int) (*trial, error) {
 		t := &trial{i, make([]evidence, len(claims))}
 		l.mu.Lock()
 		for j, c := range claims {
-			t.evidence[j].nearest = c.nearest // only a better one is put into words
+			t.evidence[j].nearest = c.nearest // so that only a better example is formatted
 		}
 		l.mu.Unlock()
 		return t, l.study(ctx, l.half+i, func(s *state, f *frame) error {
@@ -298,8 +314,11 @@ func (l *learner) confirm(ctx context.Context, claims []*learned) error {
 }
 
 func (e *evidence) add(one evidence) {
-	if e.broken, e.states = e.broken || one.broken, e.states+one.states; one.states > 0 {
+	if e.states += one.states; one.states > 0 {
 		e.machines++
+	}
+	if one.breakers > 0 {
+		e.breakers, e.breaker = e.breakers+1, one.breaker
 	}
 	if one.nearest.before(e.nearest) {
 		e.nearest = one.nearest
@@ -318,7 +337,9 @@ func (t *trial) see(claims []*learned, s *state, f *frame) {
 		e, miss, covered := &t.evidence[i], c.miss(r), c.when.covers(f.cell)
 		near := example{miss, t.machine, "outside the condition"}
 		if covered {
-			e.states, e.broken, near.text = e.states+1, e.broken || miss > 0, "at the limit"
+			if e.states, near.text = e.states+1, "at the limit"; miss > 0 {
+				e.breakers, e.breaker = 1, t.machine
+			}
 		}
 		if (covered && miss == 0 && (c.form == formRange || c.form == formCount) || !covered && miss > 0 && c.terms[0].op != opPhase) && near.before(e.nearest) {
 			near.text = fmt.Sprintf("%s, %s at %d: %s", near.text, brief(s.head.ID), s.head.Seq, c.found(f, r))

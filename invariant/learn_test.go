@@ -53,7 +53,8 @@ func TestLearn_Refuses(t *testing.T) {
 	assert.ErrorContains(t, err, "more than 1000 combinations")
 }
 
-// TestLearn_UnseenHalf lets each machine in turn be the one that breaks a rule: for half of them the rule is suggested, and dropped.
+// TestLearn_UnseenHalf lets each machine in turn be the one that breaks a rule: for half of them
+// the rule is suggested, and dropped.
 func TestLearn_UnseenHalf(t *testing.T) {
 	dropped := 0
 	for odd := range 10 {
@@ -75,11 +76,12 @@ func TestLearn_Evidence(t *testing.T) {
 	}
 	rules := learn(t, db, "doc")
 	assert.Equal(t, rules, learn(t, db, "doc"))
-	assert.Regexp(t, "{in 'a', `n` is 0 6 12 outside the condition, '\\d+' at 4: `n` is 1}", fmt.Sprint(rules.Rules))
-	assert.Regexp(t, "{`n` is 0 to 3 6 30 at the limit, '\\d+' at 3: `n` is 3}", fmt.Sprint(rules.Rules))
+	assert.Regexp(t, "{false in 'a', `n` is 0 6 12 outside the condition, '\\d+' at 4: `n` is 1}", fmt.Sprint(rules.Rules))
+	assert.Regexp(t, "{false `n` is 0 to 3 6 30 at the limit, '\\d+' at 3: `n` is 3}", fmt.Sprint(rules.Rules))
 }
 
-// TestLearn_Cards has cards that are structs, and hands by the names of players. It lists all rules.
+// TestLearn_Cards has cards that are structs, and hands by the names of players. It lists all
+// rules.
 func TestLearn_Cards(t *testing.T) {
 	type card struct {
 		Suit string
@@ -105,19 +107,19 @@ func TestLearn_Cards(t *testing.T) {
 		}
 	}
 	assert.Equal(t, []string{
-		"`Left` equals the length of `Deck`",
-		"`Drew` is among the keys of `Hands`",
 		"the length of `Deck` and the length of `Hands.*` add up to 6",
-		"`Deck.*` and `Hands.*.*` hold no value twice",
 		"`Deck.*.Rank` and `Hands.*.*.Rank` hold 2 of 0, 2 of 1 and 2 of 2",
 		"`Deck.*.Suit` and `Hands.*.*.Suit` hold 3 of 'blue' and 3 of 'red'",
+		"`Deck.*` and `Hands.*.*` hold no value twice",
+		"`Left` equals the length of `Deck`",
+		"with '_replaced', `Hands.*` changes in 1 place",
+		"`Drew` is among the keys of `Hands`",
 		"`Deck.*.Suit` and `Hands.*.*.Suit` are one of 'blue' or 'red'",
 		"the length of `Deck` is at most 5",
 		"the length of `Hands` is 1 to 2",
 		"the length of `Hands.*` is 1 to 3",
 		"`Deck.*.Rank` and `Hands.*.*.Rank` are 0 to 2",
 		"with '_replaced', the length of `Hands` is 2",
-		"with '_replaced', `Hands.*` changes in 1 place",
 		"`Hands.*` grows only at the end",
 		"`Deck` gains no element",
 		"the length of `Deck` changes by -1",
@@ -202,7 +204,8 @@ func anyValue(seed uint64, r *rand.Rand, depth int) any {
 	return object
 }
 
-// TestLearn_AnyShape: whatever the states are, the rules come back from their file, and the states keep them.
+// TestLearn_AnyShape: whatever the states are, the rules come back from their file, and the states
+// keep them.
 func TestLearn_AnyShape(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 10, 500)) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -232,4 +235,34 @@ func shaped[S any](t *testing.T, k savepoint.Kind[S], state func(int) S) []strin
 	require.Empty(t, check(t, rules, db))
 	require.NoError(t, must(invariant.Validator(rules, k))(&states[35]))
 	return texts(rules)
+}
+
+// Keys that are players' names are data, so other players break no rule.
+func TestLearn_NamesAsKeys(t *testing.T) {
+	type game struct{ Scores map[string]int }
+	db, games := open(t, savepoint.Kind[game]{Name: "k"})
+	store := func(id, a, b string) {
+		for _, actor := range []string{a, b} {
+			must(games.Save(t.Context(), id, game{map[string]int{a: 0, b: 0}}, savepoint.By(actor)))
+		}
+	}
+	for i := range 10 {
+		store(fmt.Sprint(i), "Bot 1", "Bot 2")
+	}
+	rules := learn(t, db, "k")
+	assert.Contains(t, texts(rules), "`Scores.*` is 0")
+	store("people", "Ann", "Bo")
+	assert.Empty(t, check(t, rules, db))
+}
+
+// The treasury depends on the seats, and so does the deck. Its rule names the cause.
+func TestLearn_PlainestEquation(t *testing.T) {
+	db, docs := open(t, document.Kind("doc"))
+	for i := range 30 {
+		seats := 2 + i%5
+		save(t, docs, fmt.Sprint(i), fmt.Sprintf(`"deck":%d,"seats":%d,"treasury":%d`, 52-2*seats, seats, 100*seats))
+	}
+	rules := learn(t, db, "doc")
+	assert.Equal(t, []string{"`treasury` equals 100 times `seats`"}, core(rules))
+	assert.NotContains(t, rules.String(), "times `deck`")
 }

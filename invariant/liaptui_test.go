@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-// botGame returns the events of a game of bots, each with the state after it. In games with an odd seed one of them joins as a person does,
-// so that the fields for people are in use.
+// botGame returns the events of a game of bots, each with the state after it. In games with an odd
+// seed one of them joins as a person does, so that the fields for people are in use.
 func botGame(seed uint64) iter.Seq2[game.Event, *game.Game] {
 	return func(yield func(game.Event, *game.Game) bool) {
 		g, r := game.New(), rand.New(rand.NewPCG(seed, 0))
@@ -74,6 +75,14 @@ func TestLiapTui(t *testing.T) {
 		}
 		assert.Less(t, len(rules.Rules), 100)
 	})
+	t.Run("core", func(t *testing.T) {
+		first := core(rules)
+		assert.Equal(t, first, texts(rules)[:len(first)])
+		assert.LessOrEqual(t, len(first), 12)
+		for _, part := range []string{"add up to 32", "hold 5 of 1, 5 of 2", "equals `Players.*.Score`", "change only with 'round_scored'"} {
+			assert.Contains(t, strings.Join(first, "\n"), part)
+		}
+	})
 	t.Run("false alarms", func(t *testing.T) {
 		if n < 1000 {
 			t.Skip("the figure is that of 1,000 games")
@@ -87,6 +96,24 @@ func TestLiapTui(t *testing.T) {
 		long.Skip(t, "rules about people take more games")
 		plant(t, rules, subtle, (*game.Game).Validate)
 	})
+}
+
+// TestLiapTui_FewGames measures false alarms by the number of games that rules are learned from.
+// Rules that raise many must come with a warning.
+func TestLiapTui_FewGames(t *testing.T) {
+	long.Skip(t, "it plays hundreds of games")
+	const further = 500
+	fresh := botGames(t, 30_000, further)
+	for _, n := range []int{10, 100, 300} {
+		rules, broken := learn(t, botGames(t, 0, n), "liaptui"), map[string]bool{}
+		for _, v := range check(t, rules, fresh) {
+			broken[v.ID] = true
+		}
+		t.Logf("%d games: %d rules, %d core; false alarms in %d of %d games; warning: %q", n, len(rules.Rules), len(core(rules)), len(broken), further, rules.Warning)
+		if len(broken) > further/50 {
+			assert.NotEmpty(t, rules.Warning, n)
+		}
+	}
 }
 
 // leadsTo is an event that has the name of E, and any effect.
@@ -103,7 +130,8 @@ var anyEffect = map[string]interface {
 	"played": leadsTo[game.Played]{}, "turn_scored": leadsTo[game.TurnScored]{}, "round_scored": leadsTo[game.RoundScored]{},
 }
 
-// plant stores the step at which each corruption strikes. It is found if that very step breaks a rule that the right step keeps.
+// plant stores the step at which each corruption strikes. It is found if that very step breaks a
+// rule that the right step keeps.
 func plant(t *testing.T, rules *invariant.Rules, corruptions []corruption, validate func(*game.Game) error) {
 	kind := stored.Kind()
 	kind.Validate, kind.Legal = validate, nil

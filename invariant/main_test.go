@@ -74,6 +74,15 @@ func texts(r *invariant.Rules) (out []string) {
 	return out
 }
 
+func core(r *invariant.Rules) (out []string) {
+	for _, rule := range r.Rules {
+		if rule.Core {
+			out = append(out, rule.Text)
+		}
+	}
+	return out
+}
+
 func check(t testing.TB, r *invariant.Rules, db *savepoint.DB) (found []invariant.Violation) {
 	t.Helper()
 	for v, err := range r.Check(t.Context(), db, all) {

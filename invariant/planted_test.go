@@ -6,7 +6,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// corruption is a bug in the Apply of one event. It strikes at the first such event from the third round on at which it changes the state.
+// corruption is a bug in the Apply of one event. It strikes at the first such event from the third
+// round on at which it changes the state.
 type corruption struct {
 	name, event string
 	do          func(g *game.Game, past history)
@@ -40,7 +41,8 @@ func staleHands(g *game.Game, h history) {
 	}
 }
 
-// plain corruptions pass in a kind without a Validate. That of the example counts every piece and every point, and refuses them.
+// plain corruptions pass in a kind without a Validate. That of the example counts every piece and
+// every point, and refuses them.
 var plain = []corruption{
 	{"a piece twice in a hand", "dealt", func(g *game.Game, _ history) { g.Players[0].Hand[1] = g.Players[0].Hand[0] }},
 	{"a piece in two hands", "declared", func(g *game.Game, _ history) { g.Players[1].Hand[0] = g.Players[2].Hand[0] }},

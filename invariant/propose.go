@@ -10,16 +10,16 @@ import (
 const (
 	maxCandidates = 5000
 	maxAddends    = 5
-	maxSubsets    = 200_000 // that one search for sums tries
-	maxSums       = 32      // that it returns
+	maxSubsets    = 200_000 // subsets that one search for sums tries
+	maxSums       = 32      // sums that one search returns
 )
 
 // candidate is a probe that is worth measuring in all states.
 type candidate struct {
 	probe
-	want   span     // of the forms whose span the sample decides
-	phases []string // in which the sample shows that it is no triviality; none = in all together
-	most   int      // of formCount: how many values a state has at most
+	want   span     // for forms whose span is determined by the sample
+	phases []string // phases in which the sample shows that it is not trivial; empty means all states
+	most   int      // for formCount: the largest number of values in a state
 }
 
 // proposer looks for candidates in a sample.
@@ -27,11 +27,12 @@ type proposer struct {
 	*schema
 	found  []*candidate
 	byText map[string]*candidate
-	pools  [][]*term // whose values only move between them
+	pools  [][]*term // groups of terms whose values only move within the group
+	scales []*term   // numbers that totals may scale with
 	full   bool
 
-	states []*sampled // that are looked at now
-	phases []string   // their phase; none if they are all states
+	states []*sampled // the states being examined
+	phases []string   // their phase; empty when examining all states
 }
 
 func propose(s *schema, states []sampled) *proposer {
@@ -46,10 +47,12 @@ func propose(s *schema, states []sampled) *proposer {
 	p.states = all
 	for _, t := range s.all {
 		if t.op == opField && t.single() && p.each(func(f *frame) bool { v := f.items(t)[0].v; return v == f.phase || v == nil && f.phase == "" }) {
-			delete(s.class, t) // it is the phase, which has rules of its own
+			delete(s.class, t) // this field is the phase, which has its own rules
 		}
 		p.plain(t)
 	}
+	p.findScales()
+	p.disjointLists()
 	for _, phase := range slices.Sorted(maps.Keys(byPhase)) {
 		p.states, p.phases = byPhase[phase], []string{phase}
 		p.findPools()
@@ -62,6 +65,8 @@ func propose(s *schema, states []sampled) *proposer {
 		p.states, p.phases = byPhase[phase], []string{phase}
 		p.relations()
 	}
+	p.states, p.phases = midGame(all), nil
+	p.keptTotals()
 	return p
 }
 
@@ -82,10 +87,15 @@ func (p *proposer) add(pr probe, want span) *candidate {
 	return c
 }
 
-// try adds a probe if it has something to measure, and all states keep it.
-func (p *proposer) try(pr probe, want span) bool {
+// holds reports whether a probe measures something, and stays within want in all states.
+func (p *proposer) holds(pr probe, want span) bool {
 	seen := nothing
-	if !p.each(func(f *frame) bool { seen = seen.union(pr.measure(f).span); return seen.within(want) }) || seen.empty() {
+	return p.each(func(f *frame) bool { seen = seen.union(pr.measure(f).span); return seen.within(want) }) && !seen.empty()
+}
+
+// try adds a probe if it holds, and reports whether it does.
+func (p *proposer) try(pr probe, want span) bool {
+	if !p.holds(pr, want) {
 		return false
 	}
 	p.add(pr, want)
@@ -103,13 +113,13 @@ func (p *proposer) plain(t *term) {
 	if class == classWhole || class == classReal {
 		p.add(about(formRange, t), anything)
 	}
-	shifts := t.op == opEach && p.class[t.parent] == classList && p.varies(t.parent.length) // an index does not name one thing
+	shifts := t.op == opEach && p.class[t.parent] == classList && p.varies(t.parent.length) // elements shift, so an index does not identify one
 	if class >= classWhole && class <= classTime && !shifts {
 		p.add(about(formDelta, t), anything)
 	}
 	container := class == classList || class == classMap
 	if container && p.class[p.byKey[termKey{t, opEach, ""}]] == classObject && !p.varies(t.length) {
-		return // the fields of its elements say more
+		return // rules about the fields of its elements are more precise
 	}
 	if container || t.op == opField && class != classObject {
 		p.add(about(formChanged, t), anything)
@@ -145,9 +155,10 @@ func (p *proposer) takes(t *term, n int) bool {
 func (p *proposer) varies(t *term) bool { return p.takes(t, 2) }
 
 func (p *proposer) relations() {
-	numbers := p.those(func(t *term, c class) bool { return c == classWhole && p.varies(t) })
-	p.equations(p.those(func(t *term, c class) bool { return c == classWhole && p.takes(t, 3) })) // any two points are on a line
-	p.sums(numbers)
+	explained := p.sums()
+	p.equations(p.those(func(t *term, c class) bool {
+		return c == classWhole && !slices.Contains(explained, t) && p.takes(t, 3) // any two points are on a line
+	}))
 	texts := p.those(func(t *term, c class) bool { return c == classText && p.varies(t) })
 	for _, a := range texts {
 		for _, b := range texts {
@@ -166,14 +177,15 @@ func (p *proposer) relations() {
 	}
 }
 
-// values returns the values of terms in their order. There are none if they are many, or if one is so rare that others will follow.
+// values returns the sorted values of terms, if they appear to be a closed set. It returns nil if
+// there are too many, if one is so rare that more are likely, or if one is a player's name.
 func (p *proposer) values(terms ...*term) (out []any) {
 	type seen struct{ machines, last int }
 	all := map[uint64]seen{}
 	for _, e := range p.states {
 		for _, t := range terms {
 			for _, it := range e.items(t) {
-				if text, _ := it.v.(string); len(text) > maxText || len(all) > maxValues {
+				if text, _ := it.v.(string); len(text) > maxText || p.actors[text] || len(all) > maxValues {
 					return nil
 				}
 				id := identity(it.v)
@@ -198,30 +210,48 @@ func (p *proposer) set(t *term) {
 	values := p.values(t)
 	switch n := len(values); {
 	case n == 0, p.class[t] == classBool && n == 2:
-	case p.class[t] == classWhole && amount(values[n-1])-amount(values[0]) < float64(2*n): // a range says nearly as much
+	case p.class[t] == classWhole && amount(values[n-1])-amount(values[0]) < float64(2*n): // a range is almost as precise
 	default:
 		p.add(about(formSet, t).with(values...), zero)
 	}
 }
 
+// equations relates each number to at most one earlier number, because its other relations follow
+// from that one. It prefers a positive factor, and then the smallest offset.
 func (p *proposer) equations(numbers []*term) {
+	computed := func(t *term) bool { return t.op == opTotal || t.op == opSum }
 	for i, a := range numbers {
+		var found []claim
 		for _, b := range numbers[:i] {
-			computed := func(t *term) bool { return t.op == opTotal || t.op == opSum }
 			if computed(a) && computed(b) || a.under(b.parent) && b.op != opField || b.under(a.parent) && a.op != opField {
 				continue // sums of equal things, or a list and its own elements
 			}
-			if p.equation(a, b) || p.equation(b, a) {
-				break // what else it equals follows
+			c, ok := p.equation(a, b)
+			if !ok {
+				c, ok = p.equation(b, a)
 			}
+			if ok {
+				if found = append(found, c); c.proportional() {
+					break
+				}
+			}
+		}
+		if len(found) > 0 {
+			best := slices.MinFunc(found, func(c, d claim) int {
+				return cmp.Or(cmp.Compare(unless(c.factor > 0), unless(d.factor > 0)), cmp.Compare(math.Abs(c.span.lo), math.Abs(d.span.lo)))
+			})
+			p.add(best.probe, best.span)
 		}
 	}
 }
 
-// equation tries the line through the first two points.
-func (p *proposer) equation(a, b *term) bool {
+// proportional reports whether an equation has a positive factor and no offset.
+func (c *claim) proportional() bool { return c.factor > 0 && c.span == zero }
+
+// equation returns the line through the first two points, and reports whether all states lie on it.
+func (p *proposer) equation(a, b *term) (claim, bool) {
 	if !pairable(a, b) {
-		return false
+		return claim{}, false
 	}
 	x0, y0 := math.NaN(), 0.0
 	for _, e := range p.states {
@@ -234,19 +264,24 @@ func (p *proposer) equation(a, b *term) bool {
 			default:
 				k := (y - y0) / (x - x0)
 				isSum := k == -1 && a.single()
-				return whole(k) && k != 0 && !isSum && p.try(probe{form: formEqual, terms: []*term{a, b}, factor: k}, span{y0 - k*x0, y0 - k*x0})
+				c := claim{probe: probe{form: formEqual, terms: []*term{a, b}, factor: k}, span: span{y0 - k*x0, y0 - k*x0}}
+				return c, whole(k) && k != 0 && !isSum && p.holds(c.probe, c.span)
 			}
 		}
 	}
-	return false
+	return claim{}, false
+}
+
+// elements returns the list and map elements that could be cards or pieces.
+func (p *proposer) elements() []*term {
+	return p.those(func(t *term, c class) bool {
+		return t.op == opEach && (c == classWhole || c == classText || c == classObject)
+	})
 }
 
 // findPools finds lists whose elements only move between them.
 func (p *proposer) findPools() {
-	elements := p.those(func(t *term, c class) bool {
-		return t.op == opEach && (c == classWhole || c == classText || c == classObject)
-	})
-	for _, pool := range p.conserved(elements, func(f *frame, t *term) (sum uint64) {
+	for _, pool := range p.conserved(p.elements(), func(f *frame, t *term) (sum uint64) {
 		for _, id := range f.ids(t) {
 			sum += id
 		}
@@ -259,21 +294,13 @@ func (p *proposer) findPools() {
 	}
 }
 
-// sums finds numbers whose total stays the same.
-func (p *proposer) sums(numbers []*term) {
-	numbers = slices.DeleteFunc(slices.Clone(numbers), func(t *term) bool { return t.op > opLength || p.pooled(t.scope) })
-	for _, terms := range p.conserved(numbers, func(f *frame, t *term) uint64 { return uint64(int64(total(f.items(t)))) }) {
-		sum := about(formSum, terms...)
-		p.try(sum, sum.measure(&p.states[0].frame).span)
-	}
-}
-
 func (p *proposer) pooled(t *term) bool {
 	return slices.ContainsFunc(p.pools, func(pool []*term) bool { return slices.Contains(pool, t) })
 }
 
-// conserved returns the smallest sets of terms whose weights have the same sum in all states. A term's fingerprint is a random linear
-// combination of how its weight differs from that in the first state, so the fingerprints of such a set add up to 0.
+// conserved returns the minimal sets of terms whose weights have the same sum in all states. Each
+// term gets a fingerprint: a random linear combination of the differences between its weight in
+// each state and in the first state. The fingerprints of a conserved set add up to 0.
 func (p *proposer) conserved(terms []*term, weight func(*frame, *term) uint64) (sets [][]*term) {
 	var moving []*term
 	var prints []uint64
@@ -317,7 +344,8 @@ func subset[T comparable](part, all []T) bool {
 	return !slices.ContainsFunc(part, func(v T) bool { return !slices.Contains(all, v) })
 }
 
-// counts adds how often each value is in a pool, or in a list that belongs to none.
+// counts adds probes for how often each value occurs in a pool, or in a list that belongs to no
+// pool.
 func (p *proposer) counts() {
 	var groups [][]*term
 	for _, pool := range p.pools {

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// facts are the claims that were kept, by the cells in which they hold.
+// facts holds the kept claims, indexed by the cells in which they hold.
 type facts map[cell][]*learned
 
-// prune returns the claims that do not follow from others, in the order of the report.
+// prune returns the claims that do not follow from others, ordered by form.
 func prune(claims []*learned) (kept []*learned) {
 	slices.SortStableFunc(claims, func(a, b *learned) int {
 		return cmp.Or(cmp.Compare(a.form, b.form), cmp.Compare(a.when.axis, b.when.axis))
@@ -17,14 +17,15 @@ func prune(claims []*learned) (kept []*learned) {
 	claims = joinEnds(claims)
 	all := facts{}
 	for _, c := range claims {
-		if !all.imply(c) {
+		if !summed(c, kept) && !all.imply(c) {
 			kept = append(kept, c)
 			for _, at := range c.cells {
 				all[at] = append(all[at], c)
 			}
 		}
 	}
-	// What came later may imply what came first. A claim without a condition stays: it covers phases and events that are still to come.
+	// A later claim may imply an earlier one. An unconditional claim is always kept, because it
+	// also covers phases and events that have not been seen yet.
 	return slices.DeleteFunc(kept, func(c *learned) bool {
 		if c.when.axis == always || !all.imply(c) {
 			return false
@@ -36,7 +37,16 @@ func prune(claims []*learned) (kept []*learned) {
 	})
 }
 
-// joinEnds makes one claim of the two ends of a range.
+// summed reports whether c claims only that a total does not change, while another claim gives its
+// value in most states.
+func summed(c *learned, others known) bool {
+	return c.form == formKept && others.has(formSum, func(d *learned) bool {
+		everywhere := slices.DeleteFunc(slices.Clone(others), func(e *learned) bool { return e.when.axis != always })
+		return 2*d.states > c.states && (subset(c.terms, d.terms) || everywhere.addends(c) == everywhere.addends(d))
+	})
+}
+
+// joinEnds merges the claims for the two ends of a range into one.
 func joinEnds(claims []*learned) (out []*learned) {
 	for _, c := range claims {
 		if n := len(out) - 1; n >= 0 && (c.form == formRange || c.form == formCount) && c.when.axis == always && out[n].sameProbe(c) {
@@ -48,7 +58,7 @@ func joinEnds(claims []*learned) (out []*learned) {
 }
 
 func (c *learned) sameProbe(d *learned) bool {
-	return c.form == d.form && slices.Equal(c.terms, d.terms) && slices.Equal(c.ids, d.ids) && c.factor == d.factor
+	return c.form == d.form && slices.Equal(c.terms, d.terms) && slices.Equal(c.ids, d.ids) && c.factor == d.factor && c.per == d.per
 }
 
 func (f facts) imply(c *learned) bool {
@@ -61,7 +71,7 @@ func (f facts) imply(c *learned) bool {
 	return true
 }
 
-// inPhase returns what is known of every state in a phase.
+// inPhase returns the claims that hold for every state in a phase.
 func (f facts) inPhase(phase string) (k known) {
 	seen := map[*learned]bool{}
 	for at, claims := range f {
@@ -77,10 +87,10 @@ func (f facts) inPhase(phase string) (k known) {
 	return k
 }
 
-// known is claims that hold together.
+// known is a set of claims that hold together.
 type known []*learned
 
-// line says that a term is factor times another, plus offset.
+// A line states that a term equals factor times another term, plus offset.
 type line struct{ factor, offset float64 }
 
 func (l line) of(s span) span {
@@ -88,7 +98,7 @@ func (l line) of(s span) span {
 	return span{min(a, b), max(a, b)}
 }
 
-// lines returns how t follows from each term that equations tie it to, itself included.
+// lines expresses t as a linear function of each term that equations link it to, including itself.
 func (k known) lines(t *term) map[*term]line {
 	lines := map[*term]line{t: {1, 0}}
 	for n := 0; n < len(lines); {
@@ -119,7 +129,7 @@ func (k known) bounds(t *term) span {
 	return s
 }
 
-// stated is bounds by ranges, sets and equations alone.
+// stated is like bounds, but uses only ranges, sets and equations.
 func (k known) stated(t *term) span {
 	s, lines := anything, k.lines(t)
 	for u, l := range lines {
@@ -137,7 +147,7 @@ func (k known) stated(t *term) span {
 	return s
 }
 
-// size returns how many elements the innermost list above a term has.
+// size returns the bounds on the length of the innermost list that contains a term.
 func (k known) size(t *term) span {
 	if t.single() {
 		return span{1, 1}
@@ -199,7 +209,7 @@ func (k known) implies(c *learned) bool {
 	return k.bounds(t).within(c.span)
 }
 
-// counted reports whether it is known which values a term has, if not in which order.
+// counted reports whether the values of a term are known, apart from their order.
 func (k known) counted(t *term) bool {
 	if t.single() || !t.scope.parent.single() {
 		return false
@@ -216,35 +226,40 @@ func (k known) counted(t *term) bool {
 	return k.size(t) == span{n, n}
 }
 
-// addends returns a key that sums share if they differ only by equal or constant terms.
+// addends returns a key that sums share if they differ only by equal or constant terms. The number
+// that a sum scales with counts as one of its terms.
 func (k known) addends(c *learned) string {
 	var indexes []int
-	for _, t := range c.terms {
+	for _, t := range append(slices.Clip(c.terms), c.per) {
+		if t == nil || k.bounds(t).exact() || k.size(t) == zero {
+			continue
+		}
 		first := t.index
 		for u := range k.lines(t) {
 			first = min(first, u.index)
 		}
-		if !k.bounds(t).exact() && k.size(t) != zero {
-			indexes = append(indexes, first)
-		}
+		indexes = append(indexes, first)
 	}
 	slices.Sort(indexes)
 	return fmt.Sprint(indexes)
 }
 
 func (k known) impliesStep(c *learned, before known) bool {
+	if c.form == formKept {
+		return k.has(formKept, func(d *learned) bool { return k.addends(d) == k.addends(c) })
+	}
 	t := c.terms[0]
 	still := func(t *term) bool {
 		return k.has(formChanged, func(d *learned) bool { return d.span == zero && t.under(d.terms[0]) })
 	}
-	fixed := k.bounds(t).exact() && (c.form == formDelta && c.span.exact() || before.bounds(t).exact() && (c.form == formDelta || t.single())) // it is set, not moved
+	fixed := k.bounds(t).exact() && (c.form == formDelta && c.span.exact() || before.bounds(t).exact() && (c.form == formDelta || t.single())) // the term is set to a fixed value
 	if fixed || still(t) || k.has(formSet, func(d *learned) bool {
 		return d.terms[0] == t && len(d.ids) == 1 && d.when.axis == always && t.single()
 	}) {
 		return true
 	}
 	if k.has(formAppend, func(d *learned) bool { return t.scope.parent.under(d.terms[0]) }) && (c.form != formChanged || c.span != zero) {
-		return true // its old elements stay, and its length has rules of its own
+		return true // existing elements do not change, and the length has its own rules
 	}
 	s, earlier := anything, before.lines(t)
 	for u, l := range k.lines(t) {
@@ -269,9 +284,9 @@ func (k known) impliesStep(c *learned, before known) bool {
 	return c.form == formDelta && s.within(c.span)
 }
 
-// merge returns the rules of claims: those that differ only in their subject, or in the value that they count, share a sentence.
-func merge(claims []*learned) []Rule {
-	var groups [][]*learned
+// merge groups the claims that can share a sentence: they have the same topic, and differ only in
+// their subject or in the value that they count.
+func merge(claims []*learned) (groups [][]*learned) {
 	index := map[string]int{}
 	for _, c := range claims {
 		rest := c.claim
@@ -280,23 +295,24 @@ func merge(claims []*learned) []Rule {
 		} else if !c.form.joint() {
 			rest.terms = append([]*term{{}}, c.terms[1:]...)
 		}
-		key := rest.String()
+		key := fmt.Sprint(c.topic, rest.String())
 		if _, ok := index[key]; !ok {
 			index[key], groups = len(groups), append(groups, nil)
 		}
 		groups[index[key]] = append(groups[index[key]], c)
 	}
-	rules := []Rule{}
-	for _, group := range groups {
-		var parts []*claim
-		e := group[0].evidence
-		for _, c := range group {
-			parts, e.machines, e.states = append(parts, &c.claim), min(e.machines, c.machines), min(e.states, c.states)
-			if c.nearest.before(e.nearest) {
-				e.nearest = c.nearest
-			}
+	return groups
+}
+
+// ruleOf returns the rule for a group of merged claims, with the weakest support among them.
+func ruleOf(group []*learned) Rule {
+	var parts []*claim
+	e := group[0].evidence
+	for _, c := range group {
+		parts, e.machines, e.states = append(parts, &c.claim), min(e.machines, c.machines), min(e.states, c.states)
+		if c.nearest.before(e.nearest) {
+			e.nearest = c.nearest
 		}
-		rules = append(rules, Rule{sentence(parts), e.machines, e.states, e.nearest.text})
 	}
-	return rules
+	return Rule{Text: sentence(parts), Machines: e.machines, States: e.states, Nearest: e.nearest.text}
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-// TestRecorded learns from the 17 rooms that the original server of Liap Tui has recorded, imported as a user would.
+// TestRecorded learns from the 17 rooms that the original server of Liap Tui has recorded, imported
+// as a user would.
 func TestRecorded(t *testing.T) {
 	long.Skip(t, "it needs all rooms")
 	events := cmp.Or(os.Getenv("SAVEPOINT_RECORDED"), filepath.Join("..", "..", "shared", "data", "liap-events.jsonl"))
@@ -46,7 +47,8 @@ func TestRecorded(t *testing.T) {
 		assert.Contains(t, rules.String(), fact)
 	}
 
-	// So few rooms leave rules that hold by chance: the last five are compared with those of the first twelve.
+	// So few rooms leave rules that hold by chance: the last five are compared with those of the
+	// first twelve.
 	early, wrong := must(invariant.Learn(t.Context(), db, "room", savepoint.ListOptions{Limit: 12})), map[string]bool{}
 	for _, v := range check(t, early, db) {
 		wrong[v.ID] = true

@@ -10,33 +10,42 @@ import (
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
-// Rules are the invariants of a kind. Their file is what package encoding/json makes of them. One that is written by hand needs Kind, and
-// the Text of each rule.
+// Rules holds the invariants of a kind. A rules file is its encoding/json encoding. A handwritten
+// file needs only Kind and the Text of each rule.
 type Rules struct {
 	Kind     string   `json:"kind"`
-	Version  string   `json:"version,omitempty"` // the newest one that had written a machine
-	Machines int      `json:"machines"`          // that were read
+	Version  string   `json:"version,omitempty"` // the latest version of the kind that had written a machine
+	Machines int      `json:"machines"`          // the number of machines read
 	States   int64    `json:"states"`
-	Dropped  int      `json:"dropped"`         // candidates that held in one half of the machines, and that the other half did not confirm
-	Notes    []string `json:"notes,omitempty"` // what Learn has left out, and why
-	Rules    []Rule   `json:"rules"`
-	// Optional are the fields that a state may lack, such as "Players.*.Team". It is a violation to lack any other that a rule names.
+	Dropped  int      `json:"dropped"`         // candidates that held in one half of the machines but were not confirmed by the other
+	Notes    []string `json:"notes,omitempty"` // what Learn omitted, and why
+	// Warning is set if Learn had too few machines, so that correct games may often break these
+	// rules. It gives the evidence, and how many machines to use.
+	Warning string `json:"warning,omitempty"`
+	Rules   []Rule `json:"rules"`
+	// Optional lists the fields that a state may lack, such as "Players.*.Team". If any other field
+	// that a rule names is missing, that is a violation.
 	Optional []string `json:"optional,omitempty"`
 }
 
-// Rule is one invariant. Only Text has an effect.
+// A Rule is one invariant. Only Text affects checking; the other fields are informational.
 type Rule struct {
-	Text     string `json:"rule"`     // a sentence, as the package's documentation describes them
-	Machines int    `json:"machines"` // of the unseen half, in which it applied; of several subjects the rarest counts
+	// Core marks the few rules that Learn lists first, because they are the most likely to be rules
+	// of the game: conserved totals, values that never repeat, numbers that match, and fields that
+	// only one event changes.
+	Core     bool   `json:"core,omitempty"`
+	Text     string `json:"rule"`     // a sentence, as described in the package documentation
+	Machines int    `json:"machines"` // machines of the unseen half in which the rule applied; the minimum over its subjects
 	States   int64  `json:"states"`
-	// Nearest is the nearest counter-example: of the states that the rule's condition leaves out, the one that misses it by the least.
-	// Without one it is a state at the limit of the rule's range. It is empty if no state is nearer than the others.
+	// Nearest is the nearest counterexample: among the states that the rule's condition excludes,
+	// the one that misses the rule by the least. If there is none, it is a state at the limit of
+	// the rule's range. It is empty if no state is nearer than the others.
 	Nearest string `json:"nearest,omitempty"`
 }
 
 const maxFile = 4 << 20
 
-// Parse reads a file of rules, of at most 4 MiB. Unknown keys and sentences that it does not understand are errors.
+// Parse parses a rules file of at most 4 MiB. Unknown keys and invalid sentences are errors.
 func Parse(file []byte) (*Rules, error) {
 	if len(file) > maxFile {
 		return nil, fmt.Errorf("invariant: a file of rules has %d MiB at most", maxFile>>20)
@@ -49,7 +58,7 @@ func Parse(file []byte) (*Rules, error) {
 		return nil, fmt.Errorf("invariant: %w", err)
 	}
 	r := &Rules{}
-	if err = json.Unmarshal(file, r); err == nil { // it refuses what follows the object, and a Decoder unknown keys
+	if err = json.Unmarshal(file, r); err == nil { // Unmarshal rejects trailing data; the Decoder rejects unknown keys
 		dec := json.NewDecoder(bytes.NewReader(file))
 		dec.DisallowUnknownFields()
 		err = dec.Decode(r)
@@ -75,15 +84,31 @@ func lineOf(file []byte, err error) string {
 	return fmt.Sprintf("line %d: ", 1+bytes.Count(file[:min(int(offset), len(file))], []byte("\n")))
 }
 
-// String returns the report for people: a summary, and a line for each rule.
+// String returns a readable report: a summary, the warning and notes, and a line for each rule.
+// If there are core rules, they come first under their own heading.
 func (r *Rules) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %d rules from %d machines, %d states; the unseen half dropped %d", r.Kind, len(r.Rules), r.Machines, r.States, r.Dropped)
+	if r.Warning != "" {
+		b.WriteString("\nwarning: " + r.Warning)
+	}
 	for _, note := range r.Notes {
 		b.WriteString("\nnote: " + note)
 	}
+	var core, other strings.Builder
 	for _, rule := range r.Rules {
-		fmt.Fprintf(&b, "\n%s (%d machines)", rule.Text, rule.Machines)
+		section := &other
+		if rule.Core {
+			section = &core
+		}
+		fmt.Fprintf(section, "\n%s (%d machines)", rule.Text, rule.Machines)
 	}
+	if core.Len() > 0 {
+		b.WriteString("\n\nCore rules:" + core.String())
+		if other.Len() > 0 {
+			b.WriteString("\n\nOther rules:")
+		}
+	}
+	b.WriteString(other.String())
 	return b.String()
 }

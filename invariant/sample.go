@@ -15,33 +15,39 @@ const (
 	sampleBytes  = 24 << 20
 	perCell      = 400
 	maxPaths     = 400
-	maxValues    = 64 // of a closed set
-	maxText      = 64 // bytes of a text in one
+	maxActors    = 10_000
+	maxValues    = 64 // the size of a closed set
+	maxText      = 64 // the length in bytes of a string in a closed set
 )
 
-// sample is states in which candidates are looked for. Each cell has its share, so that rare events are in it.
+// A sample is the set of states that is searched for candidates. Each cell has its own quota, so
+// that rare events are represented.
 type sample struct {
-	cells  map[cell][]sampled // by ascending lot
-	quota  int                // of each cell
+	cells  map[cell][]sampled // sorted by lot, a pseudorandom key
+	actors map[string]bool    // of all states seen, sampled or not
+	quota  int                // states per cell
 	states int
 	bytes  int64
 }
 
 type sampled struct {
 	frame
-	machine int
-	lot     uint64
-	bytes   int64
+	machine  int
+	seq, lot uint64
+	bytes    int64
 }
 
 func (s *sample) add(machine int, st *state) {
+	if st.actor != "" && len(s.actors) < maxActors {
+		s.actors[st.actor] = true
+	}
 	have := s.cells[st.cell]
 	lot := mix(mix(uint64(machine)) + st.head.Seq)
 	i, _ := slices.BinarySearchFunc(have, lot, func(e sampled, lot uint64) int { return cmp.Compare(e.lot, lot) })
 	if i >= s.quota || s.quota == 1 && s.full() {
 		return
 	}
-	e := sampled{frame{cell: st.cell, doc: st.doc}, machine, lot, codec.MemoryOf(&st.doc) + 32*elements(st.doc)}
+	e := sampled{frame{cell: st.cell, doc: st.doc}, machine, st.head.Seq, lot, codec.MemoryOf(&st.doc) + 32*elements(st.doc)}
 	s.cells[st.cell], s.states, s.bytes = slices.Insert(have, i, e), s.states+1, s.bytes+e.bytes
 	for s.trim(st.cell); s.quota > 1 && s.full(); {
 		s.quota = s.quota * 7 / 8
@@ -51,7 +57,7 @@ func (s *sample) add(machine int, st *state) {
 	}
 }
 
-// elements counts the values in v: each takes memory in a column.
+// elements counts the values nested in v, each of which takes memory in a column.
 func elements(v any) (n int64) {
 	each(v, func(_ key, e any) { n += 1 + elements(e) })
 	return n
@@ -68,14 +74,14 @@ func (s *sample) trim(c cell) {
 	}
 }
 
-// all returns the states, machine by machine.
+// all returns the sampled states, grouped by machine.
 func (s *sample) all() []sampled {
 	all := slices.Concat(slices.Collect(maps.Values(s.cells))...)
 	slices.SortFunc(all, func(a, b sampled) int { return cmp.Or(a.machine-b.machine, cmp.Compare(a.lot, b.lot)) })
 	return all
 }
 
-// class is what the values of a term are.
+// A class is the type of a term's values.
 type class uint8
 
 const (
@@ -122,12 +128,13 @@ func (c class) and(d class) class {
 	return classMixed
 }
 
-// schema is the terms that the states of a sample have.
+// A schema holds the terms that occur in the states of a sample.
 type schema struct {
 	*terms
 	class   map[*term]class
-	texts   map[string]bool // that are values anywhere
-	leftOut []string        // paths
+	texts   map[string]bool // all strings that occur as values
+	actors  map[string]bool // the players' names, as far as records reveal them
+	leftOut []string        // omitted paths
 }
 
 type occurrence struct {
@@ -141,9 +148,9 @@ type node struct {
 	values []occurrence
 }
 
-// discover goes through the states level by level, so that the deepest paths are those left out.
-func discover(states []sampled) *schema {
-	s := &schema{terms: newTerms(), class: map[*term]class{}, texts: map[string]bool{}}
+// discover finds the terms of the states breadth first, so that any omitted paths are the deepest.
+func discover(states []sampled, actors map[string]bool) *schema {
+	s := &schema{terms: newTerms(), class: map[*term]class{}, texts: map[string]bool{}, actors: actors}
 	var docs []occurrence
 	for i := range states {
 		docs = append(docs, occurrence{states[i].machine, states[i].doc})
@@ -168,7 +175,8 @@ func (s *schema) noteTexts(v any) {
 	each(v, func(_ key, e any) { s.noteTexts(e) })
 }
 
-// visit classifies a path, adds what is computed from it, and returns the paths below it.
+// visit classifies a path, adds the terms that are computed from it, and returns the paths below
+// it.
 func (s *schema) visit(t *term, values []occurrence) (below []node) {
 	class := classNone
 	for _, o := range values {
@@ -205,7 +213,8 @@ func (s *schema) visit(t *term, values []occurrence) (below []node) {
 	return below
 }
 
-// isMap reports whether the keys of objects are data, such as players or squares, and not the names of fields. A document does not say so.
+// isMap guesses whether the keys of objects are data, such as players or squares, rather than field
+// names. A document does not distinguish maps from structs.
 func (s *schema) isMap(objects []occurrence, fields map[string][]occurrence) bool {
 	objects = slices.DeleteFunc(slices.Clone(objects), func(o occurrence) bool { return amount(length(o.v)) == 0 })
 	types, all := map[reflect.Type]bool{}, machinesOf(objects)
@@ -220,7 +229,7 @@ func (s *schema) isMap(objects []occurrence, fields map[string][]occurrence) boo
 		if len(values) < len(objects) {
 			passing++
 		}
-		if s.texts[name] {
+		if s.texts[name] || s.actors[name] {
 			named++
 		}
 	}

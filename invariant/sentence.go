@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// predicate is the end of a sentence that has no parameters.
+// A predicate is a fixed sentence ending, without parameters.
 type predicate struct {
 	one, many string
 	form      form
@@ -23,10 +23,14 @@ var predicates = []predicate{
 	{"never rises", "never rise", formDelta, upToZero},
 	{"grows only at the end", "grow only at the end", formAppend, upToZero},
 	{"gains no element", "gain no element", formShrink, upToZero},
+	{"keeps its total", "keep their total", formKept, zero},
 }
 
-// joint reports whether a form is about all subjects together. Of the others each subject has its claim.
-func (f form) joint() bool { return f == formSum || f == formDistinct || f == formCount }
+// joint reports whether a form is about all subjects together. Other forms have a claim per
+// subject.
+func (f form) joint() bool {
+	return f == formSum || f == formDistinct || f == formCount || f == formKept
+}
 
 func list[T any](all []T, last string, text func(T) string) string {
 	var b strings.Builder
@@ -59,7 +63,8 @@ func (w *condition) String() string {
 
 func (c *claim) String() string { return sentence([]*claim{c}) }
 
-// sentence returns the text of claims that differ in their subject only, or in the value that they count.
+// sentence returns one sentence for claims that differ only in their subject or in the value that
+// they count.
 func sentence(claims []*claim) string {
 	c := claims[0]
 	subjects := c.terms
@@ -95,19 +100,13 @@ func statement(claims []*claim, verb func(one, many string) string) string {
 	}
 	switch c.form {
 	case formEqual:
-		s := verb("equals ", "equal ")
-		if c.factor != 1 {
-			s += literal(c.factor) + " times "
-		}
-		if s += c.terms[1].String(); c.span.lo > 0 {
-			s += " plus " + literal(c.span.lo)
-		} else if c.span.lo < 0 {
-			s += " minus " + literal(-c.span.lo)
-		}
-		return s
+		return verb("equals ", "equal ") + c.multipleOf(c.terms[1])
 	case formAmong:
 		return verb("is", "are") + " among " + c.terms[1].String()
 	case formSum:
+		if c.per != nil {
+			return verb("adds", "add") + " up to " + c.multipleOf(c.per)
+		}
 		return verb("adds", "add") + " up to " + c.span.String()
 	case formCount:
 		return verb("holds ", "hold ") + list(claims, "and", func(c *claim) string { return c.span.String() + " of " + literal(c.values[0]) })
@@ -128,11 +127,25 @@ func statement(claims []*claim, verb func(one, many string) string) string {
 	return verb("is ", "are ") + c.span.String()
 }
 
-const maxDepth = 64 // of a path, as of a stored state
+// multipleOf returns the right side of an equation, such as "4 times `Piles` plus 1".
+func (c *claim) multipleOf(t *term) string {
+	s := t.String()
+	if c.factor != 1 {
+		s = literal(c.factor) + " times " + s
+	}
+	if c.span.lo > 0 {
+		s += " plus " + literal(c.span.lo)
+	} else if c.span.lo < 0 {
+		s += " minus " + literal(-c.span.lo)
+	}
+	return s
+}
+
+const maxDepth = 64 // the maximum depth of a path, the same as for a stored state
 
 var token = regexp.MustCompile("`[^`]*`|'[^']*'|,|[^\\s,]+")
 
-// parser reads one sentence. After an error it has no words left.
+// A parser parses one sentence. After an error, it discards the remaining words.
 type parser struct {
 	terms *terms
 	words []string
@@ -177,7 +190,7 @@ func parseSentence(ts *terms, text string) ([]*claim, error) {
 	return claims, p.err
 }
 
-// pairable reports whether each value of a has one of b.
+// pairable reports whether each value of a has a corresponding value of b.
 func pairable(a, b *term) bool { return b.single() || a.scope == b.scope }
 
 func (p *parser) want(what string) {
@@ -189,7 +202,7 @@ func (p *parser) want(what string) {
 	p.words = nil
 }
 
-// take passes one of the phrases, if it comes next.
+// take consumes one of the phrases if it comes next, and reports whether it did.
 func (p *parser) take(phrases ...string) bool {
 	for _, phrase := range phrases {
 		if words := strings.Fields(phrase); len(words) <= len(p.words) && slices.Equal(words, p.words[:len(words)]) {
@@ -335,7 +348,7 @@ func (p *parser) path() *term {
 	return t
 }
 
-// predicate reads what follows the subjects. Of formCount it reads the verb only.
+// predicate parses what follows the subjects. For formCount it parses only the verb.
 func (p *parser) predicate(c *claim) {
 	for _, fixed := range predicates {
 		if p.take(fixed.one, fixed.many) {
@@ -345,7 +358,7 @@ func (p *parser) predicate(c *claim) {
 	}
 	switch {
 	case p.take("equals", "equal"):
-		p.equation(c)
+		c.form, c.terms = formEqual, []*term{p.multiple(c)}
 	case p.take("is among", "are among"):
 		c.form, c.terms = formAmong, []*term{p.term()}
 	case p.take("is", "are"):
@@ -360,7 +373,7 @@ func (p *parser) predicate(c *claim) {
 		}
 		c.probe = probe{form: formSet}.with(values...)
 	case p.take("adds up to", "add up to"):
-		c.form, c.span = formSum, p.span()
+		p.sum(c)
 	case p.take("holds", "hold"):
 		c.form = formCount
 	case c.when.axis == always && p.take("changes only", "change only"):
@@ -376,17 +389,31 @@ func (p *parser) predicate(c *claim) {
 	}
 }
 
-func (p *parser) equation(c *claim) {
-	c.form, c.factor = formEqual, 1
+// sum parses what follows "add up to": a range, or a multiple of a single number.
+func (p *parser) sum(c *claim) {
+	c.form = formSum
+	if next := p.peek(0); p.peek(1) != "times" && next != "the" && !quotedBy(next, '`') {
+		c.span = p.span()
+	} else if c.per = p.multiple(c); p.err == nil && !c.per.single() {
+		p.err = fmt.Errorf("%s must be one number: use a path without *, or \"the total of\"", c.per)
+	}
+}
+
+// multiple parses the right side of an equation. It sets the factor and span of c, and returns the
+// term.
+func (p *parser) multiple(c *claim) *term {
+	c.factor = 1
 	if p.atNumber() {
 		if c.factor = p.number(); !p.take("times") {
 			p.want(`"times"`)
 		}
 	}
-	if c.terms = []*term{p.term()}; p.take("plus") {
+	t := p.term()
+	if p.take("plus") {
 		c.span.lo = p.number()
 	} else if p.take("minus") {
 		c.span.lo = -p.number()
 	}
 	c.span.hi = c.span.lo
+	return t
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// op is how a term follows from its parent.
+// An op is the operation that derives a term from its parent.
 type op uint8
 
 const (
@@ -24,13 +24,13 @@ const (
 
 var opWords = [...]string{opLength: "the length of", opSum: "the sum of", opTotal: "the total of", opKeys: "the keys of", opPhase: "the phase"}
 
-// term is something that a state has any number of values of.
+// A term is an expression that has zero or more values in a state.
 type term struct {
 	termKey
 	index  int
-	path   string // without quotes; of the parent, if it is computed
-	scope  *term  // the innermost * that it has a value for, or the root
-	length *term  // nil if nobody has asked for it
+	path   string // unquoted; for a computed term, the parent's path
+	scope  *term  // the innermost * that the term ranges over, or the root
+	length *term  // the term for its length; nil until requested
 }
 
 type termKey struct {
@@ -49,13 +49,13 @@ func (t *term) String() string {
 	return opWords[t.op] + " `" + t.path + "`"
 }
 
-// single reports whether a state has one value of it.
+// single reports whether t has exactly one value in a state.
 func (t *term) single() bool { return t.scope.op == opRoot }
 
-// under reports whether t is u, or follows from it.
+// under reports whether t is u or is derived from u.
 func (t *term) under(u *term) bool { return t != nil && (t == u || t.parent.under(u)) }
 
-// terms has each term once, so that its values are computed once for a state.
+// terms interns terms, so that the values of each are computed once per state.
 type terms struct {
 	root  *term
 	all   []*term
@@ -94,7 +94,8 @@ func join(path, last string) string { return strings.TrimPrefix(path+"."+last, "
 
 func segment(name string) string { return cmp.Or(escape(name, "`.*"), `""`) }
 
-// escape returns s as in a string of Go, without the special characters.
+// escape escapes s like a Go string literal, and also replaces each character in special with a hex
+// escape.
 func escape(s, special string) string {
 	s = strconv.Quote(s)
 	s = s[1 : len(s)-1]
@@ -110,27 +111,28 @@ type item struct {
 	v  any
 }
 
-// column is the values of a term in one state.
+// A column holds the values of a term in one state.
 type column struct {
 	filled bool
 	items  []item
-	ids    []uint64       // of those that are not nil, ascending; made on demand
-	lacks  map[string]any // an object that should have the field
-	has    bool           // an object has the field
+	ids    []uint64       // sorted identities of the non-nil values; computed on demand
+	lacks  map[string]any // an object that lacks the field
+	has    bool           // some object has the field
 }
 
-// frame is a state, and the columns that were asked for so far.
+// A frame is a state with the columns that have been computed for it so far.
 type frame struct {
 	cell
 	doc     map[string]any
 	columns []column
-	before  *frame // nil if no event leads from a state to this one
+	before  *frame // the previous state; nil if no event produced this one
 }
 
-// cell is what conditions can tell apart. Without an event there is only a phase.
+// A cell holds the properties of a state that conditions can test. Without an event, only phase is
+// set.
 type cell struct{ from, event, phase string }
 
-// set makes f the frame of another state, and keeps its memory.
+// set resets f for another state, reusing its memory.
 func (f *frame) set(ts *terms, doc map[string]any, c cell) *frame {
 	if f.columns == nil {
 		f.columns = make([]column, len(ts.all))
@@ -170,7 +172,8 @@ func (f *frame) fill(c *column, t *term) {
 
 func (c *column) add(at uint64, v any) { c.items = append(c.items, item{at, v}) }
 
-// derive adds what follows from one value of the parent. Terms of one scope get their values in the same order.
+// derive adds the values that are derived from one value of the parent. Terms with the same scope
+// get their values in the same order.
 func (c *column) derive(t *term, of item) {
 	switch t.op {
 	case opField:
@@ -220,7 +223,7 @@ func total(items []item) (sum float64) {
 	return sum
 }
 
-// name returns the term with the indexes and keys of one of its values in place of each *.
+// name formats a term for one of its values, replacing each * with that value's index or key.
 func (f *frame) name(t *term, at uint64) string {
 	if t.op == opKeys {
 		return "a key of `" + t.path + "`"
@@ -249,7 +252,8 @@ func (f *frame) path(t *term, at uint64) string {
 	return path
 }
 
-// pairs calls fn with each value of a term and the one that was in its place in the state before; nil stands for none.
+// pairs calls fn with each value of a term and the value at the same location in the previous
+// state. A missing value is nil.
 func (f *frame) pairs(t *term, fn func(at uint64, old, now any)) {
 	old, now := f.before.items(t), f.items(t)
 	for len(old) > 0 && len(now) > 0 && old[0].at == now[0].at {

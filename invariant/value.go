@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	maxBytes = 1024    // so many bytes are a list of numbers, such as a board; more are one value
-	maxExact = 1 << 40 // sums of whole numbers below it are exact in a float64
+	maxBytes = 1024    // a byte string up to this size is a list of numbers, such as a board; a longer one is one value
+	maxExact = 1 << 40 // sums of integers below this are exact in a float64
 )
 
 // key is an index of a list or a key of a map.
@@ -64,7 +64,7 @@ func isList(v any) bool {
 	return false
 }
 
-// length returns NaN for a value that has none.
+// length returns the length of a list or map, 0 for nil, and NaN for any other value.
 func length(v any) any {
 	switch v := v.(type) {
 	case nil:
@@ -83,7 +83,8 @@ func length(v any) any {
 	return math.NaN()
 }
 
-// amount returns 0 for nil, and NaN for a value that is no number.
+// amount converts a number or a time to a float64. It returns 0 for nil, and NaN for any other
+// value.
 func amount(v any) float64 {
 	switch v := v.(type) {
 	case nil:
@@ -102,7 +103,8 @@ func amount(v any) float64 {
 
 func whole(x float64) bool { return x == math.Trunc(x) && math.Abs(x) < maxExact }
 
-// identity returns a hash by which values are compared. 3 and 3.0 have the same, and so have nil and empty lists and maps.
+// identity returns the hash by which values are compared. 3 and 3.0 have the same hash, as do nil,
+// empty lists and empty maps.
 func identity(v any) uint64 {
 	switch v := v.(type) {
 	case int64:
@@ -130,7 +132,8 @@ func identity(v any) uint64 {
 	return sum
 }
 
-// mix scatters bits as SplitMix64 does. It has no seed, so that the same games lead to the same rules.
+// mix scrambles bits as SplitMix64 does. It has no seed, so the same games always produce the same
+// rules.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -147,7 +150,7 @@ func hashText[T string | []byte](s T) uint64 {
 	return h
 }
 
-// literal returns a value as sentences have it.
+// literal formats a value as it appears in a sentence.
 func literal(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -164,7 +167,7 @@ func literal(v any) string {
 	return escape(fmt.Sprint(v), "")
 }
 
-// brief is literal for a message.
+// brief is like literal, but truncates the result for use in a message.
 func brief(v any) string {
 	full := literal(v)
 	if cut := fmt.Sprintf("%.60s", full); cut != full {

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	share      = 80 // Run works for one part in so many; the rest of a fiftieth is for collecting its garbage, and for waking up
+	share      = 80 // Run works 1/share of the time; the rest of its 2% budget covers garbage collection and wakeups
 	slice      = 2 * time.Millisecond
 	maxWaiting = 10_000 // machines
-	maxBehind  = 1000   // states of one of them
+	maxBehind  = 1000   // waiting states per machine
 	maxListed  = 256
 	listedFor  = 24 * time.Hour
 )
 
-// Watcher compares the new states of one kind in one database with rules. It refuses nothing and delays no write. Its methods may be
-// called from several goroutines.
+// A Watcher checks the new states of one kind in one database against rules. It never rejects or
+// delays a write. It is safe for concurrent use.
 type Watcher struct {
 	rules   *checker
 	log     *slog.Logger
@@ -45,15 +45,15 @@ type listed struct {
 	at time.Time
 }
 
-// Stats are the counts of a Watcher.
+// Stats holds the counters of a Watcher.
 type Stats struct {
-	Checked    int64 // states
-	Skipped    int64 // states that came too fast, or could not be read; Rules.Check looks at all
+	Checked    int64 // states checked
+	Skipped    int64 // states that arrived too fast or could not be read; Rules.Check tests all states
 	Violations int64
 }
 
-// NewWatcher returns a watcher. It needs its Hooks in Options.Hooks, and a goroutine for Run. Each violation is a warning in log;
-// nil means [slog.Default].
+// NewWatcher returns a Watcher for the rules. Add its Hooks to Options.Hooks, and call Run in a
+// goroutine. Each violation is logged to log as a warning; a nil log means [slog.Default].
 func NewWatcher(r *Rules, log *slog.Logger) (*Watcher, error) {
 	rules, err := r.compile()
 	if err != nil {
@@ -62,8 +62,9 @@ func NewWatcher(r *Rules, log *slog.Logger) (*Watcher, error) {
 	return &Watcher{rules: rules, log: cmp.Or(log, slog.Default()), wake: make(chan struct{}, 1), waiting: map[string]savepoint.EventRange{}}, nil
 }
 
-// Hooks returns the hooks through which the watcher sees writes, degrades DB.Health while [Watcher.List] has something, and tells
-// Store.Recover which rules about one state the recovered state breaks. The last works without Run.
+// Hooks returns the watcher's hooks. They notify it of writes, degrade DB.Health while
+// [Watcher.List] is not empty, and tell Store.Recover which single-state rules the recovered state
+// breaks. The last of these works without Run.
 func (w *Watcher) Hooks() savepoint.Hooks {
 	return savepoint.Hooks{Committed: w.committed, Health: w.health, Violations: w.violations}
 }
@@ -106,16 +107,18 @@ func (w *Watcher) forget(id string) {
 	w.found = slices.DeleteFunc(w.found, func(l listed) bool { return l.ID == id })
 }
 
-// Run compares states until ctx ends, and returns its cause; or until it finds db closed. Call it after the kind is registered.
+// Run checks new states until ctx is done, and then returns the context's cause. It also returns
+// when it finds that db is closed. Call it after the kind is registered.
 //
-// It takes at most a fiftieth of one processor. Where states come faster, the newest 1,000 of up to 10,000 machines wait, and others are skipped.
+// Run uses at most 2% of one processor. If states arrive faster than it can check them, it queues
+// the latest 1,000 states of each of up to 10,000 machines, and skips the rest.
 func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
 	if w.running.Swap(true) {
 		return errors.New("invariant: the watcher runs already")
 	}
 	defer w.running.Store(false)
 	if _, err := kindInfo(ctx, db, w.rules.kind); errors.Is(err, savepoint.ErrNotFound) {
-		w.log.Error("invariants are not watched", "error", err) // few look at what a goroutine returns
+		w.log.Error("invariants are not watched", "error", err) // callers often ignore a goroutine's result
 		return fmt.Errorf("invariant: watch: %w", err)
 	}
 	p := pacer{since: time.Now()}
@@ -136,7 +139,7 @@ func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
 	return context.Cause(ctx)
 }
 
-// pacer rests in proportion to the time that was worked.
+// A pacer sleeps in proportion to the time spent working.
 type pacer struct {
 	since  time.Time
 	worked time.Duration
@@ -144,7 +147,8 @@ type pacer struct {
 
 func (p *pacer) rest(ctx context.Context) {
 	if p.worked += time.Since(p.since); p.worked >= slice {
-		// More than a second for one state was spent waiting for the store. The caller looks at ctx.
+		// Any time beyond a second for one state was spent waiting for the store. The caller checks
+		// ctx.
 		_ = pace.Rest(ctx, pace.Share(min(p.worked, time.Second), share))
 		p.worked = 0
 	}
@@ -190,7 +194,7 @@ func (w *Watcher) check(s *state, f *frame) {
 	}
 	for rule, found := range w.rules.violations(f) {
 		if v := (Violation{w.rules.kind, id, s.head.Seq, rule, found()}); w.add(v) {
-			w.log.Warn("invariant violated", "kind", v.Kind, "id", id, "seq", v.Seq, "rule", rule) // logs are no place for what a state holds
+			w.log.Warn("invariant violated", "kind", v.Kind, "id", id, "seq", v.Seq, "rule", rule) // state contents must not be logged
 		}
 	}
 	w.mu.Lock()
@@ -198,7 +202,8 @@ func (w *Watcher) check(s *state, f *frame) {
 	w.stats.Checked++
 }
 
-// add lists a violation, unless its machine is listed with that rule.
+// add lists a violation unless its machine is already listed for that rule, and reports whether it
+// did.
 func (w *Watcher) add(v Violation) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -216,8 +221,9 @@ func (w *Watcher) expire() {
 	}
 }
 
-// List returns the violations of the last 24 hours, at most 256, oldest first: of a machine the first for each rule. Those of a machine
-// that was set back or purged since are left out.
+// List returns up to 256 violations from the last 24 hours, oldest first. For each machine and
+// rule, it includes only the first violation. It omits the violations of a machine that has since
+// been rolled back or purged.
 func (w *Watcher) List() []Violation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -254,7 +260,8 @@ func (w *Watcher) health() []report.HealthReason {
 	return []report.HealthReason{{Status: report.Degraded, What: "invariant", Text: text}}
 }
 
-// violations returns no values of the state: the report is stored, where Redact would not reach them.
+// violations returns the rules that a state breaks. It includes no values from the state, because
+// the report is stored where Redact cannot reach it.
 func (w *Watcher) violations(s savepoint.State[savepoint.Doc]) (rules []string) {
 	if s.Kind == w.rules.kind && s.Seq > 0 {
 		for rule := range w.rules.violations(new(frame).set(w.rules.terms, s.Value, cell{phase: s.Phase})) {

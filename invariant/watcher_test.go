@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// The clock of these tests is that of package synctest: a watcher's rests do not depend on how busy the machine is.
+// The clock of these tests is that of package synctest: a watcher's rests do not depend on how busy
+// the machine is.
 func settle() {
 	time.Sleep(time.Second)
 	synctest.Wait()
@@ -92,7 +93,8 @@ func (slow) Apply(t *Table, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestWatcher_Behind: a watcher that has more to do than it can keeps to its share, and counts what it skips.
+// TestWatcher_Behind: a watcher that has more to do than it can keeps to its share, and counts what
+// it skips.
 func TestWatcher_Behind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kind := tableKind()

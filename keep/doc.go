@@ -12,8 +12,8 @@
 //	t.broadcast()
 //
 // If your rules send messages in the middle of a move, wrap the sends in [Store.Send] instead. At
-// startup, [Store.Active] loads the games that are in play; [Open] does all of the startup in one call.
-// docs/ADOPTING.md is a guide.
+// startup, [Store.Active] loads the games that are in play; [Open] does all of the startup in one
+// call. docs/ADOPTING.md is a guide.
 //
 // Each save stores a patch with the fields that changed, and nothing if none did. Loading applies
 // patches and runs none of your rules, so they may use clocks and random numbers, and may change
@@ -22,8 +22,9 @@
 //
 // # What is stored
 //
-// All fields are stored, exported or not. Cycles are preserved, and so are pointers, maps and slices
-// that share memory. An interface may hold the types that [savepoint.RegisterType] has registered.
+// All fields are stored, exported or not. Cycles are preserved, and so are pointers, maps and
+// slices that share memory. An interface may hold the types that [savepoint.RegisterType] has
+// registered.
 //
 // Locks, channels, functions, timers, contexts, loggers and connections are skipped;
 // [Store.Skipped] lists them, and Kind.Attach sets them after a load. Anything else that would not

@@ -16,7 +16,8 @@ import (
 // To see its fields without the game's type, use [savepoint.DB.States].
 type Document struct{ b []byte }
 
-// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not modify it.
+// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not
+// modify it.
 func (d Document) MarshalMsgpack() ([]byte, error) { return d.bytes(), nil }
 
 // UnmarshalMsgpack sets d to a result of MarshalMsgpack.
@@ -100,7 +101,8 @@ type Patch struct {
 	kind    *carry.Patched // set only in the prototype, which takes it to savepoint.Register
 }
 
-// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not modify it.
+// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not
+// modify it.
 func (p Patch) MarshalMsgpack() ([]byte, error) {
 	if p.b == nil {
 		return patch.Empty, nil

@@ -24,7 +24,8 @@ func openPolls(t *testing.T) *Store[poll] {
 	return s
 }
 
-// Atomic fields change under a read lock, so a save can overtake one that has read the game earlier.
+// Atomic fields change under a read lock, so a save can overtake one that has read the game
+// earlier.
 func TestSave_OvertakenUnderAReadLock(t *testing.T) {
 	s, p := openPolls(t), new(poll)
 	p.votes.Add(1)

@@ -42,18 +42,21 @@ type Kind[T any] struct {
 	// fields, and must change nothing.
 	Phase func(*T) string
 	// Legal lists the phases that may follow each phase. A save that makes any other change of
-	// phase fails with savepoint.ErrIllegal. A game may start in any phase. Nil allows every change.
-	// A save for which Store.Send has messages waiting may cover several moves, so it may pass
-	// through several phases.
+	// phase fails with savepoint.ErrIllegal. A game may start in any phase. Nil allows every
+	// change. A save for which Store.Send has messages waiting may cover several moves, so it may
+	// pass through several phases.
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string
 	// Labels returns the labels by which a list finds the game. See savepoint.Kind.Labels.
 	Labels func(*T) []string
-	// Deadline returns when Store.RunTimers should call its function for the game, or the zero time.
+	// Deadline returns when Store.RunTimers should call its function for the game, or the zero
+	// time. The result is stored with the game, so it must not include DB.Downtime: see
+	// Store.RunTimers.
 	Deadline func(*T) time.Time
-	// Resume moves the deadlines in a game that Store.Revert, a recovery or a fork brings back, as in
-	// [savepoint.Kind]. It gets a copy of the stored fields, on which Attach has not been called.
+	// Resume moves the deadlines in a game that Store.Revert, a recovery or a fork brings back, as
+	// in [savepoint.Kind]. It gets a copy of the stored fields, on which Attach has not been
+	// called.
 	Resume func(game *T, paused time.Duration)
 
 	// Version is the version of T. The default is 1.0.0. Adding a field needs no new version.
@@ -158,7 +161,11 @@ func (k Kind[T]) machineKind() (savepoint.Kind[Document], error) {
 
 // machines returns the kind under which the documents are stored.
 func (g *gameType[T]) machines() savepoint.Kind[Document] {
-	k := documentKind(g.Name, &carry.Patched{Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize}, g.metaOf)
+	k := documentKind(g.Name, &carry.Patched{
+		Type:  reflect.TypeFor[*T](),
+		Game:  func(d any) (any, error) { return g.decode(d.(*Document).current(), new(graph.Identities)) },
+		Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize,
+	}, g.metaOf)
 	k.Version, k.FormerNames, k.Final = g.Version, g.FormerNames, g.Final
 	k.Snapshot, k.Retention, k.Erasable = g.Snapshot, g.Retention, g.Erasable
 	for _, m := range g.migrations {

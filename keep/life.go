@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// A life lasts from the creation of a stored game until a new game takes its ID. It lets Send tell a
-// game that was deleted from its successor.
+// A life lasts from the creation of a stored game until a new game takes its ID. It lets Send tell
+// a game that was deleted from its successor.
 type life struct {
 	id    string
 	ended atomic.Bool

@@ -19,15 +19,16 @@ func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], er
 	return s.game(s.machines.Load(ctx, id))
 }
 
-// At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are the
-// same as for Load and [savepoint.Store.At]. There is no game before the first save: ErrNoPoint.
+// At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are
+// the same as for Load and [savepoint.Store.At]. There is no game before the first save:
+// ErrNoPoint.
 func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepoint.State[*T], error) {
 	return s.game(s.machines.At(ctx, id, p))
 }
 
-// Active loads the games that are neither deleted nor in a phase of Kind.Final, ordered by ID. Call it
-// when your server starts. A game that cannot be loaded yields an error with its ID, and the others
-// still follow. An error without an ID ends the sequence.
+// Active loads the games that are neither deleted nor in a phase of Kind.Final, ordered by ID. Call
+// it when your server starts. A game that cannot be loaded yields an error with its ID, and the
+// others still follow. An error without an ID ends the sequence.
 func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
 		inPlay := carry.InPlay(ctx, s.machines.DB(), s.typ.Name).(iter.Seq2[savepoint.Head, error])
@@ -65,10 +66,10 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // Reload resets a game in memory to its last durable state, for example after a save has failed.
 // Hold the game's lock during the call.
 //
-// The skipped fields of *game keep their values, so its lock stays locked. A struct that has skipped
-// fields and is held by pointer, such as a player with a connection, stays the same object and keeps
-// them too. Everything else is replaced by new values, so look up other pointers into the game again.
-// Then Kind.Attach is called.
+// The skipped fields of *game keep their values, so its lock stays locked. A struct that has
+// skipped fields and is held by pointer, such as a player with a connection, stays the same object
+// and keeps them too. Everything else is replaced by new values, so look up other pointers into the
+// game again. Then Kind.Attach is called.
 //
 // The errors are the same as for Load, and leave the game unchanged. After a failed sync
 // (savepoint.ErrInDoubt) the durable state is unknown until the database is opened again.
@@ -90,10 +91,10 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 }
 
 // Revert sets a game back to the state that it had at a point, both on disk and, as Reload does, in
-// memory. Pass [savepoint.BeforeLast] to undo the latest save, and [savepoint.BeforeUndo] to redo it.
-// Hold the game's lock during the call. The history stays; see [savepoint.Machine.RevertTo]. The
-// first save cannot be undone. Going back within a version that a migration has since converted may
-// create new objects for all players, which Kind.Attach then has to reconnect.
+// memory. Pass [savepoint.BeforeLast] to undo the latest save, and [savepoint.BeforeUndo] to redo
+// it. Hold the game's lock during the call. The history stays; see [savepoint.Machine.RevertTo].
+// The first save cannot be undone. Going back within a version that a migration has since converted
+// may create new objects for all players, which Kind.Attach then has to reconnect.
 //
 // A step of undo is a save, and [Store.Send] may save several moves at once, or may not have saved
 // the latest yet. To undo single moves, call Save after each.

@@ -12,16 +12,17 @@ import (
 )
 
 // Redact rewrites the history of a game, to remove a player's name, for example. It calls fn with a
-// copy of the game after each record, oldest first, and with the record's metadata. fn may change the
-// game, except for its phase, and the metadata as [savepoint.Store.Redact] describes. All patches are
-// then recomputed, so what fn removes from every state is gone from them too.
+// copy of the game after each record, oldest first, and with the record's metadata. fn may change
+// the game, except for its phase, and the metadata as [savepoint.Store.Redact] describes. All
+// patches are then recomputed, so what fn removes from every state is gone from them too.
 //
-// If the game is in memory, hold its lock during the call and [Store.Reload] it afterwards. Otherwise
-// its next save stores the name again. Kind.Attach is not called for the copies.
+// If the game is in memory, hold its lock during the call and [Store.Reload] it afterwards.
+// Otherwise its next save stores the name again. Kind.Attach is not called for the copies.
 //
 // The log of a fork, or of a compacted game, starts with a state that cannot be rewritten. If fn
-// would change that state, Redact fails with savepoint.ErrCompacted. The other errors and limits are
-// the same as for savepoint.Store.Redact.
+// would change that state, Redact fails with savepoint.ErrCompacted. Archived records are not
+// passed to fn; call Unarchive first to rewrite them too. The other errors and limits are the same
+// as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
 	state, base, latest, err := carry.LogStart(ctx, s.machines.DB(), s.typ.Name, id)
 	if err != nil {

@@ -13,23 +13,24 @@ import (
 )
 
 // Send saves a game as soon as lock is free, and calls send once that is durable. It returns
-// immediately. Put it into the function that writes to your players: then no player sees a move that
-// a crash could lose, and no move is saved half done, even if your rules send in the middle of it.
+// immediately. Put it into the function that writes to your players: then no player sees a move
+// that a crash could lose, and no move is saved half done, even if your rules send in the middle of
+// it.
 //
 // lock is the one that guards the game. You may hold it or not when you call Send. It is taken to
 // read the game and to call send, so send must not take it; it is not held while the disk is busy.
-// The sends of one game are called in order, and sends from several moves may share one save. Encode
-// the message before you call Send, because the game may have changed when send runs. If send is nil,
-// the game is only saved.
+// The sends of one game are called in order, and sends from several moves may share one save.
+// Encode the message before you call Send, because the game may have changed when send runs. If
+// send is nil, the game is only saved.
 //
 // If lock is nil, as for a game that one goroutine owns, the next [Store.Save] of the game calls
-// send, so do not end the game with sends still waiting. With or without a lock, Save calls the sends
-// that were waiting for it before it returns, unless an earlier send is still running.
+// send, so do not end the game with sends still waiting. With or without a lock, Save calls the
+// sends that were waiting for it before it returns, unless an earlier send is still running.
 //
 // If a save fails, the error is logged, the sends keep waiting, and the save is retried. They are
 // discarded by Reload and Revert, when the database has stopped or is closed, and beyond 65,536 for
-// one game. Send does not save a game that has been deleted, even if a new game has taken its ID, but
-// its sends are still called.
+// one game. Send does not save a game that has been deleted, even if a new game has taken its ID,
+// but its sends are still called.
 //
 // On a nil Store, Send calls send immediately, so that the tests of your rules need no database.
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
@@ -158,8 +159,9 @@ func (o *outbox) stopFlushing() bool {
 	return !o.flushing
 }
 
-// deliver calls the sends before end. The caller holds the game's lock. A panic in one of them, such
-// as for a connection that has gone in the meantime, must not cost the other players their messages.
+// deliver calls the sends before end. The caller holds the game's lock. A panic in one of them,
+// such as for a connection that has gone in the meantime, must not cost the other players their
+// messages.
 func (s *Store[T]) deliver(id string, o *outbox, end uint64) {
 	if !o.release(end) {
 		return

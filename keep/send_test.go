@@ -84,8 +84,8 @@ func TestSend_WaitsForTheDiskWithoutTheLock(t *testing.T) {
 	}
 }
 
-// Under concurrent moves and saves, messages arrive in order, each after its move is durable, and no
-// state in the history has half a move.
+// Under concurrent moves and saves, messages arrive in order, each after its move is durable, and
+// no state in the history has half a move.
 func TestSend_Concurrently(t *testing.T) {
 	s, _ := newStage(t, 0)
 	var players, delivered sync.WaitGroup

@@ -57,21 +57,22 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 // as List, Delete, Purge, Fork, Events, Migrate and Verify.
 func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.machines }
 
-// Skipped returns the fields that are not stored, each with the reason, as in "Player.conn (connection)".
+// Skipped returns the fields that are not stored, each with the reason, as in "Player.conn
+// (connection)".
 func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 
-// Save stores the changes to a game since its last save, and creates the game if it does not
-// exist. They are durable when it returns. If nothing has changed, nothing is stored. Save only reads
-// the game; hold its lock during the call. A read lock is enough.
+// Save stores the changes to a game since its last save, and creates the game if it does not exist.
+// They are durable when it returns. If nothing has changed, nothing is stored. Save only reads the
+// game; hold its lock during the call. A read lock is enough.
 //
-// The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq] the save fails if
-// another one came first. With a [savepoint.Key] that an earlier save had, nothing is stored and
+// The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq] the save fails
+// if another one came first. With a [savepoint.Key] that an earlier save had, nothing is stored and
 // Head.Repeated is set; call [Store.Reload] then, to take the repeated move back in memory too.
 //
 // A value that cannot be stored is an error that names the field and matches savepoint.ErrBadEvent,
 // or savepoint.ErrTooLarge for a limit. The other errors are the same as for Append. After an error
-// the game in memory is ahead of the stored one. Either call Reload, or carry on: the next save that
-// succeeds includes the changes.
+// the game in memory is ahead of the stored one. Either call Reload, or carry on: the next save
+// that succeeds includes the changes.
 func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
 	if game == nil {
 		return savepoint.Head{}, s.errorf("save", id, errNilGame)
@@ -92,8 +93,8 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 }
 
 // Go is like Save, but returns before the changes are on disk. It has finished reading the game by
-// then, so you can release the lock and wait for the Ack afterwards. The Acks of one game resolve in
-// order. If one fails, those that are queued behind it fail too.
+// then, so you can release the lock and wait for the Ack afterwards. The Acks of one game resolve
+// in order. If one fails, those that are queued behind it fail too.
 func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
 	if game == nil {
 		return carry.FailedAck(s.errorf("save", id, errNilGame)).(*savepoint.Ack)
@@ -213,9 +214,12 @@ func onlyMeta(p []byte) bool {
 //
 // expire should lock the game, check the deadline again because a player may just have moved, make
 // the move, and save the game with a later deadline or none. Deadlines are part of the saved games,
-// so one that has not been replaced fires again after a restart. If expire returns an error or leaves
-// the deadline as it was, that is logged, and it is called again after a minute, and then after
-// growing pauses. Calls may run concurrently, also for one game.
+// so one that has not been replaced fires again after a restart. If expire returns an error or
+// leaves the deadline as it was, that is logged, and it is called again after a minute, and then
+// after growing pauses. Calls may run concurrently, also for one game.
+//
+// A deadline that passed while the server was down fires immediately. To give the player that time
+// back, let expire move the deadline by [savepoint.DB.Downtime], as the Downtime example does.
 //
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {

@@ -1,23 +1,28 @@
-// Package keystore keeps the data keys of machines outside of the database's file. Each machine of a kind with Kind.Erasable
-// has a key of its own, with which its records, snapshots and head are encrypted. To purge the machine deletes the key: what is left of
-// the machine in the file, in backups, mirrors and archives cannot be read any more, by anybody.
+// Package keystore stores per-machine data keys outside the database file. Each machine of a kind
+// with Kind.Erasable has its own key, which encrypts its records, snapshots and head. Purging the
+// machine deletes the key, so that no one can read what remains of the machine in the file, in
+// backups, in mirrors or in archives.
 //
-// A lost key store is the loss of all its machines. A copy of it is needed as much as a backup of the file, and it has to be a copy
-// that forgets: a key that a purge has deleted must leave the copies as well, within the time after which a machine has to be forgotten.
+// Losing the key store means losing all of its machines, so back it up as carefully as the database
+// file. That backup must also propagate deletions: a purged key has to disappear from every copy
+// within your deadline for erasing a machine.
 //
-// A key store is asked once for a machine that is not in memory, and has 10 seconds to answer.
+// The database queries the key store once for a machine that is not in memory, with a timeout of 10
+// seconds.
 //
 // # Several databases
 //
-// Databases may share a key store, an archive and mirrors: Purge deletes only what is the database's own. A copy reads
-// what its original has there, and becomes the original if it lies in its place, as a restored backup does.
-//
-//   - Anywhere else Purge in a copy leaves what the original needs, and returns an error that names it. The same holds
-//     for games that version 0.1.0 has stored, which gave equal names to the games of all databases. If no other
-//     database needs them, set OUTSIDE_ONLY_USER=true, and purge again.
-//   - A cloned volume or a pod with an equal path and host name counts as the original, and so does a copy in the place
-//     of a file that was moved. Give such a copy a key store, an archive and mirrors of its own; otherwise a Purge in
-//     it deletes what the other one needs.
+// Databases may share a key store, an archive and mirrors, because Purge deletes only the
+// database's own data. A copy of a database reads the original's data there. It becomes the
+// original if it is in the original's location, as a restored backup is. So does a file, on any
+// host, that has taken over the lease of the original's Options.Backup.URL.
+//   - In a copy at any other location, Purge keeps the data that the original needs, and returns an
+//     error that names it. The same applies to games stored by version 0.1.0, which used the same
+//     names for the games of all databases. If no other database needs them, set
+//     OUTSIDE_ONLY_USER=true and purge again.
+//   - A cloned volume or a pod with the same path and host name counts as the original, and so does
+//     a copy that replaces a file that was moved. Give such a copy its own key store, archive and
+//     mirrors; otherwise a Purge in it deletes data that the other database needs.
 package keystore
 
 import (
@@ -30,27 +35,34 @@ import (
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 )
 
-// ErrNoKey is matched when a machine cannot be read or written because its key is missing, or because the key store does not answer. Nothing was changed, and
-// the machine is not damaged: with its key it is there again.
+// ErrNoKey is matched by the error for a machine that cannot be read or written because its key is
+// missing or the key store does not respond. The failed call has changed nothing, and the machine
+// is not corrupt: it works again once its key is available.
 var ErrNoKey = errors.New("savepoint: key of a machine")
 
-// Store keeps keys by name. The database calls its methods while a machine is locked, and waits for each at most 10 seconds. They may be called
-// from several goroutines. A panic counts as an error.
+// A Store stores keys by name. The database calls its methods while a machine is locked, and waits
+// at most 10 seconds for each call. They may be called concurrently. A panic is treated as an
+// error.
 //
-// A name has the form kind/xx/id. It consists of at most 244 letters, digits, and the characters - _ % and /.
+// A name has the form kind/xx/id. It consists of at most 244 letters, digits, and the characters -
+// _ % and /.
 type Store interface {
-	// Put stores a key durably, and replaces the one that has the name. The bytes are lent until Put returns.
+	// Put stores a key durably, replacing any key with that name. The slice is valid only until Put
+	// returns.
 	Put(ctx context.Context, name string, key []byte) error
-	// Get returns the key that has the name. If there is none, the error matches fs.ErrNotExist.
+	// Get returns the named key. If there is none, the error matches fs.ErrNotExist.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// Delete removes a key durably, so that nobody can read it any more. That there is none is not an error.
+	// Delete removes a key durably, so that it can no longer be read. It is not an error if there
+	// is none.
 	Delete(ctx context.Context, name string) error
 }
 
-// Dir returns a Store with a file for each key below the directory path, which only its owner can read. It is made when the first key is
-// stored. The directory must not be beside the database's file, where a backup of the disk would take both.
+// Dir returns a Store that keeps each key in a file under the directory path, which is readable
+// only by its owner. The directory is created when the first key is stored. Do not put it next to
+// the database file, where a backup of the disk would capture both.
 //
-// Delete overwrites the file before it removes it. A disk that writes each block to a new place, as flash storage does, may keep the old one for a while.
+// Delete overwrites the file before removing it. A disk that writes each block to a new location,
+// as flash storage does, may retain the old block for a while.
 func Dir(path string) Store {
 	return dir{atomicfile.Store{Dir: atomicfile.Abs(path), Package: "keystore"}}
 }

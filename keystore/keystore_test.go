@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// TestDir stores, replaces and deletes keys: a file that somebody has kept open holds nothing of a deleted one. Only the owner can read them.
+// TestDir stores, replaces and deletes keys: a file that somebody has kept open holds nothing of a
+// deleted one. Only the owner can read them.
 func TestDir(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "keys")
 	s, ctx := keystore.Dir(root), t.Context()

@@ -164,3 +164,54 @@ groups:
         annotations:
           summary: Projection {{ $labels.reader }} of {{ $labels.database }} has skipped records in the last hour
           description: They failed repeatedly, could not be decoded, or were removed before it read them, or the database was restored. The log lists them. Correct the results, or rebuild the projection under a new name.
+
+      - alert: SavepointBackupOfOtherDatabase
+        expr: savepoint_continuous_backup_conflict{with="database"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: The backup location of {{ $labels.database }} belongs to another database
+          description: The server has probably lost its file and started with a new one, which is not backed up. Stop it, move the new file aside, and restore. The log and the health handler show the command.
+
+      - alert: SavepointBackupLeaseLost
+        expr: savepoint_continuous_backup_lease{state="lost"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Another server has taken over the backup of {{ $labels.database }}
+          description: This server refuses all writes. Stop it, and keep its file, which may contain moves that the backup lacks. See "The lease" in docs/BACKUP.md.
+
+      - alert: SavepointBackupLeaseUncertain
+        expr: savepoint_continuous_backup_lease{state="uncertain"} > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup lease of {{ $labels.database }} cannot be confirmed
+          description: Nothing is backed up until the store answers, and the server would not notice being replaced. Check the store, the network and the credentials. A restart does not help.
+
+      - alert: SavepointBackupHasTwoServers
+        expr: savepoint_continuous_backup_conflict{with="server"} > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Two servers write to the backup of {{ $labels.database }}
+          description: Their games diverge, and a restore will need -generation. Stop one of them, or give it a different backup location. BACKUP_URL keeps a second server out.
+
+      - alert: SavepointBackupBehind
+        expr: savepoint_continuous_backup_behind_seconds > 60
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.database }} is {{ $value | humanizeDuration }} behind
+          description: Losing the disk now would lose these moves. The log and the health handler show the error. Check the store and the network.
+
+      - alert: SavepointBackupIncomplete
+        expr: savepoint_continuous_backup_incomplete > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.database }} lacks a full copy
+          description: The latest moves cannot be restored until one is stored. The health handler shows the error if it fails. For a large file on a slow line, raise the duration of this rule.

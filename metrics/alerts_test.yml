@@ -238,3 +238,75 @@ tests:
         eval_time: 1m
         exp_samples:
           - {labels: 'ALERTS{alertname="SavepointProjectionIncomplete", alertstate="firing", database="bad.db", reader="prizes", severity="warning"}', value: 1}
+
+  - name: SavepointBackupOfOtherDatabase
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_continuous_backup_conflict{database="bad.db", with="database"}', values: 0 1}
+      - {series: 'savepoint_continuous_backup_conflict{database="good.db", with="database"}', values: 0 0}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 0m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointBackupOfOtherDatabase", alertstate="firing", database="bad.db", with="database", severity="critical"}', value: 1}
+
+  - name: SavepointBackupLeaseLost
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_continuous_backup_lease{database="bad.db", state="lost"}', values: 0 1}
+      - {series: 'savepoint_continuous_backup_lease{database="good.db", state="lost"}', values: 0 0}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 0m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointBackupLeaseLost", alertstate="firing", database="bad.db", state="lost", severity="critical"}', value: 1}
+
+  - name: SavepointBackupLeaseUncertain
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_continuous_backup_lease{database="bad.db", state="uncertain"}', values: 1x5}
+      - {series: 'savepoint_continuous_backup_lease{database="good.db", state="uncertain"}', values: 1 1 0 1 1}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointBackupLeaseUncertain", alertstate="firing", database="bad.db", state="uncertain", severity="warning"}', value: 1}
+
+  - name: SavepointBackupHasTwoServers
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_continuous_backup_conflict{database="bad.db", with="server"}', values: 0 1}
+      - {series: 'savepoint_continuous_backup_conflict{database="good.db", with="server"}', values: 0 0}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 0m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointBackupHasTwoServers", alertstate="firing", database="bad.db", with="server", severity="warning"}', value: 1}
+
+  - name: SavepointBackupBehind
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_continuous_backup_behind_seconds{database="bad.db"}', values: 61x5}
+      - {series: 'savepoint_continuous_backup_behind_seconds{database="good.db"}', values: 60x5}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointBackupBehind", alertstate="firing", database="bad.db", severity="warning"}', value: 1}
+
+  - name: SavepointBackupIncomplete
+    interval: 1m
+    input_series:
+      - {series: 'savepoint_continuous_backup_incomplete{database="bad.db"}', values: 1x20}
+      - {series: 'savepoint_continuous_backup_incomplete{database="good.db"}', values: 1x10 0x10}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 14m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="SavepointBackupIncomplete", alertstate="firing", database="bad.db", severity="warning"}', value: 1}

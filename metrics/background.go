@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/liap-tui/savepoint/report"
 
-// feeds adds the metrics of the readers of the feed, most of which describe projections.
+// feeds adds the metrics for feed readers. Most of them describe projections.
 func (c *collection) feeds(all map[string]report.FeedStats) {
 	add := adder(c, "reader", all)
 	add("savepoint_feed_behind_records", "Records that a reader of the feed has not saved its position after.", Gauge,
@@ -34,10 +34,12 @@ func (c *collection) timers(all map[string]report.TimerStats) {
 
 // adder returns a function that adds a metric with one sample for each entry of a map.
 func adder[V any](c *collection, label string, all map[string]V) func(name, help string, t Type, value func(V) float64) {
+	keys := inOrder(all)
+	values := labelValues(keys)
 	return func(name, help string, t Type, value func(V) float64) {
 		var samples []Sample
-		for _, key := range inOrder(all) {
-			samples = append(samples, Sample{Label: key, Value: value(all[key])})
+		for i, key := range keys {
+			samples = append(samples, Sample{Label: values[i], Value: value(all[key])})
 		}
 		c.labeled(name, help, t, label, samples...)
 	}

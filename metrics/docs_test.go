@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDocs_Metrics compares the table of docs/METRICS.md with the metrics, in their order, and their types with what the page says of the ends of names.
+// TestDocs_Metrics compares the table of docs/METRICS.md with the metrics, in their order, and
+// their types with what the page says of the ends of names.
 func TestDocs_Metrics(t *testing.T) {
 	page, err := os.ReadFile("../docs/METRICS.md")
 	require.NoError(t, err)

@@ -28,6 +28,7 @@ func stillOf(path string, n int) still {
 	s.Errors = map[string]struct{ Refused, Failed int64 }{"append": {Refused: 2, Failed: 1}}
 	s.Feeds = map[string]report.FeedStats{"scores": {Behind: 3, Lag: time.Second, Stopped: true, SetAside: 4, Losses: 5}}
 	s.Timers = map[string]report.TimerStats{"cards": {Running: true, Fired: 6, Rejected: 7, Stuck: 8, Overdue: time.Minute}}
+	s.Continuous = report.ContinuousStats{On: true, Incomplete: true, OtherServer: true, Lease: "uncertain"}
 	return still{path, s}
 }
 

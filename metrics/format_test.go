@@ -43,7 +43,8 @@ var (
 	plain      = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\n`, "\n")
 )
 
-// parse reads the text format strictly: each metric once, with its help, its type and then all of its samples.
+// parse reads the text format strictly: each metric once, with its help, its type and then all of
+// its samples.
 func parse(text string) ([]family, error) {
 	lines, ends := strings.CutSuffix(text, "\n")
 	if !ends {
@@ -132,8 +133,8 @@ func (f *family) check() error {
 	return fmt.Errorf("the type %q", f.kind)
 }
 
-// checkHistogram wants the buckets of a series in order, none lower than the one before it, then the sum, and then the count, which is that
-// of the last bucket.
+// checkHistogram wants the buckets of a series in order, none lower than the one before it, then
+// the sum, and then the count, which is that of the last bucket.
 func (f *family) checkHistogram() error {
 	bound, count, series, sum := -1.0, 0.0, "", false // a bound of -1 is before the first bucket
 	for _, s := range f.samples {

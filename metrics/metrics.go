@@ -1,5 +1,6 @@
-// Package metrics names the figures of a database for monitoring systems. [WritePrometheus] writes them in the
-// text format of Prometheus; the modules metrics/prometheus and metrics/otel pass them to the libraries of those systems.
+// Package metrics exposes the statistics of a database as named metrics for monitoring systems.
+// [WritePrometheus] writes them in the Prometheus text format. The modules metrics/prometheus and
+// metrics/otel export them through the Prometheus and OpenTelemetry client libraries.
 //
 // docs/METRICS.md lists all metrics.
 package metrics
@@ -9,64 +10,86 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint/internal/histogram"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Source is a database: a *savepoint.DB. Its methods may be called from several goroutines.
+// Source is the part of *savepoint.DB that this package uses. Its methods may be called
+// concurrently.
 type Source interface {
 	Path() string
 	Stats() report.Stats
 }
 
-// LabelOf returns the value that the label database has for a database: its path. Bytes of it that are not UTF-8 are
-// replaced, because monitoring systems refuse them.
+// LabelOf returns the value of the "database" label for db, which is its path. Invalid UTF-8 is
+// replaced, because monitoring systems reject it.
 func LabelOf(db Source) string { return strings.ToValidUTF8(db.Path(), "\uFFFD") }
 
-// LabelsOf returns LabelOf of each database. Where several have the same path, as in memory, the second one gets #2 at its
-// end, and so on.
+// LabelsOf returns the result of LabelOf for each database. If several have the same path, as
+// in-memory databases do, the second gets the suffix #2, and so on.
 func LabelsOf[S Source](databases []S) []string {
-	labels, seen := make([]string, len(databases)), map[string]int{}
+	paths := make([]string, len(databases))
 	for i, db := range databases {
-		labels[i] = LabelOf(db)
-		if seen[labels[i]]++; seen[labels[i]] > 1 {
-			labels[i] += "#" + strconv.Itoa(seen[labels[i]])
-		}
+		paths[i] = LabelOf(db)
 	}
-	return labels
+	return labelValues(paths)
 }
 
-// Type says how a metric behaves.
+// labelValues returns names as valid UTF-8 and without duplicates, either of which would make
+// Prometheus reject a scrape. The first use of a valid name keeps it.
+func labelValues(names []string) []string {
+	values, taken := make([]string, len(names)), make(map[string]bool, len(names))
+	var rest []int
+	for i, name := range names {
+		if taken[name] || !utf8.ValidString(name) {
+			rest = append(rest, i)
+		} else {
+			values[i], taken[name] = name, true
+		}
+	}
+	for _, i := range rest {
+		name := strings.ToValidUTF8(names[i], "\uFFFD")
+		values[i] = name
+		for n := 2; taken[values[i]]; n++ {
+			values[i] = name + "#" + strconv.Itoa(n)
+		}
+		taken[values[i]] = true
+	}
+	return values
+}
+
+// Type is the type of a metric.
 type Type string
 
-// The types of a metric.
+// The metric types.
 const (
-	Counter   Type = "counter"   // only grows, from 0 at Open
-	Gauge     Type = "gauge"     // grows and shrinks
-	Histogram Type = "histogram" // counts durations
+	Counter   Type = "counter"   // starts at 0 at Open and only increases
+	Gauge     Type = "gauge"     // can increase and decrease
+	Histogram Type = "histogram" // a distribution of durations
 )
 
-// Metric is one figure, or several that differ in one label.
+// A Metric is a single value, or several values that differ in one label.
 type Metric struct {
-	Name    string // with the unit at its end: savepoint_commit_duration_seconds
+	Name    string // ends with the unit, as in savepoint_commit_duration_seconds
 	Help    string // a sentence
 	Type    Type
-	Label   string // the name of the label in which the samples differ, besides the database; "" if there is one sample
+	Label   string // the label, other than database, that distinguishes the samples; "" if there is one sample
 	Samples []Sample
 }
 
 // Sample is one value of a metric.
 type Sample struct {
-	Label    string // the value of Metric.Label
+	Label    string // the value of Metric.Label; always valid UTF-8
 	Value    float64
-	Duration *report.Latency // of a Histogram, instead of Value
+	Duration *report.Latency // set instead of Value for a Histogram
 }
 
-// Bounds are the upper bounds of the buckets of a Histogram, in the order of report.Latency.Within.
+// Bounds returns the upper bounds of a Histogram's buckets, in the order of report.Latency.Within.
 func Bounds() []time.Duration { return slices.Clone(histogram.Bounds[:]) }
 
-// Of returns all metrics, always the same ones in the same order.
+// Of converts statistics to metrics. It always returns the same metrics in the same order.
 func Of(s *report.Stats) []Metric {
 	c := collection{}
 	c.histograms("savepoint_operation_duration_seconds", "Time of operations that succeeded; of a write until it is durable.", "operation", s.Operations)
@@ -108,9 +131,7 @@ func Of(s *report.Stats) []Metric {
 	c.gauge("savepoint_last_backup_timestamp_seconds", "Moment that the newest backup since Open shows; 0 if there is none.", backup)
 	c.gauge("savepoint_copied_bytes", "Pages that are kept for programs that copy the file.", s.Copies.Bytes)
 	c.counter("savepoint_copies_given_up_total", "Times that pages were not kept until such a program had closed the file.", s.Copies.GivenUp)
-	c.add(Metric{Name: "savepoint_continuous_backup_behind_seconds", Help: "Age of the oldest change that the continuous backup does not have; 0 if there is none.", Type: Gauge,
-		Samples: []Sample{{Value: s.Continuous.Behind.Seconds()}}})
-	c.counter("savepoint_continuous_backup_copies_total", "Full copies that the continuous backup has stored.", s.Continuous.Copies)
+	c.continuous(&s.Continuous)
 	c.gauge("savepoint_quarantined_machines", "Machines that cannot be rebuilt.", int64(s.Quarantined))
 	c.gauge("savepoint_unusable_machines", "Machines that are whole, and that the program cannot rebuild.", int64(s.Unusable))
 	c.gauge("savepoint_stale_listed_machines", "Machines whose stored phase or labels are known to be out of date.", int64(s.StaleListed))
@@ -132,7 +153,7 @@ func Of(s *report.Stats) []Metric {
 	return c
 }
 
-// collection collects metrics.
+// A collection accumulates metrics.
 type collection []Metric
 
 func (c *collection) add(m Metric) { *c = append(*c, m) }
@@ -161,8 +182,8 @@ func (c *collection) histograms(name, help, label string, all map[string]report.
 	c.add(m)
 }
 
-// operations are the keys of report.Stats.Errors. Each has a sample from the start on: Prometheus does not see the first
-// error of a sample that appears with it.
+// operations lists the keys of report.Stats.Errors. Each has a sample from the start, because
+// Prometheus would miss the first error if the series only appeared with it.
 var operations = []string{"append", "at", "compact", "delete", "flush", "fork", "load", "mark", "migrate", "recover", "save", "snapshot",
 	"unarchive", "update", "view"}
 

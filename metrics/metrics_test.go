@@ -23,7 +23,8 @@ func metricOf(t *testing.T, s *report.Stats, name string) metrics.Metric {
 	return all[i]
 }
 
-// TestOf_ErrorsFromTheStart: each operation that package savepoint counts has a sample before its first error.
+// TestOf_ErrorsFromTheStart: each operation that package savepoint counts has a sample before its
+// first error.
 func TestOf_ErrorsFromTheStart(t *testing.T) {
 	source, err := os.ReadFile("../metrics.go")
 	require.NoError(t, err)
@@ -54,4 +55,15 @@ func TestOf_ErrorsFromTheStart(t *testing.T) {
 func TestOf_Stopped(t *testing.T) {
 	assert.Zero(t, metricOf(t, &report.Stats{}, "savepoint_writing_stopped").Samples[0].Value)
 	assert.InDelta(t, 1, metricOf(t, &report.Stats{Stopped: errors.New("the disk")}, "savepoint_writing_stopped").Samples[0].Value, 0)
+}
+
+func TestOf_ContinuousBackup(t *testing.T) {
+	s := &report.Stats{Continuous: report.ContinuousStats{Incomplete: true, OtherServer: true, Lease: "uncertain"}}
+	for name, want := range map[string][]metrics.Sample{
+		"incomplete": {{Value: 1}},
+		"conflict":   {{Label: "database"}, {Label: "server", Value: 1}},
+		"lease":      {{Label: "held"}, {Label: "uncertain", Value: 1}, {Label: "lost"}},
+	} {
+		assert.Equal(t, want, metricOf(t, s, "savepoint_continuous_backup_"+name).Samples)
+	}
 }

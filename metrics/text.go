@@ -10,17 +10,17 @@ import (
 	"sync"
 )
 
-// ContentType is the media type of what [WritePrometheus] writes.
+// ContentType is the media type of the output of [WritePrometheus].
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
-// WritePrometheus writes the metrics of databases in the text format of Prometheus. Each sample has the
-// label database, see [LabelsOf]. It returns the first error of w.
+// WritePrometheus writes the metrics of the databases in the Prometheus text format. Each sample
+// has a "database" label; see [LabelsOf]. It returns the first error from w.
 func WritePrometheus(w io.Writer, databases ...Source) error {
 	b := bufio.NewWriter(w)
 	all := make([][]Metric, len(databases))
 	var asked sync.WaitGroup
 	for i, db := range databases {
-		asked.Go(func() { // a store that is away takes a moment
+		asked.Go(func() { // concurrently, because an unreachable store delays the call
 			s := db.Stats()
 			all[i] = Of(&s)
 		})
@@ -44,7 +44,7 @@ func WritePrometheus(w io.Writer, databases ...Source) error {
 			}
 		}
 	}
-	return b.Flush() // the first error of all writes
+	return b.Flush() // returns the first write error
 }
 
 // text writes the samples of one metric.

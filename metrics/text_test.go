@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestWritePrometheus_Valid reads what is written of two databases: all metrics in their order, and each value where it belongs.
+// TestWritePrometheus_Valid reads what is written of two databases: all metrics in their order, and
+// each value where it belongs.
 func TestWritePrometheus_Valid(t *testing.T) {
 	a, b := stillOf("a.db", 70), stillOf("C:\\games \"old\"\n{le=\"1\"} 5\\n.db", 3)
 	var text strings.Builder
@@ -70,4 +71,18 @@ func (gone) Write([]byte) (int, error) { return 0, errGone }
 
 func TestWritePrometheus_Error(t *testing.T) {
 	assert.ErrorIs(t, metrics.WritePrometheus(gone{}, still{stats: report.Stats{}}), errGone)
+}
+
+func TestOf_LabelsAreValidAndDistinct(t *testing.T) {
+	stats := report.Stats{Feeds: map[string]report.FeedStats{"z\xe4hler": {Behind: 1}, "z\xf6hler": {Behind: 2}, "z\uFFFDhler": {Behind: 3}}}
+	behind := map[string]float64{}
+	for _, m := range metrics.Of(&stats) {
+		for _, s := range m.Samples {
+			if m.Name == "savepoint_feed_behind_records" {
+				behind[s.Label] = s.Value
+			}
+		}
+	}
+	assert.Equal(t, map[string]float64{"z\uFFFDhler": 3, "z\uFFFDhler#2": 1, "z\uFFFDhler#3": 2}, behind)
+	assert.Equal(t, []string{"a", "a#3", "a#2"}, metrics.LabelsOf([]still{{path: "a"}, {path: "a"}, {path: "a#2"}}))
 }

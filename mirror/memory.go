@@ -9,9 +9,9 @@ import (
 	"sync"
 )
 
-// Memory returns a Mirror in memory, which keeps at most so many bytes of values: when a new one does not fit, those that were
-// stored longest ago are removed. A value that is larger than the limit is refused. The Mirror ends with the process, so it helps where
-// the file is damaged while it is open.
+// Memory returns an in-memory Mirror whose size is limited to most bytes. When a new value does not
+// fit, the least recently stored values are evicted. A value larger than the limit is rejected. The
+// Mirror does not outlive the process, so it helps only if the file is corrupted while it is open.
 func Memory(most int64) Mirror {
 	return &memory{most: most, byName: map[string]*list.Element{}}
 }
@@ -21,7 +21,7 @@ type memory struct {
 
 	mu     sync.Mutex
 	byName map[string]*list.Element
-	order  list.List // of *entry, the newest first
+	order  list.List // of *entry, most recently stored first
 	size   int64
 }
 
@@ -37,7 +37,7 @@ func (m *memory) Put(_ context.Context, name string, value []byte) error {
 	e := &entry{name, bytes.Clone(value)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.remove(m.byName[name]) // also if the new value does not fit: the old one is outdated
+	m.remove(m.byName[name]) // The old value is stale even if the new one does not fit.
 	if e.size() > m.most {
 		return fmt.Errorf("mirror: %s has %d bytes, and the memory for all values is %d", name, e.size(), m.most)
 	}
@@ -49,7 +49,7 @@ func (m *memory) Put(_ context.Context, name string, value []byte) error {
 	return nil
 }
 
-// remove removes an element, if there is one. m.mu is held.
+// remove removes el unless it is nil. The caller holds m.mu.
 func (m *memory) remove(el *list.Element) {
 	if el == nil {
 		return

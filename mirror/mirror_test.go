@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// TestMirrors puts, replaces, gets and deletes values in each mirror of the package. A value that a caller changes afterwards stays as it was.
+// TestMirrors puts, replaces, gets and deletes values in each mirror of the package. A value that a
+// caller changes afterwards stays as it was.
 func TestMirrors(t *testing.T) {
 	dir := t.TempDir()
 	for name, m := range map[string]mirror.Mirror{"memory": mirror.Memory(1000), "directory": mirror.Dir(filepath.Join(dir, "new", "m"))} {
@@ -57,7 +58,8 @@ func TestDir_Names(t *testing.T) {
 	assert.Empty(t, entries)
 }
 
-// TestMemory_Bounded fills a memory of 1,000 bytes: the oldest values leave it, and one that is too large takes the place of none.
+// TestMemory_Bounded fills a memory of 1,000 bytes: the oldest values leave it, and one that is too
+// large takes the place of none.
 func TestMemory_Bounded(t *testing.T) {
 	m, ctx := mirror.Memory(1000), t.Context()
 	has := func(name string) bool { _, err := m.Get(ctx, name); return err == nil }

@@ -1,4 +1,4 @@
-// Package monitor has HTTP handlers for what watches a server: load balancers and Prometheus.
+// Package monitor provides HTTP handlers for load balancer health checks and for Prometheus.
 package monitor
 
 import (
@@ -10,25 +10,27 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Database is a *savepoint.DB.
+// Database is the part of *savepoint.DB that the handlers use.
 type Database interface {
 	metrics.Source
 	Health() report.Health
 }
 
-// HealthHandler reports whether the databases do their work: with the status 200 while they are good or
-// degraded, and 503 when one is failing, so that a load balancer sends players elsewhere. The body is JSON, with
-// the reasons by the paths of the databases. It accepts GET and HEAD.
+// HealthHandler returns a handler that reports the health of the databases. It responds with status
+// 200 while all of them are good or degraded, and with 503 if one is failing, so that a load
+// balancer sends players elsewhere. The body is a JSON object that gives the reasons, keyed by
+// database path. The handler accepts GET and HEAD.
 //
-// It returns at once, also while a database on another machine does not: "unavailable" is the reason then. To start
-// the program again does not help against that, so the handler is for readiness, not for liveness.
+// It responds promptly even if a database on another host does not, and then reports the reason
+// "unavailable". Restarting the application does not fix that, so use the handler as a readiness
+// probe, not as a liveness probe.
 func HealthHandler(databases ...Database) http.Handler {
 	return get(func(w http.ResponseWriter) error {
 		status, all := http.StatusOK, map[string]health{}
 		found := make([]report.Health, len(databases))
 		var asked sync.WaitGroup
 		for i, db := range databases {
-			asked.Go(func() { found[i] = db.Health() }) // a store that is away takes a moment
+			asked.Go(func() { found[i] = db.Health() }) // an unreachable store delays the call
 		}
 		asked.Wait()
 		for i, name := range metrics.LabelsOf(databases) {
@@ -44,7 +46,8 @@ func HealthHandler(databases ...Database) http.Handler {
 	})
 }
 
-// MetricsHandler returns the metrics of the databases, for Prometheus. It accepts GET and HEAD.
+// MetricsHandler returns a handler that serves the metrics of the databases to Prometheus. It
+// accepts GET and HEAD.
 func MetricsHandler(databases ...Database) http.Handler {
 	sources := make([]metrics.Source, len(databases))
 	for i, db := range databases {
@@ -56,7 +59,8 @@ func MetricsHandler(databases ...Database) http.Handler {
 	})
 }
 
-// get returns a handler for GET and HEAD. An error of write means that the client has gone.
+// get returns a handler for GET and HEAD. It ignores an error from write, which means that the
+// client has disconnected.
 func get(write func(http.ResponseWriter) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -69,7 +73,7 @@ func get(write func(http.ResponseWriter) error) http.Handler {
 	})
 }
 
-// health is report.Health with the names and units of JSON.
+// health is the JSON form of report.Health.
 type health struct {
 	Status           report.HealthStatus `json:"status"`
 	Reasons          []reason            `json:"reasons"`

@@ -92,7 +92,8 @@ func TestMetricsHandler(t *testing.T) {
 	assert.Contains(t, body, "savepoint_writing_stopped{database=\"a.db#2\"} 1\n", "the second one of that path")
 }
 
-// TestHandlers_Methods: GET and HEAD have the same status and headers, and other methods are refused.
+// TestHandlers_Methods: GET and HEAD have the same status and headers, and other methods are
+// refused.
 func TestHandlers_Methods(t *testing.T) {
 	for name, h := range map[string]http.Handler{"health": monitor.HealthHandler(failing), "metrics": monitor.MetricsHandler(good)} {
 		get, body := ask(t, h, http.MethodGet)

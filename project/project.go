@@ -22,11 +22,12 @@ import (
 
 // Options configure [Run]. The zero value of a field selects its default.
 type Options struct {
-	// Kinds lists the kinds that the projection reads. Records and losses of other kinds are ignored.
-	// Run waits for the listed kinds to be registered, and returns an error if that takes more than
-	// 30 seconds. Default: all kinds.
+	// Kinds lists the kinds that the projection reads. Records and losses of other kinds are
+	// ignored. Run waits for the listed kinds to be registered, and returns an error if that takes
+	// more than 30 seconds. Default: all kinds.
 	Kinds []string
-	// Batch is the maximum number of records in one call of the handler. Default 256, at most 100,000.
+	// Batch is the maximum number of records in one call of the handler. Default 256, at most
+	// 100,000.
 	Batch int
 	// Tries is how many times the handler is called with a failing record before the record goes to
 	// Aside. Transient failures do not count. Default 10, which takes about a minute.
@@ -35,28 +36,29 @@ type Options struct {
 	// returns a transient error, it is called again; any other error ends Run. It receives:
 	//
 	//   - a record that failed all its tries, with the handler's last error;
-	//   - a record that is corrupt, cannot be decoded or migrated, or belongs to a kind that is still
-	//     not registered after 30 seconds. Event is the stored document, if that is readable;
-	//   - an unread record of each machine that was compacted or archived, without its
-	//     content. The error matches [savepoint.ErrCompacted];
+	//   - a record that is corrupt, cannot be decoded or migrated, or belongs to a kind that is
+	//     still not registered after 30 seconds. Event is the stored document, if that is readable;
+	//   - an unread record of each machine that was compacted or archived, without its content. The
+	//     error matches [savepoint.ErrCompacted];
 	//   - the last record of each machine that was purged with unread records, with only Kind, Seq
 	//     and Pos. The error matches both ErrCompacted and [savepoint.ErrNotFound];
 	//   - once per Run, each kind that keeps no events ([savepoint.SnapshotOnly]), as a record with
 	//     only Kind. The error matches [savepoint.ErrUnsupported];
-	//   - unless Resume is set, an empty record after the file was restored from a backup or received
-	//     an import. The error is a [*savepoint.HistoryError] whose Common is where Run continues.
+	//   - unless Resume is set, an empty record after the file was restored from a backup or
+	//     received an import. The error is a [*savepoint.HistoryError] whose Common is where Run
+	//     continues.
 	//
 	// If Aside is nil, Run returns the error instead and skips nothing. There are three exceptions,
 	// which it reports in the log and in DB.Health before it continues: a purge, a restore or an
 	// import, and a kind that keeps no events and is not listed in Kinds.
 	Aside func(savepoint.AnyRecord, error) error
 	// Resume returns the position that the handler last stored with its results, as a string from
-	// [savepoint.DB.PositionText], or "" to start with the oldest record. Run calls it when it starts
-	// or takes over from another process, and continues after that position.
+	// [savepoint.DB.PositionText], or "" to start with the oldest record. Run calls it when it
+	// starts or takes over from another process, and continues after that position.
 	//
-	// If the position belongs to another timeline, because a backup was restored or the records were
-	// exported and imported, Run returns a [*savepoint.HistoryError]. Undo the results after its
-	// Common position, store that position, and call Run again. Default: Run uses the position
+	// If the position belongs to another timeline, because a backup was restored or the records
+	// were exported and imported, Run returns a [*savepoint.HistoryError]. Undo the results after
+	// its Common position, store that position, and call Run again. Default: Run uses the position
 	// saved in the database, and reports only the restores and imports that savepoint knows of.
 	Resume func(context.Context) (position string, err error)
 	// Logger receives warnings about failures, waits and skipped records. Default slog.Default().

@@ -58,7 +58,8 @@ func upTo(n int) (all []int) {
 	return all
 }
 
-// TestRun_GoesOn stops a projection and closes its database again and again, while events come. It gets each record once, in their order, and Stats say how far it is.
+// TestRun_GoesOn stops a projection and closes its database again and again, while events come. It
+// gets each record once, in their order, and Stats say how far it is.
 func TestRun_GoesOn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "scores.db")
 	var seen []int
@@ -89,7 +90,8 @@ func TestRun_GoesOn(t *testing.T) {
 
 var errScore = errors.New("no such score")
 
-// TestRun_Fails: a record that fails comes again after growing pauses, alone, and then ends Run or is set aside. The records around it come once more at most.
+// TestRun_Fails: a record that fails comes again after growing pauses, alone, and then ends Run or
+// is set aside. The records around it come once more at most.
 func TestRun_Fails(t *testing.T) {
 	for name, fail := range map[string]func() error{
 		"error": func() error { return errScore },

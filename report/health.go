@@ -6,28 +6,28 @@ import (
 	"time"
 )
 
-// Health says whether a database does its work, and why not.
+// Health reports whether a database is working properly, and if not, why.
 type Health struct {
 	Status  HealthStatus
-	Reasons []HealthReason // the worst first; none where Status is Good
-	// Window is the time over which rates and latencies were measured: since an earlier call of
-	// Health that is at least a minute ago, or since Open.
+	Reasons []HealthReason // worst first; empty if Status is Good
+	// Window is the period over which rates and latencies were measured: since an earlier call of
+	// Health at least a minute ago, or since Open.
 	Window time.Duration
-	// DiskFull and QueueFull are how long the disk and the queue of writes last if they go on
-	// filling as they do now; 0 if they do not fill.
+	// DiskFull and QueueFull estimate the time until the disk and the write queue are full, at the
+	// current rate. They are 0 if usage is not growing.
 	DiskFull, QueueFull time.Duration
-	// Unavailable is for how long the store has not responded; 0 while it does.
+	// Unavailable is how long the store has been unresponsive, or 0 if it is responding.
 	Unavailable time.Duration
 }
 
-// HealthStatus is the worst of the reasons.
+// A HealthStatus is a severity. The status of a Health is the worst status among its reasons.
 type HealthStatus int
 
 // The values of HealthStatus.
 const (
 	Good     HealthStatus = iota // nothing to do
-	Degraded                     // all works, but something needs a look soon
-	Failing                      // writes are refused, or will be within the hour
+	Degraded                     // everything works, but something needs attention soon
+	Failing                      // writes are rejected or soon will be, or the backup belongs to another database
 )
 
 func (s HealthStatus) String() string { return [...]string{"good", "degraded", "failing"}[s] }
@@ -35,14 +35,14 @@ func (s HealthStatus) String() string { return [...]string{"good", "degraded", "
 // MarshalText returns the name.
 func (s HealthStatus) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// HealthReason is one thing that is not as it should be.
+// A HealthReason describes one problem.
 type HealthReason struct {
 	Status HealthStatus
-	What   string // a name for programs, such as "write_latency"
-	Text   string // for people: what it is, how much, and what to do
+	What   string // a machine-readable name, such as "write_latency"
+	Text   string // a description for people: the problem, its extent and what to do
 }
 
-// String returns the status and the reasons, one a line.
+// String returns the status and the reasons, one per line.
 func (h Health) String() string {
 	var b strings.Builder
 	fmt.Fprint(&b, h.Status)
@@ -52,24 +52,23 @@ func (h Health) String() string {
 	return b.String()
 }
 
-// HealthLimits say from when on something counts as a reason. For each 0 means the default, and a
-// negative number means "never".
+// HealthLimits are the thresholds at which Health reports a problem. In each field, 0 selects the
+// default, and a negative number disables the check.
 type HealthLimits struct {
-	// WriteLatency is how long the slowest hundredth of writes may take. Default 100 milliseconds.
+	// WriteLatency is the limit for the 99th percentile of commit times. Default 100 milliseconds.
 	WriteLatency time.Duration
-	// FailedSnapshots is the part of all snapshots that may fail. Default 0.05.
+	// FailedSnapshots is the fraction of snapshots that may fail. Default 0.05.
 	FailedSnapshots float64
-	// FailedRecoveries is the part of all rebuilds and recoveries that may fail. Default 0.01.
+	// FailedRecoveries is the fraction of rebuilds and recoveries that may fail. Default 0.01.
 	FailedRecoveries float64
-	// HitRate is the part of the uses of machines that have to find the machine in memory.
-	// Default 0.8. It does not count where the cache is off.
+	// HitRate is the minimum cache hit rate. It is ignored if the cache is off. Default 0.8.
 	HitRate float64
-	// DiskFree is the part of the disk that has to be free. Default 0.05. Less than a fifth of it
-	// is Failing.
+	// DiskFree is the fraction of the disk that must be free. Below a fifth of this limit, the
+	// status is Failing. Default 0.05.
 	DiskFree float64
-	// Queue is the part of the queue of writes that may be full. Default 0.8.
+	// Queue is the fraction of the write queue that may be in use. Default 0.8.
 	Queue float64
-	// Backup is how old the newest backup may be. Default 0: backups are not judged.
+	// Backup is the maximum age of the latest backup. Default 0: the age is not checked.
 	Backup time.Duration
 	// ProjectionLag is the limit for FeedStats.Lag. Default 1 minute.
 	ProjectionLag time.Duration

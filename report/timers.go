@@ -16,7 +16,7 @@ type TimerStats struct {
 	Error string // why its event was rejected
 
 	Overdue time.Duration // how long ago the oldest timer that has not fired was due
-	// Ahead is how far in the future the last activity of a machine with a timer is, if that is more
-	// than a minute. Its timer is late by as much, because the clock has been set back.
+	// Ahead is how far in the future the last activity of a machine with a timer is, if that is
+	// more than a minute. Its timer is late by as much, because the clock has been set back.
 	Ahead time.Duration
 }

@@ -1,15 +1,17 @@
-// Package salvage makes a new database from a damaged one.
+// Package salvage builds a new database from a corrupt one.
 //
-// It is the last resort: a file that savepoint.Open refuses, without a backup that is new enough. File reads every page by itself, so
-// that it needs neither the tree of pages nor the pages that lead to it: also a file that was cut off, has garbage in it, or has lost
-// its first pages is read. Each stored value has its own checksum and names its machine and its place in the log. What the program
-// stored last is often found twice or more: in the journal, and in pages that were freed and not used again yet.
+// It is the last resort for a file that savepoint.Open rejects, when there is no sufficiently
+// recent backup. File reads each page independently, and needs neither the page tree nor the pages
+// that point to it. It can therefore read a file that is truncated, contains garbage, or has lost
+// its first pages. Each stored value has its own checksum, and identifies its machine and its place
+// in the log. Recently written data is often found more than once: in the journal, and in freed
+// pages that have not been reused yet.
 //
-// The new file has the same machines, records, positions and snapshots, and the program opens it like any other. The report names each
-// machine of which something is lost.
+// The new file contains the same machines, records, positions and snapshots, and you open it like
+// any other. The report lists every machine that has lost data.
 //
-// The new file is the same database. Move it to the path of the damaged file before you open it:
-// at any other path it counts as a copy, which does not own the archive, mirrors and key store.
+// The new file is the same database. Move it to the path of the corrupt file before you open it: at
+// any other path it counts as a copy, which does not own the archive, mirrors and key store.
 // Backups then continue. The continuous backup keeps its last state from before the salvage for 30
 // days, and DB.BackupFile keeps the previous backup under another name.
 package salvage
@@ -25,47 +27,53 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// Report describes what was found in a damaged file, and what of it the new file has.
+// A Report describes what was found in a corrupt file, and how much of it is in the new file.
 type Report = engine.SalvageReport
 
-// Machine is a machine of which something was lost.
+// Machine describes a machine that has lost data.
 type Machine = engine.SalvagedMachine
 
-// LostRecords is a range of consecutive records of a machine that are lost.
+// LostRecords is a range of consecutive records that a machine has lost.
 type LostRecords = engine.LostRecords
 
-// Options change how a file is read. A nil *Options and the zero value of each field mean the defaults.
+// Options configure a salvage. A nil *Options, or the zero value of a field, selects the defaults.
 type Options struct {
-	Logger *slog.Logger // gets the report; default: nothing is logged
-	// Encryption has the keys of an encrypted file. Without them its machines are carried over as they are: copies of lost records are not
-	// used then, and neither are the writes that only the journal had. After a crash in the middle of a checkpoint the keys are needed: the error
-	// matches savepoint.ErrKey then. Default none.
+	Logger *slog.Logger // receives the report; by default nothing is logged
+	// Encryption supplies the keys of an encrypted file. Without them, its machines are copied as
+	// they are: neither duplicates of lost records nor writes that exist only in the journal are
+	// used. The keys are required after a crash during a checkpoint; without them, the error then
+	// matches savepoint.ErrKey. Default none.
 	Encryption encryption.Keys
-	// KeyStore has the keys of the machines whose kind is savepoint.Kind.Erasable. Without them these machines are carried over as they are, too: the
-	// report names what is lost, and a recovery with RecoverOptions.Partial makes it a gap. Default none.
+	// KeyStore supplies the keys of machines whose kind sets savepoint.Kind.Erasable. Without them,
+	// these machines are also copied as they are. The report lists what is lost, and a recovery
+	// with RecoverOptions.Partial turns it into a gap. Default none.
 	KeyStore keystore.Store
-	// Progress is called from time to time, from one goroutine, with how much of the work is done, and how much there is: each byte of the damaged
-	// file counts twice, when it is read and when what it holds is written. Default none.
+	// Progress is called periodically, from a single goroutine, with the amount of work done and
+	// the total. Each byte of the corrupt file counts twice: once when it is read, and once when
+	// its contents are written. Default none.
 	Progress func(done, total int64)
 }
 
-// File reads the damaged file at from, and makes a new one at to with everything that is whole.
+// File reads the corrupt file at from, and writes everything that is intact to a new file at to.
 //
-// The damaged file is not changed. No program may have it open for writing: then the error matches savepoint.ErrLocked. There must be
-// no file at to. The new file is written under a temporary name in the same directory, opened once as a check, made durable, and then
-// gets its name; after an error, and when ctx ends, there is no file at to. The directory needs space for three times the size of the damaged
-// file.
+// The corrupt file is not modified. If a process has it open for writing, the error matches
+// savepoint.ErrLocked. The path to must not exist. The new file is written under a temporary name
+// in the same directory, opened once as a check, synced, and then renamed. If File fails or ctx is
+// done, no file is created at to. The directory needs free space for three times the size of the
+// corrupt file.
 //
-// A machine that had been purged stays away, and so do records that were removed from its log, as far as the newest transaction is
-// found (Report.Tree). Without it a machine may be back that was purged shortly before. Nothing is invented: a record is taken only if its
-// bytes are those that were written.
+// Purged machines and records that were removed from a log do not reappear, provided that the
+// latest transaction is found (Report.Tree). Otherwise a recently purged machine may reappear.
+// Nothing is invented: a record is kept only if its bytes are exactly those that were written.
 //
-// Where records in the middle of a log are lost, and a snapshot after them is there, the machine is at its newest state, and
-// the lost records are a gap in its history, as after a recovery with RecoverOptions.Partial. Otherwise Machine.Newest is false, and
-// Store.Recover with Partial, or DB.RecoverAll with Partial for all of them, brings the machine back to the last state before the loss.
+// If records in the middle of a log are lost but a later snapshot survives, the machine is at its
+// latest state, and the lost records become a gap in its history, as after a recovery with
+// RecoverOptions.Partial. Otherwise Machine.Newest is false. Store.Recover with Partial then rolls
+// the machine back to its last state before the loss, and DB.RecoverAll with Partial does so for
+// all such machines.
 //
-// The memory is bounded by about 300 MB for a file of any size, and 150 bytes for each stored value of its largest machine. The report is
-// never nil.
+// File uses at most about 300 MB of memory for a file of any size, plus 150 bytes for each stored
+// value of the largest machine. The report is never nil.
 func File(ctx context.Context, from, to string, o *Options) (*Report, error) {
 	if from == "" || to == "" {
 		return &Report{}, errors.New("savepoint: salvage: a path is empty: name the damaged file, and the new one")

@@ -15,27 +15,27 @@ import (
 	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
-// replays is the number of replays by Exercise: code that depends on the order of a
-// map or on a random source differs in one of several replays.
+// replays is the number of times that Exercise replays a machine. One replay might not expose code
+// that depends on map iteration order or on a random source.
 const replays = 4
 
-// Exercise calls play, which must write to the machine with the given id, in a
-// database in memory. Then it checks what savepoint relies on, and fails the test
-// unless
+// Exercise calls play with an in-memory database. play must write to the machine with the given ID.
+// Exercise then checks the properties that savepoint relies on, and fails the test unless all of
+// them hold:
 //
-//   - each event of the kind was appended at least once;
-//   - each event and each state is unchanged after encoding and decoding it: no encoding method
-//     loses data, and no struct turns into a map inside an any (the contents of an any are checked
-//     in the first 256 writes with each event type, and in a sample of the rest);
-//   - if Kind.Normalized is set, every Apply leaves the state normalized, whatever its size;
-//   - no function but Apply changes a state: neither Check, Phase, Validate, SnapshotWhen, Timer and
-//     Labels, nor the callbacks of View and Update;
-//   - several replays result in the states that were stored. They do not if an Apply
-//     reads a clock or a random source or depends on the order of a map, or if the
-//     program keeps the pointer of View or Machine.State and writes through it later.
+//   - Every event of the kind was appended at least once.
+//   - Every event and state is unchanged by encoding and decoding: no encoding method loses data,
+//     and no struct inside an any turns into a map. (The contents of an any are checked in the
+//     first 256 writes with each event type, and in a sample of the rest.)
+//   - If Kind.Normalized is set, every Apply leaves the state normalized, whatever its size.
+//   - Only Apply changes a state. Check, Phase, Validate, SnapshotWhen, Timer, Labels and the
+//     callbacks of View and Update do not.
+//   - Several replays produce the states that were stored. This fails if an Apply reads a clock or
+//     a random source or depends on map iteration order, or if your code keeps the pointer from
+//     View or Machine.State and writes through it later.
 //
-// It uses the strategy Hybrid instead of the kind's, with a snapshot every three
-// events. An error of play fails the test too.
+// Exercise overrides the kind's strategy with Hybrid and takes a snapshot every three events. An
+// error from play also fails the test.
 //
 // Every run gets the same times and the same numbers from Meta.Rand, as if [FixSeed] had been
 // called with seed 0. To use a different seed, call FixSeed with s.DB() at the start of play.
@@ -107,7 +107,7 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 	return nil
 }
 
-// losses returns an error for each value that was found to come back different from its encoding.
+// losses returns an error for each value that was found to change when it is encoded and decoded.
 func losses(db *savepoint.DB) error {
 	var lost []error
 	for _, r := range db.Health().Reasons {
@@ -118,7 +118,8 @@ func losses(db *savepoint.DB) error {
 	return errors.Join(lost...)
 }
 
-// askTimer calls the Timer of a kind, if there is one, with the state after a record: play runs no timers.
+// askTimer calls the kind's Timer, if any, with the state after a record, and checks that it leaves
+// the state unchanged. This is needed because play runs no timers.
 func askTimer[S any](ctx context.Context, s *savepoint.Store[S], timer func(*savepoint.State[S]) (time.Time, savepoint.Event[S]), id string, seq uint64) error {
 	if timer == nil {
 		return nil

@@ -164,8 +164,9 @@ type other struct{ What string }
 
 func (other) Apply(b *board, _ savepoint.Meta) error { b.N += 2; return nil }
 
-// TestReplay_ComparesNothing: machines of which nothing is stored to compare with fail the test by name, though others were
-// compared. What an older version wrote does not, and neither does the file once the program has loaded them and closed it.
+// TestReplay_ComparesNothing: machines of which nothing is stored to compare with fail the test by
+// name, though others were compared. What an older version wrote does not, and neither does the
+// file once the program has loaded them and closed it.
 func TestReplay_ComparesNothing(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	k := boardKind()

@@ -18,27 +18,28 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// UpdateVariable is the environment variable that, if it is not empty, makes Golden
-// write the file of the kind's version.
+// UpdateVariable is the name of an environment variable. If the variable is not empty, Golden
+// writes the golden file for the kind's current version.
 const UpdateVariable = "SAVEPOINT_UPDATE"
 
-// goldenDir is the directory of the files, relative to that of the test.
+// goldenDir is the directory of the golden files, relative to the test's directory.
 var goldenDir = filepath.Join("testdata", "savepoint")
 
-// Golden compares what a kind stores with the files testdata/savepoint/KIND-VERSION.json,
-// one for each version that was ever used. It fails the test if
+// Golden compares a kind's stored format with the golden files
+// testdata/savepoint/KIND-VERSION.json, one for each version that was ever used. It fails the test
+// in these cases:
 //
-//   - a state or an event in one of them cannot be read any more, with the kind's
-//     migrations or without, or loses a field: machines on disk would, too;
-//   - a state or an event has another form than in the file of the kind's version,
-//     though all data in the file is still read: raise Kind.Version, or run the test
-//     with SAVEPOINT_UPDATE=1 if nothing was stored with this version yet;
-//   - there is no file for the kind's version: run the test with SAVEPOINT_UPDATE=1,
-//     and keep the file together with the test.
+//   - A state or an event in one of the files can no longer be read, even with the kind's
+//     migrations, or loses a field. The same would happen to machines on disk.
+//   - A state or an event is encoded differently than in the file for the current version, although
+//     all data in that file can still be read. Raise Kind.Version, or, if nothing has been stored
+//     with this version yet, run the test with SAVEPOINT_UPDATE=1.
+//   - There is no file for the current version. Run the test with SAVEPOINT_UPDATE=1 and commit the
+//     file with the test.
 //
-// The files hold a state and one event of each name with all fields set to made-up
-// values. An event among samples is used instead of the made-up one of its type; a
-// type whose encoding refuses made-up values needs one.
+// Each file holds one state and one event of each name, with all fields set to generated values. An
+// event in samples replaces the generated event of the same type. Pass a sample for any type whose
+// encoding rejects the generated values.
 func Golden[S any](t testing.TB, k savepoint.Kind[S], samples ...savepoint.Event[S]) {
 	t.Helper()
 	now, err := sample(k, samples)
@@ -83,7 +84,7 @@ func Golden[S any](t testing.TB, k savepoint.Kind[S], samples ...savepoint.Event
 	}
 }
 
-// golden is the contents of a file.
+// golden is the contents of a golden file.
 type golden struct {
 	Kind    string
 	Version string
@@ -91,15 +92,14 @@ type golden struct {
 	Events  map[string]goldenValue
 }
 
-// goldenValue is one encoded value: its bytes, and its document for people
-// to read.
+// goldenValue is one encoded value, as bytes and as a human-readable document.
 type goldenValue struct {
 	Document any
 	Bytes    []byte
 }
 
-// goldenName returns the start of the names of a kind's files, which is a valid file
-// name on every file system.
+// goldenName returns the prefix of a kind's file names, escaped so that it is valid on every file
+// system.
 func goldenName(kind string) string {
 	var b strings.Builder
 	for _, c := range []byte(kind) {
@@ -112,7 +112,7 @@ func goldenName(kind string) string {
 	return b.String() + "-"
 }
 
-// goldenFiles returns the files of a kind, in order.
+// goldenFiles returns a kind's golden files, sorted by name.
 func goldenFiles(kind string) (files []string, err error) {
 	entries, err := os.ReadDir(goldenDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -149,7 +149,7 @@ func (g *golden) write(name string) error {
 	return os.WriteFile(name, append(b, '\n'), 0o666)
 }
 
-// sample returns what the kind stores now.
+// sample returns the golden data for the current version of the kind.
 func sample[S any](k savepoint.Kind[S], given []savepoint.Event[S]) (*golden, error) {
 	version := k.Version
 	if version == (savepoint.Version{}) {
@@ -187,8 +187,8 @@ func encoded(v reflect.Value) (g goldenValue, err error) {
 	return g, nil
 }
 
-// readable converts a document into one that can be encoded as JSON. It is never
-// decoded.
+// readable converts a document into one that can be encoded as JSON. The result is only for people
+// to read.
 func readable(doc any) any {
 	switch v := doc.(type) {
 	case map[string]any:
@@ -219,8 +219,7 @@ func readable(doc any) any {
 	return doc
 }
 
-// differs returns the differences in form between the file and what the kind stores
-// now.
+// differs returns the format differences between g and the kind's current golden data.
 func (g *golden) differs(now *golden) (problems []string) {
 	note := func(what string, old, now goldenValue) {
 		a, err := codec.Document(old.Bytes)

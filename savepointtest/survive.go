@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// survives reads what an older program stored, with the kind as it is now, and
-// returns what cannot be read. Decoding is strict, so that whatever can be read is kept.
+// survives uses the current kind to read what an older version stored, and returns the problems
+// that it finds. Decoding is strict, so a value that can be read has lost no data.
 func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -29,7 +29,7 @@ func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 	if err := store(e, k.Name, v, old, names); err != nil {
 		return []string{err.Error()}
 	}
-	// Made-up values are only read: rules of the kind could refuse them.
+	// The generated values are only read. Remove the kind's rules, which could reject them.
 	k.New, k.Phase, k.Legal, k.Validate, k.Final, k.SnapshotWhen = nil, nil, nil, nil, nil, nil
 	k.Strategy, k.Retention = savepoint.EventSourced, savepoint.RetentionPolicy{}
 	db, err := savepoint.Open("golden", &savepoint.Options{Engine: e})
@@ -53,8 +53,8 @@ func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 	return problems
 }
 
-// store stores two machines as a program of the old version would have: one with the
-// state, one with the events.
+// store writes two machines as the old version would have: one with the state and one with the
+// events.
 func store(e engine.Engine, kind string, v savepoint.Version, old *golden, names []string) error {
 	packed := uint64(v.Major)<<32 | uint64(v.Minor)<<16 | uint64(v.Patch)
 	write := func(id string, base uint64, events []engine.Event) engine.Write {

@@ -1,9 +1,8 @@
-// Package servertest tests what several servers do with one store: databases that share an
-// engine's store, as processes on several machines do. The histories that they make are judged
-// for linearizability by github.com/anishathalye/porcupine, which is why this is a module of
-// its own.
+// Package servertest tests an engine with several servers, that is, several databases that share
+// the engine's store as processes on different hosts do. It checks their histories for
+// linearizability with github.com/anishathalye/porcupine, which is why it is a separate module.
 //
-// The author of an engine that several processes may use calls Run in a test of it, after the
-// suite in engine/enginetest has passed. The module of that test needs a replace, or a version, for
-// both modules: savepoint and savepoint/servertest.
+// If you write an engine that several processes can share, first make it pass the suite in
+// engine/enginetest, and then call Run from a test. The test's module needs a version or a replace
+// directive for both savepoint and savepoint/servertest.
 package servertest

@@ -14,18 +14,18 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// call is what a client asked for: an addition, or the state if what is empty.
+// A call is a client's request: an addition, or a read of the state if what is empty.
 type call struct{ id, what string }
 
-// answer is what a client got. That of an addition has the state before it.
+// An answer is the response to a call. For an addition, it holds the state before the addition.
 type answer struct {
-	unknown bool // it is not known whether the addition is stored
+	unknown bool // the addition may or may not be stored
 	n       int
 	hash    uint64
 }
 
-// history is what all clients of all servers did to ledgers, and what they were told. The
-// states are judged by themselves: nothing is assumed of the order in which writes are stored.
+// A history records the calls of all clients on all servers, with their answers. The check uses
+// only the observed states, and assumes nothing about the order in which writes are stored.
 type history struct {
 	start time.Time
 
@@ -44,7 +44,7 @@ func (h *history) note(c call, a answer, from, to time.Duration) {
 	h.mu.Unlock()
 }
 
-// add adds to a ledger. After an error nothing was added, unless it matches ErrInDoubt.
+// add adds to a ledger. If it fails, nothing was added, unless the error matches ErrInDoubt.
 func (h *history) add(ctx context.Context, s *savepoint.Store[ledger], id string, ev added) error {
 	from := time.Since(h.start)
 	var a answer
@@ -71,8 +71,8 @@ func (h *history) load(ctx context.Context, s *savepoint.Store[ledger], id strin
 	return err
 }
 
-// requireLinearizable fails the test unless one order of all calls, in which each takes effect
-// between its beginning and its end, explains all answers.
+// requireLinearizable fails the test unless all answers are explained by a single order of the
+// calls, in which each call takes effect between its start and its end.
 func (h *history) requireLinearizable(t *testing.T) {
 	t.Helper()
 	h.mu.Lock()
@@ -81,7 +81,7 @@ func (h *history) requireLinearizable(t *testing.T) {
 	require.Equal(t, porcupine.Ok, porcupine.CheckOperationsTimeout(model, h.ops, time.Minute), "no order explains the %d answers", len(h.ops))
 }
 
-// model is what one ledger does for one client after the other.
+// model is the sequential specification of one ledger.
 var model = porcupine.Model{
 	Partition: func(ops []porcupine.Operation) (parts [][]porcupine.Operation) {
 		of := map[string]int{}

@@ -16,11 +16,11 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Open returns a function that returns a new engine each time, all of them on one store, which is
-// empty at first. The test closes them.
+// Open creates an empty store and returns a function that opens a new engine on that store each
+// time it is called. The tests close the engines.
 type Open func(t *testing.T) func() engine.Engine
 
-// Run runs the tests as subtests of t. All servers have Options.Shared.
+// Run runs the tests as subtests of t. Every server is opened with Options.Shared.
 func Run(t *testing.T, open Open) {
 	for _, test := range []struct {
 		name string
@@ -43,13 +43,13 @@ func Run(t *testing.T, open Open) {
 	}
 }
 
-// servers are databases on one store.
+// servers opens databases that share one store.
 type servers struct {
 	*testing.T
 	engine func() engine.Engine
 }
 
-// server is one of them, with a store of ledgers.
+// A server is one of those databases, with its Store of ledgers.
 type server struct {
 	db *savepoint.DB
 	*savepoint.Store[ledger]
@@ -77,7 +77,7 @@ func (s *servers) two() (a, b server) {
 	return s.serve(k), s.serve(k)
 }
 
-// requireSound compares all that is stored of a machine, as a third server finds it.
+// requireSound verifies all stored data of a machine from a third server.
 func (s *servers) requireSound(k savepoint.Kind[ledger], id string, n int) ledger {
 	s.Helper()
 	c := s.serve(k)
@@ -152,7 +152,7 @@ func testByTurns(s *servers) {
 	s.requireSound(kindOf("ledger", savepoint.Hybrid), "m", 100)
 }
 
-// testAtOnce lets both servers write to one machine, and read it, from several goroutines.
+// testAtOnce writes and reads one machine concurrently, from several goroutines on both servers.
 func testAtOnce(s *servers, goroutines int) {
 	a, b := s.two()
 	h := newHistory()
@@ -195,7 +195,7 @@ func testGo(s *servers) {
 	s.requireSound(kindOf("ledger", savepoint.Hybrid), "m", 4)
 }
 
-// testNews follows the writes of one server at another.
+// testNews checks that one server can follow the writes of another.
 func testNews(s *servers) {
 	a, b := s.two()
 	ctx, cancel := context.WithTimeout(s.Context(), 20*time.Second)
@@ -221,7 +221,7 @@ func testNews(s *servers) {
 		}
 	})
 	for i := range n {
-		time.Sleep(time.Millisecond) // the readers wait again and again
+		time.Sleep(time.Millisecond) // make the readers wait repeatedly
 		for _, id := range []string{"m", "other"} {
 			_, err := a.Append(ctx, id, added{"a", fmt.Sprint(i)})
 			require.NoError(s, err)
@@ -230,7 +230,7 @@ func testNews(s *servers) {
 	wg.Wait()
 }
 
-// testKinds registers kinds at both servers at the same time: new ones, and the same one.
+// testKinds registers kinds on both servers concurrently, both distinct kinds and the same kind.
 func testKinds(s *servers) {
 	a, b := s.database(), s.database()
 	for i := range 20 {
@@ -285,7 +285,7 @@ func testPurged(s *servers) {
 	require.Zero(s, l.Who["old"])
 }
 
-// testCompacted removes records of a machine that the other server has in memory, and writes to.
+// testCompacted compacts a machine that the other server has cached and is writing to.
 func testCompacted(s *servers) {
 	a, b := s.two()
 	const n, goroutines = 30, 4
@@ -335,7 +335,8 @@ func testSnapshotOnly(s *servers) {
 	require.Equal(s, 1, l.Who["b"])
 }
 
-// testAcross writes to two machines in one step from both servers: both have the same in the end.
+// testAcross writes to two machines in one step from both servers, and checks that the machines end
+// up in the same state.
 func testAcross(s *servers) {
 	a, b := s.two()
 	var acked, refused atomic.Int64

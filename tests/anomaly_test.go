@@ -96,7 +96,8 @@ func TestAnomalies(t *testing.T) {
 	})
 }
 
-// Below a limit nothing is reported; limits that make no sense are refused. Only the machines that were written to last are remembered.
+// Below a limit nothing is reported; limits that make no sense are refused. Only the machines that
+// were written to last are remembered.
 func TestAnomalies_Limits(t *testing.T) {
 	rounds := func(o anomaly.Options, ids ...string) []anomaly.Anomaly {
 		w, err := anomaly.New(o)

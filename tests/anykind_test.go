@@ -26,7 +26,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// TestAnyKind reads machines through the DB as through their Store, and again when nobody has registered the kind.
+// TestAnyKind reads machines through the DB as through their Store, and again when nobody has
+// registered the kind.
 func TestAnyKind(t *testing.T) {
 	t.Parallel()
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "any.db")
@@ -83,8 +84,9 @@ func TestAnyKind(t *testing.T) {
 	check(db)
 }
 
-// TestStates_NotRegistered compares the states that a program without the kind is shown with those that its own program has: each is one of them, and the first
-// is the newest that is stored up to the point.
+// TestStates_NotRegistered compares the states that a program without the kind is shown with those
+// that its own program has: each is one of them, and the first is the newest that is stored up to
+// the point.
 func TestStates_NotRegistered(t *testing.T) {
 	t.Parallel()
 	hidden := savepoint.Options{Encryption: encryption.File(keyFile(t, 1)), HideIDs: true}
@@ -167,7 +169,8 @@ func showsStored(t *testing.T, strategy savepoint.Strategy, o savepoint.Options)
 	}
 }
 
-// TestStates_AsAt compares the heads of States with those of At, in a game that two versions of its kind have played: phases are renamed, and a note is dropped.
+// TestStates_AsAt compares the heads of States with those of At, in a game that two versions of its
+// kind have played: phases are renamed, and a note is dropped.
 func TestStates_AsAt(t *testing.T) {
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
 		there := somewhere(t)
@@ -186,7 +189,8 @@ func TestStates_AsAt(t *testing.T) {
 	}
 }
 
-// TestStates_CompactedMeanwhile removes records while the states after them are read: no state is made without them.
+// TestStates_CompactedMeanwhile removes records while the states after them are read: no state is
+// made without them.
 func TestStates_CompactedMeanwhile(t *testing.T) {
 	db, s := reopen(t, savepoint.Memory, ledgerKind(10), nil)
 	write(t, s, "a", 1, 20)
@@ -204,7 +208,8 @@ func TestStates_CompactedMeanwhile(t *testing.T) {
 	says(t, last, savepoint.ErrCompacted)
 }
 
-// TestStates_OverSocket compares what a program without the kind reads of a running server with what the server itself has.
+// TestStates_OverSocket compares what a program without the kind reads of a running server with
+// what the server itself has.
 func TestStates_OverSocket(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS == "windows" {
@@ -280,7 +285,8 @@ func (e *loadedBytes) Load(ctx context.Context, key string, r engine.LoadRange, 
 	return head, err
 }
 
-// TestEvents_Pages reads a log of small and large records in both directions: each once, and never much of it at a time.
+// TestEvents_Pages reads a log of small and large records in both directions: each once, and never
+// much of it at a time.
 func TestEvents_Pages(t *testing.T) {
 	t.Parallel()
 	e := &loadedBytes{Engine: memory.New()}

@@ -323,8 +323,8 @@ func TestUnarchive_RecordedGames(t *testing.T) {
 	t.Logf("%d records of %d bytes, %d in the archive", gone, bytes, packed)
 }
 
-// TestLimits_Items uses an engine that takes few items in a step: a write with more is refused and changes nothing, and a long log is
-// archived and put back in segments that fit.
+// TestLimits_Items uses an engine that takes few items in a step: a write with more is refused and
+// changes nothing, and a long log is archived and put back in segments that fit.
 func TestLimits_Items(t *testing.T) {
 	e := memory.NewLimited(engine.Limits{AtomicAcross: true, MaxItems: 64})
 	db, s := openOn(t, e, savepoint.Options{Archive: newShelf()})

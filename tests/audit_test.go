@@ -23,7 +23,8 @@ import (
 
 var everyStrategy = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned}
 
-// openLogged opens a database in memory. The function closes it and returns its warnings and errors.
+// openLogged opens a database in memory. The function closes it and returns its warnings and
+// errors.
 func openLogged(t *testing.T) (*savepoint.DB, func() string) {
 	var log bytes.Buffer
 	handler := slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})
@@ -293,7 +294,8 @@ func TestLosses_AreReported(t *testing.T) {
 	}
 }
 
-// A boardToken and a ledgerPage are registered, and a ledgerPage cannot decode itself while it is blank.
+// A boardToken and a ledgerPage are registered, and a ledgerPage cannot decode itself while it is
+// blank.
 type (
 	boardToken struct{ X int }
 	ledgerPage struct{ Sheet scoresheet }

@@ -37,7 +37,8 @@ func (s *absent) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 	return s.Owned.Commit(ctx, steps, out)
 }
 
-// TestAway: Stats and Health do not wait for a store that does not answer, and say since when that is so.
+// TestAway: Stats and Health do not wait for a store that does not answer, and say since when that
+// is so.
 func TestAway(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		e := &absent{Owned: memory.New().Own()}

@@ -23,8 +23,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestBackup_OneMoment moves points between machines while backups are made. Each backup opens, has what was acknowledged before, and no point is lost or doubled
-// in it: it is of one moment.
+// TestBackup_OneMoment moves points between machines while backups are made. Each backup opens, has
+// what was acknowledged before, and no point is lost or doubled in it: it is of one moment.
 func TestBackup_OneMoment(t *testing.T) {
 	t.Parallel()
 	db := open(t, engines["file"](t), nil)
@@ -83,8 +83,8 @@ func TestBackup_OneMoment(t *testing.T) {
 	all.Wait()
 }
 
-// TestBackup_Writer writes a backup to a writer, which is a file that opens; a writer that fails, a ctx that ends and a database in memory are errors, and
-// nothing is left beside the file.
+// TestBackup_Writer writes a backup to a writer, which is a file that opens; a writer that fails, a
+// ctx that ends and a database in memory are errors, and nothing is left beside the file.
 func TestBackup_Writer(t *testing.T) {
 	path := engines["file"](t)
 	db := open(t, path, nil)
@@ -154,7 +154,8 @@ func TestBackup_Rate(t *testing.T) {
 	require.ErrorIs(t, <-done, savepoint.ErrClosed)
 }
 
-// TestBackup_MendsMachine damages all snapshots of a machine and one of its events. Only a recovery on request asks the continuous backup, which has them.
+// TestBackup_MendsMachine damages all snapshots of a machine and one of its events. Only a recovery
+// on request asks the continuous backup, which has them.
 func TestBackup_MendsMachine(t *testing.T) {
 	t.Parallel()
 	k := ledgerKind(10)
@@ -203,7 +204,8 @@ func (r *partTarget) Put(ctx context.Context, name string, data []byte) error {
 	return r.Target.Put(ctx, name, data)
 }
 
-// playBackedUp opens the file at path with a continuous backup, and appends events to machine "a" after the first full copy: only the log has them.
+// playBackedUp opens the file at path with a continuous backup, and appends events to machine "a"
+// after the first full copy: only the log has them.
 func playBackedUp(t *testing.T, path string, target backup.Target, from, to int, event func(int) booked) {
 	t.Helper()
 	db, s := reopen(t, path, ledgerKind(10), &savepoint.Options{Backup: backup.Options{Target: target}})
@@ -217,8 +219,9 @@ func playBackedUp(t *testing.T, path string, target backup.Target, from, to int,
 	require.NoError(t, db.Close())
 }
 
-// TestBackup_MendsAtEachStage: a recovery finds the records of its own history, however little the present opening has stored, whether or not that
-// continues the log, and beside the history of a copy.
+// TestBackup_MendsAtEachStage: a recovery finds the records of its own history, however little the
+// present opening has stored, whether or not that continues the log, and beside the history of a
+// copy.
 func TestBackup_MendsAtEachStage(t *testing.T) {
 	t.Parallel()
 	stages := map[string]string{"nothing": "generations/", "start": "/log/", "log": "/copies/", "all": "none", "no write": "none"}

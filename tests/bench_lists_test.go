@@ -13,11 +13,13 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// BenchmarkStore_List makes a million rooms in memory, which takes minutes, and reports the processor time of the first list by phase. Then it asks for 20 rooms by what all, some and
-// next to none of them match.
+// BenchmarkStore_List makes a million rooms in memory, which takes minutes, and reports the
+// processor time of the first list by phase. Then it asks for 20 rooms by what all, some and next
+// to none of them match.
 func BenchmarkStore_List(b *testing.B) { benchmarkLists(b, savepoint.Memory) }
 
-// BenchmarkStore_List_File is BenchmarkStore_List for a file that was opened again: the first list beside the checks that follow an opening, and once they have settled.
+// BenchmarkStore_List_File is BenchmarkStore_List for a file that was opened again: the first list
+// beside the checks that follow an opening, and once they have settled.
 func BenchmarkStore_List_File(b *testing.B) { benchmarkLists(b, filepath.Join(b.TempDir(), "game.db")) }
 
 func benchmarkLists(b *testing.B, path string) {

@@ -20,8 +20,9 @@ import (
 	"github.com/liap-tui/savepoint/metrics"
 )
 
-// BenchmarkDB_Vacuum makes vacuums of a file while 64 goroutines write. The file has 50 MB, or as many as VACUUM_MB says. paused-ms is how long writers
-// waited at the end of a vacuum, slowest-ms the slowest write while it ran.
+// BenchmarkDB_Vacuum makes vacuums of a file while 64 goroutines write. The file has 50 MB, or as
+// many as VACUUM_MB says. paused-ms is how long writers waited at the end of a vacuum, slowest-ms
+// the slowest write while it ran.
 func BenchmarkDB_Vacuum(b *testing.B) {
 	size, err := strconv.Atoi(cmp.Or(os.Getenv("VACUUM_MB"), "50"))
 	require.NoError(b, err)

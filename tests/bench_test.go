@@ -35,8 +35,8 @@ func BenchmarkView(b *testing.B) {
 
 var longNote = strings.Repeat("the seat plays and the others look on; ", 2)
 
-// BenchmarkAppend is a durable append of one event of about 120 bytes, by 1 to 512 writers, to 10,000 machines
-// that are in the cache.
+// BenchmarkAppend is a durable append of one event of about 120 bytes, by 1 to 512 writers, to
+// 10,000 machines that are in the cache.
 func BenchmarkAppend(b *testing.B) {
 	const machines = 10000
 	ids := make([]string, machines)
@@ -131,8 +131,8 @@ func BenchmarkRebuild(b *testing.B) {
 	}
 }
 
-// BenchmarkDB_Update_Transfers writes to two machines at once, from many goroutines. runs/op is how often the callback runs for
-// each Update.
+// BenchmarkDB_Update_Transfers writes to two machines at once, from many goroutines. runs/op is how
+// often the callback runs for each Update.
 func BenchmarkDB_Update_Transfers(b *testing.B) {
 	for _, c := range []struct {
 		writers, machines int
@@ -177,7 +177,8 @@ func BenchmarkDB_Update_Transfers(b *testing.B) {
 	}
 }
 
-// BenchmarkOldMoment rebuilds a game of 100,000 moves at moments all over its log: with the default snapshots, and with the newest ten alone.
+// BenchmarkOldMoment rebuilds a game of 100,000 moves at moments all over its log: with the default
+// snapshots, and with the newest ten alone.
 func BenchmarkOldMoment(b *testing.B) {
 	const moves = 100_000
 	for _, keep := range []int{0, 10} {

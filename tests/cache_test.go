@@ -43,7 +43,8 @@ func levelOf(t *testing.T, s *savepoint.Store[table], id string) string {
 	return "nothing"
 }
 
-// TestCache_LeastRecentlyUsedByCount fills a cache of three machines: a fourth one evicts the one that was used least recently.
+// TestCache_LeastRecentlyUsedByCount fills a cache of three machines: a fourth one evicts the one
+// that was used least recently.
 func TestCache_LeastRecentlyUsedByCount(t *testing.T) {
 	db := open(t, savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 3}})
 	s := register(t, db)
@@ -59,8 +60,8 @@ func TestCache_LeastRecentlyUsedByCount(t *testing.T) {
 	assert.EqualValues(t, 3, cacheOf(db).Live+cacheOf(db).Encoded)
 }
 
-// TestCache_BytesDemoteThenEvict fills a cache beyond its bytes: machines first lose their decoded state, then are evicted,
-// and each level shows the same state.
+// TestCache_BytesDemoteThenEvict fills a cache beyond its bytes: machines first lose their decoded
+// state, then are evicted, and each level shows the same state.
 func TestCache_BytesDemoteThenEvict(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the limit counts with the garbage
 	db := open(t, savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Bytes: 400 << 10}})
@@ -90,8 +91,8 @@ func TestCache_BytesDemoteThenEvict(t *testing.T) {
 	assert.NotZero(t, levels["engine"])
 }
 
-// TestCache_BytesIncludeGarbage writes more machines than the cache has room for: the heap may grow by Cache.Bytes for those that stay, whatever GOGC
-// says, before the collector runs.
+// TestCache_BytesIncludeGarbage writes more machines than the cache has room for: the heap may grow
+// by Cache.Bytes for those that stay, whatever GOGC says, before the collector runs.
 func TestCache_BytesIncludeGarbage(t *testing.T) {
 	const limit = 16 << 20
 	for _, percent := range []int{50, 100} {
@@ -124,7 +125,8 @@ func heapGoal() int64 {
 	return int64(s[0].Value.Uint64())
 }
 
-// TestCache_Expires lets the time to live of two machines pass: they leave the cache, by the monotonic clock.
+// TestCache_Expires lets the time to live of two machines pass: they leave the cache, by the
+// monotonic clock.
 func TestCache_Expires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{TTL: time.Minute}})
@@ -143,9 +145,9 @@ func TestCache_Expires(t *testing.T) {
 	})
 }
 
-// TestCache_Expires_WithoutUse leaves the database alone for longer than the time to live: the machines leave the memory by
-// themselves. One that is used later than that is loaded again, and not served from memory, at whatever moment between two
-// sweeps it is.
+// TestCache_Expires_WithoutUse leaves the database alone for longer than the time to live: the
+// machines leave the memory by themselves. One that is used later than that is loaded again, and
+// not served from memory, at whatever moment between two sweeps it is.
 func TestCache_Expires_WithoutUse(t *testing.T) {
 	for idle := 50 * time.Second; idle < 90*time.Second; idle += time.Second {
 		synctest.Test(t, func(t *testing.T) {
@@ -183,7 +185,8 @@ func TestCache_Off(t *testing.T) {
 	assert.EqualValues(t, 4, load(t, s, "a").Seq)
 }
 
-// TestCache_QueuedWritesAreNeverEvicted queues writes for twenty machines with a cache of one: none of them is lost.
+// TestCache_QueuedWritesAreNeverEvicted queues writes for twenty machines with a cache of one: none
+// of them is lost.
 func TestCache_QueuedWritesAreNeverEvicted(t *testing.T) {
 	db := open(t, engines["file"](t), &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 1}})
 	s := register(t, db)
@@ -201,8 +204,8 @@ func TestCache_QueuedWritesAreNeverEvicted(t *testing.T) {
 	}
 }
 
-// TestRecoverAll_Warm rebuilds all machines after opening: they are live, Progress told of each, and the one that cannot be
-// rebuilt is in the report by its name.
+// TestRecoverAll_Warm rebuilds all machines after opening: they are live, Progress told of each,
+// and the one that cannot be rebuilt is in the report by its name.
 func TestRecoverAll_Warm(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -255,7 +258,8 @@ func TestRecoverAll_Workers(t *testing.T) {
 	}
 }
 
-// TestCache_Warm loads thirty machines at once after opening: all are live, and an id without a machine leaves no entry.
+// TestCache_Warm loads thirty machines at once after opening: all are live, and an id without a
+// machine leaves no entry.
 func TestCache_Warm(t *testing.T) {
 	path := engines["file"](t)
 	db, err := savepoint.Open(path, nil)
@@ -277,7 +281,8 @@ func TestCache_Warm(t *testing.T) {
 	require.ErrorIs(t, s.Warm(t.Context(), "bad\x00id"), savepoint.ErrBadID)
 }
 
-// TestCache_UnknownMachinesLeaveNothing asks for machines that do not exist: neither the cache nor the counters keep an entry.
+// TestCache_UnknownMachinesLeaveNothing asks for machines that do not exist: neither the cache nor
+// the counters keep an entry.
 func TestCache_UnknownMachinesLeaveNothing(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -291,7 +296,8 @@ func TestCache_UnknownMachinesLeaveNothing(t *testing.T) {
 	assert.Zero(t, cacheOf(db).Live+cacheOf(db).Encoded)
 }
 
-// TestCache_FailedMachinesAreEvicted lets the first write of many machines fail: they do not fill the cache for ever.
+// TestCache_FailedMachinesAreEvicted lets the first write of many machines fail: they do not fill
+// the cache for ever.
 func TestCache_FailedMachinesAreEvicted(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -350,8 +356,9 @@ func (e named) Apply(s *sliceShape, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestCache_EstimatesItsMemory compares the estimated bytes of some thousand machines with the memory that the process
-// frees when they leave the cache: after they were written to, and after they were read from the file.
+// TestCache_EstimatesItsMemory compares the estimated bytes of some thousand machines with the
+// memory that the process frees when they leave the cache: after they were written to, and after
+// they were read from the file.
 func TestCache_EstimatesItsMemory(t *testing.T) {
 	long.Sweep(t)
 	text := func(n, i int) string { return strings.Repeat(string(rune('a'+i%26)), n) }

@@ -36,7 +36,8 @@ func (anyArgs[A, B, R]) Check(A, ...B) (r R)          { return }
 func (noResult[A, B]) Check(A, B)                     {}
 func (twoResults[A, B, R]) Check(A, B) (r R, _ error) { return }
 
-// checksOf returns an event of each form with these parameters and this result, by value and by pointer.
+// checksOf returns an event of each form with these parameters and this result, by value and by
+// pointer.
 func checksOf[A, B, R any]() []savepoint.Event[table] {
 	return []savepoint.Event[table]{
 		byValue[A, B, R]{}, &byValue[A, B, R]{}, byPointer[A, B, R]{}, &byPointer[A, B, R]{},
@@ -53,8 +54,9 @@ func checksFor[A any]() []savepoint.Event[table] {
 	return slices.Concat(checksWith[A, savepoint.Meta](), checksWith[A, *savepoint.Meta](), checksWith[A, any](), checksWith[A, string]())
 }
 
-// TestRegister_ChecksThatNobodyWouldCall registers events with a Check of every form: by value and by pointer, with the state,
-// a pointer to it and other types, with and without a Meta, with other results. One that is no Checker is refused.
+// TestRegister_ChecksThatNobodyWouldCall registers events with a Check of every form: by value and
+// by pointer, with the state, a pointer to it and other types, with and without a Meta, with other
+// results. One that is no Checker is refused.
 func TestRegister_ChecksThatNobodyWouldCall(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	accepted := 0
@@ -107,8 +109,8 @@ type (
 	}
 )
 
-// TestRegister_InheritedChecks embeds rules in events: those that Go promotes are called, and an event that has rules which
-// another Check hides is refused.
+// TestRegister_InheritedChecks embeds rules in events: those that Go promotes are called, and an
+// event that has rules which another Check hides is refused.
 func TestRegister_InheritedChecks(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s, err := savepoint.Register(db, savepoint.Kind[table]{Name: "good", Events: savepoint.Events[table]{"a": inherited{}, "b": &inheritedByPointer{}}})

@@ -19,8 +19,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDB_Close_EveryMethod calls every exported method of DB, Store and Ref after Close: each returns ErrClosed or is one of those
-// that read memory only. A method that is missing in its tables fails the test.
+// TestDB_Close_EveryMethod calls every exported method of DB, Store and Ref after Close: each
+// returns ErrClosed or is one of those that read memory only. A method that is missing in its
+// tables fails the test.
 func TestDB_Close_EveryMethod(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -59,6 +60,7 @@ func TestDB_Close_EveryMethod(t *testing.T) {
 			"Buckets":       func() error { _, err := db.Buckets(ctx); return err },
 			"Close":         harmless,
 			"Shutdown":      func() error { assert.NoError(t, db.Shutdown(ctx)); return savepoint.ErrClosed },
+			"Downtime":      func() error { assert.Zero(t, db.Downtime(time.Time{})); return savepoint.ErrClosed },
 			"Flush":         func() error { return db.Flush(ctx) },
 			"Feed":          func() error { return only(db.Feed(ctx, 0)) },
 			"States":        func() error { return only(db.States(ctx, "table", "g", savepoint.Latest())) },
@@ -77,6 +79,7 @@ func TestDB_Close_EveryMethod(t *testing.T) {
 			"KeyUse":        func() error { _, err := db.KeyUse(ctx); return err },
 			"Rekey":         func() error { _, err := db.Rekey(ctx); return err },
 			"Kinds":         func() error { _, err := db.Kinds(ctx); return err },
+			"Rehearse":      func() error { return db.Rehearse(ctx) },
 			"Damages":       func() error { _, err := db.Damages(ctx); return err },
 			"ForgetDamages": func() error { return db.ForgetDamages(ctx) },
 			"Quarantined":   func() error { assert.Empty(t, db.Quarantined()); return savepoint.ErrClosed },
@@ -171,8 +174,8 @@ func only[T any](seq func(yield func(T, error) bool)) (last error) {
 	return last
 }
 
-// TestDB_Close_WhileIterating closes the database inside a range over Events: the iterator ends with ErrClosed, never with a
-// list that is silently too short.
+// TestDB_Close_WhileIterating closes the database inside a range over Events: the iterator ends
+// with ErrClosed, never with a list that is silently too short.
 func TestDB_Close_WhileIterating(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -194,7 +197,8 @@ func TestDB_Close_WhileIterating(t *testing.T) {
 	assert.NotEmpty(t, slices.Collect(maps.Keys(engines)))
 }
 
-// TestDB_Shutdown_CallbackThatDoesNotEnd keeps a callback running: Shutdown returns when its ctx ends.
+// TestDB_Shutdown_CallbackThatDoesNotEnd keeps a callback running: Shutdown returns when its ctx
+// ends.
 func TestDB_Shutdown_CallbackThatDoesNotEnd(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestCommit_OneWriterAtATime registers kinds while writes are committed: SetNote never runs beside a Commit.
+// TestCommit_OneWriterAtATime registers kinds while writes are committed: SetNote never runs beside
+// a Commit.
 func TestCommit_OneWriterAtATime(t *testing.T) {
 	ctx := t.Context()
 	f := newFaulty()
@@ -37,13 +38,14 @@ func TestCommit_OneWriterAtATime(t *testing.T) {
 	assert.Empty(t, f.broken)
 }
 
-// TestCommit_Failure_NothingAcknowledgedIsLost lets each commit of a run fail in each way, once and for ever, while writes
-// are queued after it:
-//  1. after reopening, what was acknowledged is there, what was refused or aborted is not, and what is in doubt is whole or
-//     absent;
-//  2. a retry under the same key stores each write exactly once, after reopening where writing has stopped;
-//  3. after a failure that may have stored something nothing is acknowledged, and machines without a write in doubt can be
-//     read.
+// TestCommit_Failure_NothingAcknowledgedIsLost lets each commit of a run fail in each way, once and
+// for ever, while writes are queued after it:
+//  1. after reopening, what was acknowledged is there, what was refused or aborted is not, and what
+//     is in doubt is whole or absent;
+//  2. a retry under the same key stores each write exactly once, after reopening where writing has
+//     stopped;
+//  3. after a failure that may have stored something nothing is acknowledged, and machines without
+//     a write in doubt can be read.
 func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	t.Parallel()
 	full := fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)
@@ -111,7 +113,8 @@ func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	}
 }
 
-// failsAt makes a run of writes with a fault at the commits that at selects, and checks what is stored after reopening.
+// failsAt makes a run of writes with a fault at the commits that at selects, and checks what is
+// stored after reopening.
 func failsAt(t *testing.T, strategy savepoint.Strategy, fault func(*faulty, func(int) bool), closeTells bool, at func(int) bool) {
 	ctx := t.Context()
 	f := newFaulty()
@@ -187,7 +190,8 @@ func failsAt(t *testing.T, strategy savepoint.Strategy, fault func(*faulty, func
 	require.Empty(t, f.broken)
 }
 
-// inOrderOfAcks checks that the records of a machine are in the order of their acks, except those in doubts.
+// inOrderOfAcks checks that the records of a machine are in the order of their acks, except those
+// in doubts.
 func inOrderOfAcks(t *testing.T, s *savepoint.Store[tally], id string, doubts map[int64]bool) {
 	t.Helper()
 	before := int64(-1)
@@ -199,9 +203,9 @@ func inOrderOfAcks(t *testing.T, s *savepoint.Store[tally], id string, doubts ma
 	}
 }
 
-// TestCommit_Failure_StopsForGood lets a commit fail after it may have been stored: its group and the writes queued after it
-// are in doubt, later ones return ErrStopped, machines without such a write are still read, and the engine gets no
-// other commit.
+// TestCommit_Failure_StopsForGood lets a commit fail after it may have been stored: its group and
+// the writes queued after it are in doubt, later ones return ErrStopped, machines without such a
+// write are still read, and the engine gets no other commit.
 func TestCommit_Failure_StopsForGood(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()

@@ -21,9 +21,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestCompact_LogStartsAtThePoint removes the records before a point: what is after it reads as before, what is before it is
-// ErrCompacted, the report counts what is really gone, snapshots with a tag and keys stay, and a second
-// Compact up to the same point removes nothing.
+// TestCompact_LogStartsAtThePoint removes the records before a point: what is after it reads as
+// before, what is before it is ErrCompacted, the report counts what is really gone, snapshots with
+// a tag and keys stay, and a second Compact up to the same point removes nothing.
 func TestCompact_LogStartsAtThePoint(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
@@ -100,8 +100,8 @@ func TestCompact_LogStartsAtThePoint(t *testing.T) {
 	}
 }
 
-// TestCompact_StaysAfterReopening compacts and reopens, with and without a journal: the log still starts at the point, and the
-// keys of the removed records are known.
+// TestCompact_StaysAfterReopening compacts and reopens, with and without a journal: the log still
+// starts at the point, and the keys of the removed records are known.
 func TestCompact_StaysAfterReopening(t *testing.T) {
 	path := engines["file"](t)
 	k := tableKind()
@@ -186,8 +186,8 @@ type dice struct{}
 
 func (dice) Apply(t *table, _ savepoint.Meta) error { t.Turn = rand.IntN(1 << 30); return nil }
 
-// TestCompact_RefusesWhatItCannotProve has an Apply that is not deterministic in the log: Compact returns an error and removes
-// nothing. Under snapshot-only Compact is ErrUnsupported.
+// TestCompact_RefusesWhatItCannotProve has an Apply that is not deterministic in the log: Compact
+// returns an error and removes nothing. Under snapshot-only Compact is ErrUnsupported.
 func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 	k := tableKind()
 	k.Events["dice"] = dice{}
@@ -214,8 +214,8 @@ func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 	})
 }
 
-// TestCompact_RefusesAfterApplyChanged changes Apply so that replay results in other states than those that are stored: Compact
-// removes nothing, so the stored states stay provable.
+// TestCompact_RefusesAfterApplyChanged changes Apply so that replay results in other states than
+// those that are stored: Compact removes nothing, so the stored states stay provable.
 func TestCompact_RefusesAfterApplyChanged(t *testing.T) {
 	f := newFaulty()
 	f.stays = true
@@ -250,8 +250,8 @@ type oneMore struct{}
 
 func (oneMore) Apply(r *rounding, _ savepoint.Meta) error { r.N++; return nil }
 
-// TestCompact_RefusesABaseThatLeadsElsewhere has a log that replays well from its beginning, and to other states from the state
-// that would become its base: nothing is removed.
+// TestCompact_RefusesABaseThatLeadsElsewhere has a log that replays well from its beginning, and to
+// other states from the state that would become its base: nothing is removed.
 func TestCompact_RefusesABaseThatLeadsElsewhere(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s, err := savepoint.Register(db, savepoint.Kind[rounding]{Name: "rounding", Events: savepoint.Events[rounding]{"more": oneMore{}}, Snapshot: noPolicy})
@@ -280,8 +280,8 @@ func (e addedTwice) Apply(t *tally, m savepoint.Meta) error {
 	return added(e).Apply(t, m)
 }
 
-// TestCompact_PurgedMeanwhile purges the machine and writes a new one of the same id while the archive stores the records of
-// the first one: Compact goes on with the new one.
+// TestCompact_PurgedMeanwhile purges the machine and writes a new one of the same id while the
+// archive stores the records of the first one: Compact goes on with the new one.
 func TestCompact_PurgedMeanwhile(t *testing.T) {
 	a := newShelf()
 	onEachKind(t, savepoint.Options{Archive: a}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
@@ -317,7 +317,8 @@ func TestCompact_ReadOnly(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrReadOnly)
 }
 
-// TestCompact_AroundAGap compacts a log whose partial recovery left a gap: up to before the gap and up to after it, not into it.
+// TestCompact_AroundAGap compacts a log whose partial recovery left a gap: up to before the gap and
+// up to after it, not into it.
 func TestCompact_AroundAGap(t *testing.T) {
 	f := newFaulty()
 	db, s := openFaulty(t, f, savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -361,7 +362,8 @@ func TestCompact_AroundAGap(t *testing.T) {
 	}
 }
 
-// TestCompact_BesideWriters compacts while three goroutines append: each record is in the log or was counted as removed.
+// TestCompact_BesideWriters compacts while three goroutines append: each record is in the log or
+// was counted as removed.
 func TestCompact_BesideWriters(t *testing.T) {
 	k := kindOf(savepoint.Hybrid)
 	k.Snapshot.Events = 7
@@ -399,8 +401,8 @@ func TestCompact_BesideWriters(t *testing.T) {
 	})
 }
 
-// TestCompact_AcrossAMigration compacts records of an older version: they are not rewritten, the newest snapshot among them
-// becomes the base, and Unarchive brings all of them back.
+// TestCompact_AcrossAMigration compacts records of an older version: they are not rewritten, the
+// newest snapshot among them becomes the base, and Unarchive brings all of them back.
 func TestCompact_AcrossAMigration(t *testing.T) {
 	f := newFaulty()
 	f.stays = true
@@ -461,8 +463,8 @@ func TestCompact_AcrossAMigration(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestCompact_BesideReaders compacts and unarchives a log of several pages while readers, which take no lock, iterate over it:
-// they see less or more of the past, never damage.
+// TestCompact_BesideReaders compacts and unarchives a log of several pages while readers, which
+// take no lock, iterate over it: they see less or more of the past, never damage.
 func TestCompact_BesideReaders(t *testing.T) {
 	t.Parallel()
 	k := kindOf(savepoint.Hybrid)
@@ -539,8 +541,8 @@ func TestCompact_BesideReaders(t *testing.T) {
 	})
 }
 
-// TestCompact_SnapshotAtTheBase takes a snapshot by hand at the base: it replaces the base, also for a recovery that has no
-// head to read.
+// TestCompact_SnapshotAtTheBase takes a snapshot by hand at the base: it replaces the base, also
+// for a recovery that has no head to read.
 func TestCompact_SnapshotAtTheBase(t *testing.T) {
 	f := newFaulty()
 	db, s := openFaulty(t, f, savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -573,7 +575,8 @@ func TestCompact_SnapshotAtTheBase(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestCompact_ClockSetBack: the state at the time of a log's base is found also if the clock was set back after the machine had begun.
+// TestCompact_ClockSetBack: the state at the time of a log's base is found also if the clock was
+// set back after the machine had begun.
 func TestCompact_ClockSetBack(t *testing.T) {
 	k := kindOf(savepoint.Hybrid)
 	c := newClock()

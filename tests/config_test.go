@@ -39,8 +39,9 @@ var documentedVariables = []struct {
 	{"AUTO_RECOVERY", "true", func(o *savepoint.Options) bool { return !o.NoRecoverAll }},
 }
 
-// TestFromEnv_Documented sets each variable alone to its documentedVariables value, and then all of them: the field has the value, also
-// over another one of the base, and a kind can be registered and used, under each strategy, in a file and in memory.
+// TestFromEnv_Documented sets each variable alone to its documentedVariables value, and then all of
+// them: the field has the value, also over another one of the base, and a kind can be registered
+// and used, under each strategy, in a file and in memory.
 func TestFromEnv_Documented(t *testing.T) {
 	use := func(t *testing.T) *savepoint.Options {
 		o, err := savepoint.FromEnv(nil)
@@ -80,7 +81,8 @@ func TestFromEnv_Documented(t *testing.T) {
 	assert.Equal(t, savepoint.Versioned, opposite.Strategy, "the base stays as it is")
 }
 
-// TestFromEnv_BadValues reports all bad values at once, each with its variable and what would be right.
+// TestFromEnv_BadValues reports all bad values at once, each with its variable and what would be
+// right.
 func TestFromEnv_BadValues(t *testing.T) {
 	for name, bad := range map[string][]string{
 		"PERSISTENCE_STRATEGY":      {"HYBRID", "hybrid ", "1"},
@@ -105,7 +107,8 @@ func TestFromEnv_BadValues(t *testing.T) {
 	says(t, err, nil, "CACHE_SIZE", "CACHE_ENABLED")
 }
 
-// TestFromEnv_RecoverySwitches sets both switches: either one that is false switches the recovery off.
+// TestFromEnv_RecoverySwitches sets both switches: either one that is false switches the recovery
+// off.
 func TestFromEnv_RecoverySwitches(t *testing.T) {
 	for _, enabled := range []bool{true, false} {
 		for _, auto := range []bool{true, false} {
@@ -136,7 +139,8 @@ func writeConfig(t *testing.T, text string) string {
 	return path
 }
 
-// TestFromFile_Precedence: the file overrides a default, the environment the file, and the program the environment.
+// TestFromFile_Precedence: the file overrides a default, the environment the file, and the program
+// the environment.
 func TestFromFile_Precedence(t *testing.T) {
 	path := writeConfig(t, configFile)
 	o, err := savepoint.FromFile(path, nil)
@@ -175,7 +179,8 @@ func TestFromFile_Precedence(t *testing.T) {
 	assert.Contains(t, (*savepoint.Options)(nil).Sources(), "hybrid")
 }
 
-// TestPreset uses each preset alone and as a line of a file, where the settings beside it count more.
+// TestPreset uses each preset alone and as a line of a file, where the settings beside it count
+// more.
 func TestPreset(t *testing.T) {
 	for name, want := range map[string]savepoint.Options{
 		"high_reliability": {Strategy: savepoint.Hybrid, Snapshot: savepoint.SnapshotPolicy{Every: 2 * time.Minute, Keep: 10}},
@@ -226,7 +231,8 @@ func TestFromFile_BadFiles(t *testing.T) {
 	assert.Equal(t, savepoint.SnapshotOnly, o.Strategy)
 }
 
-// TestOptions_ArchiveBeside: what the options archive without naming an archive goes into a directory beside the file.
+// TestOptions_ArchiveBeside: what the options archive without naming an archive goes into a
+// directory beside the file.
 func TestOptions_ArchiveBeside(t *testing.T) {
 	path := engines["file"](t)
 	k := tableKind()

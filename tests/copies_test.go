@@ -49,7 +49,8 @@ func sumAfter(sum uint64, text []byte) uint64 {
 
 var journaledKind = savepoint.Kind[journaled]{Name: "journaled", Events: savepoint.Events[journaled]{"written": written{}}}
 
-// gameLog writes to games from 64 goroutines, at a rate, and remembers what each game was after each event.
+// gameLog writes to games from 64 goroutines, at a rate, and remembers what each game was after
+// each event.
 type gameLog struct {
 	s    *savepoint.Store[journaled]
 	game []loggedGame
@@ -132,8 +133,8 @@ func (d *gameLog) total() (n uint64) {
 	return n
 }
 
-// judge opens a copy that began after before was acknowledged, and returns "right", "unsure" or "refused". A copy that is wrong in
-// silence fails the test.
+// judge opens a copy that began after before was acknowledged, and returns "right", "unsure" or
+// "refused". A copy that is wrong in silence fails the test.
 func (d *gameLog) judge(t *testing.T, path string, before []uint64) string {
 	db, err := savepoint.Open(path, &savepoint.Options{AdoptCopy: true, ReadOnly: true, NoRecoverAll: true, NoVerify: true})
 	if err != nil {
@@ -233,7 +234,8 @@ func pace(cmd *exec.Cmd, to io.Writer, size int64, d time.Duration) error {
 	}
 }
 
-// TestCopies_Tools copies a file with cp, rsync and tar while it is written: each copy is right, or says that it may lack something, or is refused.
+// TestCopies_Tools copies a file with cp, rsync and tar while it is written: each copy is right, or
+// says that it may lack something, or is refused.
 func TestCopies_Tools(t *testing.T) {
 	t.Parallel()
 	games, rate, lasts, rounds, each := 200, 2000.0, 300*time.Millisecond, long.N(t, 1, 10), 1
@@ -258,7 +260,8 @@ func TestCopies_Tools(t *testing.T) {
 	d.end()
 }
 
-// copyAtOnce starts several copies of each program within a second, and judges them when all have ended.
+// copyAtOnce starts several copies of each program within a second, and judges them when all have
+// ended.
 func copyAtOnce(t *testing.T, d *gameLog, lasts time.Duration, each int, results map[string]int) {
 	path := d.s.DB().Path()
 	type copied struct {
@@ -313,8 +316,8 @@ func copyAtOnce(t *testing.T, d *gameLog, lasts time.Duration, each int, results
 	t.Logf("copies of %v at %.0f appends a second: %v; %+v, file %d MB", lasts, rate, results, d.s.DB().Stats().Copies, d.s.DB().Stats().FileBytes>>20)
 }
 
-// TestPause_Calls: in the function of a Pause reads work, and what would wait for a write returns ErrNested, however it gets to the write. Writes of other
-// goroutines wait, and so does the file.
+// TestPause_Calls: in the function of a Pause reads work, and what would wait for a write returns
+// ErrNested, however it gets to the write. Writes of other goroutines wait, and so does the file.
 func TestPause_Calls(t *testing.T) {
 	path := engines["file"](t)
 	db := open(t, path, nil)

@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// sharing returns how many snapshots of a closed file need a dictionary, and removes all entries of the named buckets.
+// sharing returns how many snapshots of a closed file need a dictionary, and removes all entries of
+// the named buckets.
 func sharing(t testing.TB, path string, names ...string) (n int) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestDamage_Quarantine_Cleared takes a machine out of quarantine in each way: a recovery to a point before the damage, Purge,
-// and a new Register, which reads the machine again.
+// TestDamage_Quarantine_Cleared takes a machine out of quarantine in each way: a recovery to a
+// point before the damage, Purge, and a new Register, which reads the machine again.
 func TestDamage_Quarantine_Cleared(t *testing.T) {
 	k := ledgerKind(-1)
 	whole := ledgers(t, k, nil, 9, "a", "b")
@@ -80,8 +80,8 @@ func (e *sick) Load(ctx context.Context, machine string, want engine.LoadRange, 
 	return e.Engine.Load(ctx, machine, want, fn)
 }
 
-// TestDamage_Quarantine_TriedAgainEveryTenSeconds reads a quarantined machine once a second: the engine is asked again after
-// ten seconds, and when it can read the machine, the quarantine ends.
+// TestDamage_Quarantine_TriedAgainEveryTenSeconds reads a quarantined machine once a second: the
+// engine is asked again after ten seconds, and when it can read the machine, the quarantine ends.
 func TestDamage_Quarantine_TriedAgainEveryTenSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &sick{Engine: memory.New()}
@@ -116,8 +116,9 @@ func TestDamage_Quarantine_TriedAgainEveryTenSeconds(t *testing.T) {
 	})
 }
 
-// TestProgramError_BrokenApply lets Apply fail at replay: the error is the program's, nothing is called damaged or given up, and
-// the machine is there again once the kind is registered with an Apply that works.
+// TestProgramError_BrokenApply lets Apply fail at replay: the error is the program's, nothing is
+// called damaged or given up, and the machine is there again once the kind is registered with an
+// Apply that works.
 func TestProgramError_BrokenApply(t *testing.T) {
 	factor.Store(1)
 	path := filepath.Join(t.TempDir(), "game.db")

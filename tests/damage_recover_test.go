@@ -23,7 +23,8 @@ import (
 // TestDamage_Recover_Partial damages one event of one machine:
 //  1. that machine is quarantined, others serve;
 //  2. nothing is given up unless RecoverOptions.Partial asks for it;
-//  3. a partial recovery keeps the longest good prefix and everything that is written later, also after reopening;
+//  3. a partial recovery keeps the longest good prefix and everything that is written later, also
+//     after reopening;
 //  4. what was given up is named as a gap, and no point in it shows another state.
 func TestDamage_Recover_Partial(t *testing.T) {
 	t.Parallel()
@@ -168,7 +169,8 @@ func TestDamage_Recover_Partial(t *testing.T) {
 	}
 }
 
-// TestDamage_Recover_PartialTwice recovers a machine partially two times: both gaps stay listed, and no point in them is reached.
+// TestDamage_Recover_PartialTwice recovers a machine partially two times: both gaps stay listed,
+// and no point in them is reached.
 func TestDamage_Recover_PartialTwice(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 10, "a")
@@ -198,8 +200,8 @@ func TestDamage_Recover_PartialTwice(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrNoPoint)
 }
 
-// TestDamage_RecoverAll recovers many machines with several workers: it reports progress, healthy, recovered and failed ones,
-// selects by kind and time, and a dry run writes nothing.
+// TestDamage_RecoverAll recovers many machines with several workers: it reports progress, healthy,
+// recovered and failed ones, selects by kind and time, and a dry run writes nothing.
 func TestDamage_RecoverAll(t *testing.T) {
 	c := newClock()
 	o := &savepoint.Options{Now: c.Now}
@@ -286,8 +288,9 @@ func (h messages) Handle(_ context.Context, r slog.Record) error { h.what <- r.M
 
 func (h messages) Enabled(context.Context, slog.Level) bool { return true }
 
-// TestDamage_RecoverAll_InTheBackground opens a file that was not closed: all machines are checked in the background, and a
-// damaged one is quarantined before anybody reads it. After a clean close, and with NoRecoverAll, nothing is checked.
+// TestDamage_RecoverAll_InTheBackground opens a file that was not closed: all machines are checked
+// in the background, and a damaged one is quarantined before anybody reads it. After a clean close,
+// and with NoRecoverAll, nothing is checked.
 func TestDamage_RecoverAll_InTheBackground(t *testing.T) {
 	k := ledgerKind(-1)
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -329,8 +332,8 @@ func TestDamage_RecoverAll_InTheBackground(t *testing.T) {
 	assert.NotEmpty(t, b)
 }
 
-// TestDamage_Recover_RefusedWrite recovers to the longest good prefix where the write is refused: the report names no record as
-// restored or given up.
+// TestDamage_Recover_RefusedWrite recovers to the longest good prefix where the write is refused:
+// the report names no record as restored or given up.
 func TestDamage_Recover_RefusedWrite(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 7, "a")

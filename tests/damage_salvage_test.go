@@ -30,8 +30,9 @@ type salvagedFile struct {
 	Records map[string][]uint64 // of the new file, by machine
 }
 
-// salvageOne salvages a damaged file and reads everything that the new one has. A record or a state that nobody has written is
-// wrong, and so is a machine that ends too early and is not in the report.
+// salvageOne salvages a damaged file and reads everything that the new one has. A record or a state
+// that nobody has written is wrong, and so is a machine that ends too early and is not in the
+// report.
 func salvageOne(path string) (out salvagedFile) {
 	ctx := context.Background()
 	to := path + ".salvaged"
@@ -96,8 +97,8 @@ func salvageOne(path string) (out salvagedFile) {
 	return out
 }
 
-// salvageFile returns a file with machines of pageEvents events, one that was purged, and one that was purged and created again. With
-// clean it was closed, else it is a copy of an open one.
+// salvageFile returns a file with machines of pageEvents events, one that was purged, and one that
+// was purged and created again. With clean it was closed, else it is a copy of an open one.
 func salvageFile(t testing.TB, clean bool) []byte {
 	path := filepath.Join(t.TempDir(), "game.db")
 	db, s := reopen(t, path, ledgerKind(7), &savepoint.Options{Journal: 64 << 10, NoCompression: true})
@@ -141,7 +142,8 @@ type storedUnit struct {
 	seqs  []uint64
 }
 
-// unitsOf returns the blocks of a file, and the records of its journal that have what no block has. The file is sound.
+// unitsOf returns the blocks of a file, and the records of its journal that have what no block has.
+// The file is sound.
 func unitsOf(t *testing.T, b []byte) (units []storedUnit) {
 	path := filepath.Join(t.TempDir(), "sound.db")
 	require.NoError(t, os.WriteFile(path, b, 0o600))
@@ -235,8 +237,9 @@ var salvageDamages = []struct {
 	}},
 }
 
-// TestDamage_Salvage damages files at random and salvages them in a process of its own. Nothing may be invented, and 99 of 100
-// records have to be there whose bytes are whole. SAVEPOINT_PAGES, SAVEPOINT_SEED and SAVEPOINT_PAGES_KEEP are as in TestDamage_Pages.
+// TestDamage_Salvage damages files at random and salvages them in a process of its own. Nothing may
+// be invented, and 99 of 100 records have to be there whose bytes are whole. SAVEPOINT_PAGES,
+// SAVEPOINT_SEED and SAVEPOINT_PAGES_KEEP are as in TestDamage_Pages.
 func TestDamage_Salvage(t *testing.T) {
 	if os.Getenv(pageChild) != "" {
 		serveLines(os.Stdin, os.Stdout, func(path string) string {
@@ -311,7 +314,8 @@ func TestDamage_Salvage(t *testing.T) {
 	assert.GreaterOrEqual(t, found, all*99/100)
 }
 
-// compareSalvaged counts the records of which a copy is whole in the damaged file, and those of them that were salvaged.
+// compareSalvaged counts the records of which a copy is whole in the damaged file, and those of
+// them that were salvaged.
 func compareSalvaged(units []storedUnit, bad []byte, records map[string][]uint64) (whole, there int) {
 	have := map[string]bool{}
 	for id, seqs := range records {

@@ -21,8 +21,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDamage_NewerValues_AreNotDamage reads values of a newer format: they return ErrNewer, the machine is not quarantined, and
-// no recovery overwrites them.
+// TestDamage_NewerValues_AreNotDamage reads values of a newer format: they return ErrNewer, the
+// machine is not quarantined, and no recovery overwrites them.
 func TestDamage_NewerValues_AreNotDamage(t *testing.T) {
 	for _, bucket := range []string{"machines", "events", "snapshots"} {
 		t.Run(bucket, func(t *testing.T) {
@@ -53,7 +53,8 @@ func TestDamage_NewerValues_AreNotDamage(t *testing.T) {
 	}
 }
 
-// TestDamage_EveryByte flips a bit in each byte of the values of a machine, and of some of two others:
+// TestDamage_EveryByte flips a bit in each byte of the values of a machine, and of some of two
+// others:
 //  1. every flip is found, or the result is the same; no wrong state is ever shown;
 //  2. the errors name the damaged machine, and the others can be used.
 func TestDamage_EveryByte(t *testing.T) {
@@ -124,8 +125,8 @@ func TestDamage_EveryByte(t *testing.T) {
 	assert.Equal(t, flips, found, "each byte is covered by a checksum")
 }
 
-// readsRight opens a file for reading in which one value of the machine harmed is damaged, checks that nothing wrong is
-// shown, and returns whether nothing reported the damage.
+// readsRight opens a file for reading in which one value of the machine harmed is damaged, checks
+// that nothing wrong is shown, and returns whether nothing reported the damage.
 func readsRight(t *testing.T, path string, k savepoint.Kind[ledger], bucket, harmed string) (right bool) {
 	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})
 	require.NoError(t, err)
@@ -186,8 +187,9 @@ func readsRight(t *testing.T, path string, k savepoint.Kind[ledger], bucket, har
 	return right
 }
 
-// TestDamage_MovedRecords copies, swaps, moves and deletes values of machine "a", which has 12 events and snapshots at 0, 5 and
-// 10, as machine "b" has: reads of "a" return what is right or an error, and "b" can be used.
+// TestDamage_MovedRecords copies, swaps, moves and deletes values of machine "a", which has 12
+// events and snapshots at 0, 5 and 10, as machine "b" has: reads of "a" return what is right or an
+// error, and "b" can be used.
 func TestDamage_MovedRecords(t *testing.T) {
 	t.Parallel()
 	move := func(bucket string, from, to uint64, put func(tx *bolt.Tx, b *bolt.Bucket, kf, kt []byte) error) func(*testing.T, string) {
@@ -290,7 +292,8 @@ func TestDamage_MovedRecords(t *testing.T) {
 	}
 }
 
-// TestDamage_Chain_ExchangedRecord puts a sound record of another history in the place of one: the digest of the chain finds it.
+// TestDamage_Chain_ExchangedRecord puts a sound record of another history in the place of one: the
+// digest of the chain finds it.
 func TestDamage_Chain_ExchangedRecord(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 8, "a")
@@ -315,7 +318,8 @@ func TestDamage_Chain_ExchangedRecord(t *testing.T) {
 	says(t, err, savepoint.ErrCorrupt, "digest")
 }
 
-// TestDamage_OneMachineOfAHundred damages all values of one machine: the other 99 serve and take writes.
+// TestDamage_OneMachineOfAHundred damages all values of one machine: the other 99 serve and take
+// writes.
 func TestDamage_OneMachineOfAHundred(t *testing.T) {
 	var ids []string
 	for i := range 100 {
@@ -362,7 +366,8 @@ func TestDamage_OneMachineOfAHundred(t *testing.T) {
 	require.Len(t, db.Quarantined(), 1)
 }
 
-// TestDamage_Snapshot_CanBeDeleted lists a damaged snapshot with its error, and deletes it: Verify is satisfied afterwards.
+// TestDamage_Snapshot_CanBeDeleted lists a damaged snapshot with its error, and deletes it: Verify
+// is satisfied afterwards.
 func TestDamage_Snapshot_CanBeDeleted(t *testing.T) {
 	k := ledgerKind(5)
 	path := ledgers(t, k, nil, 12, "a")
@@ -387,7 +392,8 @@ func TestDamage_Snapshot_CanBeDeleted(t *testing.T) {
 // TestDamage_EveryValue damages each stored value of a machine in turn, or loses it:
 //  1. another machine is not affected;
 //  2. the machine shows its right state or is quarantined, and no point ever shows a wrong one;
-//  3. after a partial recovery it serves again, from a right older state, and the report names what was given up.
+//  3. after a partial recovery it serves again, from a right older state, and the report names what
+//     was given up.
 func TestDamage_EveryValue(t *testing.T) {
 	k := tallyKind("tally", savepoint.Hybrid, savepoint.SnapshotPolicy{Events: 4, Every: -1, Keep: 3, OnClose: savepoint.Off})
 	for _, part := range []engine.Part{engine.PartEvent, engine.PartSnapshot} {
@@ -471,7 +477,8 @@ func TestDamage_EveryValue(t *testing.T) {
 	}
 }
 
-// A snapshot after a missing record keeps the machine in use. What writes its past anew must not take the other records for all of them.
+// A snapshot after a missing record keeps the machine in use. What writes its past anew must not
+// take the other records for all of them.
 func TestDamage_MissingRecord_IsNotWrittenOver(t *testing.T) {
 	for _, seq := range []uint64{4, 8} {
 		ctx, k := t.Context(), ledgerKind(8)

@@ -18,8 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestMachine_Delete_LikeSingleWrites makes random writes, deletions among them: to one machine some of them in each Update, to another each in a call of its own. Both
-// are in the same state after each Update, and after opening again, and have the same log.
+// TestMachine_Delete_LikeSingleWrites makes random writes, deletions among them: to one machine
+// some of them in each Update, to another each in a call of its own. Both are in the same state
+// after each Update, and after opening again, and have the same log.
 func TestMachine_Delete_LikeSingleWrites(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -114,7 +115,8 @@ func logOf(t *testing.T, s *savepoint.Store[tally], id string) (log []string) {
 	return log
 }
 
-// TestMachine_Delete_Errors deletes what is not there: nothing of the Update is stored, whatever its callback returns.
+// TestMachine_Delete_Errors deletes what is not there: nothing of the Update is stored, whatever
+// its callback returns.
 func TestMachine_Delete_Errors(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s, err := savepoint.Register(db, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -146,7 +148,8 @@ func TestMachine_Delete_Errors(t *testing.T) {
 	})
 }
 
-// TestMachine_Delete_Key repeats an Update that has deleted a machine, as a client does that got no answer: it gets the first result, and a new life of the machine stays.
+// TestMachine_Delete_Key repeats an Update that has deleted a machine, as a client does that got no
+// answer: it gets the first result, and a new life of the machine stays.
 func TestMachine_Delete_Key(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -222,7 +225,8 @@ func TestMachine_Delete_Child(t *testing.T) {
 	}
 }
 
-// TestMachine_Delete_Killed kills a server that opens and closes rooms: the lobby lists exactly those that are there.
+// TestMachine_Delete_Killed kills a server that opens and closes rooms: the lobby lists exactly
+// those that are there.
 func TestMachine_Delete_Killed(t *testing.T) {
 	t.Parallel()
 	path, closed := filepath.Join(t.TempDir(), "rooms.db"), 0

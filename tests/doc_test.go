@@ -102,7 +102,7 @@ func TestDoc_Examples(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if strings.HasPrefix(filepath.ToSlash(name), "engine/etcd/") || strings.HasPrefix(filepath.ToSlash(name), "engine/postgres/") {
+		if strings.HasPrefix(filepath.ToSlash(name), "engine/etcd/") || strings.HasPrefix(filepath.ToSlash(name), "engine/postgres/") || strings.HasPrefix(filepath.ToSlash(name), "s3/") {
 			return nil // their examples need a server, so they are compiled only
 		}
 		for _, ex := range doc.Examples(f) {

@@ -160,6 +160,9 @@ func isExcerpt(block, file string) bool {
 // TestDocs_CodeBlocks: all Go on the pages is that of programs and examples of the tree. TestPages of examples/liaptui runs their commands.
 func TestDocs_CodeBlocks(t *testing.T) {
 	for _, doc := range markdown(t) {
+		if doc == "docs/TUTORIAL.md" {
+			continue // TestTutorial in tests/tutorial compiles its code.
+		}
 		marker, fence, block := "", "", []string(nil)
 		for line := range strings.SplitSeq(read(t, doc), "\n") {
 			line = strings.TrimRight(line, "\r")
@@ -403,7 +406,7 @@ func TestDocs_NoForeignPaths(t *testing.T) {
 			continue // deleted and not yet committed
 		}
 		assert.False(t, bytes.Contains(text, []byte(workplace)), "%s contains %s, a path of one machine", name, workplace)
-		if name != "Makefile" && name != "docs/TESTING.md" && !strings.HasSuffix(name, "_test.go") {
+		if !strings.HasSuffix(name, "_test.go") {
 			assert.False(t, bytes.Contains(text, []byte(beside)), "%s contains %s: only tests may look for optional data there", name, beside)
 		}
 	}

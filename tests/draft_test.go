@@ -18,7 +18,8 @@ type stranger struct{ Text string }
 
 func (stranger) Apply(*table, savepoint.Meta) error { return nil }
 
-// TestDraft_BadEvents appends nil, unknown types and values in place of pointers: each is ErrBadEvent, and nothing is queued.
+// TestDraft_BadEvents appends nil, unknown types and values in place of pointers: each is
+// ErrBadEvent, and nothing is queued.
 func TestDraft_BadEvents(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -65,7 +66,8 @@ type nothing struct{}
 
 func (nothing) Apply(*table, savepoint.Meta) error { return nil }
 
-// TestDraft_EventTooLarge appends events around MaxEvent: the limit itself fits, one byte more is ErrTooLarge.
+// TestDraft_EventTooLarge appends events around MaxEvent: the limit itself fits, one byte more is
+// ErrTooLarge.
 func TestDraft_EventTooLarge(t *testing.T) {
 	const limit = 1000
 	for name, path := range engines {
@@ -103,8 +105,8 @@ func TestDraft_EventTooLarge(t *testing.T) {
 	}
 }
 
-// TestDraft_StateTooLarge writes states beyond MaxState, by Save and by an event whose snapshot is due: each is ErrTooLarge,
-// and nothing is queued.
+// TestDraft_StateTooLarge writes states beyond MaxState, by Save and by an event whose snapshot is
+// due: each is ErrTooLarge, and nothing is queued.
 func TestDraft_StateTooLarge(t *testing.T) {
 	big := table{Note: strings.Repeat("x", 2000)}
 	for name, path := range engines {
@@ -156,8 +158,9 @@ func (e judged) Apply(*table, savepoint.Meta) error { return nil }
 
 var errJudged = errors.New("judged")
 
-// TestDraft_CallbackFailsOrPanics lets each function of a kind and each callback fail and panic: the error names the machine and
-// the function, nothing is stored, and the machine takes the next write.
+// TestDraft_CallbackFailsOrPanics lets each function of a kind and each callback fail and panic:
+// the error names the machine and the function, nothing is stored, and the machine takes the next
+// write.
 func TestDraft_CallbackFailsOrPanics(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -267,8 +270,8 @@ func TestDraft_CallbackFailsOrPanics(t *testing.T) {
 	})
 }
 
-// TestDraft_IllegalPhaseAndWrongSeq writes against Legal and against IfSeq with every verb: the errors say what was expected and
-// what is there, and nothing is stored.
+// TestDraft_IllegalPhaseAndWrongSeq writes against Legal and against IfSeq with every verb: the
+// errors say what was expected and what is there, and nothing is stored.
 func TestDraft_IllegalPhaseAndWrongSeq(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -307,9 +310,9 @@ func TestDraft_IllegalPhaseAndWrongSeq(t *testing.T) {
 	})
 }
 
-// TestStore_NoWait_FullQueue fills a queue of one place while the engine holds a commit: a write with NoWait is refused with
-// ErrBusy, stores nothing and leaves the machine as it was; a write without it waits until its context ends. Both succeed once
-// the queue has a place.
+// TestStore_NoWait_FullQueue fills a queue of one place while the engine holds a commit: a write
+// with NoWait is refused with ErrBusy, stores nothing and leaves the machine as it was; a write
+// without it waits until its context ends. Both succeed once the queue has a place.
 func TestStore_NoWait_FullQueue(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()

@@ -33,8 +33,9 @@ func writeKeys(tb testing.TB, path string, ids ...int) {
 	require.NoError(tb, os.WriteFile(path, []byte(text.String()), 0o600))
 }
 
-// TestEncryption_OfAProgram encrypts a database that a program has used without keys, changes the key, and removes the old one. All verbs
-// answer as before, and nobody reads the file, or a backup, without the key.
+// TestEncryption_OfAProgram encrypts a database that a program has used without keys, changes the
+// key, and removes the old one. All verbs answer as before, and nobody reads the file, or a backup,
+// without the key.
 func TestEncryption_OfAProgram(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	keys := keyFile(t, 1)
@@ -100,7 +101,8 @@ func TestEncryption_OfAProgram(t *testing.T) {
 	says(t, err, savepoint.ErrUnsupported)
 }
 
-// TestAdoptCopy_Encrypted: a copy of an encrypted database is taken on with its keys, and stays as it is without them.
+// TestAdoptCopy_Encrypted: a copy of an encrypted database is taken on with its keys, and stays as
+// it is without them.
 func TestAdoptCopy_Encrypted(t *testing.T) {
 	path, keys := filepath.Join(t.TempDir(), "game.db"), encryption.File(keyFile(t, 1))
 	db, s := reopen(t, path, ledgerKind(10), &savepoint.Options{Encryption: keys})
@@ -125,8 +127,9 @@ func TestAdoptCopy_Encrypted(t *testing.T) {
 	well(t, s, "a", 15)
 }
 
-// TestEncryption_Outside: nothing readable goes from an encrypted database into its archive and its mirrors. All of it comes back, what was stored before the
-// database was encrypted and with an earlier key too, and a plain archive is an option.
+// TestEncryption_Outside: nothing readable goes from an encrypted database into its archive and its
+// mirrors. All of it comes back, what was stored before the database was encrypted and with an
+// earlier key too, and a plain archive is an option.
 func TestEncryption_Outside(t *testing.T) {
 	path, dir := filepath.Join(t.TempDir(), "game.db"), t.TempDir()
 	place := func(name string) string { return filepath.Join(dir, name) }
@@ -181,7 +184,8 @@ func TestEncryption_Outside(t *testing.T) {
 	require.NoError(t, s.DB().Close())
 }
 
-// TestEncryption_MirrorMends: a machine is mended from a mirror that was encrypted with an earlier key.
+// TestEncryption_MirrorMends: a machine is mended from a mirror that was encrypted with an earlier
+// key.
 func TestEncryption_MirrorMends(t *testing.T) {
 	path, keys := filepath.Join(t.TempDir(), "game.db"), keyFile(t, 1)
 	o := &savepoint.Options{Encryption: encryption.File(keys), Mirrors: []mirror.Mirror{mirror.Dir(t.TempDir())}}
@@ -200,8 +204,9 @@ func TestEncryption_MirrorMends(t *testing.T) {
 	assert.Equal(t, after(20), st.Value)
 }
 
-// TestEncryption_HiddenIDs uses many machines of two kinds whose ids are hidden: everything that does not need their order works, also after
-// reopening without the option, and no id is in the file.
+// TestEncryption_HiddenIDs uses many machines of two kinds whose ids are hidden: everything that
+// does not need their order works, also after reopening without the option, and no id is in the
+// file.
 func TestEncryption_HiddenIDs(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	t.Setenv("ENCRYPTION_KEY_FILE", keyFile(t, 1))

@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// transcript returns the results of every read of every machine, without the positions, which depend on the order of the commits,
-// and without the times of the snapshots.
+// transcript returns the results of every read of every machine, without the positions, which
+// depend on the order of the commits, and without the times of the snapshots.
 func (w *world) transcript() []string {
 	ctx := context.Background()
 	var out []string
@@ -74,8 +74,8 @@ func (w *world) transcript() []string {
 	return out
 }
 
-// TestEquivalence_OneHistoryOneResult runs the same random history with different options, engines and interruptions.
-// All results must be equal.
+// TestEquivalence_OneHistoryOneResult runs the same random history with different options, engines
+// and interruptions. All results must be equal.
 func TestEquivalence_OneHistoryOneResult(t *testing.T) {
 	t.Parallel()
 	kept := func() func(*savepoint.Options) *savepoint.DB {

@@ -27,7 +27,8 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// grep returns the files below a directory that contain a text. Those in gzip are read as what they hold.
+// grep returns the files below a directory that contain a text. Those in gzip are read as what they
+// hold.
 func grep(t testing.TB, dir, text string) (found []string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -52,8 +53,8 @@ func grep(t testing.TB, dir, text string) (found []string) {
 // playing returns an event with the name of a player.
 func playing(i int, player string) booked { return booked{N: i, Text: player + " plays a card"} }
 
-// TestPurge_LeavesNothing purges a game in whose records a player is named: the name is in no file afterwards, not in that of the
-// database, the archive or the mirror, and not in a later backup.
+// TestPurge_LeavesNothing purges a game in whose records a player is named: the name is in no file
+// afterwards, not in that of the database, the archive or the mirror, and not in a later backup.
 func TestPurge_LeavesNothing(t *testing.T) {
 	const player = "Rosalinde Quittenbaum"
 	dir := t.TempDir()
@@ -126,8 +127,10 @@ func erasable() savepoint.Kind[ledger] {
 	return k
 }
 
-// TestErasable_Purge plays two erasable games and makes a backup. The name of a player is readable nowhere, not in the file, the mirror, the archive or the
-// backup, and all ways to read and to search work. After one game was purged, nobody can read it in the backup, the other one serves there.
+// TestErasable_Purge plays two erasable games and makes a backup. The name of a player is readable
+// nowhere, not in the file, the mirror, the archive or the backup, and all ways to read and to
+// search work. After one game was purged, nobody can read it in the backup, the other one serves
+// there.
 func TestErasable_Purge(t *testing.T) {
 	const player = "Rosalinde Quittenbaum"
 	dir, keys := t.TempDir(), keystore.Dir(t.TempDir())
@@ -183,8 +186,9 @@ func TestErasable_Purge(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestErasable_LostKeys takes the key store away: each call for a machine says so and changes nothing, also Recover and RecoverAll. With the keys the machines
-// are there again, and without them they can be purged.
+// TestErasable_LostKeys takes the key store away: each call for a machine says so and changes
+// nothing, also Recover and RecoverAll. With the keys the machines are there again, and without
+// them they can be purged.
 func TestErasable_LostKeys(t *testing.T) {
 	path, keys := filepath.Join(t.TempDir(), "game.db"), keystore.Dir(t.TempDir())
 	db, s := reopen(t, path, erasable(), &savepoint.Options{KeyStore: keys})
@@ -253,8 +257,8 @@ func (b *badStore) Delete(ctx context.Context, name string) error {
 	return b.Store.Delete(ctx, name)
 }
 
-// TestErasable_BadKeyStore: a key store that fails, panics or blocks refuses what needs it, within 10 seconds, and other kinds go on. A machine
-// whose key was not deleted is not purged.
+// TestErasable_BadKeyStore: a key store that fails, panics or blocks refuses what needs it, within
+// 10 seconds, and other kinds go on. A machine whose key was not deleted is not purged.
 func TestErasable_BadKeyStore(t *testing.T) {
 	for name, fault := range map[string]func(string) error{
 		"fails":  func(string) error { return errDisk },
@@ -296,7 +300,8 @@ func TestErasable_BadKeyStore(t *testing.T) {
 	}
 }
 
-// TestErasable_Switched makes a kind with machines erasable, and then plain again: all of its machines are read, and those that have a key keep it.
+// TestErasable_Switched makes a kind with machines erasable, and then plain again: all of its
+// machines are read, and those that have a key keep it.
 func TestErasable_Switched(t *testing.T) {
 	const player = "Rosalinde Quittenbaum"
 	dir := t.TempDir()
@@ -328,8 +333,10 @@ func TestErasable_Switched(t *testing.T) {
 	says(t, err, nil, "Erasable", "Options.KeyStore")
 }
 
-// TestRedact removes a player from a game that stays: from the events that name him, the states after them, and what they say about the write. The rest of
-// the game is as it was, Verify agrees, the name is in no file, and the game goes on. Under each strategy with records, plain and erasable.
+// TestRedact removes a player from a game that stays: from the events that name him, the states
+// after them, and what they say about the write. The rest of the game is as it was, Verify agrees,
+// the name is in no file, and the game goes on. Under each strategy with records, plain and
+// erasable.
 func TestRedact(t *testing.T) {
 	t.Parallel()
 	const player = "Rosalinde Quittenbaum"
@@ -417,7 +424,8 @@ func TestRedact(t *testing.T) {
 	}
 }
 
-// TestRedact_DamagedSnapshots: a snapshot that cannot be read still shows most of what it said, so it goes like a sound one.
+// TestRedact_DamagedSnapshots: a snapshot that cannot be read still shows most of what it said, so
+// it goes like a sound one.
 func TestRedact_DamagedSnapshots(t *testing.T) {
 	t.Parallel()
 	const player = "Rosalinde Quittenbaum"

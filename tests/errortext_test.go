@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestErrors_Prefix calls every method of DB and Store where it fails, in many ways: each error begins with the library's
-// name and has it once.
+// TestErrors_Prefix calls every method of DB and Store where it fails, in many ways: each error
+// begins with the library's name and has it once.
 func TestErrors_Prefix(t *testing.T) {
 	type call = func(ctx context.Context, db *savepoint.DB, s *savepoint.Store[nest], v verb) error
 	fails := map[string]call{
@@ -112,6 +112,10 @@ func TestErrors_Prefix_Functions(t *testing.T) {
 		},
 		"FromFile": func(t *testing.T) error {
 			_, err := savepoint.FromFile(filepath.Join(t.TempDir(), "none.json"), nil)
+			return err
+		},
+		"OpenContext": func(t *testing.T) error {
+			_, err := savepoint.OpenContext(t.Context(), filepath.Join(t.TempDir(), "games.db"), &savepoint.Options{KeyStoreURL: "keys"})
 			return err
 		},
 		"Preset": func(*testing.T) error {

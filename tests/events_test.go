@@ -9,7 +9,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestStore_EventsAndAt reads a machine's records in both orders, by range and limit, and its state at each seq.
+// TestStore_EventsAndAt reads a machine's records in both orders, by range and limit, and its state
+// at each seq.
 func TestStore_EventsAndAt(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -45,8 +46,8 @@ func TestStore_EventsAndAt(t *testing.T) {
 	})
 }
 
-// TestStore_Events_LongLog reads a log of several pages while the loop's body appends to it: every record that was there
-// before comes once, in order.
+// TestStore_Events_LongLog reads a log of several pages while the loop's body appends to it: every
+// record that was there before comes once, in order.
 func TestStore_Events_LongLog(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)

@@ -35,8 +35,9 @@ func (w *world) command(in io.Reader, args ...string) []byte {
 // notThere is what is said of machines whose first records are not in the database.
 var notThere = regexp.MustCompile(`savepoint: .* not in the database.*\n`)
 
-// TestExport_EqualDatabase exports the databases that random operations leave, imports them into new ones, and compares the two. The operations
-// go on there, with the keys of earlier writes among them. A second export has the same lines.
+// TestExport_EqualDatabase exports the databases that random operations leave, imports them into
+// new ones, and compares the two. The operations go on there, with the keys of earlier writes among
+// them. A second export has the same lines.
 func TestExport_EqualDatabase(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 2), 200)) {
@@ -67,7 +68,8 @@ func TestExport_EqualDatabase(t *testing.T) {
 	}
 }
 
-// edited changes fields of lines that were imported. None of them may be passed over as if it was there already.
+// edited changes fields of lines that were imported. None of them may be passed over as if it was
+// there already.
 func (w *world) edited(path string, text []byte) {
 	lines := strings.SplitAfter(string(text), "\n")
 	lines = lines[:len(lines)-1]

@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// inOrder reads n records of a feed after a position, and returns them as text with the position of the last one.
+// inOrder reads n records of a feed after a position, and returns them as text with the position of
+// the last one.
 func inOrder(t *testing.T, db *savepoint.DB, from uint64, n int) (out []string, pos uint64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -33,8 +34,8 @@ func inOrder(t *testing.T, db *savepoint.DB, from uint64, n int) (out []string, 
 	return out, pos
 }
 
-// TestFeed_OrderAndResume reads every record of every kind in the order of the acknowledgements, typed where the kind is
-// registered, and resumes from any position.
+// TestFeed_OrderAndResume reads every record of every kind in the order of the acknowledgements,
+// typed where the kind is registered, and resumes from any position.
 func TestFeed_OrderAndResume(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		tables := register(t, db)
@@ -73,8 +74,8 @@ func TestFeed_OrderAndResume(t *testing.T) {
 	})
 }
 
-// TestFeed_Live keeps ranging over a feed: after the newest record it waits for the next one, and the loop's body may write to
-// the machine it sees.
+// TestFeed_Live keeps ranging over a feed: after the newest record it waits for the next one, and
+// the loop's body may write to the machine it sees.
 func TestFeed_Live(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -103,8 +104,8 @@ func TestFeed_Live(t *testing.T) {
 	})
 }
 
-// TestFeed_Ends ends a feed by its ctx, and by Close while it waits: each with its error. A feed that starts after Close ends
-// at once.
+// TestFeed_Ends ends a feed by its ctx, and by Close while it waits: each with its error. A feed
+// that starts after Close ends at once.
 func TestFeed_Ends(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -156,7 +157,8 @@ func TestFeed_UnknownKind(t *testing.T) {
 	}
 }
 
-// TestFeed_PurgedAndCompacted leaves out purged machines, and reports the records that a compaction removed once.
+// TestFeed_PurgedAndCompacted leaves out purged machines, and reports the records that a compaction
+// removed once.
 func TestFeed_PurgedAndCompacted(t *testing.T) {
 	eng := memory.New()
 	db := open(t, "kept", &savepoint.Options{Engine: eng})
@@ -212,8 +214,8 @@ func (o orderly) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 	return upTo, err
 }
 
-// TestFeed_BetweenReadAndWait writes in the moment after a read has found nothing and before the wait starts: the record is
-// shown, also when writing stops in that moment.
+// TestFeed_BetweenReadAndWait writes in the moment after a read has found nothing and before the
+// wait starts: the record is shown, also when writing stops in that moment.
 func TestFeed_BetweenReadAndWait(t *testing.T) {
 	type take func(seq uint64, err error) bool
 	follow := map[string]func(ctx context.Context, db *savepoint.DB, s *savepoint.Store[table], yield take){
@@ -270,7 +272,8 @@ func TestFeed_BetweenReadAndWait(t *testing.T) {
 	}
 }
 
-// TestFeed_AfterFailStop stops writing while feeds wait: they show what is durable, then return the cause.
+// TestFeed_AfterFailStop stops writing while feeds wait: they show what is durable, then return the
+// cause.
 func TestFeed_AfterFailStop(t *testing.T) {
 	eng := memory.New()
 	f := newFaulty()

@@ -10,7 +10,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// blitz is a game that is lost when a turn takes too long. A chat message leaves the deadline alone.
+// blitz is a game that is lost when a turn takes too long. A chat message leaves the deadline
+// alone.
 type blitz struct {
 	Moves, Chats int
 	Deadline     time.Time

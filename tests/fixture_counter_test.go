@@ -8,7 +8,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// counter is a small state with a small event, so that a benchmark measures the library and not the game.
+// counter is a small state with a small event, so that a benchmark measures the library and not the
+// game.
 type counter struct {
 	N     int64
 	Last  string

@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// ledgers returns a closed file with machines of n events each. Each event has a block of its own, so that it can be
-// damaged alone.
+// ledgers returns a closed file with machines of n events each. Each event has a block of its own,
+// so that it can be damaged alone.
 func ledgers(t testing.TB, k savepoint.Kind[ledger], o *savepoint.Options, n int, ids ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -65,7 +65,8 @@ func apart(t testing.TB, tx *bolt.Tx) error {
 	return nil
 }
 
-// inFile changes a closed file with bbolt itself, and removes the sums, by which the change would be found.
+// inFile changes a closed file with bbolt itself, and removes the sums, by which the change would
+// be found.
 func inFile(t testing.TB, path string, fn func(tx *bolt.Tx) error) {
 	t.Helper()
 	db, err := bolt.Open(path, 0o600, nil)
@@ -84,7 +85,8 @@ func inFile(t testing.TB, path string, fn func(tx *bolt.Tx) error) {
 // headKey returns a machine's key in the bucket machines.
 func headKey(kind, id string) []byte { return append([]byte{byte(len(kind))}, kind+id...) }
 
-// valueKey returns the key, in the bucket events or snapshots, of a machine's value whose first seq is seq.
+// valueKey returns the key, in the bucket events or snapshots, of a machine's value whose first seq
+// is seq.
 func valueKey(t testing.TB, tx *bolt.Tx, id string, seq uint64) []byte {
 	t.Helper()
 	v := tx.Bucket([]byte("machines")).Get(headKey("ledger", id))
@@ -106,8 +108,8 @@ func harm(v []byte) []byte {
 	return v
 }
 
-// spoil damages values of a machine: those with the seqs in the bucket events or snapshots, of a base the copy too, or its
-// head in machines.
+// spoil damages values of a machine: those with the seqs in the bucket events or snapshots, of a
+// base the copy too, or its head in machines.
 func spoil(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {
@@ -160,8 +162,8 @@ func remove(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	})
 }
 
-// killed returns what the file of an open database would have if its process was killed now. A checkpoint may be writing to it: only a reading
-// that another one confirms shows one moment.
+// killed returns what the file of an open database would have if its process was killed now. A
+// checkpoint may be writing to it: only a reading that another one confirms shows one moment.
 func killed(t testing.TB, path string) []byte {
 	t.Helper()
 	for before := []byte(nil); ; {
@@ -218,7 +220,8 @@ func newerFileValue(t *testing.T, path string) {
 	})
 }
 
-// newer raises the format of a value and makes its checksum right, as a later version of the library would write it.
+// newer raises the format of a value and makes its checksum right, as a later version of the
+// library would write it.
 func newer(v []byte) []byte {
 	v[4]++
 	return sealed(v)
@@ -246,8 +249,8 @@ func blocks(t testing.TB, path, id string) (firsts []uint64) {
 	return firsts
 }
 
-// tamper replaces old with changed in each snapshot of a closed file, makes the checksums right again, and
-// returns how many snapshots it changed.
+// tamper replaces old with changed in each snapshot of a closed file, makes the checksums right
+// again, and returns how many snapshots it changed.
 func tamper(t testing.TB, path, old, changed string) (n int) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {

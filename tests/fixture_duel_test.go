@@ -35,8 +35,8 @@ func records[S any](t *testing.T, s *savepoint.Store[S], id string) (all []savep
 	return all
 }
 
-// duelV1 and duel are one game in two versions. From 1 to 2 the phase "turn" becomes "playing", a pot is computed,
-// "played" becomes "laid" with its card in two parts, and "noted" is dropped.
+// duelV1 and duel are one game in two versions. From 1 to 2 the phase "turn" becomes "playing", a
+// pot is computed, "played" becomes "laid" with its card in two parts, and "noted" is dropped.
 type duelV1 struct {
 	Phase  string
 	Turn   int
@@ -138,7 +138,8 @@ func laidUp(o playedV1) (laid, error) {
 	return laid{Seat: o.Seat, Rank: o.Card[:1], Suit: o.Card[1:]}, nil
 }
 
-// duelMigrations returns the migrations from version 1 to 2: of the state, of a renamed event and of a dropped one.
+// duelMigrations returns the migrations from version 1 to 2: of the state, of a renamed event and
+// of a dropped one.
 func duelMigrations() []savepoint.Migration {
 	return []savepoint.Migration{
 		{From: savepoint.V(1, 0, 0), To: savepoint.V(2, 0, 0), Up: savepoint.StructMigration(duelUp), Down: savepoint.StructMigration(duelDown)},
@@ -192,7 +193,8 @@ func (k *lasting) Commit(ctx context.Context, steps []engine.Step, out []engine.
 	return k.Engine.Commit(ctx, steps, out)
 }
 
-// places are the places of a database that a test opens several times. Each returns the path and options of Open.
+// places are the places of a database that a test opens several times. Each returns the path and
+// options of Open.
 var places = map[string]func(t *testing.T) func(o savepoint.Options) (string, *savepoint.Options){
 	"memory": func(*testing.T) func(savepoint.Options) (string, *savepoint.Options) {
 		e := &lasting{Engine: memory.New()}

@@ -78,8 +78,8 @@ func (f *faulty) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 	if !stored {
 		return err
 	}
-	// After a refused step the engine refuses the machine's other steps of the group: they were made for a state
-	// that was not stored.
+	// After a refused step the engine refuses the machine's other steps of the group: they were
+	// made for a state that was not stored.
 	refused := map[string]bool{}
 	for i := range steps {
 		var why error
@@ -152,7 +152,8 @@ func openFaulty(t testing.TB, f *faulty, o savepoint.Options, k savepoint.Kind[t
 	return db, s
 }
 
-// bubble runs a test in a bubble of testing/synctest, with a clock of its own: a wait that never ends fails at once.
+// bubble runs a test in a bubble of testing/synctest, with a clock of its own: a wait that never
+// ends fails at once.
 func bubble(t *testing.T, fn func(t *testing.T, ctx context.Context)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

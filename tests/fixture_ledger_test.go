@@ -42,7 +42,8 @@ func entry(i int) booked {
 	return booked{N: i * i, Text: string(rune('A'+i%26)) + " says a word or two"}
 }
 
-// ledgerKind returns a kind with a snapshot after each number of events, below zero none, and none at Close.
+// ledgerKind returns a kind with a snapshot after each number of events, below zero none, and none
+// at Close.
 func ledgerKind(every int) savepoint.Kind[ledger] {
 	return savepoint.Kind[ledger]{
 		Name:     "ledger",

@@ -85,7 +85,8 @@ func (h *hook) reached(name string) {
 var nestFunctions = []string{"New", "Phase", "Validate", "SnapshotWhen", "Merge", "Check", "Apply", "Up", "MarshalBinary", "UnmarshalBinary",
 	"callback", "loop"} // of a method, and the body of a loop over its results
 
-// nestKind returns a kind of nest in which all functions reach the hook. Up belongs to a migration from version 1.
+// nestKind returns a kind of nest in which all functions reach the hook. Up belongs to a migration
+// from version 1.
 func nestKind(name string, st savepoint.Strategy, version uint16) savepoint.Kind[nest] {
 	k := savepoint.Kind[nest]{
 		Name: name, Version: savepoint.V(version, 0, 0), Strategy: st, Snapshot: noPolicy, Events: savepoint.Events[nest]{"egg": egg{}},
@@ -109,8 +110,8 @@ type verb struct {
 	call func(ctx context.Context, id string) error
 }
 
-// verbsOf returns all exported methods of the database and the store. Callbacks do nothing, and iterators are read to
-// their end. The error is the last result, or the last error of an iterator.
+// verbsOf returns all exported methods of the database and the store. Callbacks do nothing, and
+// iterators are read to their end. The error is the last result, or the last error of an iterator.
 func verbsOf(t *testing.T, db *savepoint.DB, s *savepoint.Store[nest]) (all []verb) {
 	for _, on := range []any{db, s} {
 		v := reflect.ValueOf(on)

@@ -9,8 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// storeRecords stores a new machine of the kind with a number, without the library above the engine: the encoded state before its
-// first record, and its records. So a test can have records that only an older library wrote.
+// storeRecords stores a new machine of the kind with a number, without the library above the
+// engine: the encoded state before its first record, and its records. So a test can have records
+// that only an older library wrote.
 func storeRecords(t testing.TB, eng engine.Engine, number uint32, kind, id string, state []byte, envelopes ...record.Envelope) {
 	t.Helper()
 	key := record.MachineKey(kind, id)

@@ -22,7 +22,8 @@ type tally struct {
 	By    string  // actor, key, time and seq of the newest event, as Apply saw them
 }
 
-// added is an event that Check refuses by the phase, and that fails in Apply with the number failsInApply.
+// added is an event that Check refuses by the phase, and that fails in Apply with the number
+// failsInApply.
 type added struct {
 	N    int64
 	Slot string

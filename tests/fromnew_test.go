@@ -17,8 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// harmedBase returns an engine that outlives its database, with a machine "g" of random events, and the states after each of
-// them. From then on the machine's first snapshot is damaged, as it is stored now.
+// harmedBase returns an engine that outlives its database, with a machine "g" of random events, and
+// the states after each of them. From then on the machine's first snapshot is damaged, as it is
+// stored now.
 func harmedBase(t *testing.T, rng *rand.Rand, k savepoint.Kind[tally], n int) (*faulty, []tally) {
 	t.Helper()
 	f := newFaulty()
@@ -52,8 +53,9 @@ func harmedBase(t *testing.T, rng *rand.Rand, k savepoint.Kind[tally], n int) (*
 	return f, states
 }
 
-// TestFromNew damages the first snapshot of games of fewer than 100 moves, whose only snapshot it is: every point has the state
-// that it had, Recover reports what the rebuild started at, and the next write repairs the snapshot.
+// TestFromNew damages the first snapshot of games of fewer than 100 moves, whose only snapshot it
+// is: every point has the state that it had, Recover reports what the rebuild started at, and the
+// next write repairs the snapshot.
 func TestFromNew(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -96,8 +98,8 @@ func TestFromNew(t *testing.T) {
 	}
 }
 
-// TestFromNew_NotProven damages the first snapshot and something that the proof needs, or changes New: no state is shown that the
-// machine did not have.
+// TestFromNew_NotProven damages the first snapshot and something that the proof needs, or changes
+// New: no state is shown that the machine did not have.
 func TestFromNew_NotProven(t *testing.T) {
 	var registered atomic.Bool
 	for name, change := range map[string]func(k *savepoint.Kind[tally], f *faulty){

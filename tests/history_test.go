@@ -12,8 +12,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestHistory_RestoredBackup restores a backup, so that the file assigns the same positions again, to other records. Every
-// reader that has got further than the backup is told, and from where to go on; one that has not, reads on.
+// TestHistory_RestoredBackup restores a backup, so that the file assigns the same positions again,
+// to other records. Every reader that has got further than the backup is told, and from where to go
+// on; one that has not, reads on.
 func TestHistory_RestoredBackup(t *testing.T) {
 	ctx := t.Context()
 	path := filepath.Join(t.TempDir(), "game.db")

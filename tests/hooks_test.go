@@ -150,8 +150,8 @@ func TestHooks_Stopped(t *testing.T) {
 	})
 }
 
-// TestHooks_BadHooks: hooks that panic, end their goroutine or use the database do no harm. They are named and counted, and the others
-// are called all the same.
+// TestHooks_BadHooks: hooks that panic, end their goroutine or use the database do no harm. They
+// are named and counted, and the others are called all the same.
 func TestHooks_BadHooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary
@@ -180,8 +180,8 @@ func TestHooks_BadHooks(t *testing.T) {
 	})
 }
 
-// TestHooks_Refused: an Update of several machines that is refused is told for each, a write with a Key that was done before is not told
-// again, and neither is a machine that was only read.
+// TestHooks_Refused: an Update of several machines that is refused is told for each, a write with a
+// Key that was done before is not told again, and neither is a machine that was only read.
 func TestHooks_Refused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary

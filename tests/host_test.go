@@ -19,8 +19,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestHost_FunctionsThatEnd calls every method of DB and Store while a function of the kind panics, or ends its goroutine by
-// runtime.Goexit, as FailNow of a test does. No panic reaches the caller, and nothing stays locked.
+// TestHost_FunctionsThatEnd calls every method of DB and Store while a function of the kind panics,
+// or ends its goroutine by runtime.Goexit, as FailNow of a test does. No panic reaches the caller,
+// and nothing stays locked.
 func TestHost_FunctionsThatEnd(t *testing.T) {
 	ways := map[string]func(){"panic": func() { panic("in a function of the kind") }, "Goexit": runtime.Goexit}
 	for i, function := range nestFunctions {
@@ -97,8 +98,9 @@ func (h endingHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// TestHost_LogHandler stops all writing, which the committer logs, through handlers that panic, end their goroutine, block or
-// use the database: nobody waits for them, and what they did not log is counted.
+// TestHost_LogHandler stops all writing, which the committer logs, through handlers that panic, end
+// their goroutine, block or use the database: nobody waits for them, and what they did not log is
+// counted.
 func TestHost_LogHandler(t *testing.T) {
 	for way, end := range map[string]func(db *savepoint.DB, block chan struct{}){
 		"panic":  func(*savepoint.DB, chan struct{}) { panic("in the log handler") },

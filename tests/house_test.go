@@ -49,7 +49,8 @@ var parsedFiles struct {
 	list []houseFile
 }
 
-// eachFunc calls fn with each function and method of the files, and the name of its receiver's type or "".
+// eachFunc calls fn with each function and method of the files, and the name of its receiver's type
+// or "".
 func eachFunc(files []houseFile, fn func(f houseFile, recv string, d *ast.FuncDecl)) {
 	for _, f := range files {
 		for _, decl := range f.tree.Decls {
@@ -64,7 +65,8 @@ func eachFunc(files []houseFile, fn func(f houseFile, recv string, d *ast.FuncDe
 	}
 }
 
-// TestHouse_OneReader keeps the engine's Load, the only one with four arguments, to package machinelog and to engines: what is or wraps one.
+// TestHouse_OneReader keeps the engine's Load, the only one with four arguments, to package
+// machinelog and to engines: what is or wraps one.
 func TestHouse_OneReader(t *testing.T) {
 	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/"}
 	inReader := 0

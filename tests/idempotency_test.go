@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestStore_Keys repeats writes under their keys: each happens once and returns its first result, and the key refuses another
-// write.
+// TestStore_Keys repeats writes under their keys: each happens once and returns its first result,
+// and the key refuses another write.
 func TestStore_Keys(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -45,8 +45,9 @@ func TestStore_Keys(t *testing.T) {
 	})
 }
 
-// TestStore_Keys_TheLast256 writes with more keys than a machine remembers: the last 256 still answer, the one before them is a
-// new write. It is so in memory, after a snapshot and after opening the file again.
+// TestStore_Keys_TheLast256 writes with more keys than a machine remembers: the last 256 still
+// answer, the one before them is a new write. It is so in memory, after a snapshot and after
+// opening the file again.
 func TestStore_Keys_TheLast256(t *testing.T) {
 	const keys, kept = 300, 256
 	path := engines["file"](t)
@@ -74,8 +75,9 @@ func TestStore_Keys_TheLast256(t *testing.T) {
 	assert.EqualValues(t, keys+1, h.Seq, "a key that is forgotten")
 }
 
-// TestStore_Keys_OfOneLife appends, deletes, recovers and opens again at random, each write with one of few keys, and compares with a
-// model: a key is valid in the life that it was used in, the key of a deletion for ever, and the Head says which results are repeated.
+// TestStore_Keys_OfOneLife appends, deletes, recovers and opens again at random, each write with
+// one of few keys, and compares with a model: a key is valid in the life that it was used in, the
+// key of a deletion for ever, and the Head says which results are repeated.
 func TestStore_Keys_OfOneLife(t *testing.T) {
 	for _, strategy := range strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -130,7 +132,8 @@ func TestStore_Keys_OfOneLife(t *testing.T) {
 	}
 }
 
-// TestStore_Keys_LateRetryAfterDelete repeats a write of before the deletion: with MustExist it begins no new life.
+// TestStore_Keys_LateRetryAfterDelete repeats a write of before the deletion: with MustExist it
+// begins no new life.
 func TestStore_Keys_LateRetryAfterDelete(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s, ctx := register(t, db), t.Context()

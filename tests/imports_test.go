@@ -35,7 +35,7 @@ const (
 var rules = []rule{
 	{"*.go", rootMay},
 	{"engine", nil},
-	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/origin", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/testhook"}},
+	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/origin", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/succession", root + "/internal/testhook"}},
 	{"engine/bolt/internal/*", nil},
 	{"salvage", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/keystore"}},
 	{"engine/enginetest", list([]string{root + "/engine", root + "/internal/long"}, testify+"/*")},
@@ -47,6 +47,7 @@ var rules = []rule{
 	{"internal/gauge", []string{root + "/engine"}},
 	{"internal/health", []string{root + "/report", root + "/internal/histogram"}},
 	{"internal/scrub", []string{root + "/engine", root + "/internal/pace", root + "/report", root + "/internal/record"}},
+	{"internal/unixsocket", []string{root + "/internal/atomicfile"}},
 	{"internal/wire", []string{root + "/engine"}},
 	{"internal/record", []string{root + "/engine", root + "/internal/wire", root + "/internal/advice"}},
 	{"internal/format", []string{root + "/engine", root + "/encryption", root + "/internal/wire", snappy}},
@@ -55,13 +56,19 @@ var rules = []rule{
 	{"internal/compat/write", []string{root, root + "/internal/compat"}},
 	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},
 	{"internal/swarm", []string{
-		root, root + "/archive", root + "/backup", root + "/cli", root + "/encryption", root + "/engine", root + "/engine/memory", root + "/keystore",
+		root + "/internal/succession", root, root + "/archive", root + "/backup", root + "/cli", root + "/encryption", root + "/engine", root + "/engine/memory", root + "/keystore",
 		root + "/mirror", root + "/project", root + "/report", root + "/salvage", root + "/view", root + "/internal/format", root + "/internal/long", bbolt,
-		root + "/internal/testhook", root + "/keep", root + "/internal/carry", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
+		root + "/internal/testhook", root + "/keep", root + "/internal/offsite", root + "/internal/carry", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
 	}},
 	{"internal/erasure", []string{root + "/engine", root + "/internal/async", root + "/internal/record", root + "/internal/safename", root + "/keystore"}},
 	{"internal/diskrate", []string{bbolt}},
 	{"internal/sealing", []string{root + "/archive", root + "/encryption", root + "/internal/format", root + "/internal/record"}},
+	{"internal/offsite", []string{
+		root + "/archive", root + "/backup", root + "/encryption", root + "/engine", root + "/keystore", root + "/report",
+		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/claim", root + "/internal/lineage", root + "/internal/pace", root + "/internal/parallel",
+	}},
+	{"internal/rehearsal", []string{root + "/engine", root + "/internal/codec", root + "/internal/machinelog", root + "/internal/record"}},
+	{"internal/lineage", []string{root + "/engine"}},
 	{"internal/origin", []string{system + "/unix"}},
 	{"internal/outbox", []string{root + "/internal/async"}},
 	{"internal/jsonform", []string{root, root + "/internal/codec", root + "/internal/record"}},
@@ -73,6 +80,7 @@ var rules = []rule{
 	{"internal/snapshots", []string{root + "/internal/record"}},
 	{"internal/patch", []string{root + "/internal/codec"}},
 	{"internal/graph", []string{root + "/internal/codec", root + "/internal/patch"}},
+	{"internal/csvfile", []string{root + "/internal/textfile"}},
 	{"internal/settings", []string{root + "/internal/textfile"}},
 	{"internal/lease", []string{root + "/internal/pace"}},
 	{"internal/projection", []string{root + "/report"}},
@@ -86,21 +94,22 @@ var rules = []rule{
 	{"archive", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/codec", root + "/internal/record", root + "/internal/safename", root + "/internal/statedoc"}},
 	{"keystore", []string{root + "/internal/atomicfile"}},
 	{"mirror", []string{root + "/internal/atomicfile"}},
-	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/report"}},
+	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/lineage", root + "/internal/parallel", root + "/internal/succession", root + "/report", snappy}},
 	{"encryption", []string{root + "/internal/textfile"}},
 	{"document", []string{root, root + "/internal/codec", root + "/internal/conceal", root + "/internal/record"}},
 	{"keep", []string{root, root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/conceal", root + "/internal/graph", root + "/internal/patch", root + "/internal/record"}},
 	{"view", []string{root, root + "/internal/carry", root + "/internal/changes", root + "/internal/sse"}},
+	{"handover", []string{root, root + "/internal/atomicfile", root + "/internal/succession", root + "/internal/unixsocket", system + "/unix"}},
 	{"project", []string{root, root + "/internal/carry", root + "/internal/lease", root + "/internal/pace", root + "/internal/projection"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},
 	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record", root + "/internal/testhook"}},
-	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
+	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/unixsocket", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keep", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/diskrate", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/pace", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
+		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/csvfile", root + "/internal/diskrate", root + "/internal/erasure", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/offsite", root + "/internal/pace", root + "/internal/parallel", root + "/internal/sealing", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/rehearsal", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
 	}},
 	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/sse", root + "/internal/when", root + "/internal/record"}},
-	{"examples/*", []string{root, root + "/cli", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
+	{"examples/*", []string{root, root + "/cli", root + "/handover", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
 	{"cmd/*", []string{root + "/cli"}},
 }
 
@@ -110,26 +119,31 @@ var testRules = []rule{
 	{"*.go", rootTestsMay},
 	{"tests", list(rootTestsMay, bbolt, root+"/analysis", root+"/cli", root+"/inspect", root+"/keep", root+"/project", root+"/savepointtest", root+"/view")},
 	{"tests/registered", []string{root, root + "/cli", root + "/document", root + "/internal/codec"}},
+	{"tests/tutorial", []string{root}},
 	{"api", []string{root, root + "/*"}},
 	{"examples/*", []string{root + "/savepointtest", root + "/document"}},
 	{"admin", []string{root + "/engine/memory"}},
 	{"project", []string{root + "/archive", root + "/cli", root + "/document", root + "/engine", root + "/engine/memory", root + "/keep", root + "/keystore", root + "/report"}},
 	{"invariant", []string{root + "/cli", root + "/document", root + "/examples/*", root + "/internal/pgn"}},
 	{"monitor", []string{root}},
+	{"handover", []string{root + "/backup", root + "/encryption", root + "/keep"}},
+	{"handover/soak", []string{root, root + "/backup", root + "/encryption", root + "/handover", root + "/keep", root + "/view"}},
 	{"keep", []string{root + "/backup", root + "/cli", root + "/inspect", root + "/savepointtest"}},
 	{"view", []string{root + "/archive", root + "/document", root + "/engine", root + "/engine/memory", root + "/internal/long", root + "/internal/record", root + "/keystore", root + "/report", root + "/savepointtest"}},
-	{"inspect", []string{root + "/document", root + "/encryption"}},
+	{"inspect", []string{root + "/document", root + "/encryption", root + "/keep"}},
 	{"salvage", []string{root}},
 	{"archive", []string{root, root + "/document"}},
 	{"keystore", []string{root, root + "/document"}},
 	{"mirror", []string{root, root + "/document"}},
-	{"backup", []string{root, root + "/archive", root + "/document", root + "/salvage"}},
+	{"backup", []string{root, root + "/archive", root + "/document", root + "/examples/liaptui/*", root + "/salvage"}},
 	{"engine", []string{root, root + "/engine/*"}},
+	{"engine/bolt", []string{root, root + "/engine/*", bbolt}},
 	{"engine/*", []string{root + "/engine/*", bbolt}},
 	{"engine/bolt/internal/*", []string{bbolt}},
 	{"internal/pagecheck", []string{bbolt}},
 	{"internal/compat", []string{root + "/backup", bbolt}},
 	{"internal/contract", []string{root + "/engine/*"}},
+	{"internal/offsite", []string{root, root + "/document", root + "/internal/succession"}},
 	{"internal/kindnote", []string{root + "/engine/memory"}},
 	{"internal/readable", []string{root + "/internal/readable/testdata/*"}},
 	{"internal/machinelog", []string{root + "/engine/memory"}},
@@ -139,8 +153,8 @@ var testRules = []rule{
 var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
-		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
-		root + "/internal/lease", root + "/internal/projection",
+		root + "/internal/rehearsal", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
+		root + "/internal/lease", root + "/internal/offsite", root + "/internal/projection", root + "/internal/succession",
 		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/testhook", root + "/internal/timers",
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/internal/crashload", root+"/internal/format", root+"/salvage")
@@ -264,9 +278,8 @@ func TestImports_Modules(t *testing.T) {
 		}
 		text, err := os.ReadFile(filepath.FromSlash(name))
 		require.NoError(t, err)
-		if name == "go.mod" {
-			assert.NotContains(t, string(text), "replace")
-			return
+		if name == "go.mod" || name == "s3/go.mod" {
+			assert.NotContains(t, string(text), "replace", name)
 		}
 		for line := range strings.Lines(string(text)) {
 			words := strings.Fields(strings.TrimPrefix(line, "require "))

@@ -26,7 +26,8 @@ func givenKind[S any](version savepoint.Version, without ...string) savepoint.Ki
 		Events: savepoint.Events[S]{"given": given[S]{}}}
 }
 
-// tryWith opens the place, registers the kind and returns what it was refused with, or the state of the machine "a".
+// tryWith opens the place, registers the kind and returns what it was refused with, or the state of
+// the machine "a".
 func tryWith[S any](t *testing.T, at place, o savepoint.Options, k savepoint.Kind[S]) (st savepoint.State[S], err error) {
 	t.Helper()
 	path, opts := at(o)
@@ -61,8 +62,9 @@ type (
 	}
 )
 
-// TestRegister_ChangedFields changes the struct of a state and an event, under the same version and a minor one: a field that is
-// gone, renamed or of another type is refused with its name, until it is listed; what loses nothing is accepted.
+// TestRegister_ChangedFields changes the struct of a state and an event, under the same version and
+// a minor one: a field that is gone, renamed or of another type is refused with its name, until it
+// is listed; what loses nothing is accepted.
 func TestRegister_ChangedFields(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		v1 := savepoint.V(1, 0, 0)
@@ -108,8 +110,9 @@ func TestRegister_ChangedFields(t *testing.T) {
 	assert.Equal(t, silver{5}, listed.Value)
 }
 
-// TestRegister_OnlyRead reads with a newer program that has new fields, events and a new version, and writes to other kinds only: the
-// program before it goes on, until the newer one writes to a machine of the kind.
+// TestRegister_OnlyRead reads with a newer program that has new fields, events and a new version,
+// and writes to other kinds only: the program before it goes on, until the newer one writes to a
+// machine of the kind.
 func TestRegister_OnlyRead(t *testing.T) {
 	t.Parallel()
 	onEachPlace(t, func(t *testing.T, at place) {
@@ -144,8 +147,9 @@ func TestRegister_OnlyRead(t *testing.T) {
 	})
 }
 
-// TestRegister_OlderProgram goes back to the program before the last one, of the same version and of a lower minor one: it is
-// refused, and goes on where the loss is accepted by option or by environment variable, with a line in the log for each field.
+// TestRegister_OlderProgram goes back to the program before the last one, of the same version and
+// of a lower minor one: it is refused, and goes on where the loss is accepted by option or by
+// environment variable, with a line in the log for each field.
 func TestRegister_OlderProgram(t *testing.T) {
 	for name, newer := range map[string]savepoint.Version{"same version": savepoint.V(1, 0, 0), "minor version": savepoint.V(1, 2, 0)} {
 		t.Run(name, func(t *testing.T) {
@@ -185,8 +189,9 @@ func TestRegister_OlderProgram(t *testing.T) {
 	says(t, err, nil, "SAVEPOINT_ACCEPT_LOST_FIELDS", "use true or false")
 }
 
-// TestRegister_FieldsOfFormat1 reads what a program of format 1 wrote before it dropped a field, of which the file kept no trace:
-// the field is left out, which the log says once; a field that the last program had is refused as always.
+// TestRegister_FieldsOfFormat1 reads what a program of format 1 wrote before it dropped a field, of
+// which the file kept no trace: the field is left out, which the log says once; a field that the
+// last program had is refused as always.
 func TestRegister_FieldsOfFormat1(t *testing.T) {
 	eng := &lasting{Engine: memory.New()}
 	at := place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = eng; return "old", &o })

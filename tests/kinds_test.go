@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestDB_Kinds lists what a file holds: kinds that are registered or not, with machines by version and phase.
+// TestDB_Kinds lists what a file holds: kinds that are registered or not, with machines by version
+// and phase.
 func TestDB_Kinds(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		ctx := t.Context()
@@ -47,8 +48,8 @@ func TestDB_Kinds(t *testing.T) {
 	})
 }
 
-// TestDB_Kinds_NotRegistered registers a kind under a mistyped name: a minute after Open the log and Stats name the kind that is in
-// the file, and Stats only as long as it is not registered.
+// TestDB_Kinds_NotRegistered registers a kind under a mistyped name: a minute after Open the log
+// and Stats name the kind that is in the file, and Stats only as long as it is not registered.
 func TestDB_Kinds_NotRegistered(t *testing.T) {
 	eng := &lasting{Engine: memory.New()}
 	at := place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = eng; return "kept", &o })
@@ -71,8 +72,8 @@ func TestDB_Kinds_NotRegistered(t *testing.T) {
 	})
 }
 
-// TestRegister_UnknownPhase renames a phase in the program only: Register names it and how many machines are in it. A migration, the
-// old name in Legal, or no machine in it let the kind in.
+// TestRegister_UnknownPhase renames a phase in the program only: Register names it and how many
+// machines are in it. A migration, the old name in Legal, or no machine in it let the kind in.
 func TestRegister_UnknownPhase(t *testing.T) {
 	at, ctx := somewhere(t), t.Context()
 	use(t, at, tableKind(), func(s *savepoint.Store[table]) { begin(t, s, "g", 1); begin(t, s, "h", 1); note(t, s, "waits", 1) })
@@ -105,8 +106,9 @@ func TestRegister_UnknownPhase(t *testing.T) {
 	use(t, at, renamed, func(*savepoint.Store[table]) {})
 }
 
-// TestMigration_UnknownPhase renames a phase, and its migration leaves some machines in the old one: the dry run, Migrate, Load and a write
-// name the phase, before the move that Legal would refuse. Points of the past may have phases that are no more.
+// TestMigration_UnknownPhase renames a phase, and its migration leaves some machines in the old
+// one: the dry run, Migrate, Load and a write name the phase, before the move that Legal would
+// refuse. Points of the past may have phases that are no more.
 func TestMigration_UnknownPhase(t *testing.T) {
 	for _, strategy := range strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -158,8 +160,9 @@ func TestMigration_UnknownPhase(t *testing.T) {
 	}
 }
 
-// TestKind_FormerNames renames a kind: its machines are there under the new name for every reader, with their history and archive, also
-// when the list of former names is gone, and an older program goes on with them.
+// TestKind_FormerNames renames a kind: its machines are there under the new name for every reader,
+// with their history and archive, also when the list of former names is gone, and an older program
+// goes on with them.
 func TestKind_FormerNames(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		ctx, opt := t.Context(), savepoint.Options{Archive: newShelf()}
@@ -223,7 +226,8 @@ func TestKind_FormerNames(t *testing.T) {
 	})
 }
 
-// TestKind_FormerNames_Refused lists former names that cannot be followed without losing sight of machines.
+// TestKind_FormerNames_Refused lists former names that cannot be followed without losing sight of
+// machines.
 func TestKind_FormerNames_Refused(t *testing.T) {
 	at := somewhere(t)
 	use(t, at, tableKind(), func(s *savepoint.Store[table]) { begin(t, s, "g", 1); begin(t, s, "h", 1) })

@@ -69,8 +69,8 @@ func found[S any](t testing.TB, s *savepoint.Store[S], o savepoint.ListOptions) 
 	}
 }
 
-// TestStore_List_Label compares what a label finds with a look at all states, while games change, after the file was opened again, and
-// in a file whose heads have no labels yet.
+// TestStore_List_Label compares what a label finds with a look at all states, while games change,
+// after the file was opened again, and in a file whose heads have no labels yet.
 func TestStore_List_Label(t *testing.T) {
 	t.Parallel()
 	ctx, path, r := t.Context(), filepath.Join(t.TempDir(), "game.db"), rand.New(rand.NewPCG(1, 2))
@@ -125,8 +125,8 @@ func TestStore_List_Label(t *testing.T) {
 	}
 }
 
-// TestStore_List_Label_Follows checks that labels follow the state through what is not an append: a fork, an undo, a redaction, a deletion, a purge, and a
-// version with other labels.
+// TestStore_List_Label_Follows checks that labels follow the state through what is not an append: a
+// fork, an undo, a redaction, a deletion, a purge, and a version with other labels.
 func TestStore_List_Label_Follows(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)
@@ -168,7 +168,8 @@ func TestStore_List_Label_Follows(t *testing.T) {
 	assert.Empty(t, find("player:ann"))
 }
 
-// TestStore_List_Label_Queued asks for a label for the first time while a write that adds it is queued: once the write has returned, List finds the machine.
+// TestStore_List_Label_Queued asks for a label for the first time while a write that adds it is
+// queued: once the write has returned, List finds the machine.
 func TestStore_List_Label_Queued(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f, gate := newFaulty(), make(chan struct{})
@@ -185,8 +186,9 @@ func TestStore_List_Label_Queued(t *testing.T) {
 	})
 }
 
-// TestStore_List_Label_Without checks that labels do not outlive writes of a program that has no Labels, that a List without the deleted machines does not hide
-// them from the next one, and what DB.List says.
+// TestStore_List_Label_Without checks that labels do not outlive writes of a program that has no
+// Labels, that a List without the deleted machines does not hide them from the next one, and what
+// DB.List says.
 func TestStore_List_Label_Without(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	for i, labels := range []func(*lobby) []string{labelsOf, nil, labelsOf} {
@@ -220,7 +222,8 @@ func TestStore_List_Label_Without(t *testing.T) {
 	}
 }
 
-// TestKind_Labels_Refused checks what a bad Labels does: it refuses the write that it is asked for, and nothing that leaves the state as it is.
+// TestKind_Labels_Refused checks what a bad Labels does: it refuses the write that it is asked for,
+// and nothing that leaves the state as it is.
 func TestKind_Labels_Refused(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)

@@ -151,7 +151,8 @@ func TestLargeState_ShortReplays(t *testing.T) {
 	})
 }
 
-// A failed Apply causes a replay in memory. That stays short without snapshots, and is not repeated.
+// A failed Apply causes a replay in memory. That stays short without snapshots, and is not
+// repeated.
 func TestLargeState_FailedApply(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		k := quarryKind(largeQuarry)

@@ -51,8 +51,8 @@ func TestStore_DeletePurgeFork(t *testing.T) {
 	})
 }
 
-// TestStore_Purge_CallerStopsWaiting cancels the ctx of a Purge that is queued: the caller gets ErrInDoubt, the machine is
-// purged all the same, and a Load that comes meanwhile waits for it.
+// TestStore_Purge_CallerStopsWaiting cancels the ctx of a Purge that is queued: the caller gets
+// ErrInDoubt, the machine is purged all the same, and a Load that comes meanwhile waits for it.
 func TestStore_Purge_CallerStopsWaiting(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()

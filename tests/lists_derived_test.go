@@ -71,7 +71,8 @@ func TestDerived_LabelsAreComputedOnce(t *testing.T) {
 				assert.EqualValues(t, allBouts, calls.Load())
 			}
 
-			// The older version finds its own labels and unchanged heads, and what it writes counts.
+			// The older version finds its own labels and unchanged heads, and what it writes
+			// counts.
 			b.run(t, o, old, func(s *savepoint.Store[bout]) {
 				assert.Equal(t, before, allHeads(t, s))
 				assert.Len(t, boutsOf(t, s, "p7"), 10)
@@ -207,7 +208,8 @@ func TestDerived_AMigrationReopensMachines(t *testing.T) {
 			b.run(t, noPasses, next, func(s *savepoint.Store[bout]) { assert.Equal(t, reopenedLobby(), lobbyOf(t, s)) })
 			assert.Zero(t, b.heads.Load()+calls.Load())
 
-			// After a rollback the older version sees its own phases, and finishes one more bout of p7.
+			// After a rollback the older version sees its own phases, and finishes one more bout of
+			// p7.
 			b.runUnaware(t, old, func(s *savepoint.Store[bout]) {
 				assert.Equal(t, openBoutIDs, lobbyOf(t, s))
 				appendAll(t, s, "z", boutBegun{Player: "p7"}, boutStaged{"over"})
@@ -311,8 +313,8 @@ func TestDerived_TheLobbyOfAVeryLargeKindDoesNotWait(t *testing.T) {
 	}
 }
 
-// Renaming the final phase makes every finished machine count as unfinished until it is rebuilt. The
-// timers of the games in play do not wait for that.
+// Renaming the final phase makes every finished machine count as unfinished until it is rebuilt.
+// The timers of the games in play do not wait for that.
 func TestDerived_TimersStartBeforeARenamedFinalPhaseIsSurveyed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, b := boutKind(), newBoutStore()

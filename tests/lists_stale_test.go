@@ -181,7 +181,8 @@ func TestList_Stale_EndsWithAWrite(t *testing.T) {
 	assertListsAgree(t, s, k.Labels)
 }
 
-// Without any Load, the sample finds the only stale phase, and the verification then counts the rest.
+// Without any Load, the sample finds the only stale phase, and the verification then counts the
+// rest.
 func TestList_Stale_Unloaded(t *testing.T) {
 	for _, strategy := range everyStrategy {
 		synctest.Test(t, func(t *testing.T) {

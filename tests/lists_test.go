@@ -83,7 +83,8 @@ func randomList(r *rand.Rand, now time.Time) (o savepoint.ListOptions) {
 	return o
 }
 
-// play does something to a random room, in any of the ways that change a machine. What a strategy does not have is refused.
+// play does something to a random room, in any of the ways that change a machine. What a strategy
+// does not have is refused.
 func play(ctx context.Context, r *rand.Rand, s *savepoint.Store[lobby]) {
 	id, other := fmt.Sprintf("g%03d", r.IntN(300)), fmt.Sprintf("g%03d", r.IntN(300))
 	switch r.IntN(24) {
@@ -110,7 +111,8 @@ func play(ctx context.Context, r *rand.Rand, s *savepoint.Store[lobby]) {
 	}
 }
 
-// compareLists compares random lists of db, in pages, with a filter over all heads of s. db may be another one with the same machines, without the kind.
+// compareLists compares random lists of db, in pages, with a filter over all heads of s. db may be
+// another one with the same machines, without the kind.
 func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[lobby], db *savepoint.DB) {
 	t.Helper()
 	ctx := t.Context()
@@ -157,8 +159,9 @@ func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[
 	}
 }
 
-// TestStore_List compares lists by random combinations of label, phase and time with a filter over all heads: while rooms change in all ways, after a kill, without the
-// kind, and with the file opened for reading.
+// TestStore_List compares lists by random combinations of label, phase and time with a filter over
+// all heads: while rooms change in all ways, after a kill, without the kind, and with the file
+// opened for reading.
 func TestStore_List(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned} {
@@ -191,7 +194,8 @@ func playSome(t *testing.T, r *rand.Rand, c *clock, s *savepoint.Store[lobby]) {
 	}
 }
 
-// TestStore_List_Stores is TestStore_List for machines whose heads are stored in other ways: with hidden ids, with keys of their own, and by two processes.
+// TestStore_List_Stores is TestStore_List for machines whose heads are stored in other ways: with
+// hidden ids, with keys of their own, and by two processes.
 func TestStore_List_Stores(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string]func(t *testing.T, c *clock) (a, b *savepoint.Store[lobby]){
@@ -226,8 +230,9 @@ func TestStore_List_Stores(t *testing.T) {
 	}
 }
 
-// TestStore_List_Damaged: a machine whose head is damaged is in each list, as an error that names it, and the list goes on after it: whether the damage was there when the heads were
-// read, or came later.
+// TestStore_List_Damaged: a machine whose head is damaged is in each list, as an error that names
+// it, and the list goes on after it: whether the damage was there when the heads were read, or came
+// later.
 func TestStore_List_Damaged(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	o := savepoint.Options{NoVerify: true}
@@ -278,7 +283,8 @@ func TestStore_List_Damaged(t *testing.T) {
 	assert.Equal(t, []string{"a", "c"}, found(t, s, savepoint.ListOptions{Label: "open"}))
 }
 
-// TestStore_List_InDoubt: a write of which it is not known whether it is stored is listed as what the engine has.
+// TestStore_List_InDoubt: a write of which it is not known whether it is stored is listed as what
+// the engine has.
 func TestStore_List_InDoubt(t *testing.T) {
 	f := newFaulty()
 	db, s := rooms(t, "faulty", savepoint.Options{Engine: f}, room(0))
@@ -295,7 +301,8 @@ func TestStore_List_InDoubt(t *testing.T) {
 	assert.Equal(t, []string{"b"}, found(t, s, savepoint.ListOptions{Phase: "playing"}))
 }
 
-// TestStore_List_Older lists machines that an older version has written: by its phase, and by the labels of this one. Labels that fail are in the log once for each machine, with its name.
+// TestStore_List_Older lists machines that an older version has written: by its phase, and by the
+// labels of this one. Labels that fail are in the log once for each machine, with its name.
 func TestStore_List_Older(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, s := rooms(t, path, savepoint.Options{}, room(0))
@@ -340,7 +347,8 @@ func TestStore_List_Older(t *testing.T) {
 	}
 }
 
-// TestStore_List_WhileWriting pages through lists while others write, from the first list on: machines that match all the time are in each of them once.
+// TestStore_List_WhileWriting pages through lists while others write, from the first list on:
+// machines that match all the time are in each of them once.
 func TestStore_List_WhileWriting(t *testing.T) {
 	ctx, r := t.Context(), rand.New(rand.NewPCG(long.Seed(t), 1))
 	for range 5 {

@@ -37,6 +37,7 @@ var looks = map[string]func(t *testing.T, s *savepoint.Store[cards]) error{
 	"Store.At": func(t *testing.T, s *savepoint.Store[cards]) error {
 		return second(s.At(t.Context(), "a", savepoint.AtSeq(2)))
 	},
+	"DB.Rehearse":  func(t *testing.T, s *savepoint.Store[cards]) error { return s.DB().Rehearse(t.Context()) },
 	"Store.Warm":   func(t *testing.T, s *savepoint.Store[cards]) error { return s.Warm(t.Context(), "a", "b") },
 	"Store.Verify": func(t *testing.T, s *savepoint.Store[cards]) error { return second(s.Verify(t.Context(), "a")) },
 	"Store.Events": func(t *testing.T, s *savepoint.Store[cards]) error {
@@ -145,11 +146,12 @@ var looks = map[string]func(t *testing.T, s *savepoint.Store[cards]) error{
 	},
 }
 
-// notLooks are the other methods: they write because they are asked to, or have nothing to do with machines.
+// notLooks are the other methods: they write because they are asked to, or have nothing to do with
+// machines.
 var notLooks = map[string][]string{
 	"Store": {"DB", "Delete", "DeleteSnapshot", "Fork", "Go", "Kind", "Mark", "Purge", "Redact", "Ref", "RunTimers", "Save", "Snapshot", "Unarchive"},
 	"Ref":   {"Append", "Go", "GoUpdate"},
-	"DB": {"Backup", "BackupFile", "Close", "FeedPos", "ForgetDamages", "Health", "KeyUse", "OpenReport", "Outcome", "ParsePosition", "Path", "Pause", "PositionText",
+	"DB": {"Backup", "BackupFile", "Close", "Downtime", "FeedPos", "ForgetDamages", "Health", "KeyUse", "OpenReport", "Outcome", "ParsePosition", "Path", "Pause", "PositionText",
 		"Quarantined", "Rekey", "SaveFeedPos", "Shutdown", "Stats", "Vacuum"},
 }
 
@@ -178,7 +180,8 @@ func first[T any](t *testing.T, all func(context.Context) iter.Seq2[T, error]) e
 	return nil
 }
 
-// stored returns what an engine has of the machines of cards that a test looks at, and the note of the kind.
+// stored returns what an engine has of the machines of cards that a test looks at, and the note of
+// the kind.
 func stored(t *testing.T, e engine.Engine) (all []string) {
 	t.Helper()
 	note, err := e.Note(t.Context(), "kind/cards")
@@ -196,8 +199,10 @@ func stored(t *testing.T, e engine.Engine) (all []string) {
 	return all
 }
 
-// TestLooks_StoreNothing kills a program that has written games with a field more than the program before it has. That one is started, looks at the games in
-// each way that there is, and is closed: nothing that is stored of them has changed. To remove old records changes what is stored, and no game.
+// TestLooks_StoreNothing kills a program that has written games with a field more than the program
+// before it has. That one is started, looks at the games in each way that there is, and is closed:
+// nothing that is stored of them has changed. To remove old records changes what is stored, and no
+// game.
 func TestLooks_StoreNothing(t *testing.T) {
 	t.Parallel()
 	for typ, except := range map[reflect.Type][]string{

@@ -34,8 +34,9 @@ func heapKind(st savepoint.Strategy) savepoint.Kind[heap] {
 	return savepoint.Kind[heap]{Name: "heap", Strategy: st, Events: savepoint.Events[heap]{"piled": piled{}}}
 }
 
-// TestMaxState_Events writes random events that make a state larger and smaller, one by one and several in an Update, under every
-// strategy: an event is refused if and only if the state after it is larger than MaxState, and the state stays as it was.
+// TestMaxState_Events writes random events that make a state larger and smaller, one by one and
+// several in an Update, under every strategy: an event is refused if and only if the state after it
+// is larger than MaxState, and the state stays as it was.
 func TestMaxState_Events(t *testing.T) {
 	const limit = 1000
 	size := func(text string) int {
@@ -93,8 +94,9 @@ func TestMaxState_Events(t *testing.T) {
 	}
 }
 
-// TestMaxState_Passed writes events that make a state much larger than they are, so that it passes MaxState unseen, under the strategies
-// that keep events: no later than with the 64th record events are refused. The machine can still be snapshotted, closed, opened, made smaller and deleted.
+// TestMaxState_Passed writes events that make a state much larger than they are, so that it passes
+// MaxState unseen, under the strategies that keep events: no later than with the 64th record events
+// are refused. The machine can still be snapshotted, closed, opened, made smaller and deleted.
 func TestMaxState_Passed(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced} {

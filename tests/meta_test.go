@@ -49,8 +49,9 @@ func TestMeta_StoredAndShown(t *testing.T) {
 	}
 }
 
-// TestMeta_Took writes records a few seconds apart, to two machines in turn: every reader that can know the time since the
-// machine's record before returns it, whatever range, order and page it reads, and after a compaction.
+// TestMeta_Took writes records a few seconds apart, to two machines in turn: every reader that can
+// know the time since the machine's record before returns it, whatever range, order and page it
+// reads, and after a compaction.
 func TestMeta_Took(t *testing.T) {
 	c := newClock()
 	onEachKind(t, savepoint.Options{Now: c.Now}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
@@ -107,8 +108,8 @@ func TestMeta_Took(t *testing.T) {
 	})
 }
 
-// TestMeta_RecordsOfTheLibrary makes each record that the library adds by itself: name and reason tell what happened, in Events,
-// in the feed and to a query.
+// TestMeta_RecordsOfTheLibrary makes each record that the library adds by itself: name and reason
+// tell what happened, in Events, in the feed and to a query.
 func TestMeta_RecordsOfTheLibrary(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -160,7 +161,8 @@ func TestMeta_OriginFromTheActor(t *testing.T) {
 	assert.Equal(t, []string{"system", "system", "user", "user"}, got)
 }
 
-// TestMeta_ApplySeesWhatIsStored checks that Apply gets the same Meta at append and at replay: in UTC, in microseconds, without a position.
+// TestMeta_ApplySeesWhatIsStored checks that Apply gets the same Meta at append and at replay: in
+// UTC, in microseconds, without a position.
 func TestMeta_ApplySeesWhatIsStored(t *testing.T) {
 	seen := map[uint64][]savepoint.Meta{}
 	k := savepoint.Kind[counter]{Name: "c", Events: savepoint.Events[counter]{"watched": watched{}}, Phase: func(c *counter) string { return c.Last }}
@@ -196,8 +198,8 @@ func (e watched) Apply(c *counter, m savepoint.Meta) error {
 	return nil
 }
 
-// becauses are all verbs that take options of a write, by the name of their method. The reason has to be in the newest record of
-// the machine, or in its newest snapshot.
+// becauses are all verbs that take options of a write, by the name of their method. The reason has
+// to be in the newest record of the machine, or in its newest snapshot.
 var becauses = map[string]func(ctx context.Context, s *savepoint.Store[table], id string, why savepoint.WriteOption) error{
 	"Store.Append": func(ctx context.Context, s *savepoint.Store[table], id string, why savepoint.WriteOption) error {
 		_, err := s.Append(ctx, id, &noted{Text: "x"}, why)
@@ -255,8 +257,9 @@ var becauses = map[string]func(ctx context.Context, s *savepoint.Store[table], i
 	},
 }
 
-// TestMeta_Because passes a reason to each method that takes options of a write, found by reflection, and reads it back from the
-// history; Error has it nowhere. A recovery and a migration have their reason in their own options.
+// TestMeta_Because passes a reason to each method that takes options of a write, found by
+// reflection, and reads it back from the history; Error has it nowhere. A recovery and a migration
+// have their reason in their own options.
 func TestMeta_Because(t *testing.T) {
 	for _, typ := range []reflect.Type{reflect.TypeFor[*savepoint.Store[table]](), reflect.TypeFor[*savepoint.DB](), reflect.TypeFor[*savepoint.Machine[table]]()} {
 		for m := range typ.Methods() {
@@ -299,7 +302,8 @@ func TestMeta_Because(t *testing.T) {
 	})
 }
 
-// TestMeta_Because_SnapshotOnly does the same where no records are kept: the reason is that of the snapshot that the write stores.
+// TestMeta_Because_SnapshotOnly does the same where no records are kept: the reason is that of the
+// snapshot that the write stores.
 func TestMeta_Because_SnapshotOnly(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx, k := t.Context(), tableKind()
@@ -324,8 +328,8 @@ func TestMeta_Because_SnapshotOnly(t *testing.T) {
 	})
 }
 
-// TestMeta_OfFormat1 reads records that a library of format 1 wrote, which had the reason of a saved state and the report of a
-// recovery in Error: they are shown where new records have them.
+// TestMeta_OfFormat1 reads records that a library of format 1 wrote, which had the reason of a
+// saved state and the report of a recovery in Error: they are shown where new records have them.
 func TestMeta_OfFormat1(t *testing.T) {
 	eng := memory.New()
 	db := open(t, "old", &savepoint.Options{Engine: eng})
@@ -363,7 +367,8 @@ func TestMeta_TooLarge(t *testing.T) {
 	assert.EqualValues(t, 2, load(t, s, "g").Seq)
 }
 
-// TestMeta_ApplyAndReplayAgree has an Apply that stores what it sees of Meta: the live state and the replayed one are equal.
+// TestMeta_ApplyAndReplayAgree has an Apply that stores what it sees of Meta: the live state and
+// the replayed one are equal.
 func TestMeta_ApplyAndReplayAgree(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))

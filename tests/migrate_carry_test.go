@@ -46,8 +46,9 @@ type (
 func (e put[S]) Apply(s *S, _ savepoint.Meta) error       { *s = e.V; return nil }
 func (e putTuple) Apply(s *tuple, _ savepoint.Meta) error { *s = e.V; return nil }
 
-// TestMigration_CarriesWhatIsAccepted writes random states of every kind that Register accepts, and reads them in a version whose migrations
-// change nothing, by documents and by structs: every state and event is as it was, and a machine goes there and back.
+// TestMigration_CarriesWhatIsAccepted writes random states of every kind that Register accepts, and
+// reads them in a version whose migrations change nothing, by documents and by structs: every state
+// and event is as it was, and a machine goes there and back.
 func TestMigration_CarriesWhatIsAccepted(t *testing.T) {
 	carries(t, func(v ratings) savepoint.Event[ratings] { return put[ratings]{v} }, savepoint.StructMigration(itself[put[ratings]]))
 	carries(t, func(v tuple) savepoint.Event[tuple] { return put[tuple]{v} }, savepoint.StructMigration(itself[put[tuple]]))

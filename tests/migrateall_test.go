@@ -45,8 +45,8 @@ func counts[S any](t *testing.T, s *savepoint.Store[S]) map[savepoint.Version]in
 
 var v1, v2 = savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
 
-// TestMigrate_All migrates all machines of a kind, under each strategy and on each place: the status counts machines for each
-// version before and after, and a second run finds nothing.
+// TestMigrate_All migrates all machines of a kind, under each strategy and on each place: the
+// status counts machines for each version before and after, and a second run finds nothing.
 func TestMigrate_All(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range strategies {
@@ -122,8 +122,8 @@ func TestMigrate_DeletedMachinesToo(t *testing.T) {
 	})
 }
 
-// TestMigrate_DryRun runs the migrations on copies: it reports the differences, finds migrations that are not deterministic and
-// states that do not validate, and writes nothing.
+// TestMigrate_DryRun runs the migrations on copies: it reports the differences, finds migrations
+// that are not deterministic and states that do not validate, and writes nothing.
 func TestMigrate_DryRun(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, place place) {
 		ctx := t.Context()
@@ -196,9 +196,9 @@ type (
 	}
 )
 
-// TestMigrate_DryRunOfTheNewestState plays with an old program that closes, or crashes, and dry runs a migration without a Down: the
-// differences are those of the newest state. Where the old program has not stored that, the report says so, and names the
-// fields that differ.
+// TestMigrate_DryRunOfTheNewestState plays with an old program that closes, or crashes, and dry
+// runs a migration without a Down: the differences are those of the newest state. Where the old
+// program has not stored that, the report says so, and names the fields that differ.
 func TestMigrate_DryRunOfTheNewestState(t *testing.T) {
 	t.Parallel()
 	up := savepoint.StructMigration(func(o squadV1) (n squad, _ error) {
@@ -258,9 +258,10 @@ func TestMigrate_DryRunOfTheNewestState(t *testing.T) {
 	}
 }
 
-// TestMigrate_ChecksThePast migrates machines whose newest state does not depend on an old event, or on an old saved state, of which Up
-// makes what the program cannot use: the dry run and Migrate name it and store nothing. A machine that is migrated by its next
-// write is found by the verification in the background. With a corrected migration every point can be read.
+// TestMigrate_ChecksThePast migrates machines whose newest state does not depend on an old event,
+// or on an old saved state, of which Up makes what the program cannot use: the dry run and Migrate
+// name it and store nothing. A machine that is migrated by its next write is found by the
+// verification in the background. With a corrected migration every point can be read.
 func TestMigrate_ChecksThePast(t *testing.T) {
 	doc := func(d savepoint.Doc) func(savepoint.Doc) (savepoint.Doc, error) {
 		return func(savepoint.Doc) (savepoint.Doc, error) { return d, nil }
@@ -355,7 +356,8 @@ func everything(t *testing.T, s *savepoint.Store[duel]) (all []string) {
 	return all
 }
 
-// TestMigrate_OneFails migrates machines of which one cannot be migrated: it is reported, and the others are migrated.
+// TestMigrate_OneFails migrates machines of which one cannot be migrated: it is reported, and the
+// others are migrated.
 func TestMigrate_OneFails(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()
@@ -404,8 +406,8 @@ func TestMigrate_Progress(t *testing.T) {
 	})
 }
 
-// TestMigrate_ResumesAfterACrash stops a run after four machines and opens the file as a crash left it: a second run migrates
-// the other five, each once.
+// TestMigrate_ResumesAfterACrash stops a run after four machines and opens the file as a crash left
+// it: a second run migrates the other five, each once.
 func TestMigrate_ResumesAfterACrash(t *testing.T) {
 	for _, journal := range []int64{-1, 1 << 20} {
 		dir := t.TempDir()
@@ -444,8 +446,8 @@ func TestMigrate_ResumesAfterACrash(t *testing.T) {
 	}
 }
 
-// TestMigrate_Back migrates all machines back, by Down and by Restore: the older program reads and writes them, points from
-// the newer version are ErrNewer there, and they migrate up again.
+// TestMigrate_Back migrates all machines back, by Down and by Restore: the older program reads and
+// writes them, points from the newer version are ErrNewer there, and they migrate up again.
 func TestMigrate_Back(t *testing.T) {
 	t.Parallel()
 	for i, strategy := range strategies {
@@ -562,7 +564,8 @@ func migrateBack(t *testing.T, place place, strategy savepoint.Strategy, restore
 	})
 }
 
-// TestMigrate_BackAndUsedAgain migrates back and then writes with the newer program: the older program is refused.
+// TestMigrate_BackAndUsedAgain migrates back and then writes with the newer program: the older
+// program is refused.
 func TestMigrate_BackAndUsedAgain(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()
@@ -582,7 +585,8 @@ func TestMigrate_BackAndUsedAgain(t *testing.T) {
 	require.ErrorContains(t, err, "1 machines of version 2.0.0")
 }
 
-// TestMigrate_RefusedTargets refuses versions that are newer than the kind or that no migration leads to, and a ctx that is over.
+// TestMigrate_RefusedTargets refuses versions that are newer than the kind or that no migration
+// leads to, and a ctx that is over.
 func TestMigrate_RefusedTargets(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()

@@ -26,7 +26,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// plainMirror is a mirror whose values a test can see and change, with a fault that is called before each method.
+// plainMirror is a mirror whose values a test can see and change, with a fault that is called
+// before each method.
 type plainMirror struct {
 	mu     sync.Mutex
 	values map[string][]byte
@@ -89,8 +90,9 @@ func (m *plainMirror) names() []string {
 	return slices.Sorted(maps.Keys(m.values))
 }
 
-// mirrored returns a closed file with the machine "a" after n events and a snapshot after each 10th, and its mirror. Then the snapshots and an
-// event are damaged, so that nothing in the file leads to the state after the newest snapshot.
+// mirrored returns a closed file with the machine "a" after n events and a snapshot after each
+// 10th, and its mirror. Then the snapshots and an event are damaged, so that nothing in the file
+// leads to the state after the newest snapshot.
 func mirrored(t *testing.T, m mirror.Mirror, n int) (path string, k savepoint.Kind[ledger]) {
 	t.Helper()
 	k = ledgerKind(10)
@@ -104,8 +106,9 @@ func mirrored(t *testing.T, m mirror.Mirror, n int) (path string, k savepoint.Ki
 	return path, k
 }
 
-// TestMirrors_Recover damages all snapshots of a machine and one of its events. Only with a mirror is it rebuilt; Recover stores
-// its state, so that the mirror is not needed any more, and the damaged bytes stay. The same holds under each kind of mirror.
+// TestMirrors_Recover damages all snapshots of a machine and one of its events. Only with a mirror
+// is it rebuilt; Recover stores its state, so that the mirror is not needed any more, and the
+// damaged bytes stay. The same holds under each kind of mirror.
 func TestMirrors_Recover(t *testing.T) {
 	for name, m := range map[string]mirror.Mirror{"memory": mirror.Memory(1 << 20), "directory": mirror.Dir(filepath.Join(t.TempDir(), "m")), "plain": newPlainMirror()} {
 		t.Run(name, func(t *testing.T) {
@@ -154,8 +157,9 @@ func TestMirrors_Recover(t *testing.T) {
 	}
 }
 
-// TestMirrors_NextWrite loads a machine from a mirror and writes to it: the write stores a snapshot, and the mirror is not needed
-// any more. Under SnapshotOnly, where one damaged snapshot loses the newest state, the same holds.
+// TestMirrors_NextWrite loads a machine from a mirror and writes to it: the write stores a
+// snapshot, and the mirror is not needed any more. Under SnapshotOnly, where one damaged snapshot
+// loses the newest state, the same holds.
 func TestMirrors_NextWrite(t *testing.T) {
 	for _, strategy := range strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -189,7 +193,8 @@ func TestMirrors_NextWrite(t *testing.T) {
 	}
 }
 
-// TestMirrors_Lies lets a mirror return what is not the machine's newest snapshot. None of it is used.
+// TestMirrors_Lies lets a mirror return what is not the machine's newest snapshot. None of it is
+// used.
 func TestMirrors_Lies(t *testing.T) {
 	m := newPlainMirror()
 	path, k := mirrored(t, m, 25)
@@ -221,8 +226,9 @@ func TestMirrors_Lies(t *testing.T) {
 	}
 }
 
-// TestMirrors_Bad writes, reads, recovers and closes with mirrors that fail, panic, end their goroutine or block for ever, beside one that
-// works: nobody waits for them, the working one gets everything, and the counts and Health name the failure.
+// TestMirrors_Bad writes, reads, recovers and closes with mirrors that fail, panic, end their
+// goroutine or block for ever, beside one that works: nobody waits for them, the working one gets
+// everything, and the counts and Health name the failure.
 func TestMirrors_Bad(t *testing.T) {
 	for name, fault := range map[string]func(method, name string) error{
 		"fails":       func(string, string) error { return errDisk },
@@ -266,8 +272,8 @@ func TestMirrors_Bad(t *testing.T) {
 	}
 }
 
-// TestMirrors_Leave deletes and purges machines: they leave the mirrors. A mirror that was away when a machine was purged
-// removes it after the next start.
+// TestMirrors_Leave deletes and purges machines: they leave the mirrors. A mirror that was away
+// when a machine was purged removes it after the next start.
 func TestMirrors_Leave(t *testing.T) {
 	m := newPlainMirror()
 	o := &savepoint.Options{Mirrors: []mirror.Mirror{m}}
@@ -308,7 +314,8 @@ func TestMirrors_Leave(t *testing.T) {
 	assert.Zero(t, db.Stats().Mirrors.Failed)
 }
 
-// TestMirrors_RefusedRedact changes more records than the engine takes at once: nothing is changed, so the mirror keeps the machine too.
+// TestMirrors_RefusedRedact changes more records than the engine takes at once: nothing is changed,
+// so the mirror keeps the machine too.
 func TestMirrors_RefusedRedact(t *testing.T) {
 	m := newPlainMirror()
 	o := &savepoint.Options{Engine: memory.NewLimited(engine.Limits{MaxItems: 64}), Mirrors: []mirror.Mirror{m}}
@@ -332,7 +339,8 @@ func TestMirrors_DeletedSnapshot(t *testing.T) {
 	assert.Empty(t, m.names())
 }
 
-// TestMirrors_Options: a mirror that is nil is refused, and one that is set in a file or the environment is a directory.
+// TestMirrors_Options: a mirror that is nil is refused, and one that is set in a file or the
+// environment is a directory.
 func TestMirrors_Options(t *testing.T) {
 	_, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Mirrors: []mirror.Mirror{nil}})
 	says(t, err, nil, "Options.Mirrors", "nil")

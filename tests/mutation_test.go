@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// pouch is a state whose functions write to it where a test wants. The write is to a field, or to a map that copies share.
+// pouch is a state whose functions write to it where a test wants. The write is to a field, or to a
+// map that copies share.
 type pouch struct {
 	Gold  int
 	Items map[string]int
@@ -84,7 +85,8 @@ func pouchKind(st savepoint.Strategy) savepoint.Kind[pouch] {
 	}
 }
 
-// trespasses are the ways in which a program can write to a state that it was shown. Each returns how many events it appended.
+// trespasses are the ways in which a program can write to a state that it was shown. Each returns
+// how many events it appended.
 var trespasses = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) (int, error){
 	"Check of event earned": func(ctx context.Context, s *savepoint.Store[pouch]) (int, error) {
 		return one(s.Append(ctx, "a", earned{Gold: 1}))
@@ -153,7 +155,8 @@ var trespasses = map[string]func(ctx context.Context, s *savepoint.Store[pouch])
 
 func one(_ savepoint.Head, err error) (int, error) { return 1, err }
 
-// refusals are the ways in which a write is refused after a function of the program has written to the state.
+// refusals are the ways in which a write is refused after a function of the program has written to
+// the state.
 var refusals = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) error{
 	"Check": func(ctx context.Context, s *savepoint.Store[pouch]) error {
 		_, err := s.Append(ctx, "a", earned{Refuse: true})
@@ -182,8 +185,9 @@ var refusals = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) e
 	},
 }
 
-// TestMutation_IsUndone writes to the state from each function that may only read it, under each strategy. The state that is
-// served and the one that is stored are as if nobody had, and Stats and the log name the function.
+// TestMutation_IsUndone writes to the state from each function that may only read it, under each
+// strategy. The state that is served and the one that is stored are as if nobody had, and Stats and
+// the log name the function.
 func TestMutation_IsUndone(t *testing.T) {
 	for _, st := range strategies {
 		for _, name := range slices.Sorted(maps.Keys(trespasses)) {
@@ -216,7 +220,8 @@ func TestMutation_IsUndone(t *testing.T) {
 	}
 }
 
-// TestMutation_RefusedWriteLeavesNoTrace: also where a function was honest so often that only a sample of its calls is compared.
+// TestMutation_RefusedWriteLeavesNoTrace: also where a function was honest so often that only a
+// sample of its calls is compared.
 func TestMutation_RefusedWriteLeavesNoTrace(t *testing.T) {
 	for _, st := range strategies {
 		for _, name := range slices.Sorted(maps.Keys(refusals)) {
@@ -244,8 +249,8 @@ func TestMutation_RefusedWriteLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// TestMutation_OfARebuiltState: Validate and Phase see a state that a replay has just made, and may not change what is returned or
-// stored of it, however often they were honest before.
+// TestMutation_OfARebuiltState: Validate and Phase see a state that a replay has just made, and may
+// not change what is returned or stored of it, however often they were honest before.
 func TestMutation_OfARebuiltState(t *testing.T) {
 	ctx, at := t.Context(), savepoint.AtSeq(3)
 	uses := map[string]func(s *savepoint.Store[pouch]) (id string, err error){ // which leave machine id at the state after record 3
@@ -336,8 +341,8 @@ func has(t *testing.T, s *savepoint.Store[pouch], want pouch) {
 	require.True(t, v.OK(), v)
 }
 
-// TestMutation_IsNotStored: a change that no comparison of calls has found is undone before the state is stored, with the
-// digest of record 64, by a snapshot by hand or at Close.
+// TestMutation_IsNotStored: a change that no comparison of calls has found is undone before the
+// state is stored, with the digest of record 64, by a snapshot by hand or at Close.
 func TestMutation_IsNotStored(t *testing.T) {
 	for name, keep := range map[string]func(s *savepoint.Store[pouch]) uint64{
 		"digest": func(s *savepoint.Store[pouch]) uint64 { earn(t, s, 64-21); return 64 },
@@ -388,8 +393,8 @@ var steps atomic.Int64
 
 func (stepped) Apply(s *struct{ N int }, _ savepoint.Meta) error { s.N++; steps.Add(1); return nil }
 
-// TestMutation_LongUpdate appends 30,000 events in one Update: the comparisons of its states replay no more events than a few times
-// that number.
+// TestMutation_LongUpdate appends 30,000 events in one Update: the comparisons of its states replay
+// no more events than a few times that number.
 func TestMutation_LongUpdate(t *testing.T) {
 	type counter = struct{ N int }
 	s, err := savepoint.Register(open(t, savepoint.Memory, nil), savepoint.Kind[counter]{Name: "counter", Events: savepoint.Events[counter]{"stepped": stepped{}}})

@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// nestCallback is a function of the program that the library calls while it holds the lock of machine "a".
+// nestCallback is a function of the program that the library calls while it holds the lock of
+// machine "a".
 type nestCallback struct {
 	name string
 	warm bool // the machine is in memory already
@@ -65,9 +66,9 @@ func nestCallbacks() []nestCallback {
 	return all
 }
 
-// TestNested_EveryVerbInEveryCallback calls every method of DB and Store in every function of the program that the library
-// calls under a lock, for the same machine and for another one: the call works, or returns ErrNested within a moment. New
-// methods are found by reflection.
+// TestNested_EveryVerbInEveryCallback calls every method of DB and Store in every function of the
+// program that the library calls under a lock, for the same machine and for another one: the call
+// works, or returns ErrNested within a moment. New methods are found by reflection.
 func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 	for n, c := range nestCallbacks() {
 		name := c.name + " of a rebuild"
@@ -117,7 +118,8 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 	}
 }
 
-// TestNested_Text: the error names the call, the function of the program that made it, and the call that runs this function.
+// TestNested_Text: the error names the call, the function of the program that made it, and the call
+// that runs this function.
 func TestNested_Text(t *testing.T) {
 	_, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
 	ctx := t.Context()
@@ -134,8 +136,9 @@ func TestNested_Text(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestNested_LegalWaits: a call in a callback of another database, and In in its DB.Update, wait as long as it takes. Back in
-// the first database the call is refused, whatever the number of databases that are open.
+// TestNested_LegalWaits: a call in a callback of another database, and In in its DB.Update, wait as
+// long as it takes. Back in the first database the call is refused, whatever the number of
+// databases that are open.
 func TestNested_LegalWaits(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		var dbs []*savepoint.DB
@@ -213,7 +216,8 @@ func TestNested_FullQueue(t *testing.T) {
 	})
 }
 
-// TestNested_UnsavedWrite: under SnapshotOnly a callback cannot wait for a write that its own machine has yet to store.
+// TestNested_UnsavedWrite: under SnapshotOnly a callback cannot wait for a write that its own
+// machine has yet to store.
 func TestNested_UnsavedWrite(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, snapshotOnly(time.Minute))
@@ -227,8 +231,9 @@ func TestNested_UnsavedWrite(t *testing.T) {
 	})
 }
 
-// TestWaiting_OneStuckMachine: a callback that does not return costs its machine only. More calls for it than Options.Waiting
-// are refused with ErrBusy, and all other machines go on. The same holds for DB.Update.
+// TestWaiting_OneStuckMachine: a callback that does not return costs its machine only. More calls
+// for it than Options.Waiting are refused with ErrBusy, and all other machines go on. The same
+// holds for DB.Update.
 func TestWaiting_OneStuckMachine(t *testing.T) {
 	const waiting = 20
 	for _, across := range []bool{false, true} {
@@ -273,7 +278,8 @@ func TestWaiting_OneStuckMachine(t *testing.T) {
 	}
 }
 
-// TestNested_Register calls each reader and Register itself from the New of a kind that is being registered: nothing waits for ever.
+// TestNested_Register calls each reader and Register itself from the New of a kind that is being
+// registered: nothing waits for ever.
 func TestNested_Register(t *testing.T) {
 	for name, call := range map[string]func(db *savepoint.DB) error{
 		"Kinds": func(db *savepoint.DB) error { _, err := db.Kinds(t.Context()); return err },
@@ -306,8 +312,9 @@ func TestNested_Register(t *testing.T) {
 	}
 }
 
-// TestNested_Iterator ranges over records in the callback of an Update of the same machine: the error names the method, although the
-// compiler puts an iterator into the function that ranges over it.
+// TestNested_Iterator ranges over records in the callback of an Update of the same machine: the
+// error names the method, although the compiler puts an iterator into the function that ranges over
+// it.
 func TestNested_Iterator(t *testing.T) {
 	s := register(t, open(t, savepoint.Memory, nil))
 	_, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[table]) error {

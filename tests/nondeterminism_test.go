@@ -19,7 +19,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// felt is a state that an Apply of a test changes in its own way. Its loose is stored as a text that has the cards in any order.
+// felt is a state that an Apply of a test changes in its own way. Its loose is stored as a text
+// that has the cards in any order.
 type felt struct {
 	Deck []int
 	Turn int
@@ -45,7 +46,8 @@ func (b *loose) UnmarshalBinary(text []byte) error {
 
 type dealtAgain struct{ N int }
 
-// deals is what Apply of dealtAgain does; runs is how often it was called. A second run that blocks is left behind, and may still read both beside the next test.
+// deals is what Apply of dealtAgain does; runs is how often it was called. A second run that blocks
+// is left behind, and may still read both beside the next test.
 var deals struct {
 	do   atomic.Value // of a dealFunc
 	runs atomic.Int64
@@ -58,8 +60,9 @@ func (e dealtAgain) Apply(s *felt, m savepoint.Meta) error {
 	return deals.do.Load().(dealFunc)(s, m, int(deals.runs.Add(1)))
 }
 
-// TestApply_Twice appends three events whose Apply is of each sort. One that does not depend on the state, the event and its Meta only is found, and named with the
-// field; nothing is refused, and the state is that of the first run. Nothing is said of the others.
+// TestApply_Twice appends three events whose Apply is of each sort. One that does not depend on the
+// state, the event and its Meta only is found, and named with the field; nothing is refused, and
+// the state is that of the first run. Nothing is said of the others.
 func TestApply_Twice(t *testing.T) {
 	blocked := make(chan struct{})
 	defer close(blocked)
@@ -128,8 +131,8 @@ func onSecondRun(run int, fn func()) error {
 	return nil
 }
 
-// TestApply_Seconds has an Apply with a clock that counts seconds: it is found with an event that comes later, or when a state is to be stored. No other function is blamed,
-// and the state stays.
+// TestApply_Seconds has an Apply with a clock that counts seconds: it is found with an event that
+// comes later, or when a state is to be stored. No other function is blamed, and the state stays.
 func TestApply_Seconds(t *testing.T) {
 	for _, later := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -159,7 +162,8 @@ func TestApply_Seconds(t *testing.T) {
 	}
 }
 
-// TestApply_FewRuns: what the second runs cost ends after the first events of each type, also of those that are always refused.
+// TestApply_FewRuns: what the second runs cost ends after the first events of each type, also of
+// those that are always refused.
 func TestApply_FewRuns(t *testing.T) {
 	deals.do.Store(dealFunc(func(s *felt, _ savepoint.Meta, _ int) error {
 		if s.Turn > 50 {

@@ -29,8 +29,8 @@ var breaches = map[string]string{
 	"store an int":    "Any holds a int",
 }
 
-// breakPromise appends an event that breaks Kind.Normalized. If the event happens to be in the sample, it
-// may be rejected.
+// breakPromise appends an event that breaks Kind.Normalized. If the event happens to be in the
+// sample, it may be rejected.
 func breakPromise(t *testing.T, s *savepoint.Store[quarry], do string) {
 	t.Helper()
 	ack := s.Go(context.Background(), "q", quarried{Do: do})
@@ -107,8 +107,8 @@ func TestNormalized_FalseIsReported(t *testing.T) {
 	}
 }
 
-// A process that is killed before the next check leaves records that load as they were acknowledged,
-// whether or not the next process has the declaration.
+// A process that is killed before the next check leaves records that load as they were
+// acknowledged, whether or not the next process has the declaration.
 func TestNormalized_FalseAndKilled(t *testing.T) {
 	for do := range breaches {
 		t.Run(do, func(t *testing.T) {
@@ -145,8 +145,28 @@ func TestNormalized_FalseAndClosed(t *testing.T) {
 	verifyQuarry(t, s)
 }
 
-// Whatever mixture of false declarations, snapshots, evictions and processes a log has seen, replays
-// agree with the live state and with every snapshot.
+// A state between two checks may change when it is encoded, so it does not become the base of a
+// log.
+func TestNormalized_FalseAndCompacted(t *testing.T) {
+	s := openQuarry(t, filepath.Join(t.TempDir(), "game.db"), nil, quarryKind(largeQuarry))
+	dig(t, s, 20, quarried{})
+	snapshot, err := s.Snapshot(t.Context(), "q")
+	require.NoError(t, err)
+	dig(t, s, 1, quarried{})
+	breakPromise(t, s, "set a zone")
+	dig(t, s, 3, quarried{})
+	want := loadQuarry(t, s)
+
+	rep, err := s.Compact(t.Context(), "q", savepoint.AtSeq(snapshot.Seq+3))
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, rep.Base, snapshot.Seq)
+	assert.EqualValues(t, 1, s.DB().Stats().NotNormalized)
+	assert.Equal(t, want, loadQuarry(t, s))
+	verifyQuarry(t, s)
+}
+
+// Whatever mixture of false declarations, snapshots, evictions and processes a log has seen,
+// replays agree with the live state and with every snapshot.
 func TestNormalized_LiveEqualsReplay(t *testing.T) {
 	seed := long.Seed(t)
 	dos := []string{"share a slice", "share a pointer", "set a zone", "store an int", "clean up"}
@@ -182,7 +202,8 @@ func TestNormalized_LiveEqualsReplay(t *testing.T) {
 	}
 }
 
-// Spare capacity is not stored, so slices that share it in memory do not in a replay. The replay wins.
+// Spare capacity is not stored, so slices that share it in memory do not in a replay. The replay
+// wins.
 func TestNormalized_FalseByCapacity(t *testing.T) {
 	s := openQuarry(t, savepoint.Memory, nil, quarryKind(largeQuarry))
 	for range 20 {

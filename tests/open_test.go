@@ -25,7 +25,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// soon returns options with a short LockTimeout, for files that are in use; the default is a second.
+// soon returns options with a short LockTimeout, for files that are in use; the default is a
+// second.
 func soon() *savepoint.Options { return &savepoint.Options{LockTimeout: 20 * time.Millisecond} }
 
 // made returns the path of a closed file with the machines "a" to "c" of kind table.
@@ -50,7 +51,8 @@ func holder(pid int) string {
 	return "another process, or in this one"
 }
 
-// refuses checks that a file is refused and not changed, for writing and for reading, with one of the errors and all words.
+// refuses checks that a file is refused and not changed, for writing and for reading, with one of
+// the errors and all words.
 func refuses(t *testing.T, path string, is []error, words ...string) {
 	t.Helper()
 	before, err := os.ReadFile(path)
@@ -73,8 +75,8 @@ func refuses(t *testing.T, path string, is []error, words ...string) {
 	assert.Len(t, left, 1, "no other file is left in the directory")
 }
 
-// TestOpen_Locked_SameProcess opens a file that this process has open, also for reading and through a symbolic link: ErrLocked,
-// with the process that holds it.
+// TestOpen_Locked_SameProcess opens a file that this process has open, also for reading and through
+// a symbolic link: ErrLocked, with the process that holds it.
 func TestOpen_Locked_SameProcess(t *testing.T) {
 	path := made(t)
 	db := open(t, path, nil)
@@ -93,8 +95,9 @@ func TestOpen_Locked_SameProcess(t *testing.T) {
 	open(t, path, soon())
 }
 
-// TestOpen_Locked_ChildProcess opens a file that a child process holds: ErrLocked, with the child's id. When the child is
-// killed, its lock is gone. The test is also the child, which holds the file until its input ends.
+// TestOpen_Locked_ChildProcess opens a file that a child process holds: ErrLocked, with the child's
+// id. When the child is killed, its lock is gone. The test is also the child, which holds the file
+// until its input ends.
 func TestOpen_Locked_ChildProcess(t *testing.T) {
 	if path := os.Getenv("SAVEPOINT_TEST_HOLD"); path != "" {
 		db := open(t, path, nil)
@@ -129,7 +132,8 @@ func TestOpen_Locked_ChildProcess(t *testing.T) {
 	assert.EqualValues(t, 4, load(t, s, "a").Seq)
 }
 
-// TestOpen_NoFile opens paths where no file is or can be: the errors name the path and what to do, and nothing is created.
+// TestOpen_NoFile opens paths where no file is or can be: the errors name the path and what to do,
+// and nothing is created.
 func TestOpen_NoFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "no", "such", "game.db")
@@ -152,7 +156,8 @@ func TestOpen_NoFile(t *testing.T) {
 	assert.Len(t, left, 1)
 }
 
-// TestOpen_NotWritable opens a file without the permission to write: the error names ReadOnly, which works.
+// TestOpen_NotWritable opens a file without the permission to write: the error names ReadOnly,
+// which works.
 func TestOpen_NotWritable(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root may write everything")
@@ -172,7 +177,8 @@ func TestOpen_EmptyFile(t *testing.T) {
 	refuses(t, path, []error{savepoint.ErrCorrupt}, "empty", "remove it")
 }
 
-// TestOpen_Garbage refuses noise, zeros, text and truncated files of all lengths, and does not change them.
+// TestOpen_Garbage refuses noise, zeros, text and truncated files of all lengths, and does not
+// change them.
 func TestOpen_Garbage(t *testing.T) {
 	t.Parallel()
 	either := []error{savepoint.ErrCorrupt, savepoint.ErrForeign}
@@ -212,7 +218,8 @@ func TestOpen_ForeignFile(t *testing.T) {
 	}
 }
 
-// TestOpen_NewerFile refuses a file of a newer format with ErrNewer, which is neither damage nor a foreign file.
+// TestOpen_NewerFile refuses a file of a newer format with ErrNewer, which is neither damage nor a
+// foreign file.
 func TestOpen_NewerFile(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, path string){"file": newerFile, "value": newerFileValue} {
 		t.Run(name, func(t *testing.T) {
@@ -226,8 +233,8 @@ func TestOpen_NewerFile(t *testing.T) {
 	}
 }
 
-// TestOpen_ReadOnly_TwoAtOnce opens a file for reading two times at once: every read works, every write is ErrReadOnly, and the
-// file stays as it is.
+// TestOpen_ReadOnly_TwoAtOnce opens a file for reading two times at once: every read works, every
+// write is ErrReadOnly, and the file stays as it is.
 func TestOpen_ReadOnly_TwoAtOnce(t *testing.T) {
 	path := made(t)
 	before, err := os.ReadFile(path)
@@ -302,8 +309,9 @@ func TestOpen_ReadOnly_TwoAtOnce(t *testing.T) {
 	assert.True(t, bytes.Equal(before, after), "opening for reading has changed the file")
 }
 
-// TestOpen_TwoProcessesTakeTurns lets two processes open one file many times each, write and close it: they never have it at the
-// same time, and no write of either is lost. The test is also the processes: the variable names the machine.
+// TestOpen_TwoProcessesTakeTurns lets two processes open one file many times each, write and close
+// it: they never have it at the same time, and no write of either is lost. The test is also the
+// processes: the variable names the machine.
 func TestOpen_TwoProcessesTakeTurns(t *testing.T) {
 	id, path := os.Getenv("SAVEPOINT_TEST_TAKE_TURNS"), os.Getenv("SAVEPOINT_TEST_FILE")
 	times := long.N(t, 15, 200)

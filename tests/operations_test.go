@@ -38,7 +38,8 @@ func (e coinPays) Apply(c *coinCards, _ savepoint.Meta) error     { c.Coins += e
 func (e silverPays) Apply(c *silverCards, _ savepoint.Meta) error { c.Silver += e.N; return nil }
 func (paysNot) Apply(*cards, savepoint.Meta) error                { return errors.New("no purse") }
 
-// TestOperations makes the errors and the line of the log that docs/CHANGING.md shows, and finds each there.
+// TestOperations makes the errors and the line of the log that docs/CHANGING.md shows, and finds
+// each there.
 func TestOperations(t *testing.T) {
 	page, err := os.ReadFile("docs/CHANGING.md")
 	require.NoError(t, err)
@@ -84,7 +85,8 @@ func TestOperations(t *testing.T) {
 	shows("level=WARN" + string(line))
 }
 
-// TestDocs_HealthReasons compares the table of docs/OPERATIONS.md with the reasons that DB.Health can have.
+// TestDocs_HealthReasons compares the table of docs/OPERATIONS.md with the reasons that DB.Health
+// can have.
 func TestDocs_HealthReasons(t *testing.T) {
 	find := func(file, from, pattern string) []string {
 		text, err := os.ReadFile(file)
@@ -98,7 +100,9 @@ func TestDocs_HealthReasons(t *testing.T) {
 		}
 		return slices.Sorted(maps.Keys(names))
 	}
-	reasons := find("internal/health/health.go", "", `(?:\.add\([\w.]+, |judge\(|part\([\w.]+, |what, goesOn = )"(\w+)"`)
+	const added = `(?:\.add\([\w.]+, |judge\(|part\([\w.]+, )"(\w+)"`
+	reasons := append(find("internal/health/health.go", "", added), find("internal/health/backup.go", "", added)...)
+	slices.Sort(reasons)
 	assert.Greater(t, len(reasons), 20)
 	assert.Equal(t, reasons, find("docs/OPERATIONS.md", "\n| reason |", "(?m)^\\| (`[a-z_`, ]+`) \\|"))
 }

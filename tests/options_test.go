@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt"
 )
 
-// TestOptions_BadValues refuses negative and unknown values: the error names the field, and no file is created.
+// TestOptions_BadValues refuses negative and unknown values: the error names the field, and no file
+// is created.
 func TestOptions_BadValues(t *testing.T) {
 	for field, o := range map[string]*savepoint.Options{
 		"LockTimeout": {LockTimeout: -1}, "MaxEvent": {MaxEvent: -1}, "MaxState": {MaxState: -1}, "Queue": {Queue: -1},
@@ -32,7 +33,8 @@ func TestOptions_BadValues(t *testing.T) {
 	}
 }
 
-// TestOptions_MustExist opens a path without a file, which makes none, and then the file that is there.
+// TestOptions_MustExist opens a path without a file, which makes none, and then the file that is
+// there.
 func TestOptions_MustExist(t *testing.T) {
 	path := engines["file"](t)
 	_, err := savepoint.Open(path, &savepoint.Options{MustExist: true})
@@ -42,7 +44,8 @@ func TestOptions_MustExist(t *testing.T) {
 	open(t, path, &savepoint.Options{MustExist: true})
 }
 
-// TestOptions_LoggerSilentByDefault does what is in order: nothing is written to the standard outputs and to slog.Default, and a few lines to the Logger where there is one.
+// TestOptions_LoggerSilentByDefault does what is in order: nothing is written to the standard
+// outputs and to slog.Default, and a few lines to the Logger where there is one.
 func TestOptions_LoggerSilentByDefault(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)

@@ -25,8 +25,9 @@ func beside(dir string) *savepoint.Options {
 		Mirrors: []mirror.Mirror{mirror.Dir(filepath.Join(dir, "mirror"))}}
 }
 
-// TestOutside_TwoDatabases lets two databases with machines of the same names use the same directories. Whatever one of them does, the
-// other one has all of its machines, with the records that it has archived.
+// TestOutside_TwoDatabases lets two databases with machines of the same names use the same
+// directories. Whatever one of them does, the other one has all of its machines, with the records
+// that it has archived.
 func TestOutside_TwoDatabases(t *testing.T) {
 	dir := t.TempDir()
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
@@ -83,8 +84,9 @@ func TestOutside_TwoDatabases(t *testing.T) {
 	}
 }
 
-// TestOutside_Copy: a copy reads what the original has outside. In the place of the original it is the original from then on, and Purge makes its
-// machines unreadable everywhere. Elsewhere Purge leaves what the original may need, until the program says that there is none.
+// TestOutside_Copy: a copy reads what the original has outside. In the place of the original it is
+// the original from then on, and Purge makes its machines unreadable everywhere. Elsewhere Purge
+// leaves what the original may need, until the program says that there is none.
 func TestOutside_Copy(t *testing.T) {
 	for _, place := range []string{"in its place", "renamed original", "elsewhere"} {
 		t.Run(place, func(t *testing.T) {
@@ -137,7 +139,8 @@ func TestOutside_Copy(t *testing.T) {
 	}
 }
 
-// TestOutside_VacuumedAndMoved: the file that a vacuum has made is the database itself, and no copy of it.
+// TestOutside_VacuumedAndMoved: the file that a vacuum has made is the database itself, and no copy
+// of it.
 func TestOutside_VacuumedAndMoved(t *testing.T) {
 	dir, ctx := t.TempDir(), t.Context()
 	path := filepath.Join(dir, "game.db")

@@ -51,8 +51,9 @@ func brittleKind(st savepoint.Strategy, events int) savepoint.Kind[tally] {
 	return k
 }
 
-// TestRecover_ProgramAtFault lets a new program fail on one record of a log that is whole: nothing is given up unasked, BeforeError
-// finds the record, and what was taken back comes back with the corrected program.
+// TestRecover_ProgramAtFault lets a new program fail on one record of a log that is whole: nothing
+// is given up unasked, BeforeError finds the record, and what was taken back comes back with the
+// corrected program.
 func TestRecover_ProgramAtFault(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -122,8 +123,9 @@ func TestRecover_ProgramAtFault(t *testing.T) {
 	}
 }
 
-// TestRecover_GivenUpComesBack gives up records after a damaged one. Events can show those that are intact, and once the damage is
-// gone, for example because the file was put back, Recover reaches points among them.
+// TestRecover_GivenUpComesBack gives up records after a damaged one. Events can show those that are
+// intact, and once the damage is gone, for example because the file was put back, Recover reaches
+// points among them.
 func TestRecover_GivenUpComesBack(t *testing.T) {
 	ctx := t.Context()
 	f := newFaulty()

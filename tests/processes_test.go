@@ -38,8 +38,9 @@ type crashed struct{ *memory.Owned }
 // OpenReport implements engine.Reporter.
 func (crashed) OpenReport() engine.OpenReport { return engine.OpenReport{} }
 
-// TestOwner_TakenOver lets another process take the store over: the first one gives up at once, with what it has in memory, and
-// nothing that it does afterwards is stored. The other one does not read all machines, for the store has not crashed.
+// TestOwner_TakenOver lets another process take the store over: the first one gives up at once,
+// with what it has in memory, and nothing that it does afterwards is stored. The other one does not
+// read all machines, for the store has not crashed.
 func TestOwner_TakenOver(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		mine := memory.New().Own()
@@ -80,7 +81,8 @@ func TestOwner_TakenOver(t *testing.T) {
 	})
 }
 
-// TestOwner_TakenOverWhileWriting takes the store over while a commit is on its way: it is stored or refused, and the caller is told which.
+// TestOwner_TakenOverWhileWriting takes the store over while a commit is on its way: it is stored
+// or refused, and the caller is told which.
 func TestOwner_TakenOverWhileWriting(t *testing.T) {
 	for round := range 50 {
 		mine := memory.New().Own()
@@ -116,7 +118,8 @@ func TestOwner_TakenOverWhileWriting(t *testing.T) {
 	}
 }
 
-// TestOwner_Unsure: while it is not certain whose the store is, what is in memory is not served, and calls wait.
+// TestOwner_Unsure: while it is not certain whose the store is, what is in memory is not served,
+// and calls wait.
 func TestOwner_Unsure(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		mine := memory.New().Own()
@@ -139,7 +142,8 @@ func TestOwner_Unsure(t *testing.T) {
 	})
 }
 
-// TestShared_OneMoreRead: with Shared a machine in memory costs one more Load of its head, and none without it.
+// TestShared_OneMoreRead: with Shared a machine in memory costs one more Load of its head, and none
+// without it.
 func TestShared_OneMoreRead(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		f := newFaulty()
@@ -161,8 +165,8 @@ func TestShared_OneMoreRead(t *testing.T) {
 	}
 }
 
-// TestDoubt_EndsWithTheNextLoad: a step that the engine leaves in doubt alone ends nothing. The next use of the machine shows what
-// is stored, and so does Outcome.
+// TestDoubt_EndsWithTheNextLoad: a step that the engine leaves in doubt alone ends nothing. The
+// next use of the machine shows what is stored, and so does Outcome.
 func TestDoubt_EndsWithTheNextLoad(t *testing.T) {
 	for _, isStored := range []bool{false, true} {
 		t.Run(fmt.Sprint("stored ", isStored), func(t *testing.T) {
@@ -206,7 +210,8 @@ func TestDoubt_EndsWithTheNextLoad(t *testing.T) {
 	}
 }
 
-// TestShutdown_EndsACommitThatHangs: an engine that waits for its store is told when Shutdown gives up.
+// TestShutdown_EndsACommitThatHangs: an engine that waits for its store is told when Shutdown gives
+// up.
 func TestShutdown_EndsACommitThatHangs(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		e := &hanging{Engine: memory.New()}
@@ -250,8 +255,8 @@ func (l *lying) Commit(ctx context.Context, steps []engine.Step, out []engine.Re
 	return err
 }
 
-// TestEngine_Lies: what an engine says about a machine is compared with the machine's records, and an answer that cannot be right
-// ends the writing. Both errors name what is wrong.
+// TestEngine_Lies: what an engine says about a machine is compared with the machine's records, and
+// an answer that cannot be right ends the writing. Both errors name what is wrong.
 func TestEngine_Lies(t *testing.T) {
 	for name, c := range map[string]struct {
 		head func(*engine.Head)

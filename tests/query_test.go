@@ -195,8 +195,8 @@ func (s *searched) some() (q savepoint.Query) {
 	return q
 }
 
-// TestQuery_TenFilters compares each filter alone, and any of them together, with a scan of every record: in both orders, in
-// pages of any size, before and after reopening.
+// TestQuery_TenFilters compares each filter alone, and any of them together, with a scan of every
+// record: in both orders, in pages of any size, before and after reopening.
 func TestQuery_TenFilters(t *testing.T) {
 	t.Parallel()
 	for name, way := range feedEngines {
@@ -230,7 +230,8 @@ func TestQuery_TenFilters(t *testing.T) {
 	}
 }
 
-// TestQuery_CursorSurvives appends and reopens between two pages: no record is missed and none is shown twice.
+// TestQuery_CursorSurvives appends and reopens between two pages: no record is missed and none is
+// shown twice.
 func TestQuery_CursorSurvives(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -256,8 +257,8 @@ func TestQuery_CursorSurvives(t *testing.T) {
 	}
 }
 
-// TestQuery_PurgedMachine purges a machine between two pages: its records are not found any more, and the cursor goes on in the
-// new machine of the same id.
+// TestQuery_PurgedMachine purges a machine between two pages: its records are not found any more,
+// and the cursor goes on in the new machine of the same id.
 func TestQuery_PurgedMachine(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)

@@ -54,7 +54,8 @@ func shoes(t *testing.T, db *savepoint.DB) *savepoint.Store[shoe] {
 	return s
 }
 
-// TestMeta_Rand checks that what an Apply has drawn is the same at each replay, after the file was opened again too, and that no two records draw the same.
+// TestMeta_Rand checks that what an Apply has drawn is the same at each replay, after the file was
+// opened again too, and that no two records draw the same.
 func TestMeta_Rand(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)
@@ -119,7 +120,8 @@ func (e chronicled) Apply(d *chronicle, m savepoint.Meta) error {
 
 var outlived savepoint.Meta // of the newest Apply
 
-// TestMeta_InState checks that a state may keep a Meta, that this is the same after a restart, and that it does not draw the numbers of another record.
+// TestMeta_InState checks that a state may keep a Meta, that this is the same after a restart, and
+// that it does not draw the numbers of another record.
 func TestMeta_InState(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	kind := savepoint.Kind[chronicle]{Name: "chronicle", Events: savepoint.Events[chronicle]{"written": chronicled{}}}
@@ -147,7 +149,8 @@ func TestMeta_InState(t *testing.T) {
 	assert.True(t, r.OK(), r)
 }
 
-// TestMeta_Rand_Travels takes a game with 20 deals everywhere that a record can go, and compares the deck after each deal.
+// TestMeta_Rand_Travels takes a game with 20 deals everywhere that a record can go, and compares
+// the deck after each deal.
 func TestMeta_Rand_Travels(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
@@ -237,7 +240,8 @@ func (late) Apply(s *shoe, m savepoint.Meta) error {
 	return nil
 }
 
-// TestMeta_Rand_Late changes an Apply so that it draws where it did not: the program is told, and no other game is made of the record.
+// TestMeta_Rand_Late changes an Apply so that it draws where it did not: the program is told, and
+// no other game is made of the record.
 func TestMeta_Rand_Late(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	kind := savepoint.Kind[shoe]{Name: "shoe", Events: savepoint.Events[shoe]{"late": late{}}, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}}

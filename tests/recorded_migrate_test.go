@@ -54,8 +54,9 @@ func historyAndMetrics() map[string]any {
 	}
 }
 
-// originalMigrations returns the example migrations of the Python original, which could not be registered there: from 1
-// to 2 statistics of the players are added, from 2 to 3 a history of events, figures of performance, and transitions.
+// originalMigrations returns the example migrations of the Python original, which could not be
+// registered there: from 1 to 2 statistics of the players are added, from 2 to 3 a history of
+// events, figures of performance, and transitions.
 func originalMigrations() []savepoint.Migration {
 	up2, down2 := addFields(playerStats)
 	up3, down3 := addFields(historyAndMetrics)
@@ -65,7 +66,8 @@ func originalMigrations() []savepoint.Migration {
 	}
 }
 
-// exampleLines returns games of the example in the form in which the original server recorded games.
+// exampleLines returns games of the example in the form in which the original server recorded
+// games.
 func exampleLines(t *testing.T) (lines []recordedLine) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(7, 7))
@@ -111,8 +113,8 @@ func TestExampleGame_Migrations(t *testing.T) { migrateLines(t, exampleLines(t))
 // TestRecorded_Migrations runs the original's two example migrations over the recorded games.
 func TestRecorded_Migrations(t *testing.T) { migrateLines(t, recordedLines(t)) }
 
-// migrateLines writes two thirds of the lines in version 1, migrates, writes the rest in version 3, compares the states
-// before and after the migration, and migrates back.
+// migrateLines writes two thirds of the lines in version 1, migrates, writes the rest in version 3,
+// compares the states before and after the migration, and migrates back.
 func migrateLines(t *testing.T, lines []recordedLine) {
 	ctx := t.Context()
 	want := moments(t, lines)

@@ -61,8 +61,8 @@ func recordedKind(st savepoint.Strategy) savepoint.Kind[savepoint.Doc] {
 	return k
 }
 
-// recordedLines reads the recording, or skips the test. The quick size has its first lines, a tenth of the full size has
-// all of them.
+// recordedLines reads the recording, or skips the test. The quick size has its first lines, a tenth
+// of the full size has all of them.
 func recordedLines(t *testing.T) (lines []recordedLine) {
 	t.Helper()
 	path := os.Getenv("SAVEPOINT_RECORDED")
@@ -264,8 +264,8 @@ func same(t *testing.T, want any, got savepoint.Doc, where string) {
 	}
 }
 
-// TestRecorded_EveryStrategy writes the recorded games under each strategy and reopens the file: the states at many points and
-// times are those of a computation without the library.
+// TestRecorded_EveryStrategy writes the recorded games under each strategy and reopens the file:
+// the states at many points and times are those of a computation without the library.
 func TestRecorded_EveryStrategy(t *testing.T) {
 	long.Sweep(t)
 	lines := recordedLines(t)
@@ -337,7 +337,8 @@ func TestRecorded_EveryStrategy(t *testing.T) {
 	}
 }
 
-// TestRecorded_EventsAndVerify reads every recorded event back as it was written, and verifies every room.
+// TestRecorded_EventsAndVerify reads every recorded event back as it was written, and verifies
+// every room.
 func TestRecorded_EventsAndVerify(t *testing.T) {
 	t.Parallel()
 	lines := recordedLines(t)

@@ -13,8 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestStore_Recover_ReplayLimitIsAnError recovers with MaxReplay: more records are an error, never a shorter replay. Points are
-// tried in their order, and every recovery is listed with its reason and actor.
+// TestStore_Recover_ReplayLimitIsAnError recovers with MaxReplay: more records are an error, never
+// a shorter replay. Points are tried in their order, and every recovery is listed with its reason
+// and actor.
 func TestStore_Recover_ReplayLimitIsAnError(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -53,8 +54,8 @@ func TestStore_Recover_ReplayLimitIsAnError(t *testing.T) {
 	})
 }
 
-// TestStore_Recover_Validates registers a kind with a rule that an older state breaks: that state is neither restored nor shown, and the
-// next point is taken.
+// TestStore_Recover_Validates registers a kind with a rule that an older state breaks: that state
+// is neither restored nor shown, and the next point is taken.
 func TestStore_Recover_Validates(t *testing.T) {
 	path := engines["file"](t)
 	db, err := savepoint.Open(path, nil)
@@ -82,8 +83,8 @@ func TestStore_Recover_Validates(t *testing.T) {
 	assert.Equal(t, "2 by ", load(t, s, "g").Value.Note)
 }
 
-// TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne recovers and purges while unsaved writes wait, with a queue of one:
-// nothing waits for ever.
+// TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne recovers and purges while unsaved writes
+// wait, with a queue of one: nothing waits for ever.
 func TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne(t *testing.T) {
 	for _, what := range []string{"recover", "purge"} {
 		t.Run(what, func(t *testing.T) {
@@ -104,8 +105,8 @@ func TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne(t *testing.T) {
 	}
 }
 
-// TestStore_Recover_KeepsTheKeys repeats writes that a recovery rolled back: their keys return the first results, with and
-// without the snapshot of the recovery.
+// TestStore_Recover_KeepsTheKeys repeats writes that a recovery rolled back: their keys return the
+// first results, with and without the snapshot of the recovery.
 func TestStore_Recover_KeepsTheKeys(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -139,8 +140,8 @@ func TestStore_Recover_KeepsTheKeys(t *testing.T) {
 	})
 }
 
-// TestStore_Recover_StateThatIsNotKept recovers a snapshot-only machine to states that are not kept: ErrNoPoint, also with
-// Partial, because the machine is healthy.
+// TestStore_Recover_StateThatIsNotKept recovers a snapshot-only machine to states that are not
+// kept: ErrNoPoint, also with Partial, because the machine is healthy.
 func TestStore_Recover_StateThatIsNotKept(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, snapshotOnly(-1))
@@ -163,8 +164,8 @@ func TestStore_Recover_StateThatIsNotKept(t *testing.T) {
 	})
 }
 
-// TestStore_Recover_PartialNeedsAMachine recovers a machine that does not exist: Partial restores what is left of a machine,
-// it never creates one.
+// TestStore_Recover_PartialNeedsAMachine recovers a machine that does not exist: Partial restores
+// what is left of a machine, it never creates one.
 func TestStore_Recover_PartialNeedsAMachine(t *testing.T) {
 	ctx := t.Context()
 	db := open(t, savepoint.Memory, nil)
@@ -178,8 +179,8 @@ func TestStore_Recover_PartialNeedsAMachine(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrNotFound)
 }
 
-// TestStore_Recover_Deleted recovers a deleted machine: the moment of the deletion is refused, with Partial too, and a moment
-// before it brings the machine back.
+// TestStore_Recover_Deleted recovers a deleted machine: the moment of the deletion is refused, with
+// Partial too, and a moment before it brings the machine back.
 func TestStore_Recover_Deleted(t *testing.T) {
 	ctx := t.Context()
 	db := open(t, savepoint.Memory, nil)
@@ -201,8 +202,8 @@ func TestStore_Recover_Deleted(t *testing.T) {
 	assert.Equal(t, after(5), st.Value)
 }
 
-// TestStore_Recover_PartialAfterElse recovers a damaged machine with points that it does not have: the prefix that the first
-// point led to is not forgotten.
+// TestStore_Recover_PartialAfterElse recovers a damaged machine with points that it does not have:
+// the prefix that the first point led to is not forgotten.
 func TestStore_Recover_PartialAfterElse(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 8, "a")

@@ -99,7 +99,8 @@ type ruledVerb struct {
 	write func(ctx context.Context, s *savepoint.Store[ruled], way string) error
 }
 
-// inCallback appends an event in the callback of an Update. What it gets there is a refusal already if the result is one.
+// inCallback appends an event in the callback of an Update. What it gets there is a refusal already
+// if the result is one.
 func inCallback(m *savepoint.Machine[ruled], way string) error {
 	err := m.Append(obeyed{way})
 	if _, how, _ := strings.Cut(way, ": "); errors.Is(err, savepoint.ErrRefused) != (ruleFails[how].refusal || way == "Legal") {
@@ -188,8 +189,8 @@ func stateOfRule(way string) ruled {
 	return ruled{Phase: "play", Break: way}
 }
 
-// TestErrRefused lets each rule fail in each way, for each verb that writes: what the rule refuses is a refusal with its own text, nothing else is, and the hook Refused gets
-// the same.
+// TestErrRefused lets each rule fail in each way, for each verb that writes: what the rule refuses
+// is a refusal with its own text, nothing else is, and the hook Refused gets the same.
 func TestErrRefused(t *testing.T) {
 	for name, v := range ruledVerbs {
 		t.Run(name, func(t *testing.T) {
@@ -270,7 +271,8 @@ func (r *ruledTest) testVerb(t *testing.T, ctx context.Context, v ruledVerb, fun
 	}
 }
 
-// TestErrRefused_Callback returns errors from callbacks: only those are refusals that are the callback's own, or were refusals before.
+// TestErrRefused_Callback returns errors from callbacks: only those are refusals that are the
+// callback's own, or were refusals before.
 func TestErrRefused_Callback(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		r := newRuledTest(t, ctx)
@@ -349,7 +351,8 @@ type refusing struct{ Break string }
 
 func (refusing) Apply(*ruled, savepoint.Meta) error { return ruleFails["own as ours"].err }
 
-// TestErrRefused_Replay lets an Apply fail at a replay that has not failed before: the program is broken then, and no player is told that he may not.
+// TestErrRefused_Replay lets an Apply fail at a replay that has not failed before: the program is
+// broken then, and no player is told that he may not.
 func TestErrRefused_Replay(t *testing.T) {
 	at, k := somewhere(t), ruledKind(savepoint.EventSourced)
 	use(t, at, k, func(s *savepoint.Store[ruled]) {

@@ -15,11 +15,11 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// The thirteen ways in which the Python original lost or mixed up games, each with a test that it cannot happen here. The
-// comments say what went wrong there.
+// The thirteen ways in which the Python original lost or mixed up games, each with a test that it
+// cannot happen here. The comments say what went wrong there.
 
-// TestOriginal_01_RecoverySucceeds: recovering a state always failed, because the manager built its recovery without any
-// strategy.
+// TestOriginal_01_RecoverySucceeds: recovering a state always failed, because the manager built its
+// recovery without any strategy.
 func TestOriginal_01_RecoverySucceeds(t *testing.T) {
 	_, s := docs(t, nil, nil)
 	ctx := t.Context()
@@ -39,8 +39,8 @@ func TestOriginal_01_RecoverySucceeds(t *testing.T) {
 	assert.Equal(t, savepoint.Doc{"phase": "turn", "n": int64(2)}, st.Value)
 }
 
-// TestOriginal_02_HybridReloadsTheNewest: after two saves and dropped caches a load returned the first save, and a replay nested
-// the second one inside it.
+// TestOriginal_02_HybridReloadsTheNewest: after two saves and dropped caches a load returned the
+// first save, and a replay nested the second one inside it.
 func TestOriginal_02_HybridReloadsTheNewest(t *testing.T) {
 	path := engines["file"](t)
 	db, err := savepoint.Open(path, nil)
@@ -64,8 +64,8 @@ func TestOriginal_02_HybridReloadsTheNewest(t *testing.T) {
 	assert.Equal(t, st.Value, at.Value)
 }
 
-// TestOriginal_03_SnapshotOnlySavesAreStored: under snapshot-only a save within the snapshot interval reported success and wrote
-// nothing.
+// TestOriginal_03_SnapshotOnlySavesAreStored: under snapshot-only a save within the snapshot
+// interval reported success and wrote nothing.
 func TestOriginal_03_SnapshotOnlySavesAreStored(t *testing.T) {
 	path := engines["file"](t)
 	kind := document.Kind("game")
@@ -105,8 +105,8 @@ func TestOriginal_04_DeletedMachinesStayDeleted(t *testing.T) {
 	}
 }
 
-// TestOriginal_05_RecoveryReplaysRecentEvents: hybrid recovery ignored every transition of the hour after the snapshot, and
-// ignored the point in time.
+// TestOriginal_05_RecoveryReplaysRecentEvents: hybrid recovery ignored every transition of the hour
+// after the snapshot, and ignored the point in time.
 func TestOriginal_05_RecoveryReplaysRecentEvents(t *testing.T) {
 	c := newClock()
 	_, s := docs(t, &savepoint.Options{Now: c.Now}, func(k *savepoint.Kind[savepoint.Doc]) { k.Snapshot.Events = 4 })
@@ -131,8 +131,8 @@ func TestOriginal_05_RecoveryReplaysRecentEvents(t *testing.T) {
 	assert.Equal(t, int64(5), st.Value["n"])
 }
 
-// TestOriginal_06_RetentionKeepsTheCreatedState: retention by count dropped the "created" event silently, and the state was
-// rebuilt without it.
+// TestOriginal_06_RetentionKeepsTheCreatedState: retention by count dropped the "created" event
+// silently, and the state was rebuilt without it.
 func TestOriginal_06_RetentionKeepsTheCreatedState(t *testing.T) {
 	path, o := engines["file"](t), &savepoint.Options{RetainEvery: -1, Retention: savepoint.RetentionPolicy{MaxRecords: 10, Batch: 1}}
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
@@ -168,7 +168,8 @@ func TestOriginal_06_RetentionKeepsTheCreatedState(t *testing.T) {
 	}
 }
 
-// TestOriginal_07_LogKeepsMachinesApart: the log in memory returned another machine's transitions once its ring wrapped.
+// TestOriginal_07_LogKeepsMachinesApart: the log in memory returned another machine's transitions
+// once its ring wrapped.
 func TestOriginal_07_LogKeepsMachinesApart(t *testing.T) {
 	for name, path := range engines {
 		db := open(t, path(t), &savepoint.Options{RetainEvery: -1, Retention: savepoint.RetentionPolicy{MaxRecords: 8, Batch: 1}})
@@ -200,7 +201,8 @@ func TestOriginal_07_LogKeepsMachinesApart(t *testing.T) {
 	}
 }
 
-// TestOriginal_08_SnapshotsInNumericOrder: the newest snapshot was chosen by the order of strings, so that number 9 beat number 12.
+// TestOriginal_08_SnapshotsInNumericOrder: the newest snapshot was chosen by the order of strings,
+// so that number 9 beat number 12.
 func TestOriginal_08_SnapshotsInNumericOrder(t *testing.T) {
 	_, s := docs(t, nil, func(k *savepoint.Kind[savepoint.Doc]) {
 		k.Snapshot = savepoint.SnapshotPolicy{Events: 1, Keep: -1}
@@ -228,7 +230,8 @@ func TestOriginal_08_SnapshotsInNumericOrder(t *testing.T) {
 	assert.Equal(t, int64(9), st.Value["n"])
 }
 
-// TestOriginal_09_ChecksumsAreCompared: checksums were written and never compared, so that a tampered snapshot was restored.
+// TestOriginal_09_ChecksumsAreCompared: checksums were written and never compared, so that a
+// tampered snapshot was restored.
 func TestOriginal_09_ChecksumsAreCompared(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -265,8 +268,8 @@ func TestOriginal_09_ChecksumsAreCompared(t *testing.T) {
 	}
 }
 
-// TestOriginal_10_BeforeErrorIsBeforeIt: "before error" returned what happened after the error, and its validator could never
-// fail.
+// TestOriginal_10_BeforeErrorIsBeforeIt: "before error" returned what happened after the error, and
+// its validator could never fail.
 func TestOriginal_10_BeforeErrorIsBeforeIt(t *testing.T) {
 	_, s := docs(t, nil, nil)
 	ctx := t.Context()
@@ -318,7 +321,8 @@ func TestOriginal_10_BeforeErrorIsBeforeIt(t *testing.T) {
 	assert.EqualValues(t, 4, rep.Restored)
 }
 
-// TestOriginal_11_VerifyWithManyMachines: the integrity check failed for every machine as soon as a second one existed.
+// TestOriginal_11_VerifyWithManyMachines: the integrity check failed for every machine as soon as a
+// second one existed.
 func TestOriginal_11_VerifyWithManyMachines(t *testing.T) {
 	_, s := docs(t, nil, nil)
 	ctx := t.Context()
@@ -334,8 +338,8 @@ func TestOriginal_11_VerifyWithManyMachines(t *testing.T) {
 	}
 }
 
-// TestOriginal_12_CacheIsolatesAndStaysFresh: the cache was first in, first out, returned the caller's live object, and went
-// stale when an event was stored by another path.
+// TestOriginal_12_CacheIsolatesAndStaysFresh: the cache was first in, first out, returned the
+// caller's live object, and went stale when an event was stored by another path.
 func TestOriginal_12_CacheIsolatesAndStaysFresh(t *testing.T) {
 	db, s := docs(t, &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 2}}, nil)
 	ctx := t.Context()
@@ -377,8 +381,8 @@ func TestOriginal_12_CacheIsolatesAndStaysFresh(t *testing.T) {
 	assert.Equal(t, "8H", st.Value["hand"].(map[string]any)["ann"])
 }
 
-// TestOriginal_13_VersionsCompareAndMigrate: the second save of versions crashed, equal versions made at different times were
-// unequal, and no migration could be registered.
+// TestOriginal_13_VersionsCompareAndMigrate: the second save of versions crashed, equal versions
+// made at different times were unequal, and no migration could be registered.
 func TestOriginal_13_VersionsCompareAndMigrate(t *testing.T) {
 	path := engines["file"](t)
 	kind := document.Kind("game")

@@ -140,7 +140,8 @@ func TestGoingBack_UndoAndRedo(t *testing.T) {
 	})
 }
 
-// Without Resume, a deadline that has not passed may be an absolute one, such as the end of an auction.
+// Without Resume, a deadline that has not passed may be an absolute one, such as the end of an
+// auction.
 func TestGoingBack_KeepsAFutureDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		use(t, somewhere(t), blitzKind(1), func(s *savepoint.Store[blitz]) {

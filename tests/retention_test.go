@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// retaining opens a database on f with a kind that has the retention policy p and the final phase "end".
+// retaining opens a database on f with a kind that has the retention policy p and the final phase
+// "end".
 func retaining(t *testing.T, f *faulty, o savepoint.Options, p savepoint.RetentionPolicy) (*savepoint.DB, *savepoint.Store[tally]) {
 	k := tallyKind("tally", savepoint.Hybrid, noPolicy)
 	k.Retention, k.Final = p, []string{"end"}
@@ -38,7 +39,8 @@ func TestRetention_OffUnlessSet(t *testing.T) {
 	})
 }
 
-// TestRetention_ByCountInTheBackground keeps the newest records of many machines, in batches and in few groups, without a call.
+// TestRetention_ByCountInTheBackground keeps the newest records of many machines, in batches and in
+// few groups, without a call.
 func TestRetention_ByCountInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
@@ -100,8 +102,8 @@ func TestRetention_ByBytes(t *testing.T) {
 	})
 }
 
-// TestRetention_ByAge_ClocksThatJump lets the clock jump a year in either direction, open and closed: records are removed by
-// the age that the monotonic clock saw, not by their times.
+// TestRetention_ByAge_ClocksThatJump lets the clock jump a year in either direction, open and
+// closed: records are removed by the age that the monotonic clock saw, not by their times.
 func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 	for _, jump := range []time.Duration{365 * 24 * time.Hour, -365 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -143,7 +145,8 @@ func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 	}
 }
 
-// TestRetention_ByAge_ShortLives opens and closes the database for forty minutes at a time: the lives add up to the age.
+// TestRetention_ByAge_ShortLives opens and closes the database for forty minutes at a time: the
+// lives add up to the age.
 func TestRetention_ByAge_ShortLives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaulty()
@@ -164,7 +167,8 @@ func TestRetention_ByAge_ShortLives(t *testing.T) {
 	})
 }
 
-// TestRetention_AroundAGap keeps the newest records of a log with a gap: the base never lies in the gap.
+// TestRetention_AroundAGap keeps the newest records of a log with a gap: the base never lies in the
+// gap.
 func TestRetention_AroundAGap(t *testing.T) {
 	f := newFaulty()
 	db, s := retaining(t, f, savepoint.Options{RetainEvery: -1}, savepoint.RetentionPolicy{MaxRecords: 14, Batch: 1})
@@ -197,7 +201,8 @@ func TestRetention_AroundAGap(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestRetention_UnarchivedBytesCountAgain brings archived records back: after a day they count again, and are removed again.
+// TestRetention_UnarchivedBytesCountAgain brings archived records back: after a day they count
+// again, and are removed again.
 func TestRetention_UnarchivedBytesCountAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newShelf()
@@ -215,8 +220,8 @@ func TestRetention_UnarchivedBytesCountAgain(t *testing.T) {
 	})
 }
 
-// TestRetention_FinishedMachinesAreArchivedAndComeBack archives the records of finished and deleted machines after a day: the
-// states stay, and Unarchive brings everything back as it was.
+// TestRetention_FinishedMachinesAreArchivedAndComeBack archives the records of finished and deleted
+// machines after a day: the states stay, and Unarchive brings everything back as it was.
 func TestRetention_FinishedMachinesAreArchivedAndComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
@@ -265,8 +270,8 @@ func TestRetention_FinishedMachinesAreArchivedAndComeBack(t *testing.T) {
 	})
 }
 
-// TestRetention_FailingArchive lets the archive fail and panic for one machine: nothing of that machine is removed, and the
-// others are not affected.
+// TestRetention_FailingArchive lets the archive fail and panic for one machine: nothing of that
+// machine is removed, and the others are not affected.
 func TestRetention_FailingArchive(t *testing.T) {
 	for what, put := range map[string]func(*archive.Segment) error{
 		"error": func(*archive.Segment) error { return errDisk },

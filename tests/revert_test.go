@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestMachine_RevertTo appends and reverts at random, alone and in one Update, over writes that are still queued: each seq keeps
-// its state, whatever was reverted since.
+// TestMachine_RevertTo appends and reverts at random, alone and in one Update, over writes that are
+// still queued: each seq keeps its state, whatever was reverted since.
 func TestMachine_RevertTo(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
@@ -69,7 +69,8 @@ func TestMachine_RevertTo(t *testing.T) {
 	}
 }
 
-// TestMachine_RevertTo_Refused reverts to points that there are not: the whole Update is refused, and nothing has changed.
+// TestMachine_RevertTo_Refused reverts to points that there are not: the whole Update is refused,
+// and nothing has changed.
 func TestMachine_RevertTo_Refused(t *testing.T) {
 	ctx := t.Context()
 	db := open(t, savepoint.Memory, nil)
@@ -113,8 +114,8 @@ type said struct{ Move string }
 
 func (e said) Apply(l *line, _ savepoint.Meta) error { l.Moves = append(l.Moves, e.Move); return nil }
 
-// TestRecover_IfSeq lets players make moves and take back their own at the same time, by Recover and by RevertTo: with IfSeq, no
-// undo takes back a move of somebody else.
+// TestRecover_IfSeq lets players make moves and take back their own at the same time, by Recover
+// and by RevertTo: with IfSeq, no undo takes back a move of somebody else.
 func TestRecover_IfSeq(t *testing.T) {
 	ctx := t.Context()
 	s, err := savepoint.Register(open(t, savepoint.Memory, nil), savepoint.Kind[line]{Name: "line", Events: savepoint.Events[line]{"said": said{}}})
@@ -163,7 +164,8 @@ func TestRecover_IfSeq(t *testing.T) {
 	assert.Equal(t, want, st.Value.Moves, "%d moves were taken back", undone)
 }
 
-// Under SnapshotOnly, RevertTo gives the same result whether or not the writes of Go are stored yet.
+// Under SnapshotOnly, RevertTo gives the same result whether or not the writes of Go are stored
+// yet.
 func TestRevertTo_UnsavedWrites(t *testing.T) {
 	ctx, began := t.Context(), time.Unix(1_700_000_000, 0)
 	points := []savepoint.Point{savepoint.Latest(), savepoint.BeforeLast(), savepoint.BeforeUndo()}

@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestRevisions_Names names the revisions in all four ways, with clocks that stop and jump: each revision is found by its name
-// and by its number, after reopening too.
+// TestRevisions_Names names the revisions in all four ways, with clocks that stop and jump: each
+// revision is found by its name and by its number, after reopening too.
 func TestRevisions_Names(t *testing.T) {
 	t.Parallel()
 	saves := []savepoint.Doc{
@@ -86,7 +86,8 @@ func TestRevisions_Names(t *testing.T) {
 	}
 }
 
-// TestRevisions_HashIsOfTheContent checks that equal states have the same name, in whatever order their maps are encoded.
+// TestRevisions_HashIsOfTheContent checks that equal states have the same name, in whatever order
+// their maps are encoded.
 func TestRevisions_HashIsOfTheContent(t *testing.T) {
 	ctx := t.Context()
 	k := tableKind()
@@ -109,7 +110,8 @@ func TestRevisions_HashIsOfTheContent(t *testing.T) {
 	assert.NotContains(t, names, h.RevisionName)
 }
 
-// TestRevisions_MajorIsTheKinds takes the major number of a revision's name from the kind's version.
+// TestRevisions_MajorIsTheKinds takes the major number of a revision's name from the kind's
+// version.
 func TestRevisions_MajorIsTheKinds(t *testing.T) {
 	ctx := t.Context()
 	place := somewhere(t)

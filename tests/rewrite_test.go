@@ -393,8 +393,8 @@ func TestRedact_ArchiveBesideTheFile(t *testing.T) {
 	assert.Empty(t, archivedText(t, beside))
 }
 
-// A machine that is purged and created again has another timer at the same seq. That is no sign of a
-// Timer function that depends on a clock.
+// A machine that is purged and created again has another timer at the same seq. That is no sign of
+// a Timer function that depends on a clock.
 func TestRewrite_TimerOfAPurgedMachine(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		kind := hoardKind()

@@ -10,7 +10,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Under SnapshotOnly a rollback reads no records, but it must count the ones from an earlier strategy.
+// Under SnapshotOnly a rollback reads no records, but it must count the ones from an earlier
+// strategy.
 func TestRollback_CountsMovesFromBeforeSnapshotOnly(t *testing.T) {
 	at, k := somewhere(t), blitzKind(2)
 	use(t, at, blitzKind(1), func(s *savepoint.Store[blitz]) { appendAll(t, s, "g", blitzMove{}) })

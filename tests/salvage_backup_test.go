@@ -196,8 +196,8 @@ func TestSalvage_LatestRecordsLost(t *testing.T) {
 	restoresTo(t, o, several.Histories[1].Newest, 9)
 }
 
-// TestSalvage_ErasLost checks that a salvaged file without eras is not taken for the continuation of
-// a history that was abandoned before.
+// TestSalvage_ErasLost checks that a salvaged file without eras is not taken for the continuation
+// of a history that was abandoned before.
 func TestSalvage_ErasLost(t *testing.T) {
 	t.Parallel()
 	k, path := ledgerKind(10), filepath.Join(t.TempDir(), "game.db")

@@ -20,8 +20,10 @@ import (
 	"github.com/liap-tui/savepoint/salvage"
 )
 
-// TestSalvage_Secrets damages a page or a value with events in files that are protected in each way, and salvages them with all keys and with none. Each
-// record is in the new file or in the report. With the keys the new file has the loss as a gap, without them a partial recovery makes it one.
+// TestSalvage_Secrets damages a page or a value with events in files that are protected in each
+// way, and salvages them with all keys and with none. Each record is in the new file or in the
+// report. With the keys the new file has the loss as a gap, without them a partial recovery makes
+// it one.
 func TestSalvage_Secrets(t *testing.T) {
 	const events = 200
 	r := rand.New(rand.NewPCG(long.Seed(t), 0))

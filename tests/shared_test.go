@@ -66,7 +66,8 @@ func (h *hooked) once(fn commitFunc) {
 	}
 }
 
-// two returns two servers on one store, the engine of a, and the database of a. Machine g is at seq 1 with sum 0.
+// two returns two servers on one store, the engine of a, and the database of a. Machine g is at seq
+// 1 with sum 0.
 func two(t *testing.T) (a, b *savepoint.Store[tally], h *hooked, db *savepoint.DB) {
 	h = &hooked{Engine: memory.New()}
 	_, b = openOn(t, h.Share(), savepoint.Options{Shared: true})
@@ -81,7 +82,8 @@ func sum(t *testing.T, s *savepoint.Store[tally], id string) int64 {
 	return st.Value.Sum
 }
 
-// TestDoubt_ConflictWithItself: an engine that loses an answer and sends the step again meets its own write. That is doubt, not a conflict: the write is not decided again.
+// TestDoubt_ConflictWithItself: an engine that loses an answer and sends the step again meets its
+// own write. That is doubt, not a conflict: the write is not decided again.
 func TestDoubt_ConflictWithItself(t *testing.T) {
 	a, _, h, _ := two(t)
 	h.once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
@@ -94,7 +96,8 @@ func TestDoubt_ConflictWithItself(t *testing.T) {
 	assert.EqualValues(t, 10, sum(t, a, "g"), "one Append: %v", err)
 }
 
-// TestDoubt_SeveralOfOneMachine: each of several queued writes of a machine whose answers are lost is in doubt.
+// TestDoubt_SeveralOfOneMachine: each of several queued writes of a machine whose answers are lost
+// is in doubt.
 func TestDoubt_SeveralOfOneMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, h, _ := two(t)
@@ -130,7 +133,8 @@ func TestShared_RecoverKeepsKeys(t *testing.T) {
 	assert.EqualValues(t, 10, sum(t, b, "g"))
 }
 
-// TestShared_LoadWaitsForQueued: a Load sees what another server has acknowledged before, also while an answer is on its way.
+// TestShared_LoadWaitsForQueued: a Load sees what another server has acknowledged before, also
+// while an answer is on its way.
 func TestShared_LoadWaitsForQueued(t *testing.T) {
 	a, b, h, _ := two(t)
 	stored, answer := make(chan struct{}), make(chan struct{})
@@ -148,7 +152,8 @@ func TestShared_LoadWaitsForQueued(t *testing.T) {
 	assert.EqualValues(t, 11, sum(t, a, "g"))
 }
 
-// TestShared_ViewDuringASnapshot: a View sees what another server has acknowledged before, also while a snapshot is queued that will be refused.
+// TestShared_ViewDuringASnapshot: a View sees what another server has acknowledged before, also
+// while a snapshot is queued that will be refused.
 func TestShared_ViewDuringASnapshot(t *testing.T) {
 	a, b, h, _ := two(t)
 	in, gate, snap := make(chan struct{}), make(chan struct{}), make(chan error)
@@ -171,7 +176,8 @@ func TestShared_ViewDuringASnapshot(t *testing.T) {
 	require.NoError(t, <-snap)
 }
 
-// TestEngine_LieMeansDoubt: after an answer that breaks the contract all steps of the group are in doubt.
+// TestEngine_LieMeansDoubt: after an answer that breaks the contract all steps of the group are in
+// doubt.
 func TestEngine_LieMeansDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, lie := range map[string]engine.Result{
@@ -198,7 +204,8 @@ func TestEngine_LieMeansDoubt(t *testing.T) {
 	})
 }
 
-// TestShared_UnarchiveOfAnotherLife: a machine that another server has purged and begun again is not mixed with the old one.
+// TestShared_UnarchiveOfAnotherLife: a machine that another server has purged and begun again is
+// not mixed with the old one.
 func TestShared_UnarchiveOfAnotherLife(t *testing.T) {
 	e, dir := memory.New(), archive.Dir(t.TempDir())
 	_, a := openOn(t, e, savepoint.Options{Archive: dir}) // without Shared: it has seen the old machine last
@@ -218,7 +225,8 @@ func TestShared_UnarchiveOfAnotherLife(t *testing.T) {
 	assert.EqualValues(t, 5001, sum(t, a, "g"))
 }
 
-// TestShutdown_EndsARegisterThatHangs: a store that does not answer a Register holds up writes until Shutdown, not for ever.
+// TestShutdown_EndsARegisterThatHangs: a store that does not answer a Register holds up writes
+// until Shutdown, not for ever.
 func TestShutdown_EndsARegisterThatHangs(t *testing.T) {
 	a, _, h, db := two(t)
 	h.swap = func(ctx context.Context, _ string, _, _ []byte) (bool, error) { <-ctx.Done(); return false, ctx.Err() }
@@ -261,7 +269,8 @@ func TestOwned_CloseEndsWaiting(t *testing.T) {
 	})
 }
 
-// TestShared_NoWriteSkew: DB.Update decides again if another server has written to a machine that it has only read.
+// TestShared_NoWriteSkew: DB.Update decides again if another server has written to a machine that
+// it has only read.
 func TestShared_NoWriteSkew(t *testing.T) {
 	e := memory.New()
 	var dbs [2]*savepoint.DB
@@ -297,7 +306,8 @@ func TestShared_NoWriteSkew(t *testing.T) {
 	assert.NotZero(t, sum(t, s[0], "l")+sum(t, s[0], "r"), "one is still on")
 }
 
-// TestShared_FollowerBeforeTheWriter: a database for reading finds the records of a kind that the writer registers later.
+// TestShared_FollowerBeforeTheWriter: a database for reading finds the records of a kind that the
+// writer registers later.
 func TestShared_FollowerBeforeTheWriter(t *testing.T) {
 	e := memory.New()
 	_, f := openOn(t, e.Share(), savepoint.Options{ReadOnly: true, Shared: true})
@@ -347,7 +357,8 @@ func TestLimits_PruneInParts(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// TestDoubt_Sentinels: a write in doubt does not match an error that promises that nothing has happened, and one that is refused is not in doubt.
+// TestDoubt_Sentinels: a write in doubt does not match an error that promises that nothing has
+// happened, and one that is refused is not in doubt.
 func TestDoubt_Sentinels(t *testing.T) {
 	a, _, h, _ := two(t)
 	h.once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
@@ -391,7 +402,8 @@ func TestShared_ReadersReadAgain(t *testing.T) {
 	assert.NoError(t, err, "a Load under SnapshotOnly")
 }
 
-// TestShared_PurgeIsNoDamage: what another server purges or compacts meanwhile is not reported as damage.
+// TestShared_PurgeIsNoDamage: what another server purges or compacts meanwhile is not reported as
+// damage.
 func TestShared_PurgeIsNoDamage(t *testing.T) {
 	for name, call := range map[string]func(*savepoint.Store[tally]) error{
 		"Compact": func(s *savepoint.Store[tally]) error {
@@ -446,7 +458,8 @@ func TestOpen_FailureLeavesTheEngineOpen(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// TestEngine_PositionGivenBefore: a position that was given before the database was opened is found.
+// TestEngine_PositionGivenBefore: a position that was given before the database was opened is
+// found.
 func TestEngine_PositionGivenBefore(t *testing.T) {
 	h := &hooked{Engine: memory.New()}
 	_, s := openOn(t, h.Share(), savepoint.Options{})
@@ -467,7 +480,8 @@ type silent struct {
 	engine.Feeder
 }
 
-// TestShared_FeedWithoutListener: a feed goes on when another server has written, also if the engine does not tell that.
+// TestShared_FeedWithoutListener: a feed goes on when another server has written, also if the
+// engine does not tell that.
 func TestShared_FeedWithoutListener(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := memory.New()

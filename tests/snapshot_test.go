@@ -17,8 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestSnapshot_ByEvents_KeepPrunes takes a snapshot every five events and by hand: the newest ones, the base and those with a
-// tag are kept, they are listed in both orders and by tag, restored, and deleted, except the base.
+// TestSnapshot_ByEvents_KeepPrunes takes a snapshot every five events and by hand: the newest ones,
+// the base and those with a tag are kept, they are listed in both orders and by tag, restored, and
+// deleted, except the base.
 func TestSnapshot_ByEvents_KeepPrunes(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 5, Keep: 3}
@@ -60,7 +61,8 @@ func TestSnapshot_ByEvents_KeepPrunes(t *testing.T) {
 	})
 }
 
-// TestSnapshot_Interval_CountsFromTheLastStored takes snapshots by time: the interval goes on over a restart.
+// TestSnapshot_Interval_CountsFromTheLastStored takes snapshots by time: the interval goes on over
+// a restart.
 func TestSnapshot_Interval_CountsFromTheLastStored(t *testing.T) {
 	c := newClock()
 	k := tableKind()
@@ -90,8 +92,8 @@ func TestSnapshot_Interval_CountsFromTheLastStored(t *testing.T) {
 	assert.Equal(t, []uint64{0, 5}, seqs(infos(t, s, "g", savepoint.SnapshotRange{})))
 }
 
-// TestSnapshot_PhaseErrorPredicateAgeClose takes snapshots on a change of phase, on a mark, by predicate and at Close, and
-// prunes by age, but never the newest one and never the base.
+// TestSnapshot_PhaseErrorPredicateAgeClose takes snapshots on a change of phase, on a mark, by
+// predicate and at Close, and prunes by age, but never the newest one and never the base.
 func TestSnapshot_PhaseErrorPredicateAgeClose(t *testing.T) {
 	c := newClock()
 	k := tableKind()
@@ -134,8 +136,8 @@ func TestSnapshot_PhaseErrorPredicateAgeClose(t *testing.T) {
 	assert.EqualValues(t, 1, before.Seq)
 }
 
-// TestSnapshot_Switches sets each switch of a kind's policy against that of the options, in all combinations: the kind's counts,
-// and where it has none, the options'.
+// TestSnapshot_Switches sets each switch of a kind's policy against that of the options, in all
+// combinations: the kind's counts, and where it has none, the options'.
 func TestSnapshot_Switches(t *testing.T) {
 	positions := []savepoint.Switch{0, savepoint.On, savepoint.Off}
 	for name, c := range map[string]struct {
@@ -186,8 +188,8 @@ func TestSnapshot_Switches(t *testing.T) {
 	}
 }
 
-// TestSnapshot_OnPhase_OnError_EachOne leaves a phase and comes back in one write, and marks one record twice: each
-// takes a snapshot.
+// TestSnapshot_OnPhase_OnError_EachOne leaves a phase and comes back in one write, and marks one
+// record twice: each takes a snapshot.
 func TestSnapshot_OnPhase_OnError_EachOne(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: -1, Every: -1, OnPhase: savepoint.On, OnError: savepoint.On, OnClose: savepoint.Off}
@@ -206,8 +208,8 @@ func TestSnapshot_OnPhase_OnError_EachOne(t *testing.T) {
 	})
 }
 
-// TestSnapshot_Interval_ClockSetBack sets the clock back by a year: interval snapshots go on, under each strategy that
-// takes them, and those of Go under SnapshotOnly are stored.
+// TestSnapshot_Interval_ClockSetBack sets the clock back by a year: interval snapshots go on, under
+// each strategy that takes them, and those of Go under SnapshotOnly are stored.
 func TestSnapshot_Interval_ClockSetBack(t *testing.T) {
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.Versioned} {
 		c := newClock()
@@ -228,7 +230,8 @@ func TestSnapshot_Interval_ClockSetBack(t *testing.T) {
 	}
 }
 
-// TestSnapshot_ManyMoreThanTen takes 120 snapshots of one machine. In the original the eleventh one hung for ever.
+// TestSnapshot_ManyMoreThanTen takes 120 snapshots of one machine. In the original the eleventh one
+// hung for ever.
 func TestSnapshot_ManyMoreThanTen(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 1, Keep: -1}
@@ -243,8 +246,8 @@ func TestSnapshot_ManyMoreThanTen(t *testing.T) {
 	})
 }
 
-// TestSnapshot_TagKeepsFromPruningAfterReopening tags the first snapshot after opening: pruning keeps it. Its tag was once
-// missing in the list that pruning reads.
+// TestSnapshot_TagKeepsFromPruningAfterReopening tags the first snapshot after opening: pruning
+// keeps it. Its tag was once missing in the list that pruning reads.
 func TestSnapshot_TagKeepsFromPruningAfterReopening(t *testing.T) {
 	path := t.TempDir() + "/game.db"
 	k := tableKind()
@@ -269,7 +272,8 @@ func TestSnapshot_TagKeepsFromPruningAfterReopening(t *testing.T) {
 	assert.Equal(t, []uint64{0, 1, 4}, seqs(infos(t, s, "g", savepoint.SnapshotRange{})))
 }
 
-// TestSnapshot_MaxAge_ClockJumps lets the clock jump a year: snapshots are pruned sooner or later, and every read returns the same.
+// TestSnapshot_MaxAge_ClockJumps lets the clock jump a year: snapshots are pruned sooner or later,
+// and every read returns the same.
 func TestSnapshot_MaxAge_ClockJumps(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 2, Every: -1, MaxAge: time.Hour}
@@ -293,7 +297,8 @@ func TestSnapshot_MaxAge_ClockJumps(t *testing.T) {
 	}
 }
 
-// TestSnapshot_RefusedWritesDoNotDisturbPruning mixes queued and refused writes: as many snapshots are kept as without.
+// TestSnapshot_RefusedWritesDoNotDisturbPruning mixes queued and refused writes: as many snapshots
+// are kept as without.
 func TestSnapshot_RefusedWritesDoNotDisturbPruning(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -339,7 +344,8 @@ func TestSnapshot_SameRecordAgain_KeepsTheTags(t *testing.T) {
 	})
 }
 
-// TestStore_DeleteSnapshot_Damaged deletes a damaged snapshot, which makes the machine verify again.
+// TestStore_DeleteSnapshot_Damaged deletes a damaged snapshot, which makes the machine verify
+// again.
 func TestStore_DeleteSnapshot_Damaged(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -371,7 +377,8 @@ func TestStore_DeleteSnapshot_Damaged(t *testing.T) {
 	})
 }
 
-// TestSnapshot_Spread: a long game keeps snapshots all over its log, also across a restart, unless somebody has said how many it keeps.
+// TestSnapshot_Spread: a long game keeps snapshots all over its log, also across a restart, unless
+// somebody has said how many it keeps.
 func TestSnapshot_Spread(t *testing.T) {
 	newest := []uint64{3100, 3200, 3300, 3400, 3500, 3600, 3700, 3800, 3900, 4000}
 	for name, c := range map[string]struct {

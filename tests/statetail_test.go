@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
-// race is a state in its old and its new version. The new one has no way to the old: it keeps only the sum of the laps.
+// race is a state in its old and its new version. The new one has no way to the old: it keeps only
+// the sum of the laps.
 type raceV1 struct {
 	Laps []int
 	Last string
@@ -54,9 +55,10 @@ func raceKind(st savepoint.Strategy) savepoint.Kind[race] {
 		})}}}
 }
 
-// TestMigrate_RestoreAfterACrash plays with an old program that crashes, or closes; migrates with the new one, at the first write
-// or all at once; plays on, compacts or not; and goes back without a Down. The old program has the state, to the last byte, that
-// it had when it ended, whatever snapshots there were. Moves of the new version are only taken back where that is allowed.
+// TestMigrate_RestoreAfterACrash plays with an old program that crashes, or closes; migrates with
+// the new one, at the first write or all at once; plays on, compacts or not; and goes back without
+// a Down. The old program has the state, to the last byte, that it had when it ended, whatever
+// snapshots there were. Moves of the new version are only taken back where that is allowed.
 func TestMigrate_RestoreAfterACrash(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -143,9 +145,10 @@ func restoreAfter(t *testing.T, rng *rand.Rand, st savepoint.Strategy, crash, la
 	}
 }
 
-// TestMigrate_RestoreWithNewMachines goes back to a version that some machines never had: Restore leaves them alone and says so, or
-// deletes them with TakeBack. Those that are deleted already do not count. The old program registers, sees them as deleted and can
-// begin them again; the new one can bring them back with all records.
+// TestMigrate_RestoreWithNewMachines goes back to a version that some machines never had: Restore
+// leaves them alone and says so, or deletes them with TakeBack. Those that are deleted already do
+// not count. The old program registers, sees them as deleted and can begin them again; the new one
+// can bring them back with all records.
 func TestMigrate_RestoreWithNewMachines(t *testing.T) {
 	t.Parallel()
 	for _, st := range strategies {
@@ -245,8 +248,8 @@ func restoreWithNew(t *testing.T, at place, st savepoint.Strategy) {
 	})
 }
 
-// TestMigrate_RestoreASecondLife goes back with a machine that the old version deleted and the new one began again: it is deleted, and the
-// first life does not come back.
+// TestMigrate_RestoreASecondLife goes back with a machine that the old version deleted and the new
+// one began again: it is deleted, and the first life does not come back.
 func TestMigrate_RestoreASecondLife(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -279,7 +282,8 @@ func TestMigrate_RestoreASecondLife(t *testing.T) {
 	}
 }
 
-// TestMigrate_RestoreDamaged damages the only state that a machine had under the old version: Restore does not take it for a new machine.
+// TestMigrate_RestoreDamaged damages the only state that a machine had under the old version:
+// Restore does not take it for a new machine.
 func TestMigrate_RestoreDamaged(t *testing.T) {
 	path, ctx := filepath.Join(t.TempDir(), "game.db"), t.Context()
 	file := func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
@@ -305,8 +309,8 @@ func TestMigrate_RestoreDamaged(t *testing.T) {
 	})
 }
 
-// TestMigrate_RestorePastAVersion migrates a machine over two versions at once, and restores it for the program between them: it gets the
-// state of the oldest version, which that program can read.
+// TestMigrate_RestorePastAVersion migrates a machine over two versions at once, and restores it for
+// the program between them: it gets the state of the oldest version, which that program can read.
 func TestMigrate_RestorePastAVersion(t *testing.T) {
 	type first struct{ A int }
 	type second struct{ B int }

@@ -19,7 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestStore_AppendLoadView appends a few events and reads the state by Load and View, with its head.
+// TestStore_AppendLoadView appends a few events and reads the state by Load and View, with its
+// head.
 func TestStore_AppendLoadView(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -50,8 +51,8 @@ func TestStore_AppendLoadView(t *testing.T) {
 	})
 }
 
-// TestStore_Append_RefusesAndGoesOn refuses events by Check, Apply, Validate, Legal, IfSeq and size: nothing changes, and the
-// machine takes the next event.
+// TestStore_Append_RefusesAndGoesOn refuses events by Check, Apply, Validate, Legal, IfSeq and
+// size: nothing changes, and the machine takes the next event.
 func TestStore_Append_RefusesAndGoesOn(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -91,8 +92,9 @@ func TestStore_Append_RefusesAndGoesOn(t *testing.T) {
 	})
 }
 
-// TestWrite_MustExist passes MustExist to each write, for an id that never was, one that is deleted and one that exists: only
-// the last is written, and no machine begins. The same id without the condition begins one.
+// TestWrite_MustExist passes MustExist to each write, for an id that never was, one that is deleted
+// and one that exists: only the last is written, and no machine begins. The same id without the
+// condition begins one.
 func TestWrite_MustExist(t *testing.T) {
 	type write func(ctx context.Context, s *savepoint.Store[table], id string, o ...savepoint.WriteOption) error
 	append1 := func(m *savepoint.Machine[table]) error { return m.Append(&noted{Text: "x"}) }
@@ -217,7 +219,8 @@ func TestStore_View_Free(t *testing.T) {
 	assert.Zero(t, testing.AllocsPerRun(1000, func() { _ = s.View(ctx, "g-1", read) }))
 }
 
-// TestStore_View_NotDurable views a state whose write then fails: View returns the error, whatever the engine's reason is.
+// TestStore_View_NotDurable views a state whose write then fails: View returns the error, whatever
+// the engine's reason is.
 func TestStore_View_NotDurable(t *testing.T) {
 	for _, why := range []error{errDisk, savepoint.ErrClosed, savepoint.ErrDiskFull} {
 		bubble(t, func(t *testing.T, ctx context.Context) {
@@ -240,7 +243,8 @@ func TestStore_View_NotDurable(t *testing.T) {
 	}
 }
 
-// TestStore_Reads_WhileOthersWrite lets the machine go on between any two loads of a reader: the readers succeed.
+// TestStore_Reads_WhileOthersWrite lets the machine go on between any two loads of a reader: the
+// readers succeed.
 func TestStore_Reads_WhileOthersWrite(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -284,8 +288,8 @@ type keeper struct {
 	Hand  map[string]any
 }
 
-// TestStore_CallersAreIsolated changes events, states and records after handing them over and after getting them: nothing that
-// is stored changes.
+// TestStore_CallersAreIsolated changes events, states and records after handing them over and after
+// getting them: nothing that is stored changes.
 func TestStore_CallersAreIsolated(t *testing.T) {
 	db := open(t, engines["file"](t), nil)
 	s, err := savepoint.Register(db, savepoint.Kind[keeper]{Name: "keeper", Events: savepoint.Events[keeper]{"kept": kept{}}})
@@ -318,8 +322,8 @@ func TestStore_CallersAreIsolated(t *testing.T) {
 	assert.Equal(t, map[string]any{"bob": []any{int64(1)}}, again.Value.Hand)
 }
 
-// TestStore_List_PagesInOrder lists more machines than one page has: in the order of their ids, by prefix, start and limit,
-// and without those of a kind whose name has the same beginning.
+// TestStore_List_PagesInOrder lists more machines than one page has: in the order of their ids, by
+// prefix, start and limit, and without those of a kind whose name has the same beginning.
 func TestStore_List_PagesInOrder(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
@@ -356,7 +360,8 @@ func TestStore_List_PagesInOrder(t *testing.T) {
 	})
 }
 
-// TestStore_BadIDs passes bad ids to every method: each returns ErrBadID with the reason, and nothing is queued.
+// TestStore_BadIDs passes bad ids to every method: each returns ErrBadID with the reason, and
+// nothing is queued.
 func TestStore_BadIDs(t *testing.T) {
 	bad := map[string]string{
 		"":                         "empty",
@@ -403,7 +408,8 @@ func TestStore_BadIDs(t *testing.T) {
 	})
 }
 
-// TestStore_StrangeIDsDoNotMix uses ids that look alike or are prefixes of others, in two kinds: no two share anything.
+// TestStore_StrangeIDsDoNotMix uses ids that look alike or are prefixes of others, in two kinds: no
+// two share anything.
 func TestStore_StrangeIDsDoNotMix(t *testing.T) {
 	ids := []string{
 		"a", "aa", "aaa", "ab", "a/", "a/b", "a b", " a", "a ", "A", "а" /* Cyrillic */, "ａ" /* full width */, "á", "a\u0301",
@@ -469,8 +475,9 @@ func TestStore_StrangeIDsDoNotMix(t *testing.T) {
 	})
 }
 
-// TestStore_TwoToEightSeats plays the small card game of the tests with each number of players, from waiting to scoring and
-// again, with the file opened again in each phase: the game goes on where it was, and the other players' hands are untouched.
+// TestStore_TwoToEightSeats plays the small card game of the tests with each number of players,
+// from waiting to scoring and again, with the file opened again in each phase: the game goes on
+// where it was, and the other players' hands are untouched.
 func TestStore_TwoToEightSeats(t *testing.T) {
 	t.Parallel()
 	for seats := 2; seats <= 8; seats++ {

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// States with everything that a program can get wrong: pointers and maps that two fields may share, slices of one deck, times,
-// values in an any, fields that are left out.
+// States with everything that a program can get wrong: pointers and maps that two fields may share,
+// slices of one deck, times, values in an any, fields that are left out.
 type (
 	seat struct {
 		Name    string
@@ -217,8 +217,9 @@ func (r *shaker) fresh(t reflect.Type, depth int) reflect.Value {
 	return v
 }
 
-// TestLiveState_IsTheStoredOne writes the same events to two databases, one of which is opened again before each event. Whatever Apply does to
-// the state, under each strategy both accept the event and have the same state, or both refuse it and keep the state before it.
+// TestLiveState_IsTheStoredOne writes the same events to two databases, one of which is opened
+// again before each event. Whatever Apply does to the state, under each strategy both accept the
+// event and have the same state, or both refuse it and keep the state before it.
 func TestLiveState_IsTheStoredOne(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned} {
@@ -298,8 +299,9 @@ func (e partnered) Apply(s *cardTable, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestLiveState_ReplayThatShares replays an event with a program whose Apply now lets two fields share a pointer: that is the program's fault and
-// no damage, and the mended program has the machine again.
+// TestLiveState_ReplayThatShares replays an event with a program whose Apply now lets two fields
+// share a pointer: that is the program's fault and no damage, and the mended program has the
+// machine again.
 func TestLiveState_ReplayThatShares(t *testing.T) {
 	at := somewhere(t)
 	k := savepoint.Kind[cardTable]{Name: "k", Strategy: savepoint.EventSourced, Events: savepoint.Events[cardTable]{"partnered": partnered{}}}

@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestStrategy_DurableOnReturn appends, saves and reopens under each strategy: what was acknowledged is there.
+// TestStrategy_DurableOnReturn appends, saves and reopens under each strategy: what was
+// acknowledged is there.
 func TestStrategy_DurableOnReturn(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -74,8 +75,8 @@ func TestStrategy_Events(t *testing.T) {
 	}
 }
 
-// TestStrategy_SnapshotOnly_GoByEvents writes with Go as often as the policy's Events: the last one stores all of them at
-// once, long before the interval.
+// TestStrategy_SnapshotOnly_GoByEvents writes with Go as often as the policy's Events: the last one
+// stores all of them at once, long before the interval.
 func TestStrategy_SnapshotOnly_GoByEvents(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		k := tallyKind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: 5, Every: time.Hour, OnClose: savepoint.Off})
@@ -94,7 +95,8 @@ func TestStrategy_SnapshotOnly_GoByEvents(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_ReadersOfRecords asks for records where none are kept: each reader says so.
+// TestStrategy_SnapshotOnly_ReadersOfRecords asks for records where none are kept: each reader says
+// so.
 func TestStrategy_SnapshotOnly_ReadersOfRecords(t *testing.T) {
 	onEachKind(t, savepoint.Options{}, kindOf(savepoint.SnapshotOnly), func(t *testing.T, s *savepoint.Store[table]) {
 		ctx := t.Context()
@@ -122,8 +124,8 @@ func firstError[T any](all iter.Seq2[T, error]) error {
 	return nil
 }
 
-// TestStrategy_SnapshotOnly_PointsAreKeptSnapshots reads points of a snapshot-only machine: those that are kept, and ErrNoPoint
-// for all others, never an older state.
+// TestStrategy_SnapshotOnly_PointsAreKeptSnapshots reads points of a snapshot-only machine: those
+// that are kept, and ErrNoPoint for all others, never an older state.
 func TestStrategy_SnapshotOnly_PointsAreKeptSnapshots(t *testing.T) {
 	k := kindOf(savepoint.SnapshotOnly)
 	k.Snapshot.Keep = 2
@@ -154,8 +156,9 @@ func TestStrategy_SnapshotOnly_PointsAreKeptSnapshots(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_GoCoalesces makes writes with Go under snapshot-only: they are stored together, at the interval, at
-// Flush, with the next waiting write, before Load shows them, and at Close.
+// TestStrategy_SnapshotOnly_GoCoalesces makes writes with Go under snapshot-only: they are stored
+// together, at the interval, at Flush, with the next waiting write, before Load shows them, and at
+// Close.
 func TestStrategy_SnapshotOnly_GoCoalesces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := kindOf(savepoint.SnapshotOnly)
@@ -214,7 +217,8 @@ func TestStrategy_SnapshotOnly_GoCoalesces(t *testing.T) {
 	})
 }
 
-// TestStrategy_Versioned_Revisions saves more revisions than snapshots are kept: each one is still found.
+// TestStrategy_Versioned_Revisions saves more revisions than snapshots are kept: each one is still
+// found.
 func TestStrategy_Versioned_Revisions(t *testing.T) {
 	onEachKind(t, savepoint.Options{}, kindOf(savepoint.Versioned), func(t *testing.T, s *savepoint.Store[table]) {
 		ctx := t.Context()
@@ -236,9 +240,9 @@ func TestStrategy_Versioned_Revisions(t *testing.T) {
 	})
 }
 
-// TestStrategy_Versioned_RevisionsOfACutLog compacts the log to each revision, and to the record after it, and forks there:
-// each revision whose record is left, or at which the log starts, is listed and shown; the others are told to be
-// compacted.
+// TestStrategy_Versioned_RevisionsOfACutLog compacts the log to each revision, and to the record
+// after it, and forks there: each revision whose record is left, or at which the log starts, is
+// listed and shown; the others are told to be compacted.
 func TestStrategy_Versioned_RevisionsOfACutLog(t *testing.T) {
 	onEachKind(t, savepoint.Options{}, kindOf(savepoint.Versioned), func(t *testing.T, s *savepoint.Store[table]) {
 		ctx := t.Context()
@@ -289,7 +293,8 @@ func TestStrategy_Versioned_RevisionsOfACutLog(t *testing.T) {
 	})
 }
 
-// TestStrategy_MayChange changes a kind from each strategy to each other one: nothing it had is lost.
+// TestStrategy_MayChange changes a kind from each strategy to each other one: nothing it had is
+// lost.
 func TestStrategy_MayChange(t *testing.T) {
 	t.Parallel()
 	for _, from := range strategies {
@@ -322,8 +327,8 @@ func TestStrategy_MayChange(t *testing.T) {
 	}
 }
 
-// TestStrategy_SnapshotOnly_WritesThatChangeNothing makes writes that change nothing after writes with Go: they do not wait for
-// the interval, and what they saw is durable when they return.
+// TestStrategy_SnapshotOnly_WritesThatChangeNothing makes writes that change nothing after writes
+// with Go: they do not wait for the interval, and what they saw is durable when they return.
 func TestStrategy_SnapshotOnly_WritesThatChangeNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, snapshotOnly(-1))
@@ -346,7 +351,8 @@ func TestStrategy_SnapshotOnly_WritesThatChangeNothing(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_DeleteSnapshotStoresTheState deletes a snapshot while an unsaved write waits: the write is stored.
+// TestStrategy_SnapshotOnly_DeleteSnapshotStoresTheState deletes a snapshot while an unsaved write
+// waits: the write is stored.
 func TestStrategy_SnapshotOnly_DeleteSnapshotStoresTheState(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -370,8 +376,8 @@ func TestStrategy_SnapshotOnly_DeleteSnapshotStoresTheState(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_EveryAckResolves resolves the ack of an unsaved write after writing has stopped, and after a
-// Shutdown whose ctx is over.
+// TestStrategy_SnapshotOnly_EveryAckResolves resolves the ack of an unsaved write after writing has
+// stopped, and after a Shutdown whose ctx is over.
 func TestStrategy_SnapshotOnly_EveryAckResolves(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -397,8 +403,8 @@ func TestStrategy_SnapshotOnly_EveryAckResolves(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_AfterAFailedWrite makes an unsaved write after a queued one that fails: it is aborted after that one,
-// and Flush, View and Append do not report it as durable.
+// TestStrategy_SnapshotOnly_AfterAFailedWrite makes an unsaved write after a queued one that fails:
+// it is aborted after that one, and Flush, View and Append do not report it as durable.
 func TestStrategy_SnapshotOnly_AfterAFailedWrite(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		for _, what := range []string{"flush", "view", "append"} {

@@ -139,7 +139,8 @@ func stress(t *testing.T, file bool, o savepoint.Options) {
 					}
 					_, _ = s.At(ctx, id, savepoint.AtTime(time.Now()))
 				case 15:
-					// A machine that is purged and written again between two loads may seem damaged; one that only grows may not.
+					// A machine that is purged and written again between two loads may seem
+					// damaged; one that only grows may not.
 					if rep, err := s.Verify(ctx, "c"); errors.Is(err, savepoint.ErrCorrupt) || err == nil && len(rep.Divergences) > 0 {
 						t.Errorf("verify: %v %v", rep, err)
 					}

@@ -58,7 +58,8 @@ func (d *distantStore) Scan(ctx context.Context, prefix, after string, limit int
 	return d.Engine.Scan(ctx, prefix, after, limit, fn)
 }
 
-// rings returns after how many seconds the alarm of each machine rang, -1 if it did not. None may ring twice.
+// rings returns after how many seconds the alarm of each machine rang, -1 if it did not. None may
+// ring twice.
 func rings(t *testing.T, s *savepoint.Store[alarm], start time.Time) map[string]int {
 	t.Helper()
 	got := map[string]int{}
@@ -76,7 +77,8 @@ func rings(t *testing.T, s *savepoint.Store[alarm], start time.Time) map[string]
 	return got
 }
 
-// TestStore_RunTimers_Away lets the store be away when the timers start, and again when 500 of them are due: they wait for it, and do not storm it.
+// TestStore_RunTimers_Away lets the store be away when the timers start, and again when 500 of them
+// are due: they wait for it, and do not storm it.
 func TestStore_RunTimers_Away(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		d := &distantStore{Engine: memory.New()}
@@ -123,7 +125,8 @@ func TestStore_RunTimers_Away(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_TakenOver lets another process take over a store: the timers of the first one end, and go on there.
+// TestStore_RunTimers_TakenOver lets another process take over a store: the timers of the first one
+// end, and go on there.
 func TestStore_RunTimers_TakenOver(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		mine, start := memory.New().Own(), time.Now()
@@ -150,7 +153,8 @@ func TestStore_RunTimers_TakenOver(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_Shared runs the timers of one store in two processes, while a third one writes: each fires once.
+// TestStore_RunTimers_Shared runs the timers of one store in two processes, while a third one
+// writes: each fires once.
 func TestStore_RunTimers_Shared(t *testing.T) {
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -190,7 +194,8 @@ func TestStore_RunTimers_Shared(t *testing.T) {
 	}
 }
 
-// TestStore_RunTimers_Cache starts the timers of 300 machines while the cache has room for ten, which players use: they stay.
+// TestStore_RunTimers_Cache starts the timers of 300 machines while the cache has room for ten,
+// which players use: they stay.
 func TestStore_RunTimers_Cache(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 10}, NoVerify: true})
@@ -237,7 +242,8 @@ func (e ticked) Apply(c *clockwork, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestStore_RunTimers_Wrong has timers as programs get them wrong, and some that only look so. None fills the disk or the log, each is told with kind, machine and function.
+// TestStore_RunTimers_Wrong has timers as programs get them wrong, and some that only look so. None
+// fills the disk or the log, each is told with kind, machine and function.
 func TestStore_RunTimers_Wrong(t *testing.T) {
 	type timer = func(*savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork])
 	for name, c := range map[string]struct {
@@ -308,7 +314,8 @@ func TestStore_RunTimers_Wrong(t *testing.T) {
 	}
 }
 
-// TestStore_RunTimers_Many lets the events of 2,000 machines be refused: the log has some of them and says how many more there were.
+// TestStore_RunTimers_Many lets the events of 2,000 machines be refused: the log has some of them
+// and says how many more there were.
 func TestStore_RunTimers_Many(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		var log bytes.Buffer
@@ -330,7 +337,8 @@ func TestStore_RunTimers_Many(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_Goexit lets Timer end the goroutine of a write, as a failed assertion in it does: the write is whole or was not made.
+// TestStore_RunTimers_Goexit lets Timer end the goroutine of a write, as a failed assertion in it
+// does: the write is whole or was not made.
 func TestStore_RunTimers_Goexit(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{NoVerify: true, Logger: slog.New(slog.DiscardHandler)})
@@ -375,7 +383,8 @@ func TestStore_RunTimers_Goexit(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_AnyState starts the timers of machines to which everything has happened that can happen to a machine.
+// TestStore_RunTimers_AnyState starts the timers of machines to which everything has happened that
+// can happen to a machine.
 func TestStore_RunTimers_AnyState(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f, start := newFaulty(), time.Now()

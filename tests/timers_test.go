@@ -87,7 +87,8 @@ func TestTimers_Child(t *testing.T) {
 	t.Log(s.RunTimers(t.Context()))
 }
 
-// TestStore_RunTimers_Killed checks that a timer fires once for each turn, and never early, although the process is killed again and again.
+// TestStore_RunTimers_Killed checks that a timer fires once for each turn, and never early,
+// although the process is killed again and again.
 func TestStore_RunTimers_Killed(t *testing.T) {
 	t.Parallel()
 	const games = 50
@@ -130,7 +131,8 @@ func TestStore_RunTimers_Killed(t *testing.T) {
 	assert.GreaterOrEqual(t, least, kills, "the timers hardly ran")
 }
 
-// TestStore_RunTimers_Stuck checks that an event after which the timer is not later is refused, and not appended again and again.
+// TestStore_RunTimers_Stuck checks that an event after which the timer is not later is refused, and
+// not appended again and again.
 func TestStore_RunTimers_Stuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClock()
@@ -197,8 +199,9 @@ func alarms(t testing.TB, db *savepoint.DB, timer func(*savepoint.State[alarm]) 
 	return s
 }
 
-// TestStore_RunTimers_Follows checks that the timer is that of the newest stored state, whatever has led to it: one that is set, moved, refused by the
-// store, forked, taken back or far away. So does the time at which it fires, to the microsecond.
+// TestStore_RunTimers_Follows checks that the timer is that of the newest stored state, whatever
+// has led to it: one that is set, moved, refused by the store, forked, taken back or far away. So
+// does the time at which it fires, to the microsecond.
 func TestStore_RunTimers_Follows(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -254,7 +257,8 @@ func TestStore_RunTimers_Follows(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_Bad checks what a program is told whose Timer returns no event, or panics, and that RunTimers returns when nothing can be written any more.
+// TestStore_RunTimers_Bad checks what a program is told whose Timer returns no event, or panics,
+// and that RunTimers returns when nothing can be written any more.
 func TestStore_RunTimers_Bad(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()

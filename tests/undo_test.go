@@ -30,7 +30,8 @@ func back[S any](t *testing.T, s *savepoint.Store[S], id string, points ...savep
 
 var undo, redo = savepoint.BeforeLast(), savepoint.BeforeUndo()
 
-// TestBeforeLast checks the moves of a game that are taken back and made again, also after the file was opened again.
+// TestBeforeLast checks the moves of a game that are taken back and made again, also after the file
+// was opened again.
 func TestBeforeLast(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)
@@ -111,7 +112,8 @@ func (m turnOfPlay) to(p savepoint.Point) (turnOfPlay, bool) {
 	return m, false
 }
 
-// TestBeforeLast_Model undoes, redoes and makes random moves, several in an Update too, and compares each state with a model.
+// TestBeforeLast_Model undoes, redoes and makes random moves, several in an Update too, and
+// compares each state with a model.
 func TestBeforeLast_Model(t *testing.T) {
 	t.Parallel()
 	ctx, reached, refused := t.Context(), 0, 0
@@ -187,7 +189,8 @@ func TestBeforeLast_Model(t *testing.T) {
 	assert.Greater(t, min(refused, reached), 20)
 }
 
-// TestBeforeLast_Damaged damages the newest record: nobody knows what it was, so there is no answer but that.
+// TestBeforeLast_Damaged damages the newest record: nobody knows what it was, so there is no answer
+// but that.
 func TestBeforeLast_Damaged(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 5, "a")

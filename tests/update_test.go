@@ -22,8 +22,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestStore_Update_AllOrNothing lets a callback append several events: all are stored, or none when one fails or the callback
-// panics.
+// TestStore_Update_AllOrNothing lets a callback append several events: all are stored, or none when
+// one fails or the callback panics.
 func TestStore_Update_AllOrNothing(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -60,7 +60,8 @@ func TestStore_Update_AllOrNothing(t *testing.T) {
 	})
 }
 
-// TestDB_Update_SeveralMachines writes to machines of two kinds at once: all of it is stored, or nothing.
+// TestDB_Update_SeveralMachines writes to machines of two kinds at once: all of it is stored, or
+// nothing.
 func TestDB_Update_SeveralMachines(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -105,8 +106,9 @@ func TestDB_Update_SeveralMachines(t *testing.T) {
 	})
 }
 
-// TestStore_Update_CallbackEndsItsGoroutine ends the goroutine inside a callback, as a failing test does: nothing stays locked,
-// no place in the queue stays taken, and nothing of the callback is kept.
+// TestStore_Update_CallbackEndsItsGoroutine ends the goroutine inside a callback, as a failing test
+// does: nothing stays locked, no place in the queue stays taken, and nothing of the callback is
+// kept.
 func TestStore_Update_CallbackEndsItsGoroutine(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{Queue: 1}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -153,8 +155,8 @@ func TestStore_Update_CallbackEndsItsGoroutine(t *testing.T) {
 	})
 }
 
-// TestDB_Update_DependsOnWhatItRead reads one machine and writes another: when the write that was read fails, the rest is
-// aborted.
+// TestDB_Update_DependsOnWhatItRead reads one machine and writes another: when the write that was
+// read fails, the rest is aborted.
 func TestDB_Update_DependsOnWhatItRead(t *testing.T) {
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
 		bubble(t, func(t *testing.T, ctx context.Context) {
@@ -206,7 +208,8 @@ func TestDB_Update_DependsOnWhatItRead(t *testing.T) {
 	}
 }
 
-// TestDB_Update_SameMachineTwice takes a machine a second time in a Tx: its IfSeq is compared then, too.
+// TestDB_Update_SameMachineTwice takes a machine a second time in a Tx: its IfSeq is compared then,
+// too.
 func TestDB_Update_SameMachineTwice(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -225,8 +228,8 @@ func TestDB_Update_SameMachineTwice(t *testing.T) {
 	})
 }
 
-// TestStore_Update_WithoutEvents_ReturnsItsOwnHead appends nothing after an Update over several machines: it waits for that
-// one, and returns the head of its own machine.
+// TestStore_Update_WithoutEvents_ReturnsItsOwnHead appends nothing after an Update over several
+// machines: it waits for that one, and returns the head of its own machine.
 func TestStore_Update_WithoutEvents_ReturnsItsOwnHead(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -255,7 +258,8 @@ func TestStore_Update_WithoutEvents_ReturnsItsOwnHead(t *testing.T) {
 	})
 }
 
-// TestStore_Update_DeletedMachine_StartsFromNew updates a deleted machine: the callback sees the state of New.
+// TestStore_Update_DeletedMachine_StartsFromNew updates a deleted machine: the callback sees the
+// state of New.
 func TestStore_Update_DeletedMachine_StartsFromNew(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -284,8 +288,8 @@ func TestStore_Update_DeletedMachine_StartsFromNew(t *testing.T) {
 	})
 }
 
-// TestStore_Update_RunsAgainOnlyForAnotherProcess lets another process write first: the callback runs again on the fresh state,
-// 16 times at most, and after no other error.
+// TestStore_Update_RunsAgainOnlyForAnotherProcess lets another process write first: the callback
+// runs again on the fresh state, 16 times at most, and after no other error.
 func TestStore_Update_RunsAgainOnlyForAnotherProcess(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		k := tallyKind("tally", savepoint.Hybrid, noPolicy)
@@ -340,7 +344,8 @@ func TestStore_Update_RunsAgainOnlyForAnotherProcess(t *testing.T) {
 	})
 }
 
-// TestMachine_With_NamesTheActorOfEachEvent changes actor and tags between the events of one Update; a key belongs to all of it.
+// TestMachine_With_NamesTheActorOfEachEvent changes actor and tags between the events of one
+// Update; a key belongs to all of it.
 func TestMachine_With_NamesTheActorOfEachEvent(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -370,8 +375,8 @@ func TestMachine_With_NamesTheActorOfEachEvent(t *testing.T) {
 	})
 }
 
-// TestDB_Update_BesideAppends runs Updates over several machines beside appends: each gets its own result, also where the memory
-// of its step is used again, which the race detector checks.
+// TestDB_Update_BesideAppends runs Updates over several machines beside appends: each gets its own
+// result, also where the memory of its step is used again, which the race detector checks.
 func TestDB_Update_BesideAppends(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s, err := savepoint.Register(db, ledgerKind(-1))
@@ -426,9 +431,10 @@ func inEach(s *savepoint.Store[tally], events map[string]int64, ids ...string) f
 	}
 }
 
-// TestDB_Update_BesideAHungCallback lets each kind of callback hang with one machine, and DB.Updates wait for that machine, with
-// others and without. All calls for other machines go on, those for machines of the waiting Updates after a second at most. Once
-// the callback returns, everybody gets through.
+// TestDB_Update_BesideAHungCallback lets each kind of callback hang with one machine, and
+// DB.Updates wait for that machine, with others and without. All calls for other machines go on,
+// those for machines of the waiting Updates after a second at most. Once the callback returns,
+// everybody gets through.
 func TestDB_Update_BesideAHungCallback(t *testing.T) {
 	for name, hang := range map[string]func(ctx context.Context, s *savepoint.Store[tally], do func()) error{
 		"View": func(ctx context.Context, s *savepoint.Store[tally], do func()) error {
@@ -484,9 +490,10 @@ func TestDB_Update_BesideAHungCallback(t *testing.T) {
 	}
 }
 
-// TestDB_Update_TransfersInEveryOrder moves amounts between a few machines from many goroutines, which take them in any order:
-// nobody waits for ever, each transfer is stored once, and the callbacks always see the whole sum. Where all take them in the
-// same order, each callback runs once.
+// TestDB_Update_TransfersInEveryOrder moves amounts between a few machines from many goroutines,
+// which take them in any order: nobody waits for ever, each transfer is stored once, and the
+// callbacks always see the whole sum. Where all take them in the same order, each callback runs
+// once.
 func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 	t.Parallel()
 	const workers, transfers, machines = 12, 60, 5
@@ -545,8 +552,8 @@ func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 	}
 }
 
-// TestDB_Update_Key repeats transfers with the same Key, as clients do that got no answer: each is made once, whichever of its machines the
-// repeated Update takes first, also after opening again.
+// TestDB_Update_Key repeats transfers with the same Key, as clients do that got no answer: each is
+// made once, whichever of its machines the repeated Update takes first, also after opening again.
 func TestDB_Update_Key(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		ctx, k := t.Context(), tallyKind("tally", savepoint.Hybrid, noPolicy)

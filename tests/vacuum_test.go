@@ -21,10 +21,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// smallJournal has a journal that does not grow, so that the share of free space does not depend on the time that a test takes.
+// smallJournal has a journal that does not grow, so that the share of free space does not depend on
+// the time that a test takes.
 var smallJournal = &savepoint.Options{Journal: 1 << 20}
 
-// crowded makes a file in which most of the space is free, because its machines were purged; "stays" is left.
+// crowded makes a file in which most of the space is free, because its machines were purged;
+// "stays" is left.
 func crowded(t testing.TB, s *savepoint.Store[counter]) {
 	for i := range 40 {
 		for range 10 {
@@ -51,7 +53,8 @@ func noteOf(n int) string {
 	return string(b)
 }
 
-// TestVacuum_SlowReaders makes a vacuum while readers of all kinds wait in the middle of what they read: each goes on, and gets everything once.
+// TestVacuum_SlowReaders makes a vacuum while readers of all kinds wait in the middle of what they
+// read: each goes on, and gets everything once.
 func TestVacuum_SlowReaders(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -127,7 +130,8 @@ func TestVacuum_SlowReaders(t *testing.T) {
 	says(t, err, context.Canceled, "savepoint: ")
 }
 
-// TestVacuum_AtOpen opens a file that has much free space: only with the option, and only above its share, it gets shorter.
+// TestVacuum_AtOpen opens a file that has much free space: only with the option, and only above its
+// share, it gets shorter.
 func TestVacuum_AtOpen(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()

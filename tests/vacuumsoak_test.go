@@ -63,9 +63,12 @@ func (s *soak) next(t *testing.T, stopped <-chan os.Signal) bool {
 	return s.before+s.ran < s.lasts
 }
 
-// TestVacuum_Soak lets games come and go, many in the day and few in the night, and makes a vacuum whenever half of the file is free. The file never has more than three
-// times the space of the data in it, and memory, goroutines and descriptors stay as they are. It takes 2 seconds, in full 5 minutes; SAVEPOINT_SOAK is another time, such as 8h. `make long` sets half an hour.
-// With SAVEPOINT_SOAK_DIR the file stays in that directory, an interrupt ends the run, and the next one goes on with the file for the rest of the time.
+// TestVacuum_Soak lets games come and go, many in the day and few in the night, and makes a vacuum
+// whenever half of the file is free. The file never has more than three times the space of the data
+// in it, and memory, goroutines and descriptors stay as they are. It takes 2 seconds, in full 5
+// minutes; SAVEPOINT_SOAK is another time, such as 8h. `make long` sets half an hour. With
+// SAVEPOINT_SOAK_DIR the file stays in that directory, an interrupt ends the run, and the next one
+// goes on with the file for the rest of the time.
 func TestVacuum_Soak(t *testing.T) {
 	t.Parallel()
 	soak := newSoak(t)
@@ -115,7 +118,8 @@ func TestVacuum_Soak(t *testing.T) {
 	}
 }
 
-// comeAndGo begins games whose ids have a prefix, and purges the oldest ones, until ctx ends: it keeps 250 in the day, and 25 in the night.
+// comeAndGo begins games whose ids have a prefix, and purges the oldest ones, until ctx ends: it
+// keeps 250 in the day, and 25 in the night.
 func comeAndGo(t *testing.T, ctx context.Context, s *savepoint.Store[counter], prefix string, day time.Duration) {
 	var games []string
 	for h, err := range s.List(context.Background(), savepoint.ListOptions{Prefix: prefix}) { // of an earlier run

@@ -18,9 +18,10 @@ import (
 // keeps are the strategies that keep events.
 var keeps = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}
 
-// TestVerify_FindsAChangedApply generates histories under each strategy, with and without snapshots, of a program that ends as
-// it should or does not. A program with another Apply finds the change, within 64 records after the first event that it
-// applies differently; the same program finds nothing.
+// TestVerify_FindsAChangedApply generates histories under each strategy, with and without
+// snapshots, of a program that ends as it should or does not. A program with another Apply finds
+// the change, within 64 records after the first event that it applies differently; the same program
+// finds nothing.
 func TestVerify_FindsAChangedApply(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -71,7 +72,8 @@ func TestVerify_FindsAChangedApply(t *testing.T) {
 	}
 }
 
-// TestVerify_SnapshotOnly: nothing is replayed, so a changed Apply changes no state; what is compared is the stored state.
+// TestVerify_SnapshotOnly: nothing is replayed, so a changed Apply changes no state; what is
+// compared is the stored state.
 func TestVerify_SnapshotOnly(t *testing.T) {
 	k := unsteadyKind(-1)
 	k.Strategy = savepoint.SnapshotOnly
@@ -85,7 +87,8 @@ func TestVerify_SnapshotOnly(t *testing.T) {
 	})
 }
 
-// TestVerify_ComparesPhases: where no digest and no snapshot follows, the phases in the records tell of a changed Apply.
+// TestVerify_ComparesPhases: where no digest and no snapshot follows, the phases in the records
+// tell of a changed Apply.
 func TestVerify_ComparesPhases(t *testing.T) {
 	defer factor.Store(factor.Load())
 	factor.Store(1)
@@ -134,9 +137,10 @@ func TestVerify_NothingComparedIsNotOK(t *testing.T) {
 	})
 }
 
-// TestVerify_LiveStateDoesNotProveItself: a program was killed before it stored a digest, and the next one has another Apply. What
-// that one has made of the old records by a replay is nothing to compare a replay with, however it was loaded and whatever
-// was written since; what it wrote itself since a stored state is.
+// TestVerify_LiveStateDoesNotProveItself: a program was killed before it stored a digest, and the
+// next one has another Apply. What that one has made of the old records by a replay is nothing to
+// compare a replay with, however it was loaded and whatever was written since; what it wrote itself
+// since a stored state is.
 func TestVerify_LiveStateDoesNotProveItself(t *testing.T) {
 	defer factor.Store(factor.Load())
 	for _, st := range keeps {
@@ -192,9 +196,10 @@ func TestVerify_LiveStateDoesNotProveItself(t *testing.T) {
 // caches are caches that keep all machines, a few, or none in memory.
 var caches = map[string]savepoint.CacheOptions{"default": {}, "two machines": {Machines: 2}, "off": {Off: true}}
 
-// TestVerify_MachinesThatLeftTheMemory writes to six machines in turn, in any order, and closes the file. A snapshot is stored of
-// each that was in memory then, and a digest of every one, so that the next program finds a changed Apply in each of them. The
-// digests do not cost a write each time that a machine leaves the memory.
+// TestVerify_MachinesThatLeftTheMemory writes to six machines in turn, in any order, and closes the
+// file. A snapshot is stored of each that was in memory then, and a digest of every one, so that
+// the next program finds a changed Apply in each of them. The digests do not cost a write each time
+// that a machine leaves the memory.
 func TestVerify_MachinesThatLeftTheMemory(t *testing.T) {
 	defer factor.Store(factor.Load())
 	seed := long.Seed(t)
@@ -249,8 +254,8 @@ func TestVerify_MachinesThatLeftTheMemory(t *testing.T) {
 	}
 }
 
-// TestVerify_DigestsOfExpiredMachines: a machine that nobody uses any more leaves the memory, and its digest is stored soon after, so
-// that it is there even if the program is killed later.
+// TestVerify_DigestsOfExpiredMachines: a machine that nobody uses any more leaves the memory, and
+// its digest is stored soon after, so that it is there even if the program is killed later.
 func TestVerify_DigestsOfExpiredMachines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, where := ledgerKind(-1), somewhere(t)

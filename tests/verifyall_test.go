@@ -19,7 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// changedMachines writes 100 machines, of which "m-007" and "m-070" have an event that the program applies differently afterwards.
+// changedMachines writes 100 machines, of which "m-007" and "m-070" have an event that the program
+// applies differently afterwards.
 func changedMachines(t *testing.T, k savepoint.Kind[ledger]) place {
 	t.Helper()
 	factor.Store(1)
@@ -38,7 +39,8 @@ func changedMachines(t *testing.T, k savepoint.Kind[ledger]) place {
 	return where
 }
 
-// TestVerifyAll_TellsAChangedApply: one pass names the machines in the log and in Stats, and leaves the cache alone.
+// TestVerifyAll_TellsAChangedApply: one pass names the machines in the log and in Stats, and leaves
+// the cache alone.
 func TestVerifyAll_TellsAChangedApply(t *testing.T) {
 	defer factor.Store(factor.Load())
 	for _, st := range keeps {
@@ -62,7 +64,8 @@ func TestVerifyAll_TellsAChangedApply(t *testing.T) {
 	}
 }
 
-// TestVerifyAll_Load: a machine that is loaded before its turn is compared with the digest of the last close.
+// TestVerifyAll_Load: a machine that is loaded before its turn is compared with the digest of the
+// last close.
 func TestVerifyAll_Load(t *testing.T) {
 	defer factor.Store(factor.Load())
 	k := unsteadyKind(-1)
@@ -76,8 +79,8 @@ func TestVerifyAll_Load(t *testing.T) {
 	})
 }
 
-// TestVerifyAll_InTheBackground: the first pass comes after a minute, the next after an hour, with the machines that were
-// written to since, and none after Close or with NoVerify.
+// TestVerifyAll_InTheBackground: the first pass comes after a minute, the next after an hour, with
+// the machines that were written to since, and none after Close or with NoVerify.
 func TestVerifyAll_InTheBackground(t *testing.T) {
 	for _, off := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -109,8 +112,9 @@ func TestVerifyAll_InTheBackground(t *testing.T) {
 	}
 }
 
-// TestScrub_InTheBackground: damage that reading the whole file finds is in Stats and in the health, with the machine's name, also after a
-// restart; its bytes are kept until somebody removes them.
+// TestScrub_InTheBackground: damage that reading the whole file finds is in Stats and in the
+// health, with the machine's name, also after a restart; its bytes are kept until somebody removes
+// them.
 func TestScrub_InTheBackground(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 9, "a", "b", "c")
@@ -141,7 +145,8 @@ func TestScrub_InTheBackground(t *testing.T) {
 	assert.Zero(t, db.Stats().Scrub.Damaged)
 }
 
-// TestScrub_GivenUp: what a recovery has given up is not reported again either where the file has other ids or heads than the program.
+// TestScrub_GivenUp: what a recovery has given up is not reported again either where the file has
+// other ids or heads than the program.
 func TestScrub_GivenUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		k savepoint.Kind[ledger]

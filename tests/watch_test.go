@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestWatch watches one machine from before it exists until it is purged; records of other machines do not show.
+// TestWatch watches one machine from before it exists until it is purged; records of other machines
+// do not show.
 func TestWatch(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -52,7 +53,8 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// TestWatch_Refuses refuses to watch a snapshot-only kind, a bad id, and records before the base of a fork.
+// TestWatch_Refuses refuses to watch a snapshot-only kind, a bad id, and records before the base of
+// a fork.
 func TestWatch_Refuses(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -81,8 +83,8 @@ func TestWatch_Refuses(t *testing.T) {
 	require.NoError(t, first(s, "b", 2), "after the base nothing is missing")
 }
 
-// TestWatch_Replaced purges the watched machine and writes a new one of the same id: the watch ends with ErrNotFound, also when
-// the new one has more records.
+// TestWatch_Replaced purges the watched machine and writes a new one of the same id: the watch ends
+// with ErrNotFound, also when the new one has more records.
 func TestWatch_Replaced(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -110,7 +112,8 @@ func TestWatch_Replaced(t *testing.T) {
 	})
 }
 
-// TestWatch_BeyondTheEnd watches from a seq beyond the newest record: records up to that seq are not shown when they come.
+// TestWatch_BeyondTheEnd watches from a seq beyond the newest record: records up to that seq are
+// not shown when they come.
 func TestWatch_BeyondTheEnd(t *testing.T) {
 	f := newFaulty()
 	s := register(t, open(t, "kept", &savepoint.Options{Engine: f}))

@@ -28,7 +28,17 @@ release() {
 	git show "$commit:${dir:+$dir/}go.mod" >"$at/$version.mod"
 	echo "{\"Version\":\"$version\"}" >"$at/$version.info"
 	echo "$version" >>"$at/list"
+	# shellcheck disable=SC2046 # Each excluded module must become a separate argument.
 	(cd "./$dir" && git archive --prefix="$mod@$version/" -o "$at/$version.zip" "$commit" -- . $(git ls-files '*/go.mod' | sed 's|\(.*\)/go.mod|:!\1|'))
+}
+
+# install_s3_command replaces the stock command with the one for s3://. That one is built with the
+# version of the root module that s3/go.mod requires, which must not be out of date.
+install_s3_command() {
+	local command=$GOPATH/bin/savepoint
+	"$go" install "$root/s3/cmd/savepoint@latest"
+	"$command" help | cmp -s - stock-help || { echo "the command for s3:// is out of date: run make pin" >&2; exit 1; }
+	"$go" version -m "$command" | grep "mod[[:space:]]*$root/s3[[:space:]]"
 }
 
 # use NAME MODULE-FOLDER... is the stranger.
@@ -49,7 +59,8 @@ use() {
 	mkdir all && { echo "package main"; printf 'import _ "%s"\n' "${uses[@]}"; echo 'func main() {}'; } >all/main.go
 	"$go" build -o /dev/null ./all
 	"$go" build "$root/engine/postgres/cmd/savepoint-copy" && ls savepoint-copy
-	"$go" install "$root/cmd/savepoint@latest" && "$("$go" env GOPATH)/bin/savepoint" help | sed -n 1p
+	"$go" install "$root/cmd/savepoint@latest" && "$("$go" env GOPATH)/bin/savepoint" help | tee stock-help | sed -n 1p
+	install_s3_command
 	cd - >/dev/null
 }
 

@@ -47,14 +47,14 @@ export WINEPREFIX=$out/prefix WINEDEBUG=-all
 temp=$(mktemp -d -p "$([ -w /dev/shm ] && echo /dev/shm || echo "$out")")
 trap 'wineserver -k || true; rm -rf "$temp"' EXIT # what Wine has started ends a while after the last test
 wineboot -i >/dev/null 2>&1
-users=$(echo "$WINEPREFIX"/drive_c/users/"$(id -un)")
+users=$WINEPREFIX/drive_c/users/$(id -un)
 rm -rf "$users/Temp" && ln -s "$temp" "$users/Temp"
 export GOOS=windows CGO_ENABLED=0
 tests() { "$go" test -overlay "$out/overlay.json" -exec "$wine" -short -vet=off -json "$@" | bin/testlog; }
 tests -run '^Test' .
 tests -run "$1" ./engine/bolt
 
-sed -n '/^```go$/,/^```$/p' README.md | sed '1d; /^```$/,$d' >"$temp/main.go"
+sed -n '/^<!-- from: examples.quickstart/,/^```$/p' README.md | sed '1,2d; $d' >"$temp/main.go"
 "$go" build -overlay "$out/overlay.json" -o "$temp/first.exe" "$temp/main.go"
 "$go" build -overlay "$out/overlay.json" -o "$temp/liaptui.exe" ./examples/liaptui
 cd "$temp"

@@ -8,7 +8,8 @@ import (
 )
 
 // Unless the state is a replica, each viewer gets a private copy of it, so that a see function that
-// modifies it cannot affect another viewer. Only a crowd that exceeds both of these limits shares one.
+// modifies it cannot affect another viewer. Only a crowd that exceeds both of these limits shares
+// one.
 const (
 	privateCopies = 8
 	privateBytes  = 16 << 10 // total encoded size of the copies

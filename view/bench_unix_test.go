@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// BenchmarkWatch is the cost of a move while people watch the game, each under a name of his own, until all have seen it.
+// BenchmarkWatch is the cost of a move while people watch the game, each under a name of his own,
+// until all have seen it.
 func BenchmarkWatch(b *testing.B) {
 	for _, where := range []string{"memory", "file"} {
 		for _, watchers := range []int{0, 1, 10, 200} {

@@ -26,7 +26,8 @@ func detach[V any](seen V) (V, error) {
 
 // A copier makes one deep copy.
 type copier struct {
-	// The copy of each pointer, so that equal pointers stay equal. Most views have too few for a map.
+	// The copy of each pointer, so that equal pointers stay equal. Most views have too few for a
+	// map.
 	few      [4]copied
 	n        int
 	pointers map[any]reflect.Value

@@ -17,7 +17,7 @@ import (
 // Round is a game with hidden hands.
 type Round struct{ Hands map[string][]int }
 
-// Dealt gives a player his hand.
+// Dealt gives a player their hand.
 type Dealt struct {
 	Player string
 	Cards  []int

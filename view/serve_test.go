@@ -243,7 +243,7 @@ func TestServe_CannotFlush(t *testing.T) {
 		for range 2 {
 			w := httptest.NewRecorder()
 			v.Serve(struct{ http.ResponseWriter }{w}, httptest.NewRequest(http.MethodGet, "/", nil), "g", "ann")
-			assert.Equal(t, "retry: 1000\n\ndata: [1]\n\n", w.Body.String())
+			assert.Regexp(t, `^retry: \d+\n\ndata: \[1\]\n\n$`, w.Body.String())
 		}
 		assert.Equal(t, 1, strings.Count(log.String(), "add an Unwrap method"), log)
 	})
@@ -269,7 +269,7 @@ func TestServe_Panic(t *testing.T) {
 			view.New(games, func(*game, string) int { panic(secret) }).Serve(w, httptest.NewRequest(http.MethodGet, "/", nil), "g", "ann")
 		})
 		time.Sleep(time.Minute)
-		assert.Equal(t, "retry: 1000\n\n", w.Body.String())
+		assert.Regexp(t, `^retry: \d+\n\n$`, w.Body.String())
 	})
 }
 
@@ -291,7 +291,7 @@ func TestServeFunc(t *testing.T) {
 			draw(t, games, player, 2)
 		}
 		<-done
-		assert.Equal(t, "retry: 1000\n\ndata: 1\n\ndata: 3\n\n", w.Body.String(), "the hidden move sends nothing")
+		assert.Regexp(t, `^retry: \d+\n\ndata: 1\n\ndata: 3\n\n$`, w.Body.String(), "the hidden move sends nothing")
 		assert.Contains(t, log.String(), "encode the message")
 	})
 }

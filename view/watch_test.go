@@ -20,7 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// inMemory calls fn in a bubble with a machine "g" that has one card. Goroutines that are left fail the test.
+// inMemory calls fn in a bubble with a machine "g" that has one card. Goroutines that are left fail
+// the test.
 func inMemory(t *testing.T, kind savepoint.Kind[game], fn func(t *testing.T, games *savepoint.Store[game], tables *view.View[game, table])) {
 	synctest.Test(t, func(t *testing.T) {
 		db, err := savepoint.Open(savepoint.Memory, nil)
@@ -86,7 +87,8 @@ func (w *watcher) has(t *testing.T, cards []int, err error) {
 	require.Equal(t, err != nil, w.errs == 1)
 }
 
-// TestWatch_Lives watches a machine through all that can happen to one, from several loops: to each comes the newest state or one error, and who watches again begins afresh.
+// TestWatch_Lives watches a machine through all that can happen to one, from several loops: to each
+// comes the newest state or one error, and who watches again begins afresh.
 func TestWatch_Lives(t *testing.T) {
 	none := savepoint.Kind[game]{}
 	for name, c := range map[string]struct {
@@ -165,7 +167,8 @@ func TestWatch_Lives(t *testing.T) {
 	}
 }
 
-// TestWatch_ReaderLeaves: the watcher that reads for all leaves before the store has answered, again and again, and the last one gets the state.
+// TestWatch_ReaderLeaves: the watcher that reads for all leaves before the store has answered,
+// again and again, and the last one gets the state.
 func TestWatch_ReaderLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &awayEngine{Engine: memory.New()}
@@ -208,7 +211,8 @@ func TestWatch_ReaderLeaves(t *testing.T) {
 // reader is the key of a watcher's number in its context.
 type reader struct{}
 
-// TestWatch_Slow: a slow loop misses states and not the newest one, and one that comes later sees at once what was acknowledged before.
+// TestWatch_Slow: a slow loop misses states and not the newest one, and one that comes later sees
+// at once what was acknowledged before.
 func TestWatch_Slow(t *testing.T) {
 	inMemory(t, savepoint.Kind[game]{}, func(t *testing.T, games *savepoint.Store[game], tables *view.View[game, table]) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -271,7 +275,8 @@ func TestWatch_InCallback(t *testing.T) {
 	})
 }
 
-// TestView_Panic: a see that panics does so in each call for that viewer, also in a loop, and the others go on.
+// TestView_Panic: a see that panics does so in each call for that viewer, also in a loop, and the
+// others go on.
 func TestView_Panic(t *testing.T) {
 	inMemory(t, savepoint.Kind[game]{}, func(t *testing.T, games *savepoint.Store[game], _ *view.View[game, table]) {
 		var runs atomic.Int32 // for ann
@@ -304,7 +309,8 @@ func TestView_Panic(t *testing.T) {
 	})
 }
 
-// TestWatch_Unavailable: while the store is away, each who watches gets that error once, and the state again when he comes back afterwards.
+// TestWatch_Unavailable: while the store is away, each who watches gets that error once, and the
+// state again when he comes back afterwards.
 func TestWatch_Unavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &awayEngine{Engine: memory.New()}
@@ -411,7 +417,8 @@ func (e *awayEngine) Commit(ctx context.Context, steps []engine.Step, out []engi
 	return err
 }
 
-// TestWatch_NextProgram: a machine is watched until the database is closed, by a program that was changed since, and while that migrates it.
+// TestWatch_NextProgram: a machine is watched until the database is closed, by a program that was
+// changed since, and while that migrates it.
 func TestWatch_NextProgram(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	kind := savepoint.Kind[game]{Name: "game", Version: savepoint.V(1, 0, 0), Events: savepoint.Events[game]{"drawn": drawn{}}}

@@ -10,16 +10,17 @@ import (
 	"github.com/looplab/fsm"
 )
 
-// call is one call of Event. It is in the context of the callbacks.
+// A call represents one call of Event. It is stored in the context that the callbacks receive.
 //
-// The library looks at the context once more after the last callback that can cancel an event. If the context ended
-// between storing and that moment, the stored state would be the new one, and the FSM would stay in the old one and refuse
-// all further events. So the context of a call ends with the caller's only until the transition is stored.
+// The library checks the context once more after the last callback that can cancel an event. If the
+// context were canceled between the write and that check, the database would hold the new state,
+// while the FSM would stay in the old one and reject all further events. The caller's cancellation
+// therefore propagates to the call's context only until the transition is stored.
 type call struct {
-	outer context.Context           // of the caller
-	keep  func() bool               // from now on the call does not end with outer; false if it has ended
+	outer context.Context           // the caller's context
+	keep  func() bool               // detaches the call from outer; returns false if outer is already done
 	event atomic.Pointer[fsm.Event] // nil until the callbacks run
-	from  *call                     // whose callback has made this one, or nil
+	from  *call                     // the call whose callback made this call, or nil
 	ended atomic.Bool
 }
 
@@ -31,7 +32,7 @@ func callOf(ctx context.Context) *call {
 	return c
 }
 
-// running reports whether the call has not ended, or the one whose callback has made it.
+// running reports whether this call, or a call whose callback made it, is still in progress.
 func (c *call) running() bool {
 	return c != nil && (!c.ended.Load() || c.from.running())
 }
@@ -48,11 +49,11 @@ func begin(outer context.Context) (ctx context.Context, c *call, end func()) {
 	}
 }
 
-// beforeEvent returns the callback before_event. own is that of the program, or nil.
+// beforeEvent returns the before_event callback. own is the application's callback, or nil.
 func beforeEvent(own fsm.Callback) fsm.Callback {
 	return func(ctx context.Context, e *fsm.Event) {
 		if c := callOf(ctx); c != nil {
-			c.event.CompareAndSwap(nil, e) // later ones are of events that callbacks fire
+			c.event.CompareAndSwap(nil, e) // later events are fired by callbacks
 		}
 		if own != nil {
 			own(ctx, e)
@@ -60,8 +61,9 @@ func beforeEvent(own fsm.Callback) fsm.Callback {
 	}
 }
 
-// leaveState returns the callback leave_state, the last one that can cancel an event: it stores the transition, unless
-// own, that of the program, has cancelled it or put it off.
+// leaveState returns the leave_state callback, which is the last one that can cancel an event. It
+// stores the transition unless own, the application's callback, has canceled it or made it
+// asynchronous.
 func (f *FSM) leaveState(own fsm.Callback) fsm.Callback {
 	return func(ctx context.Context, e *fsm.Event) {
 		if own != nil {
@@ -76,8 +78,8 @@ func (f *FSM) leaveState(own fsm.Callback) fsm.Callback {
 	}
 }
 
-// isSet reads an unexported field of an event. The library has no other way to ask what a callback has done.
-// Register makes sure that the fields are there.
+// isSet reads an unexported field of an event, because the library offers no other way to find out
+// what a callback did. Register checks that the fields exist.
 func isSet(e *fsm.Event, field string) bool {
 	return reflect.ValueOf(e).Elem().FieldByName(field).Bool()
 }

@@ -1,40 +1,47 @@
-// Package looplab keeps the state of machines of [github.com/looplab/fsm] in a savepoint database. A transition
-// is on disk before the callbacks of its new state run, and after a crash each machine is in the last state that
-// was stored.
+// Package looplab stores the state of [github.com/looplab/fsm] state machines in a savepoint
+// database. A transition is on disk before the callbacks of its new state run, and after a crash
+// each machine resumes in the last state that was stored.
 //
-// [Register] makes a kind of machines known, and [Store.FSM] takes the place of fsm.NewFSM. The rest of a program
-// stays as it is.
+// [Register] registers a kind of machine, and [Store.FSM] replaces fsm.NewFSM. The rest of your
+// code stays the same.
 //
-// What savepoint keeps of a machine is its state and the metadata that the program names, and in its log each
-// transition: [Fired], with the event and its arguments. The phases of a machine are its states.
+// For each machine, savepoint stores the current state and the metadata keys that you name. It logs
+// each transition as a [Fired] event, which holds the FSM event and its arguments. A machine's
+// phase is its FSM state.
 //
-// A [Store] is a savepoint store too: Events, At and Query show what happened to a machine. Metadata comes back if its
-// keys are named after the callbacks: doors.FSM(ctx, "heaven", events, callbacks, "opened by").
+// A [Store] is also a savepoint store, so Events, At and Query show a machine's history. To store
+// and restore metadata, list its keys after the callbacks: doors.FSM(ctx, "heaven", events,
+// callbacks, "opened by").
 //
 // # What is promised
 //
-//   - When Event returns nil, the transition and the named metadata are durable and the callbacks have run.
-//   - When storing fails, Event returns a fsm.CanceledError with the reason, the state is the old one, and no enter_ or
-//     after_ callback has run.
-//   - Several goroutines may fire at one machine: their events take turns. With the library alone two events at once
-//     can run each other's callbacks.
-//   - What the FSM itself does not allow is the library's own error, such as fsm.InvalidEventError. What Validate or
-//     Legal of the kind refuses is a fsm.CanceledError that matches savepoint.ErrRefused.
-//   - Two FSMs with the same id cannot overwrite each other: the one that is behind gets savepoint.ErrConflict.
+//   - When Event returns nil, the transition and the named metadata are durable and the callbacks
+//     have run.
+//   - If the write fails, Event returns a fsm.CanceledError with the cause. The state is unchanged,
+//     and no enter_ or after_ callback has run.
+//   - Several goroutines may fire events at one machine; the events are serialized. With the
+//     library alone, two concurrent events can run each other's callbacks.
+//   - An event that the FSM does not allow fails with the library's own error, such as
+//     fsm.InvalidEventError. An event that the kind's Validate or Legal rejects fails with a
+//     fsm.CanceledError that matches savepoint.ErrRefused.
+//   - Two FSMs with the same ID cannot overwrite each other: the one that is out of date gets
+//     savepoint.ErrConflict.
 //
 // # What is not promised
 //
-//   - enter_ and after_ callbacks run at most once. After a crash those of the last transition of each machine may be
-//     missing, in part or all of them. Where db.OpenReport().Clean is false, Events with Newest and Limit: 1 returns
-//     that transition. An action that must not be missed reads the log with db.Feed and keeps its place with
-//     db.SaveFeedPos; it may run twice.
-//   - before_ and leave_ callbacks run before the transition is stored, as in the library, and have run if storing
-//     fails.
-//   - Events that lead to the state that the machine is in are no transitions (fsm.NoTransitionError). Only changed
-//     metadata is stored for them.
-//   - Metadata is stored under the named keys only, because the library cannot list the others, and only as string,
-//     bool, int64 or float64. What enter_ and after_ callbacks set is a record of its own: a crash between the two
-//     loses it.
-//   - SetState changes the state in memory only. The next event is refused.
-//   - ErrInDoubt: when the disk itself fails, the transition may be stored or not. The next start shows which.
+//   - enter_ and after_ callbacks run at most once. After a crash, some or all of the callbacks of
+//     each machine's last transition may not have run. If db.OpenReport().Clean is false, you can
+//     find that transition by calling Events with Newest and Limit: 1. An action that must not be
+//     missed should read the log with db.Feed and save its position with db.SaveFeedPos; it may
+//     then run twice.
+//   - before_ and leave_ callbacks run before the transition is stored, as in the library, so they
+//     have already run if the write fails.
+//   - An event whose destination is the current state is not a transition (fsm.NoTransitionError).
+//     Only changed metadata is stored for it.
+//   - Only the named metadata keys are stored, because the library cannot list the others. Their
+//     values must be of type string, bool, int64 or float64. Metadata that enter_ and after_
+//     callbacks set is stored in a separate record, so a crash between the two records loses it.
+//   - SetState changes the state in memory only, and the next event is rejected.
+//   - After ErrInDoubt, which means that the disk itself failed, the transition may or may not be
+//     stored. You find out after a restart.
 package looplab

@@ -127,8 +127,8 @@ func TestStore_FSM_Errors(t *testing.T) {
 	assert.ErrorIs(t, err, savepoint.ErrClosed)
 }
 
-// TestFSM_EndedContext ends the context in a callback before storing, before an event, and while the transition is
-// stored. After the last one the library alone would refuse all further events.
+// TestFSM_EndedContext ends the context in a callback before storing, before an event, and while
+// the transition is stored. After the last one the library alone would refuse all further events.
 func TestFSM_EndedContext(t *testing.T) {
 	var end func()
 	s := reopen(t, savepointtest.NewFaults(slow{memory.New(), func() { end() }}))

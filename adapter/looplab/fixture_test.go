@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// open opens a database with a kind of machines that begin in "closed". At the end of the test all machines are verified.
+// open opens a database with a kind of machines that begin in "closed". At the end of the test all
+// machines are verified.
 func open(t testing.TB, path string, o *savepoint.Options) *looplab.Store {
 	t.Helper()
 	db, err := savepoint.Open(path, o)
@@ -42,7 +43,8 @@ func inFile(t testing.TB) *looplab.Store {
 	return open(t, filepath.Join(t.TempDir(), "doors.db"), nil)
 }
 
-// withFaults opens a database whose commits the test can make fail. It is not verified, and not closed well.
+// withFaults opens a database whose commits the test can make fail. It is not verified, and not
+// closed well.
 func withFaults(t testing.TB) (*looplab.Store, *savepointtest.Faults) {
 	t.Helper()
 	f := savepointtest.NewFaults(nil)
@@ -86,8 +88,8 @@ func door(t testing.TB, s *looplab.Store, callbacks fsm.Callbacks, metadata ...s
 	return f
 }
 
-// stored returns the log of the machine d-1 as "closed -open-> open", oldest first, and "noted" where only metadata
-// changed. All of it is durable.
+// stored returns the log of the machine d-1 as "closed -open-> open", oldest first, and "noted"
+// where only metadata changed. All of it is durable.
 func stored(t testing.TB, s *looplab.Store) []string {
 	t.Helper()
 	all := []string{}

@@ -9,38 +9,41 @@ import (
 	"github.com/looplab/fsm"
 )
 
-// FSM is a fsm.FSM whose state is in savepoint. It is used like one, through its own methods Event and
-// Transition. SetState changes the state in memory only, and the next event is refused.
+// FSM is a fsm.FSM whose state is stored in savepoint. Use it like a fsm.FSM, but through its own
+// Event and Transition methods. SetState changes the state in memory only, and the next event is
+// rejected.
 //
-// Its methods may be called from several goroutines. Two FSMs with the same id do not see each other's
-// transitions: the event of the one that has not seen the newest record is refused with an error that matches savepoint.ErrConflict.
+// An FSM is safe for concurrent use. Two FSMs with the same ID do not see each other's transitions:
+// an event on the one that has not seen the latest record fails with an error that matches
+// savepoint.ErrConflict.
 type FSM struct {
 	*fsm.FSM
 	store *Store
 	id    string
 	turn  turn
 
-	mu      sync.Mutex      // guards what follows, and is held while it is stored
-	keys    map[string]bool // of the metadata that is stored
-	stored  State           // the newest one that this FSM has read or stored
+	mu      sync.Mutex      // guards the fields below, and is held during a write
+	keys    map[string]bool // the metadata keys to store
+	stored  State           // the latest state that this FSM has read or stored
 	pending *pending
 }
 
 // pending is an asynchronous transition that Transition will complete.
 type pending struct {
 	event *fsm.Event
-	ctx   context.Context // ends when it is cancelled
+	ctx   context.Context // done when the transition is canceled
 }
 
-// FSM returns the machine with an id, in the state that is stored: in the initial one if there is none. The events
-// and callbacks are those of fsm.NewFSM.
+// FSM returns the machine with the given ID in its stored state, or in the initial state if nothing
+// is stored. The events and callbacks are the same as for fsm.NewFSM.
 //
-// The metadata under the given keys is stored too, and comes back; other metadata is not. Its values have to be
-// of the types string, bool, int64 or float64. What callbacks set before the state changes is stored with the
-// transition, and what they set later before Event returns. SetMetadata outside of an event stores nothing: the
-// next Event does.
+// Metadata under the given keys is also stored and restored; other metadata is not. The values must
+// be of type string, bool, int64 or float64. Values that callbacks set before the state changes are
+// stored with the transition, and values that they set later are stored before Event returns.
+// Calling SetMetadata outside an event stores nothing until the next Event.
 //
-// The errors are those of savepoint.Store.View. A machine that does not exist is none.
+// FSM returns the same errors as savepoint.Store.View, except that it is not an error if the
+// machine does not exist.
 func (s *Store) FSM(ctx context.Context, id string, events fsm.Events, callbacks fsm.Callbacks, metadata ...string) (*FSM, error) {
 	now, err := s.load(ctx, id)
 	if err != nil {
@@ -62,16 +65,20 @@ func (s *Store) FSM(ctx context.Context, id string, events fsm.Events, callbacks
 	return f, nil
 }
 
-// Event fires an event as that of fsm.FSM does. Before the state changes and the callbacks enter_ and after_ run, the
-// transition is stored. When Event returns nil, the transition and the metadata are durable.
+// Event fires an event, like the Event method of fsm.FSM. It stores the transition before the state
+// changes and before the enter_ and after_ callbacks run. When Event returns nil, the transition
+// and the metadata are durable.
 //
-// An error of storing cancels the event: the state is the old one, and the fsm.CanceledError that is returned
-// matches it. Only after savepoint.ErrInDoubt, when the disk has failed, the transition may be stored. A ctx that ends
-// before the transition is stored cancels the event too. Later it does not, and the ctx of the callbacks does not end
-// before Event returns. That ctx has no Deadline.
+// If the write fails, the event is canceled: the state is unchanged, and Event returns a
+// fsm.CanceledError that matches the write's error. The transition may have been stored only if
+// that error is savepoint.ErrInDoubt, which means that the disk failed. The event is also canceled
+// if ctx is done before the transition is stored. After that point ctx has no effect, and the
+// context that the callbacks receive is not canceled until Event returns. That context has no
+// Deadline.
 //
-// Calls from several goroutines take turns. An event that a callback fires does not wait. A callback that waits for a
-// goroutine which fires at the same machine has to pass its ctx on to it, or both wait for ever.
+// Concurrent calls are serialized, but an event fired from a callback does not wait. If a callback
+// waits for a goroutine that fires an event at the same machine, it must pass its context to that
+// goroutine, or the two deadlock.
 func (f *FSM) Event(ctx context.Context, event string, args ...any) error {
 	endTurn, err := f.turn.begin(ctx)
 	if err != nil {
@@ -94,8 +101,9 @@ func (f *FSM) Event(ctx context.Context, event string, args ...any) error {
 	return f.note(ctx, err)
 }
 
-// Transition completes an asynchronous transition that Event has begun: it is stored, then the callbacks run. After an
-// error of storing the state is the old one, and Transition may be called again.
+// Transition completes an asynchronous transition that Event started. It stores the transition and
+// then runs the callbacks. If the write fails, the state is unchanged and Transition may be called
+// again.
 func (f *FSM) Transition() error {
 	endTurn, err := f.turn.begin(context.Background())
 	if err != nil {

@@ -102,8 +102,8 @@ func TestStore_ConcurrentFSMs(t *testing.T) {
 	assert.EqualValues(t, fired.Load(), records)
 }
 
-// TestFSM_EventWaitsForItsTurn fires while a callback runs: from elsewhere, with the context of a callback that has
-// ended, and for the callback.
+// TestFSM_EventWaitsForItsTurn fires while a callback runs: from elsewhere, with the context of a
+// callback that has ended, and for the callback.
 func TestFSM_EventWaitsForItsTurn(t *testing.T) {
 	var kept context.Context
 	started, release := make(chan bool), make(chan bool)
@@ -156,7 +156,8 @@ func TestFSM_Behind(t *testing.T) {
 	assert.Equal(t, []string{"closed -open-> open"}, stored(t, s))
 }
 
-// TestFSM_EventInCallback fires from a callback of the new state, with its context and with another one.
+// TestFSM_EventInCallback fires from a callback of the new state, with its context and with another
+// one.
 func TestFSM_EventInCallback(t *testing.T) {
 	for name, fire := range map[string]func(ctx context.Context, e *fsm.Event, d *looplab.FSM) error{
 		"through the library": func(ctx context.Context, e *fsm.Event, _ *looplab.FSM) error { return e.FSM.Event(ctx, "close") },

@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// metadata returns the metadata that is to be stored, nil if there is none. The caller holds mu.
+// metadata returns the metadata to store, or nil if there is none. The caller must hold mu.
 func (f *FSM) metadata() (map[string]any, error) {
 	var now map[string]any
 	for key := range f.keys {
@@ -30,7 +30,8 @@ func (f *FSM) metadata() (map[string]any, error) {
 	return now, nil
 }
 
-// note stores the metadata if it has changed, and returns err, the result of an event, with the error of that.
+// note stores the metadata if it has changed. It returns err, the result of an event, combined with
+// any error from that write.
 func (f *FSM) note(ctx context.Context, err error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -47,7 +48,7 @@ func (f *FSM) note(ctx context.Context, err error) error {
 	return errors.Join(err, noting)
 }
 
-// save stores an event that leads from one state to the next. The caller holds mu.
+// save stores an event that takes the machine from one state to the next. The caller must hold mu.
 func (f *FSM) save(ctx context.Context, from string, next State, ev savepoint.Event[State]) error {
 	err := f.store.save(ctx, f.id, from, ev)
 	if err == nil {

@@ -12,20 +12,20 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// State is what savepoint stores of a machine.
+// State is the stored state of a machine.
 type State struct {
 	State    string
-	Metadata map[string]any // under the keys that Store.FSM got
+	Metadata map[string]any // only the keys passed to Store.FSM
 }
 
-// Fired is the event of a transition. Its name is "fired".
+// Fired is the event that records a transition. It is registered as "fired".
 type Fired struct {
-	Event string // of the FSM
-	To    string // the new state; the one before is Meta.From of the record
-	// Args are the arguments of the event. They come back like any value in an any: an
-	// int as an int64, a struct as a map of its fields.
+	Event string // the name of the FSM event
+	To    string // the new state; the previous one is the record's Meta.From
+	// Args are the arguments of the event. They are decoded like any other value in an interface:
+	// an int becomes an int64, and a struct becomes a map of its fields.
 	Args     []any
-	Metadata map[string]any // all of it
+	Metadata map[string]any // all stored metadata, not just the changes
 }
 
 // Apply implements savepoint.Event.
@@ -34,12 +34,13 @@ func (f Fired) Apply(s *State, _ savepoint.Meta) error {
 	return nil
 }
 
-// Label returns the event, by which package analysis counts transitions.
+// Label returns the name of the FSM event. Package analysis counts transitions by this label.
 func (f Fired) Label() string { return f.Event }
 
-// Noted is the event of metadata that changed without a transition, or after it. Its name is "noted".
+// Noted is the event that records a change of metadata without a transition, or after one. It is
+// registered as "noted".
 type Noted struct {
-	Metadata map[string]any // all of it
+	Metadata map[string]any // all stored metadata, not just the changes
 }
 
 // Apply implements savepoint.Event.
@@ -48,15 +49,15 @@ func (n Noted) Apply(s *State, _ savepoint.Meta) error {
 	return nil
 }
 
-// Store is the way to the machines of one kind. Events, At, Query and the other methods of its savepoint.Store
-// show what happened to them. All methods may be called from several goroutines.
+// A Store reads and writes the machines of one kind. Use Events, At, Query and the other methods of
+// the embedded savepoint.Store to read their history. A Store is safe for concurrent use.
 type Store struct {
 	*savepoint.Store[State]
 	initial string
 }
 
-// Register makes a kind known to the database, as savepoint.Register does, for machines that begin in the state
-// initial. The fields Events, New and Phase of the kind are set by Register and have to be empty.
+// Register registers a kind, like savepoint.Register, whose machines start in the given initial
+// state. The kind's Events, New and Phase fields must be nil, because Register sets them.
 func Register(db *savepoint.DB, k savepoint.Kind[State], initial string) (*Store, error) {
 	if k.Events != nil || k.New != nil || k.Phase != nil {
 		return nil, fmt.Errorf("register kind %q: Events, New and Phase are set by this package: leave them empty", k.Name)
@@ -76,7 +77,7 @@ func Register(db *savepoint.DB, k savepoint.Kind[State], initial string) (*Store
 	return &Store{store, initial}, nil
 }
 
-// load returns the state of a machine, and a copy of its metadata. Both are durable.
+// load returns the durable state of a machine, with a copy of its metadata.
 func (s *Store) load(ctx context.Context, id string) (State, error) {
 	now := State{State: s.initial}
 	err := s.View(ctx, id, func(st *savepoint.State[State]) error {
@@ -89,8 +90,8 @@ func (s *Store) load(ctx context.Context, id string) (State, error) {
 	return now, err
 }
 
-// save stores an event. It is refused if the machine is not in the state from. It does not end with ctx, so that an
-// error never leaves open whether the transition happens.
+// save stores an event, or fails if the machine is not in the state from. It ignores the
+// cancellation of ctx, which would leave it unclear whether the transition happened.
 func (s *Store) save(ctx context.Context, id, from string, ev savepoint.Event[State]) error {
 	_, err := s.Update(context.WithoutCancel(ctx), id, func(m *savepoint.Machine[State]) error {
 		if have := m.State().State; have != from {

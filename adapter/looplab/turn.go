@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// turn lets the calls of one FSM take turns: the library runs the callbacks of another state if two goroutines
-// fire at once. A call that comes from a callback has no turn of its own, because it would wait for itself.
-type turn chan struct{} // has a token while nobody has the turn
+// A turn serializes the calls on one FSM. Without it, the library runs the callbacks of the wrong
+// state if two goroutines fire concurrently. A call from a callback does not wait for a turn,
+// because it would deadlock.
+type turn chan struct{} // holds a token while no call has the turn
 
 func newTurn() turn {
 	t := make(turn, 1)
@@ -16,7 +17,7 @@ func newTurn() turn {
 	return t
 }
 
-// begin waits for the turn. end ends it.
+// begin waits for the turn and returns a function that releases it.
 func (t turn) begin(ctx context.Context) (end func(), err error) {
 	select {
 	case <-t:
@@ -36,8 +37,8 @@ func (t turn) begin(ctx context.Context) (end func(), err error) {
 
 func (t turn) end() { t <- struct{}{} }
 
-// inCallback reports whether the caller is a callback of an FSM, or works for one: it has the context of a call that
-// has not ended, or run is among its callers.
+// inCallback reports whether the caller is an FSM callback or is acting for one. That is the case
+// if ctx belongs to a call in progress, or if run is on the call stack.
 func inCallback(ctx context.Context) bool {
 	if callOf(ctx).running() {
 		return true
@@ -59,7 +60,7 @@ func inCallback(ctx context.Context) bool {
 	}
 }
 
-// run calls a method of the library that calls callbacks. inCallback looks for it among the callers.
+// run calls a library method that invokes callbacks. inCallback looks for run on the call stack.
 //
 //go:noinline
 func run(method func() error) error { return method() }

@@ -19,7 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// TestMachine_StoresBeforeEntryActions looks from the first entry action of each way into a state at what is durable.
+// TestMachine_StoresBeforeEntryActions looks from the first entry action of each way into a state
+// at what is durable.
 func TestMachine_StoresBeforeEntryActions(t *testing.T) {
 	for name, c := range map[string]struct {
 		triggers []string
@@ -186,8 +187,8 @@ func TestMachine_BadID(t *testing.T) {
 	assert.ErrorIs(t, m.Fire("go"), savepoint.ErrBadID)
 }
 
-// TestMachine_EndedContext ends the context before the trigger is handled, in its exit action, and while the
-// transition is stored.
+// TestMachine_EndedContext ends the context before the trigger is handled, in its exit action, and
+// while the transition is stored.
 func TestMachine_EndedContext(t *testing.T) {
 	var end func()
 	s := reopen(t, savepointtest.NewFaults(slow{memory.New(), func() { end() }}))

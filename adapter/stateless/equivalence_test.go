@@ -16,8 +16,9 @@ import (
 
 var errAction = errors.New("the action fails")
 
-// configure makes a machine with everything that the library has: substates, an initial transition, reentries, also
-// of a superstate, ignored triggers, internal and dynamic transitions, guards, actions that fail and that fire.
+// configure makes a machine with everything that the library has: substates, an initial transition,
+// reentries, also of a superstate, ignored triggers, internal and dynamic transitions, guards,
+// actions that fail and that fire.
 func configure(m machine, n *notes) {
 	m.Configure("A").OnEntry(n.action("enter A")).OnExit(n.action("exit A")).
 		Permit("go", "B").Permit("in", "C").Ignore("ignored").PermitReentry("again").
@@ -39,8 +40,8 @@ func configure(m machine, n *notes) {
 	m.Configure("failing").Permit("go", "A").OnEntry(func(context.Context, ...any) error { return errAction })
 }
 
-// TestMachine_DoesWhatTheLibraryDoes fires random triggers at a machine in savepoint and at one of the library, which
-// must run the same actions, return the same errors and be in the same states.
+// TestMachine_DoesWhatTheLibraryDoes fires random triggers at a machine in savepoint and at one of
+// the library, which must run the same actions, return the same errors and be in the same states.
 func TestMachine_DoesWhatTheLibraryDoes(t *testing.T) {
 	triggers := []string{"go", "in", "ignored", "again", "chain", "bad", "refused", "inner", "dynamic", "up", "on", "unknown"}
 	for _, mode := range []lib.FiringMode{lib.FiringQueued, lib.FiringImmediate} {

@@ -8,22 +8,25 @@ import (
 	"github.com/qmuntal/stateless"
 )
 
-// Fire is FireCtx with context.Background().
+// Fire calls FireCtx with context.Background().
 func (m *Machine) Fire(trigger stateless.Trigger, args ...any) error {
 	return m.FireCtx(context.Background(), trigger, args...)
 }
 
-// FireCtx handles a trigger as that of the StateMachine does: exit actions run, the transition is stored, entry
-// actions run. When it returns nil, the transition is durable and all actions have run.
+// FireCtx handles a trigger, like the FireCtx method of StateMachine. It runs the exit actions,
+// stores the transition, and then runs the entry actions. When it returns nil, the transition is
+// durable and all actions have run.
 //
-// After an error of storing, the state is the old one and no entry action has run; the exit actions have. Only
-// after savepoint.ErrInDoubt, when the disk has failed, the transition may be stored. After an error of an entry
-// action the transition is stored, and stays. A ctx that ends before the transition is stored refuses it.
+// If the write fails, the state is unchanged; the exit actions have run, but no entry action has.
+// The transition may have been stored only if the error is savepoint.ErrInDoubt, which means that
+// the disk failed. If an entry action fails, the transition is already stored and is not rolled
+// back. If ctx is done before the transition is stored, the transition is rejected.
 //
-// Calls from several goroutines take turns. A trigger that an action fires is queued, and FireCtx returns nil to the
-// action: the trigger is handled after the transition, also if that ends with an error, and its own error is joined to
-// that of the call that has the turn. Only a panic drops what is queued. An action that waits for a goroutine which fires
-// at the same machine has to pass its ctx on to it, or both wait for ever.
+// Concurrent calls are serialized. A trigger fired from an action is queued, and FireCtx returns
+// nil to the action. The queued trigger is handled after the current transition, even if that
+// transition fails, and its error is joined to the error of the outer call. Only a panic drops
+// queued triggers. If an action waits for a goroutine that fires at the same machine, it must pass
+// its context to that goroutine, or the two deadlock.
 func (m *Machine) FireCtx(ctx context.Context, trigger stateless.Trigger, args ...any) error {
 	if done, err := m.fireInAction(ctx, trigger, args); done {
 		return err
@@ -34,7 +37,8 @@ func (m *Machine) FireCtx(ctx context.Context, trigger stateless.Trigger, args .
 	return m.turn(ctx, trigger, args)
 }
 
-// fireInAction handles or queues a trigger that comes from an action, if the machine has a turn.
+// fireInAction handles or queues a trigger that was fired from an action while a turn is in
+// progress on the machine.
 func (m *Machine) fireInAction(ctx context.Context, name stateless.Trigger, args []any) (done bool, err error) {
 	if !m.turns.busy() || !inAction(ctx) {
 		return false, nil
@@ -45,7 +49,7 @@ func (m *Machine) fireInAction(ctx context.Context, name stateless.Trigger, args
 	return m.turns.queue(trigger{ctx, name, args}), nil
 }
 
-// turn handles a trigger and those that actions fire meanwhile, and ends the turn.
+// turn handles a trigger and any triggers that its actions queue, and then ends the turn.
 func (m *Machine) turn(ctx context.Context, name stateless.Trigger, args []any) (err error) {
 	defer m.turns.end()
 	for next, more := (trigger{ctx, name, args}), true; more; next, more = m.turns.next() {
@@ -59,7 +63,7 @@ func (m *Machine) turn(ctx context.Context, name stateless.Trigger, args []any) 
 	return err
 }
 
-// handle handles one trigger. inAction looks for it among the callers.
+// handle handles one trigger. inAction looks for handle on the call stack.
 //
 //go:noinline
 func (m *Machine) handle(ctx context.Context, name stateless.Trigger, args []any) error {

@@ -8,19 +8,20 @@ import (
 	"github.com/qmuntal/stateless"
 )
 
-// firing is one trigger while it is handled. It is in the context of all functions that the StateMachine calls
-// for it.
+// A firing represents a trigger that is being handled. It is stored in the context of every
+// function that the StateMachine calls for that trigger.
 //
-// The StateMachine calls its mutator before the entry actions only where a trigger leads to another state.
-// For a reentry, and for the initial transition into a substate, it calls it after them. So each state that is
-// configured has storeTransition as its first entry action, and whichever comes first stores the transition.
+// The StateMachine calls its mutator before the entry actions only if the trigger changes the
+// state. For a reentry, and for the initial transition into a substate, it calls the mutator after
+// them. Every configured state therefore has storeTransition as its first entry action, and
+// whichever of the two runs first stores the transition.
 type firing struct {
 	machine *Machine
 	trigger stateless.Trigger
-	from    string  // name of the state that was read, or stored last
+	from    string  // name of the state that was loaded or last stored
 	begun   bool    // from is set
-	due     bool    // a transition has begun that is not stored
-	outer   *firing // that of the action which fired the trigger, or nil
+	due     bool    // a transition has started and is not stored yet
+	outer   *firing // the firing whose action fired this trigger, or nil
 	ended   atomic.Bool
 }
 
@@ -32,7 +33,7 @@ func firingOf(ctx context.Context) *firing {
 	return f
 }
 
-// running reports whether the trigger is being handled, or the one whose action fired it.
+// running reports whether this trigger, or a trigger whose action fired it, is still being handled.
 func (f *firing) running() bool {
 	return f != nil && (!f.ended.Load() || f.outer.running())
 }
@@ -45,7 +46,7 @@ func storeTransition(ctx context.Context, args ...any) error {
 	return nil
 }
 
-// store stores the transition into a state, unless that is done.
+// store stores the transition into a state, unless it is already stored.
 func (f *firing) store(ctx context.Context, to stateless.State, args []any) error {
 	if !f.due {
 		return nil

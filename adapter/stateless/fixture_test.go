@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// open opens a database with a kind of machines that begin in "A". At the end of the test all machines are verified.
+// open opens a database with a kind of machines that begin in "A". At the end of the test all
+// machines are verified.
 func open(t testing.TB, path string, o *savepoint.Options) *stateless.Store {
 	t.Helper()
 	db, err := savepoint.Open(path, o)
@@ -42,7 +43,8 @@ func inFile(t testing.TB) *stateless.Store {
 	return open(t, filepath.Join(t.TempDir(), "calls.db"), nil)
 }
 
-// withFaults opens a database whose commits the test can make fail. It is not verified, and not closed well.
+// withFaults opens a database whose commits the test can make fail. It is not verified, and not
+// closed well.
 func withFaults(t testing.TB) (*stateless.Store, *savepointtest.Faults) {
 	t.Helper()
 	f := savepointtest.NewFaults(nil)

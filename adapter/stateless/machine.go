@@ -9,12 +9,14 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Machine is a stateless.StateMachine whose state is in savepoint. It is configured and used like one, through its
-// own methods Configure, Fire and FireCtx: a trigger that is fired through the embedded StateMachine is refused.
+// Machine is a stateless.StateMachine whose state is stored in savepoint. Configure and use it like
+// a StateMachine, but through its own Configure, Fire and FireCtx methods. A trigger fired through
+// the embedded StateMachine is rejected.
 //
-// Its methods may be called from several goroutines, once it is configured. Several Machines with the same id
-// are of one machine: where two fire at once, the later one gets an error that matches savepoint.ErrConflict.
-// A trigger that the state does not permit, or a guard, is refused with a savepoint.RefusedError, unless OnUnhandledTrigger says something else.
+// Once configured, a Machine is safe for concurrent use. Machines with the same ID share one stored
+// state: if two of them fire concurrently, the later one gets an error that matches
+// savepoint.ErrConflict. A trigger that the state or a guard does not permit fails with a
+// savepoint.RefusedError, unless you override that with OnUnhandledTrigger.
 type Machine struct {
 	*stateless.StateMachine
 	store      *Store
@@ -24,13 +26,14 @@ type Machine struct {
 	configured map[stateless.State]bool
 }
 
-// Machine returns the machine with an id, not configured yet, in the state that is stored: in the initial one if
-// there is none. Nothing is read before the machine is used. It handles triggers one after the other, as
-// stateless.FiringQueued does.
+// Machine returns an unconfigured Machine for the given ID. It is in its stored state, or in the
+// initial state if nothing is stored. Nothing is read until the machine is used. It handles
+// triggers one at a time, as with stateless.FiringQueued.
 func (s *Store) Machine(id string) *Machine { return s.MachineWithMode(id, stateless.FiringQueued) }
 
-// MachineWithMode is Machine with a mode for the triggers that actions fire: with stateless.FiringQueued they are
-// handled after the transition, with stateless.FiringImmediate within the action.
+// MachineWithMode is like Machine, but sets the mode for triggers that actions fire. With
+// stateless.FiringQueued they are handled after the transition, and with stateless.FiringImmediate
+// during the action.
 func (s *Store) MachineWithMode(id string, mode stateless.FiringMode) *Machine {
 	m := &Machine{
 		store:      s,
@@ -39,7 +42,8 @@ func (s *Store) MachineWithMode(id string, mode stateless.FiringMode) *Machine {
 		immediate:  mode == stateless.FiringImmediate,
 		configured: map[stateless.State]bool{},
 	}
-	// The queue is in turns: that of the library returns nil to a Fire whose trigger another goroutine will handle.
+	// Triggers are queued in turns. The library's own queue would return nil from a Fire whose
+	// trigger another goroutine has yet to handle.
 	m.StateMachine = stateless.NewStateMachineWithExternalStorageAndArgs(m.load, m.save, stateless.FiringImmediate)
 	m.OnUnhandledTrigger(func(ctx context.Context, state stateless.State, trigger stateless.Trigger, unmetGuards []string) error {
 		why := stateless.DefaultUnhandledTriggerAction(ctx, state, trigger, unmetGuards)
@@ -53,14 +57,14 @@ func (s *Store) MachineWithMode(id string, mode stateless.FiringMode) *Machine {
 	return m
 }
 
-// notPermitted is the refusal of a trigger, with the text that the library gives it.
+// notPermitted is the error for a rejected trigger. It keeps the library's error message.
 type notPermitted struct{ refusal *savepoint.RefusedError }
 
 func (e notPermitted) Error() string { return e.refusal.Why.Error() }
 
 func (e notPermitted) Unwrap() error { return e.refusal }
 
-// Configure begins the configuration of a state, as that of the StateMachine does.
+// Configure starts the configuration of a state, like the Configure method of StateMachine.
 func (m *Machine) Configure(state stateless.State) *stateless.StateConfiguration {
 	c := m.StateMachine.Configure(state)
 	if !m.configured[state] {

@@ -6,13 +6,14 @@ import (
 	"reflect"
 )
 
-// maxNumber is the largest constant that is looked for by its name.
+// maxNumber is the largest constant that is tried when an integer state is looked up by name.
 const maxNumber = 1<<16 - 1
 
-// names are the names of the states of one type.
+// names converts between the states of one type and their names.
 type names struct{ of reflect.Type }
 
-// namesOf returns the names of the states that have the type of state, or why there are none.
+// namesOf returns the names for the type of state, or an error if values of that type cannot be
+// named.
 func namesOf(state any) (names, error) {
 	t := reflect.TypeOf(state)
 	if t == nil {
@@ -32,7 +33,7 @@ func namesOf(state any) (names, error) {
 	return names{}, fmt.Errorf("states of the type %v have no names: use a type of strings, or give it the methods MarshalText and UnmarshalText", t)
 }
 
-// name returns the name of a state, from which state makes the same state again.
+// name returns the name of a state, after checking that the name converts back to the same state.
 func (n names) name(state any) (string, error) {
 	if t := reflect.TypeOf(state); t != n.of {
 		return "", fmt.Errorf("the state %v has the type %v, and the initial state has %v: use one type for all states", state, t, n.of)
@@ -51,7 +52,7 @@ func (n names) name(state any) (string, error) {
 	return name, nil
 }
 
-// text returns what the type says of a state; a panic of its methods is an error.
+// text returns the string form of a state. A panic in the type's methods is returned as an error.
 func (n names) text(state any) (name string, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -68,7 +69,7 @@ func (n names) text(state any) (name string, err error) {
 	return state.(fmt.Stringer).String(), nil
 }
 
-// state returns the state with a name.
+// state returns the state with the given name.
 func (n names) state(name string) (any, error) {
 	v := reflect.New(n.of)
 	if n.of.Kind() == reflect.String {
@@ -84,11 +85,11 @@ func (n names) state(name string) (any, error) {
 	for i := range int64(maxNumber + 1) {
 		number := reflect.ValueOf(i).Convert(n.of)
 		if number.Convert(reflect.TypeFor[int64]()).Int() != i {
-			break // the type is smaller
+			break // i overflows the type
 		}
 		have, err := n.text(number.Interface())
 		if err != nil {
-			break // a String that indexes a list ends with it
+			break // a String method that indexes a list panics past its end
 		}
 		if have == name {
 			return number.Interface(), nil

@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/adapter/stateless"
 )
 
-// lamp is a type of integers with names, which a test may change like a new version of a program does.
+// lamp is a type of integers with names, which a test may change like a new version of a program
+// does.
 type lamp uint8
 
 var lampNames = []string{"off", "on", "broken"}

@@ -10,17 +10,17 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// State is what savepoint stores of a machine.
+// State is the stored state of a machine.
 type State struct {
-	State string // its name: see Register
+	State string // the name of the state; see Register
 }
 
-// Fired is the event of a transition. Its name is "fired".
+// Fired is the event that records a transition. It is registered as "fired".
 type Fired struct {
-	Trigger string // as fmt.Sprint makes it
-	To      string // the new state; the one before is Meta.From of the record
-	// Args are the arguments of Fire. They come back like any value in an any: an int as
-	// an int64, a struct as a map of its fields.
+	Trigger string // formatted with fmt.Sprint
+	To      string // the new state; the previous one is the record's Meta.From
+	// Args are the arguments of Fire. They are decoded like any other value in an interface: an int
+	// becomes an int64, and a struct becomes a map of its fields.
 	Args []any
 }
 
@@ -30,24 +30,24 @@ func (f Fired) Apply(s *State, _ savepoint.Meta) error {
 	return nil
 }
 
-// Label returns the trigger, by which package analysis counts transitions.
+// Label returns the trigger. Package analysis counts transitions by this label.
 func (f Fired) Label() string { return f.Trigger }
 
-// Store is the way to the machines of one kind. Events, At, Query and the other methods of its savepoint.Store
-// show what happened to them. All methods may be called from several goroutines.
+// A Store reads and writes the machines of one kind. Use Events, At, Query and the other methods of
+// the embedded savepoint.Store to read their history. A Store is safe for concurrent use.
 type Store struct {
 	*savepoint.Store[State]
 	initial string
 	names   names
 }
 
-// Register makes a kind known to the database, as savepoint.Register does, for machines that begin in the state
-// initial. The fields Events, New and Phase of the kind are set by Register and have to be empty.
+// Register registers a kind, like savepoint.Register, whose machines start in the given initial
+// state. The kind's Events, New and Phase fields must be nil, because Register sets them.
 //
-// All states of a machine have the type of initial. They are stored by name, so that constants may be added and
-// change their order. The type is one of strings, one with the methods MarshalText and UnmarshalText, or one of
-// integers with a method String, as the command stringer writes it, for constants from 0 to 65535. Other types
-// are refused.
+// All states of a machine must have the same type as initial. They are stored by name, so you can
+// add and reorder constants. The type must be a string type, a type with MarshalText and
+// UnmarshalText methods, or an integer type with a String method (such as stringer generates) and
+// constants from 0 to 65535. Other types are rejected.
 func Register(db *savepoint.DB, k savepoint.Kind[State], initial stateless.State) (*Store, error) {
 	if k.Events != nil || k.New != nil || k.Phase != nil {
 		return nil, fmt.Errorf("register kind %q: Events, New and Phase are set by this package: leave them empty", k.Name)
@@ -70,7 +70,7 @@ func Register(db *savepoint.DB, k savepoint.Kind[State], initial stateless.State
 	return &Store{store, first, names}, nil
 }
 
-// load returns the name of the state that a machine is in. It is durable.
+// load returns the name of a machine's durable state.
 func (s *Store) load(ctx context.Context, id string) (string, error) {
 	name := s.initial
 	err := s.View(ctx, id, func(st *savepoint.State[State]) error {
@@ -83,8 +83,9 @@ func (s *Store) load(ctx context.Context, id string) (string, error) {
 	return name, err
 }
 
-// save stores a transition. It is refused if the machine is not in the state from. A ctx that has ended refuses
-// it too; one that ends later does not, so that an error never leaves open whether the transition happens.
+// save stores a transition. It fails if the machine is not in the state from, or if ctx is already
+// done. It ignores a later cancellation, which would leave it unclear whether the transition
+// happened.
 func (s *Store) save(ctx context.Context, id, from string, f Fired) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("fire %s at %s %q: %w", f.Trigger, s.Kind(), id, context.Cause(ctx))

@@ -9,20 +9,21 @@ import (
 	"github.com/qmuntal/stateless"
 )
 
-// turns lets the calls of Fire for one machine take turns, and keeps the triggers that actions fire meanwhile.
+// turns serializes the Fire calls on one machine, and queues the triggers that actions fire during
+// a turn.
 //
-//  1. A call that does not come from an action waits for its turn, and returns the result of its own trigger.
-//  2. A call from an action never waits for a machine that has a turn: two machines whose actions fire at each
-//     other go on. Its trigger is queued, and handled before that turn ends.
+//   - A call from outside an action waits for its turn, and returns the result of its own trigger.
+//   - A call from an action never waits for a turn in progress, so two machines whose actions fire
+//     at each other do not deadlock. Its trigger is queued, and is handled before that turn ends.
 type turns struct {
-	token chan struct{} // in it while there is no turn
+	token chan struct{} // holds a token while no turn is in progress
 
 	mu     sync.Mutex
-	open   bool // there is a turn, which handles what is queued
+	open   bool // a turn is in progress and will handle queued triggers
 	queued []trigger
 }
 
-// trigger is a call of Fire.
+// A trigger holds the arguments of one Fire call.
 type trigger struct {
 	ctx  context.Context
 	name stateless.Trigger
@@ -35,7 +36,7 @@ func newTurns() *turns {
 	return t
 }
 
-// begin waits for the turn. A ctx that has ended gets none.
+// begin waits for the turn. It fails if ctx is done.
 func (t *turns) begin(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -51,7 +52,8 @@ func (t *turns) begin(ctx context.Context) error {
 	return nil
 }
 
-// next returns the trigger that was queued first. If there is none it closes the turn.
+// next removes and returns the oldest queued trigger. If the queue is empty, it closes the turn to
+// further triggers.
 func (t *turns) next() (trigger, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,7 +66,7 @@ func (t *turns) next() (trigger, bool) {
 	return first, true
 }
 
-// end ends the turn. What is queued after a panic is dropped.
+// end ends the turn. It drops any triggers that are still queued after a panic.
 func (t *turns) end() {
 	t.mu.Lock()
 	t.queued, t.open = nil, false
@@ -72,7 +74,7 @@ func (t *turns) end() {
 	t.token <- struct{}{}
 }
 
-// queue queues a trigger, if there is a turn.
+// queue queues a trigger if a turn is in progress, and reports whether it did.
 func (t *turns) queue(tr trigger) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,15 +84,16 @@ func (t *turns) queue(tr trigger) bool {
 	return t.open
 }
 
-// busy reports whether there is a turn.
+// busy reports whether a turn is in progress.
 func (t *turns) busy() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.open
 }
 
-// inAction reports whether the caller is a function that a Machine has called for a trigger, or works for one: it has
-// the context of a trigger that is being handled, or handle is among its callers.
+// inAction reports whether the caller is a function that a Machine called for a trigger, or is
+// acting for one. That is the case if ctx belongs to a trigger that is being handled, or if handle
+// is on the call stack.
 func inAction(ctx context.Context) bool {
 	if firingOf(ctx).running() {
 		return true

@@ -122,8 +122,9 @@ func TestServerToKill(t *testing.T) {
 }
 
 // BenchmarkBackgroundWork measures everything after a start, until the first passes of verification
-// and retention have ended. They begin after a minute and are paced, so it takes minutes; -short does
-// not wait for them. The scrub is off: it follows its own schedule, which a restart does not change.
+// and retention have ended. They begin after a minute and are paced, so it takes minutes; -short
+// does not wait for them. The scrub is off: it follows its own schedule, which a restart does not
+// change.
 func BenchmarkBackgroundWork(b *testing.B) {
 	eachAge(b, "background", func(b *testing.B, path string, _ int) cost {
 		o := savepoint.Options{ScrubEvery: -1, Retention: savepoint.RetentionPolicy{MaxRecords: 10_000}}
@@ -145,9 +146,9 @@ func BenchmarkBackgroundWork(b *testing.B) {
 	})
 }
 
-// BenchmarkLabelAfterVersionBump measures the first List by label of a process, at the first and the
-// second start of a new version. The first one has to rebuild every game, because it does not give
-// the background a head start.
+// BenchmarkLabelAfterVersionBump measures the first List by label of a process, at the first and
+// the second start of a new version. The first one has to rebuild every game, because it does not
+// give the background a head start.
 func BenchmarkLabelAfterVersionBump(b *testing.B) {
 	k := cardKind()
 	k.Version = savepoint.V(1, 0, 0)

@@ -79,7 +79,8 @@ func cardKind() savepoint.Kind[cardGame] {
 	}
 }
 
-// gameID returns the ID of game i. The finished games are numbered from 0, and those in play follow.
+// gameID returns the ID of game i. The finished games are numbered from 0, and those in play
+// follow.
 func gameID(i int) string { return fmt.Sprintf("g-%08d", i) }
 
 // openGames opens a file without a log and registers k.

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// BenchmarkBackup measures a continuous backup to a directory. The costs include both the database's
-// disk and the target:
+// BenchmarkBackup measures a continuous backup to a directory. The costs include both the
+// database's disk and the target:
 //
 //   - period: 100 moves, and the check at the end of the period (Backup.Every, by default an hour);
 //   - restart: what the backup does at a clean start, until it has stored its first segment;

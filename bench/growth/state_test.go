@@ -43,8 +43,8 @@ func eachShape(b *testing.B, fn func(b *testing.B, s *shapedStore, walks bool)) 
 	}
 }
 
-// repeat plays the actions n times and returns the CPU time per round, in microseconds. Writes reach
-// the disk in groups of 64, as on a busy server, and the final checkpoint counts.
+// repeat plays the actions n times and returns the CPU time per round, in microseconds. Writes
+// reach the disk in groups of 64, as on a busy server, and the final checkpoint counts.
 func (s *shapedStore) repeat(b *testing.B, id string, n int, actions ...action) float64 {
 	checkpoint := func() { require.NoError(b, s.db.Pause(context.Background(), func() error { return nil })) }
 	checkpoint()
@@ -101,8 +101,8 @@ func BenchmarkStateRejected(b *testing.B) {
 	})
 }
 
-// BenchmarkStateAt reports the slowest Store.At on a 1 MB state, after moves that change one element
-// or all of them. A load after a crash does the same work as At for the latest move.
+// BenchmarkStateAt reports the slowest Store.At on a 1 MB state, after moves that change one
+// element or all of them. A load after a crash does the same work as At for the latest move.
 func BenchmarkStateAt(b *testing.B) {
 	for a, name := range []string{touchOne: "one", touchAll: "all"} {
 		b.Run(name, func(b *testing.B) {

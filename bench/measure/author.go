@@ -25,7 +25,8 @@ const (
 // Operation is one of the calls that a game server makes.
 type Operation int
 
-// Operations, in the order of reports. Refused is a write that has lost to another one of the same moment.
+// Operations, in the order of reports. Refused is a write that has lost to another one of the same
+// moment.
 const (
 	Save Operation = iota
 	Fetch
@@ -62,17 +63,20 @@ type Authored struct {
 	StateBytes   int64 // of a state, encoded
 	LogBytes     int64 // of the events of a game when the load began, encoded
 
-	// Disk has the times of a synced write of 4 KiB, 100 a second, into a file of its own, also counted from when they were due: what the machine
-	// takes for any program at the same time.
+	// Disk has the times of a synced write of 4 KiB, 100 a second, into a file of its own, also
+	// counted from when they were due: what the machine takes for any program at the same time.
 	Disk Latencies
-	// Others is the part of all processors that other processes have used meanwhile; 0 where the system does not report it.
+	// Others is the part of all processors that other processes have used meanwhile; 0 where the
+	// system does not report it.
 	Others float64
 }
 
-// Author runs the load against the typed API with default options: games with states of 2 to 5 KB and 20 to 50 KB of events, two operations a
-// second each. Operations are started by the clock, whether or not earlier ones have ended, and a latency
-// counts from the time at which the operation was due: 65 % writes, 33.9 % loads, 1 % explicit snapshots, 0.1 % recoveries from the file. One write in ten is two
-// at the same moment by two goroutines, after the same state: one of them is refused.
+// Author runs the load against the typed API with default options: games with states of 2 to 5 KB
+// and 20 to 50 KB of events, two operations a second each. Operations are started by the clock,
+// whether or not earlier ones have ended, and a latency counts from the time at which the operation
+// was due: 65 % writes, 33.9 % loads, 1 % explicit snapshots, 0.1 % recoveries from the file. One
+// write in ten is two at the same moment by two goroutines, after the same state: one of them is
+// refused.
 func Author(dir string, games int, shape string, duration time.Duration) (r Authored, err error) {
 	rate := Shapes[shape]
 	if rate == nil {
@@ -188,7 +192,8 @@ func (a *authorLoad) probe(path string, l *Latencies) error {
 	return nil
 }
 
-// authorWorker is one goroutine of the load. It has games of its own: those whose number has its remainder.
+// authorWorker is one goroutine of the load. It has games of its own: those whose number has its
+// remainder.
 type authorWorker struct {
 	*authorLoad
 	own    int
@@ -245,7 +250,8 @@ func (h *authorWorker) one(due time.Time) (Operation, error) {
 	}
 }
 
-// contest makes two moves after the same state at the same moment. It returns when the one that was accepted is durable.
+// contest makes two moves after the same state at the same moment. It returns when the one that was
+// accepted is durable.
 func (h *authorWorker) contest(id string, seq uint64, due time.Time) error {
 	var errs [2]error
 	var took [2]time.Duration

@@ -5,9 +5,11 @@ import (
 	"time"
 )
 
-// BenchmarkAuthor runs the author's load in each shape and fails if the p99 of an operation misses the author's target by more than the machine's own noise: the
-// p99 that a synced write of 4 KiB into another file has in the same seconds. Where other processes use more than a tenth of the processors the targets say nothing of
-// savepoint, and the figures are only reported. TMPDIR must be on a disk.
+// BenchmarkAuthor runs the author's load in each shape and fails if the p99 of an operation misses
+// the author's target by more than the machine's own noise: the p99 that a synced write of 4 KiB
+// into another file has in the same seconds. Where other processes use more than a tenth of the
+// processors the targets say nothing of savepoint, and the figures are only reported. TMPDIR must
+// be on a disk.
 func BenchmarkAuthor(b *testing.B) {
 	games, duration := AuthorGames, 10*time.Second
 	if testing.Short() { // it is only to be seen that it runs

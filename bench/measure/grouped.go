@@ -16,7 +16,8 @@ type Grouped struct {
 	Memory int64   // the largest increase of the process's own memory, without pages of files, until the store was closed
 }
 
-// Groups appends events of random machines in groups of a size, one after the other, as a committer does for many writers.
+// Groups appends events of random machines in groups of a size, one after the other, as a committer
+// does for many writers.
 func Groups(p peer.Peer, dir string, load *workload.Load, machines, size, events int) (g Grouped, err error) {
 	watchPeak() // returns unused memory to the system
 	before, memory := status("RssAnon:"), watchAnon()

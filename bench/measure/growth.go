@@ -86,7 +86,8 @@ func idle(p peer.Peer, dir string, load *workload.Load) (bytes int64, err error)
 	return max(status("RssAnon:")-before, 0), s.Close()
 }
 
-// loadEach loads machines, one after the other, for the duration d, and returns the mean time of a load.
+// loadEach loads machines, one after the other, for the duration d, and returns the mean time of a
+// load.
 func loadEach(s peer.Store, machines int, d time.Duration) (time.Duration, error) {
 	r, ok := peer.CanRead(s)
 	if !ok {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// usedByOthers returns the processor time that all other processes have used since the system has started, 0 where it is not known.
+// usedByOthers returns the processor time that all other processes have used since the system has
+// started, 0 where it is not known.
 func usedByOthers() time.Duration {
 	system, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -18,7 +19,8 @@ func usedByOthers() time.Duration {
 	return ticks(strings.Fields(line), 1, 2, 3, 6, 7, 8) - processorTime()
 }
 
-// processorTime returns the processor time that this process has used, in steps of 10 ms, 0 where it is not known.
+// processorTime returns the processor time that this process has used, in steps of 10 ms, 0 where
+// it is not known.
 func processorTime() time.Duration {
 	own, err := os.ReadFile("/proc/self/stat")
 	if err != nil {

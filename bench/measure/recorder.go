@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// Recorder keeps the last seconds of the runtime's trace when an append is slow. The trace shows who held it: the committer in a call of the
-// system (the disk), waiting for the checkpointer or a new journal, the collector, or goroutines that could run and had no processor.
+// Recorder keeps the last seconds of the runtime's trace when an append is slow. The trace shows
+// who held it: the committer in a call of the system (the disk), waiting for the checkpointer or a
+// new journal, the collector, or goroutines that could run and had no processor.
 type Recorder struct {
 	prefix string
 	flight *trace.FlightRecorder
@@ -33,7 +34,8 @@ func NewRecorder(prefix string) (*Recorder, error) {
 	return r, r.flight.Start()
 }
 
-// Keep keeps a trace, and does not wait for it. One pause holds up many appends, so calls within the next second do nothing.
+// Keep keeps a trace, and does not wait for it. One pause holds up many appends, so calls within
+// the next second do nothing.
 func (r *Recorder) Keep(took time.Duration) {
 	if !r.mu.TryLock() {
 		return

@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// Rated is a load with a fixed rate: appends start by the clock, whether or not earlier ones have ended.
+// Rated is a load with a fixed rate: appends start by the clock, whether or not earlier ones have
+// ended.
 type Rated struct {
 	Machines int
 	Writers  int // goroutines, each with machines of its own
@@ -34,7 +35,8 @@ type Tail struct {
 // longest is the largest latency that a Tail can hold, in microseconds.
 const longest = 60 * 1e6
 
-// Tails runs the load on a new store in dir, as often as runs says, each time with the file that the run before has left.
+// Tails runs the load on a new store in dir, as often as runs says, each time with the file that
+// the run before has left.
 func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tails []Tail, err error) {
 	s, err := p.Open(dir, load)
 	if err != nil {

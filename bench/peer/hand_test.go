@@ -11,7 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// eachByHand runs fn for each hand-written peer. open opens its store, always in the same directory.
+// eachByHand runs fn for each hand-written peer. open opens its store, always in the same
+// directory.
 func eachByHand(t *testing.T, load *workload.Load, fn func(t *testing.T, open func() *handStore)) {
 	peers, err := Find("pebble-by-hand", "sqlite-by-hand")
 	require.NoError(t, err)

@@ -13,8 +13,9 @@ type Line struct {
 	Latency func(quantile float64) float64 // in milliseconds, for a quantile from 0 to 1
 }
 
-// Curves returns an SVG of latencies by quantile. Both scales are logarithmic: each step to the right has a tenth of the
-// appends of the step before it, the slowest ones. count is how many appends there are.
+// Curves returns an SVG of latencies by quantile. Both scales are logarithmic: each step to the
+// right has a tenth of the appends of the step before it, the slowest ones. count is how many
+// appends there are.
 func Curves(title string, count int64, lines []Line) string {
 	const left, right, top, width, height = 60, 190, 56, 860, 340
 	nines := max(1, math.Log10(float64(max(count, 10))))

@@ -7,8 +7,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Match is a game of the sizes that the author of the original library states: a state of 2 to 5 KB encoded, and 20 to 50 KB of events
-// when MatchMoves moves were made.
+// Match is a game of the sizes that the author of the original library states: a state of 2 to 5 KB
+// encoded, and 20 to 50 KB of events when MatchMoves moves were made.
 type Match struct {
 	Seats  [4]Seat
 	Latest []string // the last moves

@@ -57,8 +57,8 @@ type Typed interface {
 	Register(db *savepoint.DB, policy savepoint.SnapshotPolicy) error
 	// Go appends record seq of a machine without waiting.
 	Go(ctx context.Context, machine int, seq uint64, opts ...savepoint.WriteOption) *savepoint.Ack
-	// GoRef is Go with a Ref that is made at the machine's first call and kept, as the goroutine of a room keeps its own.
-	// For one machine there is one call at a time.
+	// GoRef is Go with a Ref that is made at the machine's first call and kept, as the goroutine of
+	// a room keeps its own. For one machine there is one call at a time.
 	GoRef(ctx context.Context, machine int, seq uint64) *savepoint.Ack
 	// View reads the state of a machine after seq without a copy, Load copies it,
 	// Snapshot stores a snapshot of it.

@@ -1,9 +1,10 @@
-// Savepoint is the command line for databases of package savepoint:
+// Savepoint is the command-line tool for savepoint databases:
 //
 //	go install github.com/liap-tui/savepoint/cmd/savepoint@latest
 //	savepoint help
 //
-// It knows no kinds but those of package document. A program that has kinds of its own gets the same verbs for them with package cli.
+// It knows only the kinds of packages document and keep. To get the same commands for your own
+// kinds, build your own binary with package cli.
 package main
 
 import "github.com/liap-tui/savepoint/cli"

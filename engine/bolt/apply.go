@@ -21,9 +21,10 @@ import (
 // that took none, such as a purge, are not applied. If until is in the middle of a step, Apply
 // stops before that step, and the report's Pos is less than until.
 //
-// Each step gets the numbers and positions that it had. At the end all values of the copy are checked. It is a backup then, with a
-// new era: what is written to it later is not in the original. After an error the copy is not to be used. Only Keys, Version, Logger and
-// NoCompression of opts have an effect.
+// Each step keeps its original machine numbers and positions. Apply finishes by verifying all
+// values in the copy. The copy is then a backup with a new era, because anything written to it
+// later is not in the original. After an error the copy must not be used. Only the Keys, Version,
+// Logger and NoCompression fields of opts are used.
 func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[engine.Change, error], until uint64) (engine.BackupReport, error) {
 	began := time.Now()
 	var o Options
@@ -53,7 +54,7 @@ type applier struct {
 	entries []journalEntry
 	values  []storedValue
 	bytes   int
-	ended   bool // at until
+	ended   bool // until has been reached
 	report  engine.BackupReport
 }
 
@@ -80,10 +81,10 @@ func (a *applier) all(ctx context.Context, changes iter.Seq2[engine.Change, erro
 	return err
 }
 
-// applyAtOnce is how many bytes of changes one transaction applies.
+// applyAtOnce is the number of bytes of changes to apply in one transaction.
 const applyAtOnce = 32 << 20
 
-// add adds a change to those that the next transaction applies.
+// add queues a change for the next transaction.
 func (a *applier) add(c *engine.Change) error {
 	a.report.Change, a.report.Time = c.Number, c.Time
 	if len(c.Bytes) == 0 {
@@ -112,7 +113,7 @@ func (a *applier) add(c *engine.Change) error {
 	return fmt.Errorf("%w: a change of type %q", engine.ErrNewer, c.Bytes[0])
 }
 
-// flush applies the changes that were added.
+// flush applies the queued changes.
 func (a *applier) flush() error {
 	e, b := a.e, &a.e.batch
 	if len(a.entries)+len(a.values) == 0 {
@@ -147,7 +148,7 @@ func (a *applier) flush() error {
 	return nil
 }
 
-// check checks the closed copy as a whole.
+// check verifies the entire copy, which must be closed.
 func (a *applier) check() error {
 	f, err := os.Open(a.report.Path)
 	if err != nil {
@@ -171,7 +172,7 @@ func (v *storedValue) apply(tx *txn) error {
 	}
 	switch v.op {
 	case opPut:
-		if id, _ := format.KeyID(v.value); id > 0 { // the copy may not name the key
+		if id, _ := format.KeyID(v.value); id > 0 { // the copy's list of keys may not include this one
 			value, err := encryptedAgain(tx, v.value)
 			if err != nil {
 				return err
@@ -197,7 +198,8 @@ func (v *storedValue) apply(tx *txn) error {
 	return fmt.Errorf("%w: a change of type %d", engine.ErrNewer, v.op)
 }
 
-// markCopied is the last change of a copy that changes were applied to.
+// markCopied starts a new era and marks the file as a backup. It is the last write to a copy that
+// changes were applied to.
 func markCopied(e *Engine, tx *txn) error {
 	if _, err := beginEra(tx, e.counters.pos); err != nil {
 		return err

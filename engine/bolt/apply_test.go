@@ -19,7 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// follower keeps what an engine has committed since a copy was made, over several openings of the file.
+// follower keeps what an engine has committed since a copy was made, over several openings of the
+// file.
 type follower struct {
 	t       testing.TB
 	origin  engine.Origin
@@ -77,8 +78,9 @@ func applied(t *testing.T, copied string, changes iter.Seq2[engine.Change, error
 	return r, rep
 }
 
-// TestApply_Equivalence runs random histories with purges, trims, restored events, notes and groups that are larger than the journal, closes and kills the file,
-// and loses the last changes of a killed process. A copy to which the changes were applied delivers what the file delivers.
+// TestApply_Equivalence runs random histories with purges, trims, restored events, notes and groups
+// that are larger than the journal, closes and kills the file, and loses the last changes of a
+// killed process. A copy to which the changes were applied delivers what the file delivers.
 func TestApply_Equivalence(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, 2, 60)) {
@@ -251,7 +253,8 @@ func TestApply_UntilPurge(t *testing.T) {
 	}
 }
 
-// TestApply_Refused: changes that do not follow the copy, damaged ones and those of a newer program are errors.
+// TestApply_Refused: changes that do not follow the copy, damaged ones and those of a newer program
+// are errors.
 func TestApply_Refused(t *testing.T) {
 	t.Parallel()
 	f := &follower{t: t}

@@ -6,34 +6,38 @@ import (
 	"time"
 )
 
-// arena is memory for groups that the collector does not count: it lets its heap grow to twice of what is in use, and frees memory
-// some time after a checkpoint has stored what was in it.
+// An arena holds groups in memory outside the Go heap. On the heap they would cost more: the
+// garbage collector lets the heap grow to twice the live data, and would free a group only some
+// time after a checkpoint has stored it.
 //
-// After free its bytes must not be read: they are those of later groups, or the process ends. So they are read only under the memtable's lock, by a holder of
-// the generation, or while journalWriter.checkpointing is held, without which nothing is freed.
+// The bytes must not be read after free: they may belong to later groups, or the read may crash the
+// process. They are therefore read only under the memtable's lock, by a holder of the generation,
+// or under journalWriter.checkpointing, which must be held to free anything.
 type arena struct {
 	kept   *arenaPieces
 	pieces [][]byte
-	left   []byte   // what is free of the newest one
-	ready  int      // how many bytes of left the system has provided
-	long   [][]byte // maps of their own
+	left   []byte   // the unused part of the latest piece
+	ready  int      // number of bytes of left that are already faulted in
+	long   [][]byte // large values, each in its own mapping
 }
 
-// arenaPiece is less than a large page of Linux: with pieces of 2 MiB there are fewer page faults, but to find one of these pages took the system up to 50 ms, for which
-// the committer and all readers waited.
+// arenaPiece is smaller than a Linux huge page. Pieces of 2 MiB cause fewer page faults, but the
+// kernel took up to 50 ms to find a huge page, which blocked the committer and all readers.
 const arenaPiece = 1 << 20
 
-// providedAtOnce is a part of a piece, so that a small file does not take a whole one.
+// providedAtOnce is the number of bytes that are faulted in at a time. It is a fraction of a piece,
+// so that a small file does not use an entire one.
 const providedAtOnce = arenaPiece / 8
 
-// copy returns a copy of b that is valid until free. One that is longer than a piece is in the heap.
+// copy returns a copy of b that is valid until free. If b is longer than a piece, the copy is on
+// the heap.
 func (a *arena) copy(b []byte) []byte {
 	if len(b) > arenaPiece {
 		return bytes.Clone(b)
 	}
 	if len(b) > arenaPiece/8 {
 		own, err := mapZeros(len(b))
-		if err != nil { // the system has a limit for the number of maps
+		if err != nil { // the operating system limits the number of mappings
 			return bytes.Clone(b)
 		}
 		a.long = append(a.long, own)
@@ -63,8 +67,9 @@ func (a *arena) free() {
 	*a = arena{kept: a.kept}
 }
 
-// arenaPieces keeps the pieces of arenas for the groups that come next: the system provides memory page by page, while the committer waits. A piece that
-// nobody needs for keptFor is returned to the system.
+// arenaPieces is a pool of arena pieces. Reusing them saves the committer from waiting while new
+// memory is faulted in page by page. Pieces that stay unused for keptFor are returned to the
+// operating system.
 type arenaPieces struct {
 	mu     sync.Mutex
 	free   [][]byte
@@ -73,7 +78,7 @@ type arenaPieces struct {
 
 const keptFor = 10 * time.Second
 
-// take returns a piece, or nil if the system has none.
+// take returns a piece, or nil if none can be allocated.
 func (p *arenaPieces) take() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,7 +107,7 @@ func (p *arenaPieces) put(pieces [][]byte) {
 	p.expiry.Reset(keptFor)
 }
 
-// drop returns what is free to the system.
+// drop returns the free pieces to the operating system.
 func (p *arenaPieces) drop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

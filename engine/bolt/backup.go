@@ -20,27 +20,29 @@ import (
 
 // backup copies the file in two rounds.
 //
-//  1. The first round copies all pages that are in use, as slowly as the rate says. It holds nothing, so pages change while it reads
-//     them; writtenPages notes which.
-//  2. The second round starts at the moment that the backup shows: everything is in the buckets then, and a read transaction keeps their
-//     pages as they are. It copies the pages that were written since the backup began. That takes little time, whatever the
-//     rate is, so that few pages are kept from being used again.
+//  1. The first round copies all pages in use, at the configured rate. It holds no transaction, so
+//     pages can change while it reads them; writtenPages tracks which ones do.
+//  2. The second round defines the backup's point in time. All committed data is then in the
+//     buckets, and a read transaction keeps their pages unchanged. This round copies the pages
+//     written since the backup began. It is short regardless of the rate, so it keeps few pages
+//     from being reused.
 //
-// The records of the journal are left out: at that moment all of them are in the buckets. So is what is in free pages.
+// Free pages and the journal's records are not copied. At the backup's point in time, all those
+// records are also in the buckets.
 type backup struct {
 	e    *Engine
 	path string
 	opt  engine.BackupOptions
-	kept string // the new name of what is at path; "" if it is replaced
+	kept string // the new name for the existing file at path; "" if it is replaced
 
 	file   *os.File   // the copy, under a temporary name
-	size   int64      // of a page
-	rings  [][2]int64 // from where to where the records of the journal are, and those of the one that may replace it
+	size   int64      // page size
+	rings  [][2]int64 // byte ranges of the records of the journal, and of the journal that may replace it
 	buf    []byte
 	report engine.BackupReport
 }
 
-// backupChunk is how many bytes are read at once.
+// backupChunk is the number of bytes read at a time.
 const backupChunk = 1 << 20
 
 // make creates the backup and returns its report.
@@ -98,7 +100,8 @@ func (b *backup) run(ctx context.Context) error {
 	return syncDirectory(dir, &e.opt)
 }
 
-// belong gives the copy the owner of the file that it replaces, or of the database's.
+// belong gives the copy the same owner as the file that it replaces or, if there is none, as the
+// database file.
 func (b *backup) belong(temp string) {
 	if _, err := os.Stat(b.path); err == nil {
 		atomicfile.Belong(temp, b.path)
@@ -107,10 +110,11 @@ func (b *backup) belong(temp string) {
 	}
 }
 
-// fill makes the copy in the file that was created, checks it and makes it durable. The disk writes while pages are still
-// copied, and while the copy is checked.
+// fill writes the copy to the newly created file, verifies it and makes it durable. Writeback to
+// the disk overlaps with the copying and the verification.
 func (b *backup) fill(ctx context.Context, temp string) error {
-	// Opened before anything is written, it reports each error of writing to the disk.
+	// This descriptor is opened before anything is written, so syncing it reports every writeback
+	// error.
 	durable, err := os.OpenFile(temp, os.O_RDWR, 0)
 	if err != nil {
 		return errors.Join(err, b.file.Close())
@@ -145,7 +149,7 @@ func syncDirectory(name string, o *config) error {
 	return errors.Join(o.seams.syncFile(dir), dir.Close())
 }
 
-// copy makes the copy, without its mark.
+// copy copies the file's pages. It does not mark the copy as a backup.
 func (b *backup) copy(ctx context.Context) error {
 	e := b.e
 	if err := e.view(func(*txn) error { b.size = e.handle.pageSize(); return nil }); err != nil {
@@ -158,7 +162,7 @@ func (b *backup) copy(ctx context.Context) error {
 	}
 	defer w.end()
 	first := w.first
-	if err := e.opt.seams.allocate(b.file, 0, int64(first.End)*b.size); fullDisk(err) { // known before anything is copied
+	if err := e.opt.seams.allocate(b.file, 0, int64(first.End)*b.size); fullDisk(err) { // fail before anything is copied
 		return err
 	}
 	began := time.Now()
@@ -169,7 +173,7 @@ func (b *backup) copy(ctx context.Context) error {
 			at, err = b.copyChunk(at, first, func(id uint64) bool { return !first.Free(id) && !b.inRing(id) })
 		}
 		e.open.RUnlock()
-		runtime.Gosched() // writers do not wait for a time slice
+		runtime.Gosched() // so that writers need not wait for a time slice
 		if err == nil {
 			err = pace.Rest(ctx, pace.Due(b.opt.Rate, int64(at)*b.size, began))
 		}
@@ -180,8 +184,8 @@ func (b *backup) copy(ctx context.Context) error {
 	return b.copyMoment(ctx, w, first)
 }
 
-// findRing notes where the records of the journal are. It moves when the journal grows. The caller holds
-// what keeps transactions from running.
+// findRing records the location of the journal's records, which changes when the journal grows. The
+// caller must prevent write transactions from running.
 func (b *backup) findRing() {
 	if j := b.e.journal; j != nil {
 		b.rings = j.place.records()
@@ -196,15 +200,17 @@ func (b *backup) inRing(id uint64) bool {
 	return slices.ContainsFunc(b.rings, func(part [2]int64) bool { return at >= part[0] && at < part[1] })
 }
 
-// smallGap is how many pages between two that are copied are copied as well, because that takes less than another call of the system.
+// smallGap limits the gap, in pages, that is copied along with the wanted pages on either side of
+// it. Copying a small gap is cheaper than another system call.
 const smallGap = 16
 
-// copyChunk copies the next pages from page at on that are wanted, at most len(b.buf) bytes, and returns the page to go on from. Of free pages, and
-// of those with records of the journal, it copies zeros.
+// copyChunk copies the next run of wanted pages, starting from page at, up to len(b.buf) bytes. It
+// returns the page to continue from. Free pages and pages with journal records are written as
+// zeros.
 func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint64) bool) (next uint64, err error) {
 	for ; at < pages.End && !wanted(at); at++ {
 	}
-	end := at // after the last one that is wanted
+	end := at // one past the last wanted page
 	for id := at; id < pages.End && id < end+smallGap && int64(id-at) < int64(len(b.buf))/b.size; id++ {
 		if wanted(id) {
 			end = id + 1
@@ -273,8 +279,8 @@ func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
 	return meta, err
 }
 
-// storeAll stores everything that was committed in the buckets, and keeps transactions from running until resume is called. Writers go on with
-// the journal; without one they wait.
+// storeAll stores everything that was committed in the buckets, and blocks write transactions until
+// resume is called. With a journal, writers can continue in the meantime; without one, they wait.
 func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
 	e := b.e
 	if e.journal == nil {
@@ -300,7 +306,7 @@ func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
 	return j.checkpointing.Unlock, nil
 }
 
-// putMetas writes both meta pages of the copy: they lead to the same tree.
+// putMetas writes both meta pages of the copy. They point to the same tree.
 func (b *backup) putMetas(newest *pagecheck.Meta) error {
 	for page := range uint64(2) {
 		whole := make([]byte, b.size)
@@ -312,7 +318,7 @@ func (b *backup) putMetas(newest *pagecheck.Meta) error {
 	return nil
 }
 
-// mark marks the copy as a backup, which is closed, and closes it. It does not wait for the disk.
+// mark marks the copy as a cleanly closed backup, and closes it. It does not sync.
 func (b *backup) mark() error {
 	o := &b.e.opt
 	return guarded(func() error {
@@ -326,7 +332,7 @@ func (b *backup) mark() error {
 	})
 }
 
-// check opens the copy, and compares all that it has with what was written.
+// check opens the copy and verifies all of its contents against their checksums.
 func (b *backup) check() error {
 	info, err := os.Stat(b.file.Name())
 	if err != nil {
@@ -354,16 +360,17 @@ func (b *backup) accept(allPages bool, content engine.CheckReport) error {
 	return nil
 }
 
-// writtenPages notes which pages transactions write while a backup copies the file.
+// writtenPages tracks the pages that transactions write while a backup copies the file.
 type writtenPages struct {
 	e       *Engine
 	pages   *pagecheck.Written
-	first   pagecheck.Pages // those of the file when the notes began
-	unknown bool            // the pages of a transaction could not be read: all count as written
+	first   pagecheck.Pages // the file's pages when tracking began
+	unknown bool            // a transaction's pages could not be read, so all pages count as written
 	after   func()          // called after each transaction; may be nil
 }
 
-// followPages begins to note pages. It calls also at the same moment. The caller calls end, or moment.
+// followPages starts tracking written pages, and calls also at the same point in time. The caller
+// must call end or moment on the result.
 func followPages(e *Engine, also func()) (w *writtenPages, err error) {
 	err = withoutWrites(e, func() error {
 		also()
@@ -385,7 +392,7 @@ func (w *writtenPages) begin() (err error) {
 func (w *writtenPages) fileSize() int64 {
 	info, err := w.e.file.Stat()
 	if err != nil {
-		return 0 // no page fits into that
+		return 0 // no page fits in a file of size 0
 	}
 	return info.Size()
 }
@@ -402,7 +409,7 @@ func (w *writtenPages) follow() {
 	}
 }
 
-// moment ends the notes while no transaction runs, and returns the pages of the file at that moment.
+// moment stops tracking and returns the file's current pages. No write transaction may be running.
 func (w *writtenPages) moment() (pagecheck.Pages, error) {
 	w.e.vacuums.written = nil
 	if w.unknown {
@@ -413,7 +420,8 @@ func (w *writtenPages) moment() (pagecheck.Pages, error) {
 	return w.pages.Now(), nil
 }
 
-// has reports whether a page was written up to moment, and is in use then.
+// has reports whether a page was written before the call to moment and was still in use at that
+// call.
 func (w *writtenPages) has(id uint64) bool { return w.unknown || w.pages.Has(id) }
 
 func (w *writtenPages) end() {

@@ -19,9 +19,10 @@ import (
 // An image is the file as it was at one point in time, marked as a backup. It is read in place and
 // holds no transaction, so the file does not grow however slowly it is read.
 //
-// bbolt reuses a page only in a transaction after the one that freed it. In between, the image saves
-// the page to the overlay, a sparse file with the same offsets. The overlay also holds the pages
-// that the mark changes, and its holes supply zeros for free pages and for the journal's records.
+// bbolt reuses a page only in a transaction after the one that freed it. In between, the image
+// saves the page to the overlay, a sparse file with the same offsets. The overlay also holds the
+// pages that the mark changes, and its holes supply zeros for free pages and for the journal's
+// records.
 type image struct {
 	b       *backup
 	overlay *os.File

@@ -24,8 +24,9 @@ func baseOf(machine string, seq uint64, size int) engine.Snapshot {
 	return engine.Snapshot{Seq: seq, Bytes: s.Append(nil, machine)}
 }
 
-// TestBases: a base that is damaged, lost, or under a changed key, is read from its copy, whichever byte or piece it is,
-// and is whole again after the next write of its machine. Opening for writing puts a changed key right by itself.
+// TestBases: a base that is damaged, lost, or under a changed key, is read from its copy, whichever
+// byte or piece it is, and is whole again after the next write of its machine. Opening for writing
+// puts a changed key right by itself.
 func TestBases(t *testing.T) {
 	for name, o := range map[string]config{"direct": {dictionaryDue: 1}, "journal": {journalBytes: 1 << 20}} {
 		for _, size := range []int{10, 3000} {

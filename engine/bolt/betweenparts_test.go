@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// betweenParts returns the file as a crash before the last transaction of a checkpoint leaves it. Each write is a group.
+// betweenParts returns the file as a crash before the last transaction of a checkpoint leaves it.
+// Each write is a group.
 func betweenParts(t *testing.T, keys *format.Keyring, stored, later []engine.Write) string {
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
 	o := journalConfigs["Small"]
@@ -59,7 +60,8 @@ func libraryWrite(id string, seq uint64) engine.Write {
 		Events: []engine.Event{{Bytes: env.Append(nil)}}, Snapshots: []engine.Snapshot{{Seq: seq, Bytes: s.Append(nil, key)}}}
 }
 
-// TestSalvage_BetweenParts_Positions: when the journal is lost too, salvage makes heads of the snapshots that parts have stored. The positions of the events in the file are not given again.
+// TestSalvage_BetweenParts_Positions: when the journal is lost too, salvage makes heads of the
+// snapshots that parts have stored. The positions of the events in the file are not given again.
 func TestSalvage_BetweenParts_Positions(t *testing.T) {
 	path := betweenParts(t, nil, []engine.Write{libraryWrite("a", 1), libraryWrite("b", 1)}, []engine.Write{libraryWrite("a", 2), libraryWrite("b", 2)})
 	damageJournal(t, path)
@@ -81,7 +83,8 @@ func positionsAfter(t *testing.T, e *Engine) map[uint64]string {
 	return got
 }
 
-// TestSalvage_BetweenParts_StatesOnly: a machine without events is at the newest snapshot that a part has stored, and the report names the machine.
+// TestSalvage_BetweenParts_StatesOnly: a machine without events is at the newest snapshot that a
+// part has stored, and the report names the machine.
 func TestSalvage_BetweenParts_StatesOnly(t *testing.T) {
 	write := func(id string, seq uint64) engine.Write {
 		w := libraryWrite(id, seq)
@@ -103,7 +106,8 @@ func TestSalvage_BetweenParts_StatesOnly(t *testing.T) {
 	assert.True(t, rep.Damaged[0].Head && rep.Damaged[0].Newest)
 }
 
-// TestSalvage_BetweenParts_Encrypted: without the keys nobody can take the events out of a block whose heads only the journal has.
+// TestSalvage_BetweenParts_Encrypted: without the keys nobody can take the events out of a block
+// whose heads only the journal has.
 func TestSalvage_BetweenParts_Encrypted(t *testing.T) {
 	secrets := testSecrets{1}
 	path := betweenParts(t, format.NewKeyring(secrets), []engine.Write{libraryWrite("a", 1), libraryWrite("b", 1)}, []engine.Write{libraryWrite("a", 2), libraryWrite("b", 2), libraryWrite("a", 3)})
@@ -116,7 +120,8 @@ func TestSalvage_BetweenParts_Encrypted(t *testing.T) {
 	require.Len(t, positionsAfter(t, openAt(t, to, config{keys: format.NewKeyring(secrets)})), 6)
 }
 
-// TestSalvage_BetweenParts_OlderKey: a key that was given up, because Rekey says that nothing needs it, is not asked for, though free pages still have values that need it.
+// TestSalvage_BetweenParts_OlderKey: a key that was given up, because Rekey says that nothing needs
+// it, is not asked for, though free pages still have values that need it.
 func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	const machines = 300
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
@@ -150,7 +155,8 @@ func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	require.Len(t, positionsAfter(t, openAt(t, to, config{keys: format.NewKeyring(testSecrets{2})})), machines+4)
 }
 
-// TestCheckpointParts_NewMachines: a file whose process ended between two parts has machines that its counters do not count yet. They are not damaged.
+// TestCheckpointParts_NewMachines: a file whose process ended between two parts has machines that
+// its counters do not count yet. They are not damaged.
 func TestCheckpointParts_NewMachines(t *testing.T) {
 	path := betweenParts(t, nil, nil, []engine.Write{writeOf("a", 0, 1), writeOf("b", 0, 1)})
 	for _, o := range []config{{readOnly: true}, {adoptCopy: true, readOnly: true}, {journalBytes: journalConfigs["Small"].journalBytes, resumeBytes: 1}} {
@@ -166,7 +172,8 @@ func TestCheckpointParts_NewMachines(t *testing.T) {
 	}
 }
 
-// TestSalvage_BetweenParts_Twice: salvage takes the events that parts have stored once, though the journal has them too.
+// TestSalvage_BetweenParts_Twice: salvage takes the events that parts have stored once, though the
+// journal has them too.
 func TestSalvage_BetweenParts_Twice(t *testing.T) {
 	path := betweenParts(t, nil, []engine.Write{writeOf("a", 0, 2), writeOf("b", 0, 2)}, []engine.Write{writeOf("a", 2, 2), writeOf("b", 2, 2)})
 	to := filepath.Join(t.TempDir(), "new.db")

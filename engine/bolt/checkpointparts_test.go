@@ -54,8 +54,9 @@ func TestCheckpointParts(t *testing.T) {
 	require.Zero(t, journalIn(t, copies[machines]).ahead)
 }
 
-// TestCheckpointParts_Snapshots: when a checkpoint has ended between two of its parts, later writes drop and replace snapshots that are in the buckets
-// already, of new machines and of older ones. Nothing of them stays in the file.
+// TestCheckpointParts_Snapshots: when a checkpoint has ended between two of its parts, later writes
+// drop and replace snapshots that are in the buckets already, of new machines and of older ones.
+// Nothing of them stays in the file.
 func TestCheckpointParts_Snapshots(t *testing.T) {
 	const machines = 4
 	rng := rand.New(rand.NewPCG(1, 2))

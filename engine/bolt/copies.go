@@ -18,17 +18,19 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// copyHold keeps what other programs need that copy the file while it is written. Such a program reads the meta
-// pages first and the pages that they lead to later, when bbolt would have used many of them for something else. So
-// a read transaction begins when somebody opens the file, which keeps the pages of the newest tree, and the journal's
-// records that are not in that tree stay where they are: when the journal reaches them, it is replaced by a new one, and
-// the pages of the old one are kept like those of the tree.
+// copyHold lets other programs copy the file while it is being written. Such a program reads the
+// meta pages first and the pages that they point to later, by which time bbolt would have reused
+// many of them. So when another program opens the file, copyHold begins a read transaction, which
+// preserves the pages of the latest tree. The journal records that are not yet in that tree are
+// preserved too: when the journal is about to overwrite them, it is replaced with a new one, and
+// the old journal's pages are held like the tree's.
 //
-// That ends when the file is closed again. It ends earlier if it takes too long or too many bytes, if the disk is
-// full, and before bbolt has to map the file again, which would wait for the transaction: the copy is then refused when it is
-// opened. While nobody else has the file open, it costs nothing.
+// The hold ends when the program closes the file. It ends early if it lasts too long or holds too
+// many bytes, if the disk is full, or before bbolt has to remap the file, which would wait for the
+// transaction. The copy is then rejected when it is opened. copyHold costs nothing while no other
+// program has the file open.
 //
-// Only Linux reports who opens a file.
+// Only Linux reports when other programs open a file.
 type copyHold struct {
 	owner     atomic.Pointer[Engine]
 	committed atomic.Int64 // when the last transaction was committed, in nanoseconds since 1970
@@ -36,37 +38,39 @@ type copyHold struct {
 
 	mu     sync.Mutex // never held while a transaction begins
 	watch  *openWatch // nil if nothing is watched
-	open   int        // descriptors of other programs
+	open   int        // number of descriptors that other programs have open
 	opened time.Time  // when the last one was opened
-	upTo   uint64     // the journal's last lsn then
+	upTo   uint64     // the journal's last LSN at that time
 	trees  []heldTree // oldest first
-	newest heldTree   // without a transaction: the newest journal that has replaced another one, and from which lsn on its tree needs it
+	newest heldTree   // has no transaction: the latest replacement journal, and the LSN from which its tree needs it
 	expiry *time.Timer
 	counts engine.CopyHolds
 }
 
-// holdLimits bound what copyHold keeps.
+// holdLimits limits what copyHold preserves.
 type holdLimits struct {
-	time  time.Duration // 0 = 10 min, below 0 = nothing is kept
-	bytes int64         // of pages, 0 = 1 GiB
+	time  time.Duration // 0 = 10 min; negative = preserve nothing
+	bytes int64         // total size of the pages; 0 = 1 GiB
 }
 
-// heldTree is a tree whose pages are kept.
+// heldTree is a tree whose pages are preserved.
 type heldTree struct {
 	tx      *txn
 	id      uint64
-	wanted  time.Time        // when the last program opened the file that may copy this tree
-	journal *journal.Journal // that holds what is not in the tree; nil in direct mode
-	root    uint64           // of that journal, in copyHold.newest
-	after   uint64           // the lsn after which the tree, or the one before it, needs the journal's records
+	wanted  time.Time        // when the file was last opened by a program that may be copying this tree
+	journal *journal.Journal // contains the data that is not in the tree; nil in direct mode
+	root    uint64           // that journal's root page; set only in copyHold.newest
+	after   uint64           // this tree, or the previous one, needs the journal's records after this LSN
 }
 
 const (
-	// settleTime is how long after the opening of the file each new tree is kept as well: the program may
-	// read the meta pages only then. settleTrees bounds them, as do the trees of a file without a journal.
+	// settleTime is how long after a program opens the file each new tree is held as well, because
+	// the program may not read the meta pages until then. settleTrees limits the number of these
+	// trees, with or without a journal.
 	settleTime  = time.Second
 	settleTrees = 8
-	// recountAfter is the time between two looks at who has the file open, which reads the descriptors of all processes.
+	// recountAfter is the interval between checks of who has the file open. Each check reads the
+	// descriptors of all processes.
 	recountAfter = 10 * time.Second
 	// remapRoom is the space in the memory map that a transaction may need.
 	remapRoom = 256 << 20
@@ -74,8 +78,8 @@ const (
 
 func (h *copyHold) e() *Engine { return h.owner.Load() }
 
-// start begins to watch the file, except in a bubble of testing/synctest: a goroutine that waits
-// for the operating system would stop the fake clock.
+// start begins to watch the file. It does nothing inside a testing/synctest bubble, where a
+// goroutine that waits for the operating system would stop the fake clock.
 func (h *copyHold) start(f *os.File) {
 	if h.e().opt.hold.time < 0 || pace.InBubble() {
 		return
@@ -104,16 +108,17 @@ func (h *copyHold) changed(opened, closed int) {
 		e := h.e()
 		e.open.RLock()
 		defer e.open.RUnlock()
-		if h.e() == e && e.usable() == nil { // moveTo may have been called meanwhile
-			_ = e.broken("read", guarded(h.keepNewest)) // an error means that the copy is not kept whole
+		if h.e() == e && e.usable() == nil { // moveTo may have been called in the meantime
+			_ = e.broken("read", guarded(h.keepNewest)) // after an error, the copy may not be intact
 		}
 		return
 	}
 	h.endIfClosed()
 }
 
-// recount is called when events were lost, closings perhaps. As soon as nobody has the file open the count begins again. Later events of those
-// that are counted or not counted here cannot make it wrong for long: closings do not make it less than 0.
+// recount is called when events were lost, possibly including closes. It resets the count as soon
+// as no other program has the file open. Late events cannot make the count wrong for long, whether
+// or not their descriptors were seen here, because a close never takes it below 0.
 func (h *copyHold) recount() {
 	h.mu.Lock()
 	watch := h.watch
@@ -131,10 +136,10 @@ func (h *copyHold) recount() {
 	h.endIfClosed()
 }
 
-// keepNewest keeps the newest tree. It is called under guarded, and with Engine.open held.
+// keepNewest holds the latest tree. It must be called inside guarded, with Engine.open held.
 func (h *copyHold) keepNewest() error {
 	e := h.e()
-	if err := e.newest.check(e.file); err != nil { // who has opened the file writes over it: bbolt would panic
+	if err := e.newest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
 		return err
 	}
 	if e.handle.room(e.name.size.Load()) < remapRoom {
@@ -157,7 +162,7 @@ func (h *copyHold) keepNewest() error {
 	return h.keep(t, last)
 }
 
-// keep keeps a tree. last is the last lsn of its journal.
+// keep holds a tree. last is the last LSN of its journal.
 func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -179,13 +184,14 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 	return err
 }
 
-// findJournal corrects the journal of the newest tree. That of the transaction which has put a new journal into the file may be kept
-// before journalReplaced is called, and its journal was looked up even earlier. The caller holds mu.
+// findJournal corrects the journal recorded for the latest tree. The tree of a transaction that
+// installed a new journal can be held before journalReplaced is called, and its journal was looked
+// up even earlier. The caller must hold mu.
 func (h *copyHold) findJournal(t *heldTree) {
 	if h.newest.journal == nil || t.journal == h.newest.journal {
 		return
 	}
-	_ = guarded(func() error { // an error ends the next read
+	_ = guarded(func() error { // an error will fail the next read
 		if root, there := t.tx.journalRoot(); there && root == h.newest.root {
 			t.journal, t.after = h.newest.journal, h.newest.after
 		}
@@ -193,7 +199,7 @@ func (h *copyHold) findJournal(t *heldTree) {
 	})
 }
 
-// reserve makes the journal keep what the trees need. The caller holds mu.
+// reserve makes the journal preserve the records that the trees need. The caller must hold mu.
 func (h *copyHold) reserve() {
 	if h.e().journal == nil {
 		return
@@ -211,8 +217,8 @@ func (h *copyHold) reserve() {
 	j.Keep(k)
 }
 
-// endIfClosed releases everything if nobody has the file open. It looks again later if the events do not
-// say so and the system does.
+// endIfClosed releases everything if no other program has the file open. If the events indicate
+// that the file is closed but the operating system still reports it as open, it checks again later.
 func (h *copyHold) endIfClosed() {
 	if h.held.Load() == 0 {
 		return
@@ -232,7 +238,7 @@ func (h *copyHold) endIfClosed() {
 	}
 }
 
-// follow is called after each transaction, under guarded.
+// follow is called after each transaction, inside guarded.
 func (h *copyHold) follow() {
 	now := time.Now()
 	h.committed.Store(now.UnixNano())
@@ -257,7 +263,7 @@ func (h *copyHold) follow() {
 	}
 }
 
-// journalReplaced is called when the file has a new journal, which the last transaction has put there.
+// journalReplaced is called when the last transaction has installed a new journal.
 func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -268,7 +274,7 @@ func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 	h.reserve()
 }
 
-// beforeWrite releases everything if the next transaction may have to map the file again.
+// beforeWrite releases everything if the next transaction might have to remap the file.
 func (h *copyHold) beforeWrite() {
 	if h.held.Load() > 0 && h.e().handle.room(h.e().name.size.Load()) < remapRoom {
 		h.giveUpAll("the file has to be mapped again")
@@ -284,7 +290,7 @@ func (h *copyHold) giveUpAll(why string) {
 	h.giveUp(len(h.trees), why)
 }
 
-// expire releases the trees that have been kept for too long.
+// expire releases the trees that have been held for too long.
 func (h *copyHold) expire() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -298,7 +304,8 @@ func (h *copyHold) expire() {
 	}
 }
 
-// giveUp releases the n oldest trees although somebody may be copying them. The caller holds mu.
+// giveUp releases the n oldest trees even though a program may still be copying them. The caller
+// must hold mu.
 func (h *copyHold) giveUp(n int, why string) {
 	if n = min(n, len(h.trees)); n == 0 {
 		return
@@ -312,7 +319,7 @@ func (h *copyHold) giveUp(n int, why string) {
 // release releases the n oldest trees. The caller holds mu.
 func (h *copyHold) release(n int) {
 	for _, t := range h.trees[:n] {
-		_ = guarded(t.tx.rollback) // it cannot fail but for a second call
+		_ = guarded(t.tx.rollback) // fails only if called twice
 	}
 	h.trees = append([]heldTree(nil), h.trees[n:]...)
 	h.held.Store(int32(len(h.trees)))
@@ -322,7 +329,7 @@ func (h *copyHold) release(n int) {
 	h.reserve()
 }
 
-// state returns what is kept now, and the counts since opening.
+// state returns what is currently held, and the totals since Open.
 func (h *copyHold) state() engine.CopyHolds {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -333,8 +340,9 @@ func (h *copyHold) state() engine.CopyHolds {
 	return c
 }
 
-// moveTo makes the hold that of another engine, which continues the counts of before. A vacuum calls it when it has exchanged the files of
-// two engines: what is kept in the old file ends with its handle. Its pages do not change any more, so a copy of it stays whole.
+// moveTo transfers the hold to another engine, and adds the totals from before to it. A vacuum
+// calls it after swapping the files of two engines. The holds on the old file end with its handle;
+// its pages no longer change, so a copy of it stays intact.
 func (h *copyHold) moveTo(e *Engine, before *copyHold) {
 	counts := before.state()
 	h.owner.Store(e)
@@ -343,7 +351,7 @@ func (h *copyHold) moveTo(e *Engine, before *copyHold) {
 	h.counts.Begun, h.counts.GivenUp = h.counts.Begun+counts.Begun, h.counts.GivenUp+counts.GivenUp
 }
 
-// end releases everything, before the handle is closed.
+// end releases everything. It is called before the handle is closed.
 func (h *copyHold) end() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -355,13 +363,15 @@ func (h *copyHold) end() {
 	h.release(len(h.trees))
 }
 
-// copyOpening are the steps of opening that a copy needs.
+// copyOpening implements the parts of Open that are specific to a copy.
 //
-// A copy that another program makes while the file is written has each page of another moment. Its meta pages are
-// of the time when it began, and if the pages that they lead to were kept until they were copied, see
-// copyHold, the buckets are those of one transaction: their sums show it. Of the journal the copy has records up to
-// some lsn, and perhaps later ones after a hole. The buckets and the records up to the hole are a state that the
-// file had. The original itself never has such a hole (R9), so only a copy that its user calls one is opened with it.
+// If another program copies the file while it is being written, each page of the copy is from a
+// different point in time. The meta pages are from when copying began. If the pages that they point
+// to were preserved until they were copied (see copyHold), the buckets reflect a single
+// transaction, which their checksums confirm. The copy's journal contains the records up to some
+// LSN, and possibly later ones after a gap. The buckets and the records before the gap together
+// form a state that the file once had. The original never has such a gap (R9), so a file with one
+// is opened only if the user declares it to be a copy.
 type copyOpening struct{ *opening }
 
 const adoptAdvice = "if it is a copy that was made while its original was written, take it on with AdoptCopy"
@@ -376,7 +386,7 @@ func (o copyOpening) scan(f io.ReaderAt, r journal.Range, id journal.ID, salt jo
 	return s, err
 }
 
-// check returns an error unless the buckets hold exactly what was written to them.
+// check returns an error unless the buckets contain exactly what was written to them.
 func (o copyOpening) check() error {
 	r := &o.e.report
 	var what []string
@@ -394,7 +404,7 @@ func (o copyOpening) check() error {
 	return nil
 }
 
-// describe reports the copy that was opened.
+// describe fills in the report on the copy that was opened.
 func (o copyOpening) describe() error {
 	e := o.e
 	r := engine.CopyReport{Complete: o.copyEnd.Complete && !e.report.MetaDamaged, Pos: e.counts.last.Load(), Machines: e.counts.machines.Load(), Replayed: e.report.Replay.Records}
@@ -422,112 +432,11 @@ func (o copyOpening) describe() error {
 	return err
 }
 
-// explain adds to the error of opening a copy what can be done. The newest record of the journal says whether the pages of
-// the copy's tree were kept when it was copied.
+// explain adds advice to an error from opening a corrupt copy.
 func (o copyOpening) explain(err error) error {
 	_, ofJournal := errors.AsType[*journal.CorruptError](err)
 	if !o.e.opt.adoptCopy && (!o.found.copied || ofJournal) || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
 	return fmt.Errorf("%w (the file is a copy: it took longer than its pages were kept, or was made across a restart; copy the original again, with Backup if it is in use)", err)
-}
-
-// pause is [Engine.Pause].
-func pause(ctx context.Context, e *Engine, fn func() error) error {
-	_, resume, err := quiesce(ctx, e)
-	if err != nil {
-		return err
-	}
-	defer resume()
-	e.open.RLock()
-	err = e.usable()
-	e.open.RUnlock()
-	if err == nil {
-		err = e.findable()
-	}
-	if err != nil {
-		return err
-	}
-	return fn()
-}
-
-// quiesce stores everything in the buckets, and keeps all writes waiting from since on, until resume is called.
-func quiesce(ctx context.Context, e *Engine) (since time.Time, resume func(), err error) {
-	if err := errInMemory(e); err != nil {
-		return since, nil, err
-	}
-	if err := lockWithin(ctx, &e.vacuums.still); err != nil {
-		return since, nil, err
-	}
-	if since, err = settle(ctx, e); err != nil {
-		e.vacuums.still.Unlock()
-		return since, nil, err
-	}
-	return since, func() {
-		if e.journal != nil {
-			e.journal.checkpointing.Unlock()
-		}
-		e.writing.Unlock()
-		e.vacuums.still.Unlock()
-	}, nil
-}
-
-// errInMemory is the error of what needs the whole store in the file.
-func errInMemory(e *Engine) error {
-	if e.journal == nil && e.memtable != nil {
-		return fmt.Errorf("%w: the file was not closed, and what its journal holds is served from memory: open it for writing once", engine.ErrReadOnly)
-	}
-	return nil
-}
-
-// settle stores everything in the buckets, and returns with all locks held under which something is written, since the
-// time at which it got the first.
-func settle(ctx context.Context, e *Engine) (since time.Time, err error) {
-	for range 3 { // each leaves less in the journal than the one before, so that writers wait for little
-		if e.journal == nil {
-			break
-		}
-		began := time.Now()
-		if err := e.journal.checkpointInParts(); err != nil {
-			return since, err
-		}
-		if time.Since(began) < shortRound {
-			break
-		}
-	}
-	if err := lockWithin(ctx, &e.writing); err != nil {
-		return since, err
-	}
-	since = time.Now()
-	if e.journal == nil {
-		return since, nil
-	}
-	if err := e.journal.checkpoint(nil); err != nil {
-		e.writing.Unlock()
-		return since, err
-	}
-	e.journal.checkpointing.Lock()
-	return since, nil
-}
-
-// lockWithin takes a lock, unless ctx ends first.
-func lockWithin(ctx context.Context, l *pace.Mutex) error {
-	if l.TryLock() {
-		return nil
-	}
-	locked := make(chan struct{})
-	go func() {
-		l.Lock()
-		select {
-		case locked <- struct{}{}:
-		case <-ctx.Done():
-			l.Unlock()
-		}
-	}()
-	select {
-	case <-locked:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

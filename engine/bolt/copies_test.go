@@ -22,7 +22,8 @@ type writtenFile struct {
 	acked [][8]uint64 // seq of both machines of each pair
 }
 
-// recordFile records a file whose small journal is filled and checkpointed again and again, and which is opened again in the middle.
+// recordFile records a file whose small journal is filled and checkpointed again and again, and
+// which is opened again in the middle.
 func recordFile(t *testing.T, rng *rand.Rand) *writtenFile {
 	var r writtenFile
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -54,8 +55,9 @@ func recordFile(t *testing.T, rng *rand.Rand) *writtenFile {
 	return &r
 }
 
-// copied returns a copy that began at moment first. Its pages are of moments that do not descend or, if it is not in order, of any later ones. Between two
-// moments a part of the pages is new, and the meta pages come last, as bbolt writes them.
+// copied returns a copy that began at moment first. Its pages are of moments that do not descend
+// or, if it is not in order, of any later ones. Between two moments a part of the pages is new, and
+// the meta pages come last, as bbolt writes them.
 func (r *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []byte) {
 	at, upTo, pause := first, 0, 1+rng.IntN(100)
 	last := min(len(r.files)-1, first+rng.IntN(30))
@@ -81,8 +83,9 @@ func (r *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []by
 	}
 }
 
-// TestAdoptCopy_Rebuilt makes copies out of what a file was at each moment, none of which was kept for the copy. Each one is refused, or shows one moment; not an
-// earlier one than that at which the copy began, unless it says so.
+// TestAdoptCopy_Rebuilt makes copies out of what a file was at each moment, none of which was kept
+// for the copy. Each one is refused, or shows one moment; not an earlier one than that at which the
+// copy began, unless it says so.
 func TestAdoptCopy_Rebuilt(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -104,9 +107,11 @@ func TestAdoptCopy_Rebuilt(t *testing.T) {
 	assert.Positive(t, results["refused"])
 }
 
-// TestOpen_CopyForOriginal: a file that was killed has all that was acknowledged. A copy that begins with the pages of one moment and ends with
-// those of a later one, perhaps after a restart, is refused if it lacks what was acknowledged at the first one. Both hold where
-// the copy is taken for the original, as one that was written over it is, and where that is not known, as with a mark of an older version.
+// TestOpen_CopyForOriginal: a file that was killed has all that was acknowledged. A copy that
+// begins with the pages of one moment and ends with those of a later one, perhaps after a restart,
+// is refused if it lacks what was acknowledged at the first one. Both hold where the copy is taken
+// for the original, as one that was written over it is, and where that is not known, as with a mark
+// of an older version.
 func TestOpen_CopyForOriginal(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(long.Seed(t), 2))

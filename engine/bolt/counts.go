@@ -13,19 +13,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// fileCounters holds the last numbers assigned, so that none is assigned again, and
-// the number of machines. It is stored under countersLast.
+// fileCounters holds the last numbers assigned, so that none is reused, and the number of machines.
+// It is stored under countersLast.
 type fileCounters struct {
 	number   uint64 // last machine number assigned
 	pos      uint64 // last position assigned
 	machines uint64 // number of machines that exist
 }
 
-// countersLen is the length of the counters without their fields.
+// countersLen is the encoded length of the counters, excluding the list of fields that follows
+// them.
 const countersLen = 24
 
 func (c *fileCounters) append(dst []byte) []byte {
-	var b [countersLen + 1]byte // the last one is the empty list of fields
+	var b [countersLen + 1]byte // the last byte is the empty list of fields
 	binary.BigEndian.PutUint64(b[0:], c.number)
 	binary.BigEndian.PutUint64(b[8:], c.pos)
 	binary.BigEndian.PutUint64(b[16:], c.machines)
@@ -46,19 +47,19 @@ func parseCounters(b []byte) (c fileCounters, err error) {
 	return fileCounters{binary.BigEndian.Uint64(payload), binary.BigEndian.Uint64(payload[8:]), binary.BigEndian.Uint64(payload[16:])}, nil
 }
 
-// headCounts holds the number of heads of each group, which is an engine.Count whose
-// Machines is 0. The counts are stored in the
-// transactions that store heads. A damaged head counts as kind 0.
+// headCounts holds the number of heads in each group. A group is identified by an engine.Count
+// whose Machines is 0. The counts are stored in the same transactions as the heads. A corrupt head
+// is counted under kind 0.
 //
-// A program may name phases without end, so a schema version has at most
-// maxPhases+1 counts. A phase that is new when all are taken is counted among the
-// others. From then on no count goes and none is added until the others are gone:
-// so a phase that has a count has all of its heads in it.
+// An application may use an unbounded number of phases, so a schema version has at most maxPhases+1
+// counts. Once the limit is reached, new phases are counted under engine.OtherPhases. From then on,
+// no count is added or removed until that count drops to zero. This ensures that a phase's own
+// count always includes all of its heads.
 type headCounts map[engine.Count]int64
 
 const (
 	maxPhases    = 1000
-	longestPhase = 255 // a longer one is counted among the others
+	longestPhase = 255 // a longer phase is counted under engine.OtherPhases
 )
 
 func (c headCounts) add(change headCounts) {
@@ -86,7 +87,7 @@ func (c headCounts) addGroup(g engine.Count, n int64) {
 	}
 }
 
-// full reports whether the schema version of g has no place for another phase.
+// full reports whether the schema version of g has no room for another phase.
 func (c headCounts) full(g engine.Count) bool {
 	if len(c) < maxPhases {
 		return false
@@ -100,7 +101,7 @@ func (c headCounts) full(g engine.Count) bool {
 	return n >= maxPhases
 }
 
-// othersOf returns the group that counts the phases without a count of their own.
+// othersOf returns the group for the phases of g's schema version that are not counted separately.
 func othersOf(g engine.Count) engine.Count {
 	return engine.Count{Kind: g.Kind, Schema: g.Schema, Phase: engine.OtherPhases}
 }
@@ -115,9 +116,9 @@ func (c headCounts) total() (n int64, ok bool) {
 	return n, ok
 }
 
-// putCounts stores the counts, sorted: for each group the kind 4, the schema version
-// 8, 1 if the machines are deleted 1, the number of heads 8, big-endian, and the
-// phase, its length 1 first.
+// putCounts stores the counts in sorted order. Each group is encoded in big-endian byte order as
+// the kind (4 bytes), the schema version (8), a deleted flag (1), the number of heads (8), the
+// length of the phase (1) and the phase.
 func putCounts(tx *txn, c headCounts) error {
 	var b []byte
 	for _, g := range slices.SortedFunc(maps.Keys(c), engine.Count.Compare) {
@@ -135,7 +136,7 @@ func putCounts(tx *txn, c headCounts) error {
 
 const (
 	headCountLen = 22       // without the phase
-	longestCount = 64 << 20 // bounds the counts that are read
+	longestCount = 64 << 20 // maximum size of the stored counts that readCounts accepts
 )
 
 func readCounts(tx *txn) (headCounts, error) {
@@ -167,8 +168,8 @@ func readCounts(tx *txn) (headCounts, error) {
 	return c, nil
 }
 
-// foundCounts returns the stored counts plus change. If the stored counts are
-// damaged, or their sum is not the number of machines, it counts all heads.
+// foundCounts returns the stored counts plus change. If the stored counts are corrupt, or do not
+// add up to the number of machines, it recounts all heads.
 func foundCounts(tx *txn, change headCounts, machines uint64) headCounts {
 	c, err := readCounts(tx)
 	if err == nil {
@@ -195,11 +196,11 @@ func recountHeads(tx *txn) headCounts {
 	return c
 }
 
-// liveCounts holds the counts of the buckets and of the journal together.
+// liveCounts holds the combined counts of the buckets and the journal.
 type liveCounts struct {
 	machines atomic.Int64  // number of heads
-	last     atomic.Uint64 // no record that can be read has a greater position
-	eras     []engine.Era  // of the positions; set by opening
+	last     atomic.Uint64 // upper bound on the positions of all readable records
+	eras     []engine.Era  // the eras of the positions; set by Open
 
 	mu     sync.Mutex
 	counts headCounts
@@ -211,10 +212,10 @@ func (l *liveCounts) set(c headCounts) {
 	l.counts = c
 }
 
-// willReach is called before the records up to a position can be read.
+// willReach is called before the records up to pos become readable.
 func (l *liveCounts) willReach(pos uint64) { l.last.Store(pos) }
 
-// setCounters sets what every transaction changes.
+// setCounters updates the values that change with every transaction.
 func (l *liveCounts) setCounters(c *fileCounters) {
 	l.machines.Store(int64(c.machines))
 	l.last.Store(c.pos)
@@ -242,8 +243,9 @@ func (l *liveCounts) all() []engine.Count {
 	return out
 }
 
-// countChanges returns how a new memtable, which has one generation, changes the number of heads per group. follows, which may be nil,
-// is called with the oldest write of each machine.
+// countChanges returns how the writes in t change the number of heads per group. t must be a new
+// memtable with a single generation. If follows is not nil, it is called with the oldest write of
+// each machine.
 func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, error) {
 	change, names := headCounts{}, phaseNames{}
 	var w format.StepWrite
@@ -281,15 +283,14 @@ func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, err
 	return change, err
 }
 
-// followCheck compares the oldest write of a machine in the journal with the machine's head in the buckets, the zero value if it has none.
+// A followCheck compares a machine's oldest write in the journal with its head in the buckets,
+// which is the zero value if it has none.
 type followCheck func(w *format.StepWrite, before *storedHead) error
 
-// phaseNames holds the phases that were read lately, so that the heads of many
-// machines share the memory of their phase.
+// phaseNames interns recently read phases, so that the heads of many machines can share one string.
 type phaseNames map[string]string
 
-// set sets the phase of h, and whether it is deleted, to those in the caller's part b
-// of a head.
+// set sets h.phase and h.deleted from b, the caller's part of a head.
 func (p phaseNames) set(h *storedHead, b []byte) {
 	phase, deleted, _ := record.PeekPhase(b)
 	h.deleted = deleted

@@ -151,7 +151,8 @@ func TestReserve_FullDisk(t *testing.T) {
 	}
 }
 
-// TestReserve_LargeGroup: on a full disk, one group purges many machines. All of the pages that this changes do not fit beside what they replace.
+// TestReserve_LargeGroup: on a full disk, one group purges many machines. All of the pages that
+// this changes do not fit beside what they replace.
 func TestReserve_LargeGroup(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 512 << 10}} {
 		t.Run(mode, func(t *testing.T) {
@@ -221,7 +222,8 @@ func fill(t *testing.T, path string) {
 	require.NoError(t, f.Close())
 }
 
-// TestJournal_PiecesOnSmallDisk: on a disk without space for all pieces of a larger journal the file stays as it was: it takes as many writes as if no larger journal had been asked for.
+// TestJournal_PiecesOnSmallDisk: on a disk without space for all pieces of a larger journal the
+// file stays as it was: it takes as many writes as if no larger journal had been asked for.
 func TestJournal_PiecesOnSmallDisk(t *testing.T) {
 	for size := 1376; size <= 1424; size += 8 { // the first piece fits, and leaves next to nothing
 		t.Run(fmt.Sprint(size), func(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// diskSpace returns how many bytes the file's disk has left for this process, and its size; 0 if
-// the system does not say.
+// diskSpace returns the number of bytes available to this process on the file's disk, and the
+// disk's total size. Both are 0 if the operating system does not report them.
 func diskSpace(file *os.File) (free, size int64) {
 	var fs syscall.Statfs_t
 	if err := syscall.Fstatfs(int(file.Fd()), &fs); err != nil {

@@ -65,7 +65,8 @@ func TestNewestPage_Overwritten(t *testing.T) {
 	}
 }
 
-// TestNewestPage_OverwrittenReads: what another program has put into an open file is not served as what is in the database, whether a write was refused before or not.
+// TestNewestPage_OverwrittenReads: what another program has put into an open file is not served as
+// what is in the database, whether a write was refused before or not.
 func TestNewestPage_OverwrittenReads(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		for _, idle := range []bool{false, true} {
@@ -131,8 +132,9 @@ func TestNewestPage_CutOff(t *testing.T) {
 	}
 }
 
-// TestNewestPage_GoneAtBegin: another program truncates the file in the moment in which a read transaction begins, and fills it again. bbolt panics then, with
-// its locks held. Transactions that were under way end, later calls return the reason, and Close returns.
+// TestNewestPage_GoneAtBegin: another program truncates the file in the moment in which a read
+// transaction begins, and fills it again. bbolt panics then, with its locks held. Transactions that
+// were under way end, later calls return the reason, and Close returns.
 func TestNewestPage_GoneAtBegin(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		t.Run(mode, func(t *testing.T) {

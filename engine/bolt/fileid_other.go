@@ -8,19 +8,19 @@ import (
 	"os"
 )
 
-// fileID identifies a file while it is open. Windows does not let an open file be
-// removed or renamed, nor a directory above it.
+// fileID identifies a file while it is open. Windows does not allow an open file, or a directory
+// above it, to be removed or renamed.
 type fileID struct{ info os.FileInfo }
 
 func idOf(info os.FileInfo) fileID { return fileID{info} }
 
-// replaceable says that a file can be replaced while it is open.
+// replaceable reports whether a file can be replaced while it is open.
 const replaceable = false
 
-// keepOwner is not needed where no file is replaced.
+// keepOwner does nothing, because files are never replaced on this system.
 func keepOwner(*os.File, os.FileInfo) error { return nil }
 
-// isAt reports whether path leads to the file, and it has at least size bytes.
+// isAt reports whether path refers to the file and the file has at least size bytes.
 func (id *fileID) isAt(path string, size int64) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Size() >= size && os.SameFile(info, id.info)
@@ -29,9 +29,8 @@ func (id *fileID) isAt(path string, size int64) bool {
 // linked reports whether the file still has a name, as far as the system reports it.
 func (id fileID) linked(*fileID) bool { return true }
 
-// names returns 0: it is asked only where a file can be replaced.
+// names returns 0. It is only needed on systems where an open file can be replaced.
 func (id fileID) names() uint64 { return 0 }
 
-// leadsNowhere reports whether err, of a look at a path, shows that no file can be
-// opened there.
+// leadsNowhere reports whether err, from a stat of a path, means that no file can be opened there.
 func leadsNowhere(err error) bool { return errors.Is(err, fs.ErrNotExist) }

@@ -13,7 +13,7 @@ import (
 // fileID identifies a file while it is open.
 type fileID struct {
 	dev, ino uint64
-	links    uint64 // how many names the file has
+	links    uint64 // number of hard links
 }
 
 func idOf(info os.FileInfo) fileID {
@@ -23,7 +23,7 @@ func idOf(info os.FileInfo) fileID {
 	return fileID{}
 }
 
-// replaceable says that a file can be replaced while it is open.
+// replaceable reports whether a file can be replaced while it is open.
 const replaceable = true
 
 // keepOwner sets the owner and the permissions of f to those of another file.
@@ -40,21 +40,20 @@ func keepOwner(f *os.File, other os.FileInfo) error {
 	return f.Chmod(other.Mode().Perm())
 }
 
-// isAt reports whether path leads to the file, and it has at least size bytes.
+// isAt reports whether path refers to the file and the file has at least size bytes.
 func (id *fileID) isAt(path string, size int64) bool {
 	at, has, err := lookUp(path)
 	return err == nil && at.dev == id.dev && at.ino == id.ino && (at.links > 0 || id.links == 0) && has >= size
 }
 
-// linked reports whether the file still has a name. before is what it had when it was
-// opened: some file systems do not count names.
+// linked reports whether the file still has a name. before is its fileID when it was opened, which
+// is needed because some file systems do not count links.
 func (id fileID) linked(before *fileID) bool { return id.links > 0 || before.links == 0 }
 
-// names returns how many names the file has, 0 if the file system does not count them.
+// names returns the file's number of hard links, or 0 if the file system does not count them.
 func (id fileID) names() uint64 { return id.links }
 
-// leadsNowhere reports whether err, of a look at a path, shows that no file can be
-// opened there.
+// leadsNowhere reports whether err, from a stat of a path, means that no file can be opened there.
 func leadsNowhere(err error) bool {
 	return errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP)
 }

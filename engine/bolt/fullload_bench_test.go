@@ -14,7 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// BenchmarkBoltFullLoad commits groups to machines at random, as fast as possible, and reports the slowest two. Use it with -benchtime 15s.
+// BenchmarkBoltFullLoad commits groups to machines at random, as fast as possible, and reports the
+// slowest two. Use it with -benchtime 15s.
 func BenchmarkBoltFullLoad(b *testing.B) {
 	for _, machines := range []int{10_000, 100_000, 1_000_000} {
 		b.Run(fmt.Sprint("machines=", machines), func(b *testing.B) { fullLoad(b, machines) })

@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClose_SmallJournal: a small file whose journal has grown is closed with a journal of the first size, and ends after what it holds. In a
-// file that is much larger than its journal the journal stays.
+// TestClose_SmallJournal: a small file whose journal has grown is closed with a journal of the
+// first size, and ends after what it holds. In a file that is much larger than its journal the
+// journal stays.
 func TestClose_SmallJournal(t *testing.T) {
 	large := config{journalBytes: 8 << 20, journalMaxBytes: 8 << 20}
 	o := config{journalBytes: 64 << 10, journalMaxBytes: 8 << 20}

@@ -10,22 +10,22 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// A page of heads that the disk failed to write can show an older, valid version of itself, with
-// stale heads and without the latest machines. Only the sum of all heads proves that this has not
-// happened. With more than machinesAtOnce machines Open does not compute that sum. Instead:
+// If the disk loses a write to a page of heads, the page can revert to an older, valid version,
+// with stale heads and without the latest machines. Only the checksum of all heads proves that this
+// has not happened. With more than machinesAtOnce machines, Open does not compute it. Instead:
 //
 //   - Open looks up the heads of the most recently created machines.
 //   - The first read or write of each machine looks for events and snapshots beyond its head, which
 //     a write would overwrite.
-//   - A scrub computes the sum.
+//   - A scrub computes the checksum.
 //
-// The first two only raise a suspicion, which the sum then confirms or clears. Until a scrub has
-// run, an older machine whose head is missing counts as not found. Creating it again gives it a new
-// number, so its stored events and snapshots are not overwritten.
+// The first two only raise a suspicion, which the checksum then confirms or clears. Until a scrub
+// has run, an older machine whose head is missing counts as not found. Creating it again gives it a
+// new number, so its stored events and snapshots are not overwritten.
 
 const (
 	machinesAtOnce = 100_000 // the default of config.machinesAtOnce
-	recentMachines = 256     // whose heads Open looks up
+	recentMachines = 256     // number of machines whose heads Open looks up
 )
 
 // hasRecentHeads reports whether each of the most recently created machines has its head.
@@ -51,25 +51,26 @@ func hasRecentHeads(tx *txn) bool {
 	return true
 }
 
-// headGuard checks heads on first use, until their sum has been compared. A nil guard accepts
-// every head.
+// headGuard checks heads on first use, until they have been verified against their checksum. A nil
+// guard accepts every head.
 type headGuard struct {
-	e    *Engine
-	last uint64 // the highest machine number at Open
+	e        *Engine
+	last     uint64 // the highest machine number at Open
+	machines uint64 // the number of machines at Open
 
 	mu        sync.Mutex
 	confirmed map[uint64]uint64 // a bit for each machine number, by number/64
 
 	comparing sync.Mutex
-	matched   atomic.Bool           // the heads match their sum
+	matched   atomic.Bool           // the heads match their checksum
 	lost      atomic.Pointer[error] // they do not
 }
 
 func newHeadGuard(e *Engine) *headGuard {
-	return &headGuard{e: e, last: e.counters.number, confirmed: map[uint64]uint64{}}
+	return &headGuard{e: e, last: e.counters.number, machines: e.counters.machines, confirmed: map[uint64]uint64{}}
 }
 
-// active reports whether the heads have yet to be matched with their sum.
+// active reports whether the heads have yet to be verified against their checksum.
 func (g *headGuard) active() bool { return g != nil && !g.matched.Load() }
 
 // confirm returns an error that matches engine.ErrCorrupt if h, the head that tx has for a machine,
@@ -124,7 +125,7 @@ func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
 	return first > h.seq || err == nil && block.Last > h.seq
 }
 
-// compare compares all heads with their sum, once. A difference stops all writing.
+// compare verifies all heads against their checksum, once. A mismatch stops all writing.
 func (g *headGuard) compare(tx *txn) error {
 	g.comparing.Lock()
 	defer g.comparing.Unlock()
@@ -151,7 +152,7 @@ func (g *headGuard) compare(tx *txn) error {
 	return err
 }
 
-// scrubbed takes the result of a scrub of all heads. A scrub reads the disk, so a difference stops
+// scrubbed handles the result of a scrub of all heads. A scrub reads the disk, so a mismatch stops
 // writing only if the heads in use, which may come from the page cache, differ too.
 func (g *headGuard) scrubbed(differs bool) {
 	switch {
@@ -159,9 +160,14 @@ func (g *headGuard) scrubbed(differs bool) {
 	case !differs:
 		g.matched.Store(true)
 	default:
-		if err := g.e.view(g.compare); errors.Is(err, engine.ErrCorrupt) {
-			g.e.halt(err)
-		}
+		g.compareAll()
+	}
+}
+
+// compareAll runs compare in its own transaction. A corrupt page also stops all writing.
+func (g *headGuard) compareAll() {
+	if err := g.e.view(g.compare); errors.Is(err, engine.ErrCorrupt) {
+		g.e.halt(err)
 	}
 }
 

@@ -11,21 +11,27 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// HiddenIDs is an Engine in whose file the ids of machines are encrypted: the same id always in the same way, so that it is
-// found, and with a secret of the file's own, which is a note and encrypted like all notes. The kind in a machine's key stays as it is. So machines
-// of a kind can be scanned, in an order that says nothing, and a Scan for a part of an id is an error that matches engine.ErrUnsupported.
+// HiddenIDs is an Engine that encrypts machine IDs in its file. The encryption is deterministic, so
+// that an ID can be looked up. It uses a per-file secret, which is stored as a note and encrypted
+// like all notes.
+//
+// The kind in a machine's key is not encrypted, so the machines of a kind can still be scanned,
+// though in a meaningless order. A Scan for an ID prefix fails with an error that matches
+// engine.ErrUnsupported.
 type HiddenIDs struct {
 	*Engine
 	cipher *siv.Cipher
 
-	// Of Commit, which runs once at a time.
-	stored map[string]string // the stored keys of machines that were written lately
+	// These fields are used by Commit, which is never called concurrently.
+	stored map[string]string // the stored keys of recently written machines
 	steps  []engine.Step     // scratch
 	writes []engine.Write    // scratch
 }
 
-// HideIDs returns e as an engine that hides ids, if want is set or if the file has hidden ids already, and otherwise e itself. It is called before
-// e is used. A file that has machines with readable ids stays as it is, and is an error that matches engine.ErrUnsupported.
+// HideIDs returns an engine that wraps e and hides IDs, if want is set or the file already has
+// hidden IDs. Otherwise it returns e itself. It must be called before e is used. If want is set and
+// the file has machines with readable IDs, the file is left unchanged and the error matches
+// engine.ErrUnsupported.
 func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	ctx := context.Background()
 	secret, err := e.Note(ctx, noteIDs)
@@ -46,7 +52,8 @@ func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	return &HiddenIDs{Engine: e, cipher: c, stored: map[string]string{}}, nil
 }
 
-// noteIDs is the name of the note with the secret. No caller of the engine uses it.
+// noteIDs is the name of the note that contains the secret. The engine's callers never use this
+// name.
 const noteIDs = record.NoteIDs
 
 func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
@@ -100,14 +107,15 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 	return head, h.showError(err)
 }
 
-// Scan implements engine.Engine, for a prefix that is empty or a kind, in the order of the stored keys.
+// Scan implements engine.Engine. The prefix must be empty or a kind. Machines are returned in the
+// order of their stored keys.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	if kind, id := split(prefix); prefix != "" && (kind != prefix || id != "") {
 		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the ids: list without a prefix", engine.ErrUnsupported)
 	}
 	switch kind, id := split(after); {
 	case after == "" || id == "":
-	case id == strings.Repeat("\xff", len(id)): // after all ids of the kind
+	case id == strings.Repeat("\xff", len(id)): // after all IDs of the kind
 		after = kind + strings.Repeat("\xff", len(id)+siv.Overhead)
 	default:
 		after = h.hide(after)
@@ -140,7 +148,8 @@ func (h *HiddenIDs) Scrub(ctx context.Context, p engine.Pass) (engine.CheckRepor
 	return h.Engine.Scrub(ctx, p)
 }
 
-// known is hide for the machines of writes: most are written again soon.
+// known is like hide, but caches its results. It is used for writes, because most machines that are
+// written to are soon written to again.
 func (h *HiddenIDs) known(key string) string {
 	stored, ok := h.stored[key]
 	if !ok {
@@ -162,7 +171,8 @@ func (h *HiddenIDs) hide(key string) string {
 	return string(h.cipher.Seal([]byte(kind), []byte(id), []byte(kind)))
 }
 
-// split returns the kind of a key, as it is stored there, and the id. A key without a kind is an id as a whole, after a kind of length 0.
+// split splits a key into its encoded kind and its ID. If the key has no kind, the entire key is
+// the ID and the kind has length 0.
 func split(key string) (kind, id string) {
 	if name, id, ok := record.SplitMachineKey(key); ok && name != "" {
 		return key[:len(key)-len(id)], id
@@ -170,7 +180,8 @@ func split(key string) (kind, id string) {
 	return "\x00", key
 }
 
-// shown returns fn for records with stored keys. Many that follow each other are often of one machine.
+// shown wraps fn so that it receives records with decrypted keys. It remembers the last key,
+// because consecutive records often belong to the same machine.
 func (h *HiddenIDs) shown(fn func(engine.Record) error) func(engine.Record) error {
 	var stored, machine string
 	return func(r engine.Record) error {
@@ -182,7 +193,7 @@ func (h *HiddenIDs) shown(fn func(engine.Record) error) func(engine.Record) erro
 	}
 }
 
-// show reverses hide. A stored key that is damaged stays as it is.
+// show reverses hide. It returns a corrupt stored key unchanged.
 func (h *HiddenIDs) show(stored string) string {
 	kind, id, ok := record.SplitMachineKey(stored)
 	if !ok {
@@ -199,7 +210,7 @@ func (h *HiddenIDs) show(stored string) string {
 	return prefix + string(text)
 }
 
-// showError returns an error about a stored key as one about the machine.
+// showError returns err with the stored key that it names replaced by the machine's real key.
 func (h *HiddenIDs) showError(err error) error {
 	switch e := err.(type) {
 	case *engine.Damage:

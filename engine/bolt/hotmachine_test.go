@@ -13,8 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestHotMachine_Ranges compares what loads return of a machine with hundreds of writes in the journal with a plain slice: ranges in both directions, with limits and
-// callers that stop, after writes without records, skipped seqs, purges, trims, restored events, checkpoints and a kill.
+// TestHotMachine_Ranges compares what loads return of a machine with hundreds of writes in the
+// journal with a plain slice: ranges in both directions, with limits and callers that stop, after
+// writes without records, skipped seqs, purges, trims, restored events, checkpoints and a kill.
 func TestHotMachine_Ranges(t *testing.T) {
 	for seed := range long.Seeds(t, 1) {
 		m := hotMachine{t: t, rng: rand.New(rand.NewPCG(seed, 7)), e: openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 4 << 20})}
@@ -175,8 +176,9 @@ func (m *hotMachine) wanted(r engine.LoadRange) (items []engine.Item) {
 	return items
 }
 
-// TestLoad_CheckpointMeanwhile: the groups that a load reads stay in memory until it ends, also when a checkpoint has stored them and later groups need memory. Else
-// the load returns theirs, or the process ends.
+// TestLoad_CheckpointMeanwhile: the groups that a load reads stay in memory until it ends, also
+// when a checkpoint has stored them and later groups need memory. Else the load returns theirs, or
+// the process ends.
 func TestLoad_CheckpointMeanwhile(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Usual"])
 	const events = 200

@@ -32,7 +32,8 @@ func (f bytesFile) WriteAt(b []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// TestPieces: what is written to a journal in pieces is where the pieces are, in order, and nothing else changes.
+// TestPieces: what is written to a journal in pieces is where the pieces are, in order, and nothing
+// else changes.
 func TestPieces(t *testing.T) {
 	p := pieces{values: []int64{400, 100, 900, 600}, start: 10, length: 50}
 	file := bytesFile(make([]byte, 1000))
@@ -73,8 +74,9 @@ func TestPieces(t *testing.T) {
 	require.Zero(t, n)
 }
 
-// TestJournal_GrowsInPieces: a journal grows with a transaction for each piece. A process that is killed after any of them, or after the exchange, has
-// lost nothing, and the next one goes on with the journal that was in use.
+// TestJournal_GrowsInPieces: a journal grows with a transaction for each piece. A process that is
+// killed after any of them, or after the exchange, has lost nothing, and the next one goes on with
+// the journal that was in use.
 func TestJournal_GrowsInPieces(t *testing.T) {
 	o := journalConfigs["Pieces"]
 	want, path, killed := "", filepath.Join(t.TempDir(), "test.db"), map[string]string{}
@@ -128,8 +130,9 @@ func TestJournal_GrowsInPieces(t *testing.T) {
 	}
 }
 
-// TestJournal_PiecesAtOpening: a large journal is made with a transaction for each piece. A process that is killed after any of them leaves a good
-// file, and if the disk is full the smaller journal stays.
+// TestJournal_PiecesAtOpening: a large journal is made with a transaction for each piece. A process
+// that is killed after any of them leaves a good file, and if the disk is full the smaller journal
+// stays.
 func TestJournal_PiecesAtOpening(t *testing.T) {
 	long.Sweep(t)
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
@@ -172,7 +175,8 @@ func TestJournal_PiecesAtOpening(t *testing.T) {
 	}
 }
 
-// TestJournal_MissingPiece: a journal that lacks a piece, or has one of another length, is not replayed.
+// TestJournal_MissingPiece: a journal that lacks a piece, or has one of another length, is not
+// replayed.
 func TestJournal_MissingPiece(t *testing.T) {
 	for says, damage := range map[string]func(tx *bbolt.Tx) error{
 		"head of a value of": func(tx *bbolt.Tx) error { return tx.Bucket(bucketJournal).DeleteBucket([]byte("01")) },
@@ -196,7 +200,8 @@ func TestJournal_MissingPiece(t *testing.T) {
 	}
 }
 
-// TestJournal_OtherThanGrown: a journal that is being made larger, and is replaced meanwhile for a group that has no place in it, gets no further pieces.
+// TestJournal_OtherThanGrown: a journal that is being made larger, and is replaced meanwhile for a
+// group that has no place in it, gets no further pieces.
 func TestJournal_OtherThanGrown(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Pieces"])
 	busy(t, e, 0, 2)
@@ -212,7 +217,8 @@ func TestJournal_OtherThanGrown(t *testing.T) {
 	require.Len(t, items, int(seq)+1)
 }
 
-// TestJournal_LongGroups: a journal of the largest size whose segments are short gets longer ones when a group needs them, once.
+// TestJournal_LongGroups: a journal of the largest size whose segments are short gets longer ones
+// when a group needs them, once.
 func TestJournal_LongGroups(t *testing.T) {
 	o := config{journalBytes: 64 << 10, journalMaxBytes: 1 << 20, journalPiece: 32 << 10}
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)

@@ -13,15 +13,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// keyCheck names a key with which values of the file may be encrypted. It is stored before the first of them, and removed
-// after the last one is.
+// keyCheck identifies a key that may encrypt values in the file. It is stored before the first such
+// value is written, and removed after the last one is gone.
 type keyCheck struct {
 	id  uint32
 	sum [8]byte // of encryption.Key.Check
 }
 
-// The field of the file's identity that holds the keys, for each its id 4 and sum 8. Its number is even: a program that does not
-// know encryption refuses the file as newer.
+// The keys are listed in a field of the file's identity, each as a 4-byte ID and an 8-byte check
+// value. The field number is even, so a version without encryption support rejects the file as too
+// new.
 const (
 	fieldKeys   = 2
 	keyCheckLen = 12
@@ -40,7 +41,7 @@ func appendKeys(b []byte, keys []keyCheck) []byte {
 	return format.AppendField(b, fieldKeys, all)
 }
 
-// parseKeys reads the fields that appendKeys appends.
+// parseKeys parses the fields that appendKeys writes.
 func parseKeys(b []byte) (keys []keyCheck, err error) {
 	all, err := format.Field(b, fieldKeys)
 	if err == nil && len(all)%keyCheckLen != 0 {
@@ -55,8 +56,8 @@ func parseKeys(b []byte) (keys []keyCheck, err error) {
 	return keys, nil
 }
 
-// useCurrentKey makes the source's current key that of new values, unless another engine has done so with the same keyring. It is called before
-// the file is touched.
+// useCurrentKey selects the key source's current key for new values, unless another engine has
+// already done so for the same keyring. It is called before the file is touched.
 func (o *config) useCurrentKey() error {
 	if o.keys.Used() > 0 || o.keys == nil {
 		return nil
@@ -68,7 +69,8 @@ func (o *config) useCurrentKey() error {
 	return err
 }
 
-// checkKeys returns an error if a key of the file is missing, or is another one under the same id.
+// checkKeys returns an error if a key that the file needs is missing, or if its ID now refers to a
+// different key.
 func (o *config) checkKeys(keys []keyCheck) error {
 	if o.withoutKeys || len(keys) == 0 {
 		return nil
@@ -88,7 +90,7 @@ func (o *config) checkKeys(keys []keyCheck) error {
 	return nil
 }
 
-// nameKey adds the key of new values, if there is one.
+// nameKey adds the key that encrypts new values, if there is one.
 func (f *fileIdentity) nameKey(keys *format.Keyring) (added bool, err error) {
 	if keys.Used() == 0 {
 		return false, nil
@@ -100,7 +102,7 @@ func (f *fileIdentity) nameKey(keys *format.Keyring) (added bool, err error) {
 	return f.addKey(key)
 }
 
-// addKey adds a key with which values of the file are to be encrypted; added is false if it is there already.
+// addKey adds a key to the file's list. added is false if it was already listed.
 func (f *fileIdentity) addKey(key encryption.Key) (added bool, err error) {
 	check := keyCheck{key.ID(), key.Check()}
 	at := slices.IndexFunc(f.keys, func(k keyCheck) bool { return k.id == check.id })
@@ -118,13 +120,13 @@ func (f *fileIdentity) addKey(key encryption.Key) (added bool, err error) {
 
 var _ engine.Rekeyer = (*Engine)(nil)
 
-// rekeying is one call of [Engine.Rekey]. Once the current key is that of all new values, none is stored with another key any
-// more: it is enough to go through the buckets once.
+// rekeying is one call of [Engine.Rekey]. After the switch to the current key, no value is written
+// with another key, so one pass over the buckets is enough.
 type rekeying struct {
 	e       *Engine
 	buckets bucketWriter
 	joiner  format.Joiner
-	due     [][]byte // the keys of the values that a round has found
+	due     [][]byte // bucket keys of the values that this round must re-encrypt
 }
 
 // run is [Engine.Rekey].
@@ -156,6 +158,7 @@ func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 			return nil, err
 		}
 	}
+	announceRewrite(e)
 	use, err := keyUse(ctx, e)
 	if err == nil {
 		err = forgetUnusedKeys(e, use)
@@ -166,8 +169,21 @@ func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 	return use, err
 }
 
-// changeKey makes the current key of the source that of all new values. The file names it before the first of them is written, and
-// no group is on its way into the journal with the one before.
+// announceRewrite publishes a change without values. It tells a continuous backup of an otherwise
+// idle database that its full copies no longer match the file.
+func announceRewrite(e *Engine) {
+	if e.changes.to == nil {
+		return
+	}
+	_ = exclusively(e, func() error {
+		e.changes.pass(e.changes.lsn, engine.Change{Pos: e.counters.pos, Bytes: []byte{changeValues}})
+		return nil
+	})
+}
+
+// changeKey switches to the source's current key for all new values. The key is listed in the file
+// before the first such value is written, and no group that uses the previous key is still in
+// flight to the journal.
 func changeKey(e *Engine) error {
 	key, err := e.opt.keys.Current()
 	if err != nil {
@@ -182,7 +198,7 @@ func changeKey(e *Engine) error {
 	})
 }
 
-// changeIdentity stores what change makes of the file's identity, if it returns true.
+// changeIdentity calls change on the file's identity, and stores the result if change returns true.
 func changeIdentity(e *Engine, change func(*fileIdentity) (bool, error)) error {
 	return e.update(func(tx *txn) error {
 		id, err := parseFile(tx.meta.get(metaFile), func() bool { return true })
@@ -196,7 +212,7 @@ func changeIdentity(e *Engine, change func(*fileIdentity) (bool, error)) error {
 	})
 }
 
-// store stores the values that are due in a bucket again, in one transaction.
+// store re-encrypts the values in r.due, which belong to bucket, in one transaction.
 func (r *rekeying) store(bucket []byte) error {
 	if len(r.due) == 0 {
 		return nil
@@ -215,7 +231,8 @@ func (r *rekeying) store(bucket []byte) error {
 	})
 }
 
-// storeAgain stores one value again. One that is damaged stays as it is, and one that was removed since it was found stays away.
+// storeAgain re-encrypts one value. It skips a value that is corrupt or has been removed since it
+// was found.
 func (r *rekeying) storeAgain(bucket, k []byte) error {
 	tx, limit := r.buckets.tx, r.e.opt.maxValue()
 	switch string(bucket) {
@@ -245,7 +262,7 @@ func (r *rekeying) storeAgain(bucket, k []byte) error {
 	return r.storePieces(bucket, k)
 }
 
-// encryptedAgain returns a stored note, or the counts of machines, encrypted as the transaction encrypts its own values.
+// encryptedAgain re-encrypts a stored note, or the machine counts, with the transaction's cipher.
 func encryptedAgain(tx *txn, v []byte) ([]byte, error) {
 	h, payload, err := format.ParseSealed(v, maxStep+valueSlack)
 	if err == nil {
@@ -257,7 +274,7 @@ func encryptedAgain(tx *txn, v []byte) ([]byte, error) {
 	return tx.cipher().AppendValue(nil, h, payload, nil), nil
 }
 
-// storePieces is storeAgain for a value that may be cut.
+// storePieces is storeAgain for a value that may be split into pieces.
 func (r *rekeying) storePieces(bucket, k []byte) error {
 	tx := r.buckets.tx
 	t := tx.summed()[slices.IndexFunc(tx.summed(), func(t *tree) bool { return bytes.Equal(t.name, bucket) })]
@@ -275,7 +292,7 @@ func (r *rekeying) storePieces(bucket, k []byte) error {
 	return r.buckets.putEncoded(t, h, payload)
 }
 
-// forgetUnusedKeys removes the keys that no value needs from those that the file names.
+// forgetUnusedKeys removes the keys that no value needs from the file's list.
 func forgetUnusedKeys(e *Engine, use []engine.KeyUse) error {
 	unused := func(k keyCheck) bool {
 		return k.id != e.opt.keys.Used() && !slices.ContainsFunc(use, func(u engine.KeyUse) bool { return u.Key == k.id })
@@ -318,11 +335,12 @@ func keyUse(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 	return out, nil
 }
 
-// roundBytes is how many bytes of pages a round of eachValue reads. So a checkpoint does not wait long for the transaction that encrypts them again.
+// roundBytes is the number of page bytes that one round of eachValue reads. It is small so that a
+// checkpoint does not wait long for the transaction that re-encrypts them.
 const roundBytes = 1 << 20
 
-// eachValue calls see with the entries of a bucket, which are borrowed, in rounds of one short read transaction each. After each round it calls
-// then, if that is not nil.
+// eachValue calls see for each entry of a bucket; see must not retain its arguments. It works in
+// rounds of one short read transaction each, and calls then, if not nil, after each round.
 func eachValue(ctx context.Context, e *Engine, bucket []byte, see func(k, v []byte), then func() error) error {
 	for from, more := []byte(nil), true; more; {
 		if err := ctx.Err(); err != nil {
@@ -345,7 +363,7 @@ func eachValue(ctx context.Context, e *Engine, bucket []byte, see func(k, v []by
 				more = from != nil
 				return pageError(err)
 			}
-			cur := t.cursor() // it is shorter than a page
+			cur := t.cursor() // the bucket is smaller than a page
 			for k, v := cur.first(); k != nil; k, v = cur.next() {
 				count(k, v)
 			}

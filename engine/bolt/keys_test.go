@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// testSecrets is a source of keys in which each id has a secret of its own. The current key is the last one.
+// testSecrets is a source of keys in which each id has a secret of its own. The current key is the
+// last one.
 type testSecrets []uint32
 
 func (s testSecrets) Current() (encryption.Key, error) {
@@ -60,8 +61,8 @@ func copyOf(t testing.TB, path string) string {
 	return to
 }
 
-// TestKeys_NothingReadable searches the whole file, as it is in use and after a backup and Close, for what was stored. Without keys the same
-// search finds it.
+// TestKeys_NothingReadable searches the whole file, as it is in use and after a backup and Close,
+// for what was stored. Without keys the same search finds it.
 func TestKeys_NothingReadable(t *testing.T) {
 	secret := []string{"Marguerite", "ace-of-spades", "card-played", "phase-bidding", "reader-at-7"}
 	for name, o := range map[string]config{"plain": {}, "keys": {keys: testKeys(t, 1)}} {
@@ -99,7 +100,8 @@ func TestKeys_NothingReadable(t *testing.T) {
 	}
 }
 
-// TestKeys_Wrong: a file is opened with all of its keys or not at all, and then no byte of it changes.
+// TestKeys_Wrong: a file is opened with all of its keys or not at all, and then no byte of it
+// changes.
 func TestKeys_Wrong(t *testing.T) {
 	path, _ := featuresFile(t, keyed(t, 64<<10, 1))
 	e, err := openWith(path, keyed(t, 64<<10, 1))
@@ -132,8 +134,9 @@ type sameID struct{ testSecrets }
 func (s sameID) Current() (encryption.Key, error)   { return s.Key(1) }
 func (s sameID) Key(uint32) (encryption.Key, error) { return encryption.NewKey(1, make([]byte, 32)) }
 
-// TestKeys_Rotation takes a file that is not encrypted to key 1, and then to key 2, while it is written to. At each step everything is
-// there, and after a Rekey the older key is not needed any more.
+// TestKeys_Rotation takes a file that is not encrypted to key 1, and then to key 2, while it is
+// written to. At each step everything is there, and after a Rekey the older key is not needed any
+// more.
 func TestKeys_Rotation(t *testing.T) {
 	path, want := featuresFile(t, config{journalBytes: 64 << 10})
 	for id := range uint32(2) {
@@ -182,7 +185,8 @@ func TestKeys_Rotation(t *testing.T) {
 	}
 }
 
-// TestKeys_Damage changes random bits of an encrypted file: all that is read is as it was written, or is reported.
+// TestKeys_Damage changes random bits of an encrypted file: all that is read is as it was written,
+// or is reported.
 func TestKeys_Damage(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
@@ -204,7 +208,8 @@ func TestKeys_Damage(t *testing.T) {
 	}
 }
 
-// TestKeys_Vacuum: after a Rekey and a vacuum nothing is left of what a file held before it was encrypted.
+// TestKeys_Vacuum: after a Rekey and a vacuum nothing is left of what a file held before it was
+// encrypted.
 func TestKeys_Vacuum(t *testing.T) {
 	path, want := featuresFile(t, config{journalBytes: 64 << 10, noCompression: true})
 	search := func() bool {
@@ -243,8 +248,8 @@ func TestKeys_Journal(t *testing.T) {
 	require.EqualValues(t, 3, h.Seq)
 }
 
-// TestKeys_OneMissing: where a value is encrypted with a key that the source does not have, the writes that need the value are refused, and the others of the
-// same group are stored.
+// TestKeys_OneMissing: where a value is encrypted with a key that the source does not have, the
+// writes that need the value are refused, and the others of the same group are stored.
 func TestKeys_OneMissing(t *testing.T) {
 	for _, journal := range []int64{0, 1 << 20} {
 		path := filepath.Join(t.TempDir(), "test.db")

@@ -13,29 +13,29 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// ledger checks the steps of one group and assigns their machine numbers and
-// positions. Steps are taken one by one, each is checked against the heads that
-// the accepted steps before it left. A ledger changes nothing in the file.
+// ledger validates the steps of one group and assigns their machine numbers and positions. Each
+// step is checked against the heads that result from the steps accepted before it. A ledger does
+// not modify the file.
 type ledger struct {
 	opt  *config
 	path string // for the log
 	tx   *txn   // where heads are read; nil between transactions
 
-	counters fileCounters // after the step accepted last
+	counters fileCounters // after the last accepted step
 	from     uint64       // the last position before the group
 	dirty    bool         // at least one step was accepted
 	edit     bool         // see engine.Change.Edit
-	damaged  bool         // the head of a machine that the group uses is damaged
+	damaged  bool         // the group uses a machine whose head is corrupt
 	full     error        // why only steps that free space are accepted; nil if all are
 
-	machines map[string]*machineState // those that were looked up by their keys
-	prepared []*machineState          // that of each write of the group; empty: they are looked up
-	taken    int                      // how many of prepared are those of earlier steps
+	machines map[string]*machineState // the machines that were looked up, by key
+	prepared []*machineState          // the machine of each write of the group; if empty, they are looked up
+	taken    int                      // how many of prepared belong to earlier steps
 	touched  []*machineState          // the values of machines, in the order of their first use
-	spare    []*machineState          // zero values to use again
+	spare    []*machineState          // zeroed, for reuse
 	owners   []*machineState          // one per write of the step that was checked last
 	pos      []uint64                 // free memory for the results of the next steps
-	change   headCounts               // of countChanges
+	change   headCounts               // result of countChanges
 	phases   phaseNames
 	key      []byte // scratch
 }
@@ -49,19 +49,19 @@ type machineState struct {
 	exists  bool
 	changed bool
 	stored  bool  // the file has a head for the key
-	lost    bool  // the head in the file is damaged
+	lost    bool  // the head in the file is corrupt
 	refuse  error // why the machine cannot be written; nil if it can
 
 	// Used by batch only, which stores the group in the buckets.
 	trimTo       uint64 // events up to this seq are removed; 0 = none
 	trimBlocks   bool   // blocks of the file up to trimThrough are removed
 	trimThrough  uint64
-	events, next int // the number of its events in the group; the place of the next of them in blockWriter.order
+	events, next int // the number of its events in the group, and the index of the next one in blockWriter.order
 
 	mem *memtableMachine // used by journalWriter only: the machine in the memtable
 }
 
-// begin starts a group after the counters c.
+// begin starts a group, with c as the counters before it.
 func (l *ledger) begin(c fileCounters) {
 	l.counters, l.from, l.damaged, l.edit = c, c.pos, false, false
 	if l.machines == nil {
@@ -89,7 +89,7 @@ func (l *ledger) end() {
 	l.tx, l.dirty, l.full = nil, false, nil
 }
 
-// take accepts a step, or refuses it with an error; a refused step changes nothing.
+// take accepts a step or rejects it with an error. A rejected step changes nothing.
 func (l *ledger) take(s *engine.Step) error {
 	var prepared []*machineState
 	if len(l.prepared) > 0 {
@@ -127,8 +127,8 @@ func (l *ledger) positions(s *engine.Step) []uint64 {
 	return p
 }
 
-// check returns the error of a step that cannot be accepted. It sets owners: the prepared ones,
-// or those that it looks up if there are none.
+// check returns an error if a step cannot be accepted. It sets l.owners to the prepared machines,
+// or looks them up if there are none.
 func (l *ledger) check(s *engine.Step, prepared []*machineState) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -163,7 +163,8 @@ func (l *ledger) check(s *engine.Step, prepared []*machineState) error {
 	return nil
 }
 
-// checkSizes checks what needs no head: the engine's limits, and that positions are left.
+// checkSizes runs the checks that need no head: the step must be within the engine's limits, and
+// enough positions must be left.
 func (l *ledger) checkSizes(s *engine.Step) error {
 	if err := l.opt.limits().Check(s); err != nil {
 		return err
@@ -194,8 +195,8 @@ func (l *ledger) machine(key string) *machineState {
 	return m
 }
 
-// newMachine adds a machine that does not exist yet, as far as the group knows. It is not found
-// by its key.
+// newMachine adds the state of a machine that, as far as the group knows, does not exist yet. It
+// does not add it to l.machines.
 func (l *ledger) newMachine(key string) *machineState {
 	var m *machineState
 	if n := len(l.spare); n > 0 {
@@ -208,7 +209,7 @@ func (l *ledger) newMachine(key string) *machineState {
 	return m
 }
 
-// read sets m to what the file has of the machine.
+// read loads m from the machine's head in the file.
 func (l *ledger) read(m *machineState) {
 	l.key = append(l.key[:0], m.key...)
 	b := l.tx.machines.get(l.key)
@@ -230,8 +231,8 @@ func (l *ledger) read(m *machineState) {
 	m.before = m.head
 }
 
-// lost replaces a damaged head by one at the seq of the newest item that can be
-// found under the machine's number. number is 0 where the head does not show it.
+// lost replaces a corrupt head with one at the seq of the latest item stored under the machine's
+// number. number is 0 if it could not be read from the head.
 func (l *ledger) lost(m *machineState, number uint64) {
 	m.lost, l.damaged = true, true
 	if number == 0 || number > l.counters.number {
@@ -266,7 +267,7 @@ func (l *ledger) purge(m *machineState) {
 	m.head, m.exists, m.changed, m.trimTo, m.lost = storedHead{}, false, true, 0, false
 }
 
-// apply sets the head of a machine to what an accepted write leaves.
+// apply updates the head of a machine for an accepted write.
 func (l *ledger) apply(w *engine.Write, m *machineState) {
 	if !m.exists {
 		l.counters.machines++
@@ -280,7 +281,7 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 	l.counters.pos += w.Seq - w.Expect
 	if w.Seq > w.Expect {
 		h.pos = l.counters.pos
-	} else if m.lost && h.pos == 0 { // its position is unknown: it gets a new one
+	} else if m.lost && h.pos == 0 { // its position is unknown, so assign a new one
 		l.counters.pos++
 		h.pos = l.counters.pos
 	}
@@ -288,8 +289,8 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 	l.phases.set(h, w.Head)
 }
 
-// adoptHead replaces a damaged head by the one that the journal's write w implies:
-// the head was valid when the write was accepted, and the write replaces it.
+// adoptHead replaces a corrupt head with the one implied by the journaled write w. This is safe
+// because the head was valid when the write was accepted, and the write replaces it.
 func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
 	damaged := m.refuse == nil && m.lost || m.refuse != nil && !errors.Is(m.refuse, format.ErrNewer)
 	if !damaged || w.Expect == 0 {
@@ -300,8 +301,8 @@ func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
 	m.before, m.lost, m.refuse = m.head, false, nil
 }
 
-// countChanges returns how the group changes the number of heads per group. It is
-// valid until the next call.
+// countChanges returns how the accepted steps change the head counts. The result is valid until the
+// next call.
 func (l *ledger) countChanges() headCounts {
 	clear(l.change)
 	count := func(h *storedHead, by int64) {
@@ -324,21 +325,22 @@ func (l *ledger) countChanges() headCounts {
 	return l.change
 }
 
-// changes collects what the accepted steps of a group store besides heads. The
-// bytes are borrowed until end: from the callers of Commit, from journal entries,
-// or from the blocks that a trim stores again.
+// changes collects everything except heads that the accepted steps of a group store. The byte
+// slices are borrowed until end is called: from the callers of Commit, from journal entries, or
+// from the blocks that a trim rewrites.
 type changes struct {
 	events       []pendingEvent
 	snapshots    []pendingSnapshot
 	indexEntries []format.IndexEntry // of new events, in the order of their positions
 	restored     []format.IndexEntry // of restored events, whose positions are older
 
-	// If it is set, the new events are those of these groups, which are read again when they are stored: events and
-	// indexEntries would take as much memory. See checkpointParts.
+	// If groups is set, the new events are parsed from it again when they are stored, because
+	// events and indexEntries would take as much memory as the groups themselves. See
+	// checkpointParts.
 	groups []journalEntry
 }
 
-// newEntries returns indexEntries, or those of the groups.
+// newEntries yields indexEntries, or the index entries of c.groups.
 func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 	return func(yield func(format.IndexEntry, error) bool) {
 		for _, e := range c.indexEntries {
@@ -369,7 +371,8 @@ func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 
 var errWritesEnd = errors.New("no more writes are wanted")
 
-// eachWrite calls fn for the writes of a group, and returns errWritesEnd if it returns false.
+// eachWrite calls fn for each write of a group. If fn returns false, it stops and returns
+// errWritesEnd.
 func eachWrite(payload []byte, fn func(w *format.StepWrite) bool) error {
 	var head format.GroupHeader
 	var w format.StepWrite
@@ -389,8 +392,8 @@ func eachWrite(payload []byte, fn func(w *format.StepWrite) bool) error {
 	return err
 }
 
-// pendingEvent is an event to be stored under number. It is dropped if the machine
-// is purged later in the group: then m has another number.
+// pendingEvent is an event to be stored under number. It is dropped if the machine is purged later
+// in the group, in which case m has a different number.
 type pendingEvent struct {
 	m      *machineState
 	number uint64
@@ -399,7 +402,7 @@ type pendingEvent struct {
 	entry  format.Entry
 }
 
-// pendingSnapshot is a snapshot to be stored, or with drop to be removed.
+// pendingSnapshot is a snapshot to be stored or, if drop is set, removed.
 type pendingSnapshot struct {
 	m      *machineState
 	number uint64
@@ -410,7 +413,8 @@ type pendingSnapshot struct {
 	drop   bool
 }
 
-// unread reports whether nobody reads the snapshot before the head of its machine is stored: the head in the file is older, or there is none.
+// unread reports whether the snapshot is invisible to readers until its machine's head is stored,
+// because the head in the file is older or missing.
 func (s *pendingSnapshot) unread() bool {
 	return s.number != s.m.before.number || s.seq > s.m.before.seq
 }
@@ -421,7 +425,7 @@ func (c *changes) add(w *engine.Write, m *machineState) {
 	c.trim(m, w.TrimTo)
 	if n := len(w.Restore); n > 0 {
 		c.trim(m, w.Restore[n-1].Seq)
-		h.trims++ // a load that is under way has not seen these events
+		h.trims++ // a load in progress has not seen these events
 	}
 	for i := range w.Restore {
 		o := &w.Restore[i]
@@ -451,8 +455,8 @@ func (c *changes) add(w *engine.Write, m *machineState) {
 	}
 }
 
-// trim removes the events of a machine up to seq to: those collected so far at
-// once, those in the file when the group is stored.
+// trim removes a machine's events up to seq to. Events collected so far are removed immediately,
+// and events in the file when the group is stored.
 func (c *changes) trim(m *machineState, to uint64) {
 	if to == 0 {
 		return
@@ -461,7 +465,7 @@ func (c *changes) trim(m *machineState, to uint64) {
 	c.events = slices.DeleteFunc(c.events, func(ev pendingEvent) bool { return ev.m == m && ev.entry.Seq <= to })
 }
 
-// end forgets all changes, and keeps their memory unless they were many.
+// end discards all changes. It keeps their memory for reuse unless it exceeds keptChanges.
 func (c *changes) end() {
 	if cap(c.events) > keptChanges || cap(c.snapshots) > keptChanges {
 		*c = changes{}
@@ -473,7 +477,8 @@ func (c *changes) end() {
 	c.indexEntries, c.restored, c.groups = c.indexEntries[:0], c.restored[:0], nil
 }
 
-// keptChanges is how many changes a batch keeps memory for. A checkpoint of a busy file has hundreds of thousands, once in some seconds.
+// keptChanges is the number of changes for which a batch retains memory. A checkpoint of a busy
+// file has hundreds of thousands, but runs only every few seconds.
 const keptChanges = 8 << 10
 
 // maxSpare is how many machineStates are kept for the next group.

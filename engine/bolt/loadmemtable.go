@@ -9,31 +9,31 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// journalView is what a load finds in the memtable. The file has the machine up to
-// the seq where its first write in the memtable continues, so the load delivers
+// journalView is a load's view of the memtable. The file contains the machine up to the seq at
+// which its first write in the memtable starts, so the load delivers:
 //
-//	head       that of the newest write
+//	head       the head of the latest write
 //	snapshots  the file's, except those that a write drops or replaces, merged with those of the writes
 //	events     the file's up to that seq, then those of the writes
 //
-// Only the writes that have something to deliver are read, so that a load costs what it delivers
-// however many writes the machine has.
+// Only writes that have something to deliver are read. The cost of a load thus depends on what it
+// delivers, not on how many writes the machine has.
 type journalView struct {
 	held   []heldWrites       // oldest first
-	newer  []heldWrites       // those of held that have writes which the transaction does not have
-	last   storedHead         // after the newest write
-	end    uint64             // the seq up to which the file has the machine
-	snaps  []memtableSnapshot // in the order of delivery; those to deliver, and those that hide one of the file
+	newer  []heldWrites       // the part of held with writes that the transaction does not see
+	last   storedHead         // after the latest write
+	end    uint64             // last seq of the machine in the file
+	snaps  []memtableSnapshot // in delivery order: those to deliver, and those that hide a snapshot in the file
 	next   int                // index in snaps of the next one to deliver
-	newest bool               // the newest item is delivered first
-	events bool               // the events of writes are delivered
+	newest bool               // deliver the latest item first
+	events bool               // the events of the writes have been delivered
 
-	newestAt uint64 // seq after the newest snapshot of writes, if only the newest is wanted
+	newestAt uint64 // seq after the latest snapshot of the writes, if only the latest is wanted
 
 	// Buffers that are reused.
-	write format.StepWrite // the one that is read
-	page  []int32          // of writes to deliver, newest first
-	head  []byte           // the newest write without its lists
+	write format.StepWrite // the write being read
+	page  []int32          // writes to deliver, latest first
+	head  []byte           // the latest write without its lists
 	item  []byte           // a copy of what is delivered
 }
 
@@ -44,12 +44,13 @@ type memtableSnapshot struct {
 	skip bool   // it is dropped, or not wanted
 }
 
-// take holds the writes of a machine. A load calls it before its first transaction, and reset at its end.
+// take pins the writes of a machine. A load calls it before its first transaction, and calls reset
+// when it ends.
 func (v *journalView) take(t *memtable, machine string) { v.held = t.hold(machine, v.held[:0]) }
 
-// reset lets go of the writes, and returns an empty view with the buffers of v.
+// reset releases the writes, and returns an empty view that reuses the buffers of v.
 func (v *journalView) reset() journalView {
-	w := &v.write // nothing of the memtable may stay in them
+	w := &v.write // the buffers must not keep references into the memtable
 	w.Parse(nil)
 	clear(w.Events[:cap(w.Events)])
 	clear(w.Snaps[:cap(w.Snaps)])
@@ -64,8 +65,8 @@ func (v *journalView) reset() journalView {
 	return journalView{held: v.held[:0], snaps: v.snaps[:0], write: *w, page: v.page[:0], head: v.head[:0], item: v.item[:0]}
 }
 
-// begin finds the writes that the transaction does not have (R10). If only the
-// newest snapshot is wanted and a write has one, it moves want.After to it.
+// begin finds the writes that the transaction does not see (R10). If only the latest snapshot is
+// wanted and a write has one, it advances want.After to that snapshot.
 func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 	v.newer, v.snaps, v.next, v.events, v.newestAt = nil, v.snaps[:0], 0, false, 0
 	v.newest = want.Newest
@@ -97,8 +98,9 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 	return v.collectSnapshots(want)
 }
 
-// collectSnapshots sets snaps, from the newest write back: what it says of a snapshot counts. If only the newest snapshot is wanted it ends where
-// no older write, nor the file, can have it.
+// collectSnapshots fills v.snaps, going backward from the latest write, so that the latest write to
+// a snapshot wins. If only the latest snapshot is wanted, it stops once neither an older write nor
+// the file can contain it.
 func (v *journalView) collectSnapshots(want *engine.LoadRange) error {
 	only := want.Snapshot == engine.NewestSnapshot
 	found, newest := false, uint64(0)
@@ -137,7 +139,8 @@ search:
 	return nil
 }
 
-// mention adds a snapshot to snaps, which are newest first meanwhile, and reports whether no newer write has stored or dropped it.
+// mention adds a snapshot to v.snaps, which is sorted latest first at this point, and returns true.
+// It returns false if a newer write has already stored or dropped that snapshot.
 func (v *journalView) mention(s memtableSnapshot) bool {
 	at, known := slices.BinarySearchFunc(v.snaps, s.seq, func(s memtableSnapshot, seq uint64) int { return cmp.Compare(seq, s.seq) })
 	if !known {
@@ -163,12 +166,11 @@ func (v *journalView) hides(seq uint64) bool {
 // snapshotsFrom returns the seq from which snapshots of the file are wanted.
 func (v *journalView) snapshotsFrom() uint64 { return v.newestAt }
 
-// skipSnapshots skips all snapshots of writes: only the newest is wanted, and the
-// file has a newer one.
+// skipSnapshots skips all snapshots of the writes. It is called when only the latest snapshot is
+// wanted and the file has a newer one.
 func (v *journalView) skipSnapshots() { v.next = len(v.snaps) }
 
-// snapshotsBefore emits the snapshots of writes that come before one of the file
-// at seq.
+// snapshotsBefore emits the snapshots of the writes that precede the file's snapshot at seq.
 func (v *journalView) snapshotsBefore(seq uint64, emit emitFunc) error {
 	for ; v.next < len(v.snaps) && v.order(v.snaps[v.next].seq, seq) < 0; v.next++ {
 		if err := v.emitSnapshot(emit); err != nil {
@@ -188,8 +190,8 @@ func (v *journalView) emitSnapshot(emit emitFunc) error {
 	return emit(engine.Item{Part: engine.PartSnapshot, Seq: s.seq, Last: s.seq, Bytes: v.item})
 }
 
-// beforeEvents emits what comes before the file's events: the other snapshots,
-// and newest first the events of writes.
+// beforeEvents emits what precedes the file's events: the remaining snapshots and, if the order is
+// latest first, the events of the writes.
 func (v *journalView) beforeEvents(want *engine.LoadRange, emit emitFunc) error {
 	for ; v.next < len(v.snaps); v.next++ {
 		if err := v.emitSnapshot(emit); err != nil {
@@ -202,7 +204,7 @@ func (v *journalView) beforeEvents(want *engine.LoadRange, emit emitFunc) error 
 	return v.emitEvents(want, emit)
 }
 
-// rest emits what is left when everything of the file is delivered.
+// rest emits what remains after all items from the file have been delivered.
 func (v *journalView) rest(want *engine.LoadRange, emit emitFunc) error {
 	if err := v.beforeEvents(want, emit); err != nil || v.events {
 		return err
@@ -228,7 +230,7 @@ func (v *journalView) emitEvents(want *engine.LoadRange, emit emitFunc) error {
 	return nil
 }
 
-// emitDown emits the wanted events of a generation, newest first.
+// emitDown emits the wanted events of a generation, latest first.
 func (v *journalView) emitDown(h *heldWrites, want *engine.LoadRange, emit emitFunc) error {
 	for i := h.upTo(want.To); i >= h.first; i = h.writes.at(i).before {
 		if err := v.emitWrite(h.bytes(i), want, emit); err != nil {
@@ -241,7 +243,8 @@ func (v *journalView) emitDown(h *heldWrites, want *engine.LoadRange, emit emitF
 	return nil
 }
 
-// seqsAtOnce is for how many seqs emitUp looks for writes at once: it finds them from the newest one back, and the caller may want few.
+// seqsAtOnce is the number of seqs for which emitUp collects writes in one round. Writes can only
+// be searched backward, and the caller may want just a few.
 const seqsAtOnce = 256
 
 // emitUp emits the wanted events of a generation, oldest first.

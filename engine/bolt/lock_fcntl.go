@@ -12,8 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// lockFile takes the same lock as bbolt without waiting, or returns engine.ErrLocked. On these systems it belongs to the process: it keeps
-// other processes out, not a second open in this one.
+// lockFile takes the same lock as bbolt without waiting, or returns engine.ErrLocked. On these
+// systems the lock belongs to the process, so it excludes other processes but not a second open in
+// this one.
 func lockFile(f *os.File, exclusive bool) error {
 	how := int16(syscall.F_RDLCK)
 	if exclusive {
@@ -37,8 +38,10 @@ func setLock(f *os.File, how int16) error {
 	return syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: how, Whence: io.SeekStart})
 }
 
-// handOver is called before bbolt locks f. The lock of a process is taken again without letting go of it.
+// handOver is called before bbolt locks f. It does nothing, because a process can take its own lock
+// again without releasing it.
 func handOver(*os.File) {}
 
-// lockDirectory does nothing: these systems lock no directories. Of two processes that create a file at once, one may find that its own was replaced.
+// lockDirectory does nothing, because these systems cannot lock directories. If two processes
+// create a file concurrently, one may find that its file was replaced.
 func lockDirectory(string, string, time.Time) (unlock func(), err error) { return func() {}, nil }

@@ -11,14 +11,16 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// The bytes that stand for the whole file, far after its end. bbolt locks the last one, and a second lock of the same byte fails even for
-// the descriptor that has the first. So this package has a byte of its own, which it keeps for as long as the file is open.
+// Locks on these bytes, far beyond the end of the file, stand for locks on the entire file. bbolt
+// locks the last byte, and locking a byte twice fails even on the same descriptor. This package
+// therefore has its own byte, which stays locked while the file is open.
 const (
 	bboltByte = 1<<64 - 1
 	ownByte   = 1<<64 - 2
 )
 
-// lockFile takes the locks of this package and of bbolt without waiting, or returns engine.ErrLocked. They end with the process.
+// lockFile takes the locks of this package and of bbolt without waiting, or returns
+// engine.ErrLocked. They are released when the process exits.
 func lockFile(f *os.File, exclusive bool) error {
 	if err := lockByte(f, ownByte, exclusive); err != nil {
 		return err
@@ -30,7 +32,8 @@ func lockFile(f *os.File, exclusive bool) error {
 	return err
 }
 
-// handOver releases the lock of bbolt, which takes it at once. Only another program that knows nothing of this package can take it first.
+// handOver releases bbolt's lock so that bbolt can take it immediately afterwards. Only a program
+// that does not use this package can take it in between.
 func handOver(f *os.File) { unlockByte(f, bboltByte) }
 
 func unlockFile(f *os.File) {
@@ -58,8 +61,9 @@ func place(at uint64) *windows.Overlapped {
 	return &windows.Overlapped{Offset: uint32(at), OffsetHigh: uint32(at >> 32)}
 }
 
-// lockDirectory keeps other processes from creating the file base. A directory has no locks: a file does it that nobody else can open,
-// and that the system removes when it is closed, also after a crash.
+// lockDirectory prevents other processes from creating the file base. Directories cannot be locked,
+// so it opens a lock file exclusively. The system removes that file when it is closed, even after a
+// crash.
 func lockDirectory(name, base string, deadline time.Time) (unlock func(), err error) {
 	path, err := windows.UTF16PtrFromString(filepath.Join(name, besideName(base, ".savepoint-lock")))
 	if err != nil {
@@ -71,7 +75,7 @@ func lockDirectory(name, base string, deadline time.Time) (unlock func(), err er
 			return func() { _ = windows.CloseHandle(h) }, nil
 		}
 		held := errors.Is(err, windows.ERROR_SHARING_VIOLATION)
-		if !held && !errors.Is(err, syscall.ERROR_ACCESS_DENIED) { // the latter also while the file is being removed
+		if !held && !errors.Is(err, syscall.ERROR_ACCESS_DENIED) { // access is also denied while the file is being removed
 			return nil, os.NewSyscallError("CreateFile", err)
 		}
 		if time.Now().After(deadline) {

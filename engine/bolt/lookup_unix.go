@@ -4,7 +4,7 @@ package bolt
 
 import "syscall"
 
-// lookUp returns which file is at path, and its size.
+// lookUp returns the identity and the size of the file at path.
 func lookUp(path string) (id fileID, size int64, err error) {
 	var s syscall.Stat_t
 	err = syscall.Stat(path, &s)

@@ -19,8 +19,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/origin"
 )
 
-// TestHistory_Eras opens a file many times, mostly without a write, and sometimes after its last positions were lost.
-// Each position stays in the era that gave it, and no number of openings without a write displaces one.
+// TestHistory_Eras opens a file many times, mostly without a write, and sometimes after its last
+// positions were lost. Each position stays in the era that gave it, and no number of openings
+// without a write displaces one.
 func TestHistory_Eras(t *testing.T) {
 	seed := long.Seed(t)
 	for _, writes := range long.Pick([]int{10}, []int{0, 1, 10, 100}) { // of 100 openings
@@ -85,8 +86,9 @@ func TestHistory_Eras(t *testing.T) {
 	}
 }
 
-// TestMark_Original: only the file that was closed is opened without a check of all pages. A new file in its place, which may have its number, is checked, and so is one
-// whose mark does not say when the file was made, as those of the first released version.
+// TestMark_Original: only the file that was closed is opened without a check of all pages. A new
+// file in its place, which may have its number, is checked, and so is one whose mark does not say
+// when the file was made, as those of the first released version.
 func TestMark_Original(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db")
 	whole := func() bool {

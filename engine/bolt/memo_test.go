@@ -10,8 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestMemo_OutOfDate: what the engine has left in a memo is not used once another write may have changed the machine without it: after
-// the cache has dropped the machine, and after a write that bypasses the journal.
+// TestMemo_OutOfDate: what the engine has left in a memo is not used once another write may have
+// changed the machine without it: after the cache has dropped the machine, and after a write that
+// bypasses the journal.
 func TestMemo_OutOfDate(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()

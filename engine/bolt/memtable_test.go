@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestMemtable_Copies: what a reader has from the memtable stays as it is after a checkpoint has returned the memory of the groups. Without
-// copies the process ends here.
+// TestMemtable_Copies: what a reader has from the memtable stays as it is after a checkpoint has
+// returned the memory of the groups. Without copies the process ends here.
 func TestMemtable_Copies(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Small"])
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 3, 0))))
@@ -29,7 +29,8 @@ func TestMemtable_Copies(t *testing.T) {
 	require.Equal(t, want, found)
 }
 
-// TestCheckpointParts_Memory: a checkpoint in parts has no list of all events, which would take 136 bytes for each.
+// TestCheckpointParts_Memory: a checkpoint in parts has no list of all events, which would take 136
+// bytes for each.
 func TestCheckpointParts_Memory(t *testing.T) {
 	const machines, events = 50, 50_000
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 16 << 20, partMachines: 10})

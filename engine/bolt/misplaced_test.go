@@ -29,8 +29,8 @@ type recordedRun struct {
 	journal bool
 }
 
-// notHeld keeps nothing for programs that copy a file. A test that reads the file after each transaction is such a program, and
-// which pages are used again would depend on its speed.
+// notHeld keeps nothing for programs that copy a file. A test that reads the file after each
+// transaction is such a program, and which pages are used again would depend on its speed.
 var notHeld = holdLimits{time: -1}
 
 // recordRun records a run of random commits: files of different ages, in which pages were
@@ -72,8 +72,9 @@ func recordRun(t *testing.T, seed uint64, commits int) *recordedRun {
 	return &run
 }
 
-// recordMoves records a run of small transactions, each with one event or one note. They write few pages, so that the next but one
-// uses their places again. The same seed makes the same pages, but for times and random ids.
+// recordMoves records a run of small transactions, each with one event or one note. They write few
+// pages, so that the next but one uses their places again. The same seed makes the same pages, but
+// for times and random ids.
 func recordMoves(t *testing.T, seed uint64, journalBytes int64) *recordedRun {
 	t.Helper()
 	e, err := openWith(t.TempDir()+"/test.db", config{journalBytes: journalBytes, hold: notHeld, firstFit: true})
@@ -236,7 +237,8 @@ func TestMisplaced_Pages(t *testing.T) {
 	}
 }
 
-// kept writes a file that is wrong to where it stays after the test: another run may not make it again.
+// kept writes a file that is wrong to where it stays after the test: another run may not make it
+// again.
 func kept(t *testing.T, file []byte) string {
 	f, err := os.CreateTemp("", "misplaced-*.db")
 	require.NoError(t, err)
@@ -245,8 +247,9 @@ func kept(t *testing.T, file []byte) string {
 	return f.Name()
 }
 
-// TestMisplaced_Copies makes copies of files to which small transactions are written meanwhile. The newest root page of such a copy can be
-// missing while an older one is whole. Each copy is refused, or reports it, or has everything that was acknowledged when it began.
+// TestMisplaced_Copies makes copies of files to which small transactions are written meanwhile. The
+// newest root page of such a copy can be missing while an older one is whole. Each copy is refused,
+// or reports it, or has everything that was acknowledged when it began.
 func TestMisplaced_Copies(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/copy.db"
@@ -277,8 +280,8 @@ func TestMisplaced_Copies(t *testing.T) {
 	require.Positive(t, told[inAnyOrder])
 }
 
-// says reports whether a file says what a run had in one of the commits from and to; false means that it is
-// refused or reports damage. Anything else fails the test.
+// says reports whether a file says what a run had in one of the commits from and to; false means
+// that it is refused or reports damage. Anything else fails the test.
 func says(t *testing.T, path string, o config, run *recordedRun, from, to int) bool {
 	t.Helper()
 	e, err := openWith(path, o)
@@ -297,8 +300,9 @@ func says(t *testing.T, path string, o config, run *recordedRun, from, to int) b
 	return true
 }
 
-// had reports whether f is what the file said after one of these commits. Notes are not in the journal. So those in a copy of a file that
-// has one are of one of these commits, too, but it need not be the same one.
+// had reports whether f is what the file said after one of these commits. Notes are not in the
+// journal. So those in a copy of a file that has one are of one of these commits, too, but it need
+// not be the same one.
 func (r *recordedRun) had(f facts, from, to int) bool {
 	var records, notes bool
 	for _, at := range r.facts[from : to+1] {
@@ -317,9 +321,10 @@ func (r *recordedRun) had(f facts, from, to int) bool {
 	return r.journal && records && notes
 }
 
-// TestMisplaced_EndedBeforeTheMetaPage makes the files that a process leaves which ends after it has written pages of a transaction,
-// all or some, and before the meta page: they overwrite those of the transaction before the newest. Each file opens with
-// what the newest one has stored, and nothing is reported.
+// TestMisplaced_EndedBeforeTheMetaPage makes the files that a process leaves which ends after it
+// has written pages of a transaction, all or some, and before the meta page: they overwrite those
+// of the transaction before the newest. Each file opens with what the newest one has stored, and
+// nothing is reported.
 func TestMisplaced_EndedBeforeTheMetaPage(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()

@@ -53,9 +53,10 @@ func storedFormat(t *testing.T, path string) (number uint32) {
 	return number
 }
 
-// TestMoveUp: a file of format 1, closed or killed, has the same contents when it is read as it is, after it has moved to
-// the present format, and when it is opened again. Opening for reading leaves it as it is. A commit that fails, before it
-// is done or after, leaves a file of the one format or of the other.
+// TestMoveUp: a file of format 1, closed or killed, has the same contents when it is read as it is,
+// after it has moved to the present format, and when it is opened again. Opening for reading leaves
+// it as it is. A commit that fails, before it is done or after, leaves a file of the one format or
+// of the other.
 func TestMoveUp(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"format-1", "format-1-killed"} {

@@ -12,9 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkBoltCrash opens a file as a killed process leaves it, with a journal of 32 MiB that 64 writers have filled: "full" when a checkpoint is
-// due, "checkpointing" when the journal is full while the checkpoint still runs. In turns the journal is continued, and its groups are stored before
-// the file can be used. The times are medians, without the page check; the events are as compressible as those of a game.
+// BenchmarkBoltCrash opens a file as a killed process leaves it, with a journal of 32 MiB that 64
+// writers have filled: "full" when a checkpoint is due, "checkpointing" when the journal is full
+// while the checkpoint still runs. In turns the journal is continued, and its groups are stored
+// before the file can be used. The times are medians, without the page check; the events are as
+// compressible as those of a game.
 func BenchmarkBoltCrash(b *testing.B) {
 	states := []string{"full", "checkpointing"}
 	if testing.Short() {
@@ -52,7 +54,8 @@ func BenchmarkBoltCrash(b *testing.B) {
 	}
 }
 
-// crashedFile returns the path of a closed file, and its bytes as a killed process would have left them.
+// crashedFile returns the path of a closed file, and its bytes as a killed process would have left
+// them.
 func crashedFile(b *testing.B, checkpointing bool) (path string, raw []byte) {
 	b.Helper()
 	path = filepath.Join(b.TempDir(), "crashed.db")

@@ -14,14 +14,15 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-// madeBackup is what a backup says of itself.
+// madeBackup is the metadata of an existing backup file.
 type madeBackup struct {
 	id      journal.ID
 	made    uint64 // differs across a salvage
 	history engine.History
 }
 
-// readBackup reads a file that may be a backup. The error is errNoBackup if it is none, or if somebody has written to it since.
+// readBackup reads the metadata of a file that may be a backup. It returns errNoBackup if the file
+// is not a backup, or has been written to since it was created.
 func readBackup(f *os.File) (old madeBackup, err error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -57,7 +58,7 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 
 var errNoBackup = errors.New("there is a file that is not a backup of this one: name another path, or remove the file")
 
-// see takes the eras, and the last position.
+// see collects the eras and the last position.
 func (m *madeBackup) see(bucket string, key, value []byte) {
 	switch bucket {
 	case string(bucketHistory):
@@ -71,7 +72,7 @@ func (m *madeBackup) see(bucket string, key, value []byte) {
 	}
 }
 
-// hasAll reports whether a store has all records of another one of the same origin.
+// hasAll reports whether store contains all records of other. Both must have the same origin.
 func hasAll(store, other *engine.History) bool {
 	end := func(h *engine.History, i int) uint64 {
 		if i+1 < len(h.Eras) {
@@ -89,10 +90,11 @@ func hasAll(store, other *engine.History) bool {
 	if len(store.Eras) == 0 {
 		return other.Last <= store.Last
 	}
-	return other.Last <= store.Eras[0].After // those before are not kept any more
+	return other.Last <= store.Eras[0].After // earlier eras are no longer kept
 }
 
-// mayReplace returns an error if there is a file at the path that is not a backup of this one. One that has records which this one does not have is kept: it sets kept.
+// mayReplace returns an error if the file at b.path is not a backup of this database. If it is a
+// backup with records that the database lacks, it must be kept, and mayReplace sets b.kept.
 func (b *backup) mayReplace() error {
 	f, err := os.Open(b.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -130,7 +132,8 @@ func (b *backup) mayReplace() error {
 	return b.mayKeep(&old)
 }
 
-// keptSuffix ends the name under which a backup is kept that has records of its own.
+// keptSuffix is appended to the name of a backup that is kept because it has records that the
+// database lacks.
 const keptSuffix = ".kept"
 
 // keepUnsalvaged chooses an unused name for a backup from before a salvage. Such a backup is always
@@ -147,7 +150,8 @@ func (b *backup) keepUnsalvaged() error {
 	}
 }
 
-// mayKeep returns an error if a backup cannot be kept, because one that has records of its own was kept before.
+// mayKeep returns an error if keeping old would overwrite a previously kept backup that has records
+// which old lacks.
 func (b *backup) mayKeep(old *madeBackup) error {
 	f, err := os.Open(b.kept)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -164,14 +168,15 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	return fmt.Errorf("the backup there has records that this file does not have, and %s is kept from before: move one of them, or name another path", b.kept)
 }
 
-// rename gives the copy its name. Before, what is there gets another one if it has to be kept.
+// rename moves the new backup to its final path. If the existing file must be kept, it gets another
+// name first.
 func (b *backup) rename(temp string) error {
 	rename := b.e.opt.seams.rename
 	if b.kept == "" {
 		return rename(temp, b.path)
 	}
 	second := filepath.Join(filepath.Dir(temp), "kept.db")
-	if os.Link(b.path, second) != nil { // the file system has no links
+	if os.Link(b.path, second) != nil { // the file system has no hard links
 		second = b.path
 	}
 	if err := os.Rename(second, b.kept); err != nil {
@@ -179,7 +184,7 @@ func (b *backup) rename(temp string) error {
 	}
 	if err := rename(temp, b.path); err != nil {
 		err = errors.Join(err, os.Rename(b.kept, b.path))
-		_ = os.Remove(b.kept) // a rename does nothing where both are the same file
+		_ = os.Remove(b.kept) // rename does nothing if both names refer to the same file
 		return err
 	}
 	b.report.Kept = b.kept
@@ -195,9 +200,10 @@ func (b *backup) identity() (id fileIdentity, err error) {
 	return id, err
 }
 
-// keepReplaced keeps the file at path until release is called, which returns at once: the system takes long to remove a large one.
+// keepReplaced holds the file at path open until release is called. Release closes it in the
+// background, because the system takes a long time to remove a large file.
 func keepReplaced(path string) (release func()) {
-	if runtime.GOOS == "windows" { // an open file is not replaced there
+	if runtime.GOOS == "windows" { // an open file cannot be replaced on Windows
 		return func() {}
 	}
 	old, err := os.Open(path)
@@ -209,7 +215,8 @@ func keepReplaced(path string) (release func()) {
 
 const backupMark = ".savepoint-backup-"
 
-// removeOldBackups removes what backups of release 0.1 have left that a crash has ended: temporary files that nobody has locked for an hour.
+// removeOldBackups removes the temporary files that crashed backups of release 0.1 left behind:
+// those that are not locked and have not been modified for an hour.
 func removeOldBackups(dir, base string) {
 	for _, name := range leftovers(dir, base, backupMark) {
 		f, err := os.Open(name)

@@ -10,15 +10,15 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-// reserve is space that only deletes and checkpoints may use up: the free pages of the
-// file, and disk space that belongs to the file already and lies after its last page,
-// where bbolt puts the next ones. It is enough to store what only the journal holds, and
-// for deletes after that. So on a disk that has become full a checkpoint and a delete have
-// the space that they need before they free any. While the reserve is too small, all other
-// steps are refused. What deletes free counts for it, so they end that by themselves.
+// reserve is disk space that only deletes and checkpoints may use. It consists of the file's free
+// pages, and of space that is preallocated after the last page, where bbolt puts new pages. It is
+// large enough to checkpoint the journal and then run deletes, so that on a full disk both have the
+// space that they need before they can free any. While the reserve is too small, all other steps
+// are rejected. Space that deletes free counts toward the reserve, so deleting ends that state
+// automatically.
 //
-// A file system that cannot allocate space ahead has no reserve: there a transaction
-// fails when the disk is full.
+// On a file system that cannot preallocate there is no reserve, and a transaction simply fails when
+// the disk is full.
 type reserve struct {
 	file     *os.File
 	allocate func(f *os.File, from, to int64) error // seams.allocate
@@ -28,27 +28,29 @@ type reserve struct {
 	free int64 // bytes of the free pages
 	page int64 // bytes of a page
 	ring int64 // bytes of the journals, whose pages no transaction copies
-	have int64 // the disk has space for the file up to here
-	none bool  // the file system does not support it
+	have int64 // disk space is allocated up to this offset
+	none bool  // the file system cannot preallocate
 }
 
 const (
-	// The reserve has at least an eighth of the pages, within these bounds, beyond the
-	// bytes that are still to be stored.
+	// In addition to the bytes that are still to be stored, the reserve is at least an eighth of
+	// the pages, clamped to these limits.
 	minReserve = 256 << 10
 	maxReserve = 8 << 20
-	// tailReserve is the part that always lies after the last page. Each transaction writes
-	// the list of the free pages into consecutive pages, which the free ones may not have.
+	// tailReserve is the part of the reserve that always lies after the last page. Each transaction
+	// writes the free list to consecutive pages, and the free pages may not contain a long enough
+	// run.
 	tailReserve = 32 << 10
-	// pagesCopied is how many pages a checkpoint copies for each machine that it changes,
-	// at most: those with its head, its newest events and its newest snapshot.
+	// pagesCopied is the maximum number of pages that a checkpoint copies for each machine that it
+	// changes: the pages with its head, its latest events and its latest snapshot.
 	pagesCopied = 3
-	// bytesOfMachine is what a new machine takes in the buckets besides the bytes that its writes have: keys, headers, and the places of these in pages.
+	// bytesOfMachine is the overhead of a new machine in the buckets, beyond the bytes of its
+	// writes: keys, headers, and their entries in pages.
 	bytesOfMachine = 512
 )
 
-// follow notes where the pages end after a transaction, the bytes of the free ones, and of
-// one page.
+// follow records, after a transaction, where the pages end, the total size of the free pages, and
+// the page size.
 func (r *reserve) follow(end, free, page int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,29 +58,30 @@ func (r *reserve) follow(end, free, page int64) {
 	r.lacks(unstored{})
 }
 
-// holds notes how many bytes of pages the journals have.
+// holds records the total size of the journals' pages.
 func (r *reserve) holds(journals int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ring = journals
 }
 
-// pages returns the bytes of the pages that are in use, and of the free ones, after the last transaction.
+// pages returns the bytes of the pages that are in use, and of the free ones, after the last
+// transaction.
 func (r *reserve) pages() (used, free int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.end - r.free, r.free
 }
 
-// content returns the bytes of the pages that are in use, without those of journals.
+// content returns the size of the pages in use, excluding the journals.
 func (r *reserve) content() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.end - r.free - r.ring
 }
 
-// full returns why a step that frees no space is refused, nil if it is not. u includes
-// the step.
+// full returns the error for a step that frees no space if the reserve is too small, and nil
+// otherwise. u includes the step.
 func (r *reserve) full(u unstored) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,21 +91,22 @@ func (r *reserve) full(u unstored) error {
 	return fmt.Errorf("%w: %w: what is left is for deletes: delete something, or free space on the disk", engine.ErrDiskFull, engine.ErrNothingStored)
 }
 
-// fullWith is full for a journal of so many bytes that is to be made. It takes pages that follow each other, which the free ones may not do.
+// fullWith is like full, but also accounts for a new journal of the given size. A journal needs
+// consecutive pages, which the free pages may not provide.
 func (r *reserve) fullWith(u unstored, journal int64) error {
 	_, free := r.pages()
 	u.bytes += (journal + free) / 2 // the reserve counts bytes twice
 	return r.full(u)
 }
 
-// lacks allocates what the reserve lacks, and reports whether the disk has no space for
-// it. The caller holds mu.
+// lacks preallocates the missing part of the reserve, and reports whether that failed because the
+// disk is full. The caller holds mu.
 func (r *reserve) lacks(u unstored) bool {
 	want, size := r.wants(u)
 	if r.none || r.have >= want {
 		return false
 	}
-	from, to := max(r.end, r.have), want+size // more than it lacks, so that it is not called for each group
+	from, to := max(r.end, r.have), want+size // allocate extra, to avoid a call for every group
 	err := r.allocate(r.file, from, to)
 	if fullDisk(err) {
 		to = want
@@ -115,10 +119,9 @@ func (r *reserve) lacks(u unstored) bool {
 	return fullDisk(err)
 }
 
-// wants returns up to where the disk is to have space for the file, and how much of that is for deletes.
-// bbolt leaves pages half full, so that bytes can take twice their size. It copies
-// each page that a transaction changes, and the old one is free only after that. The
-// caller holds mu.
+// wants returns the offset up to which disk space should be allocated, and how much of that is for
+// deletes. bbolt leaves pages half full, so data can take twice its size. It also copies each page
+// that a transaction changes, and frees the old page only afterwards. The caller holds mu.
 func (r *reserve) wants(u unstored) (end, size int64) {
 	size = min(max((r.end-r.ring)/8, minReserve), maxReserve)
 	copied := min(u.machines*pagesCopied*r.page, r.end-r.free-r.ring)
@@ -126,7 +129,8 @@ func (r *reserve) wants(u unstored) (end, size int64) {
 	return r.end + tailReserve + list + max(0, max(size, copied)+2*u.bytes+u.born*bytesOfMachine-r.free), size
 }
 
-// giveBack cuts off what the file has beyond the reserve that u needs, which is all that is not stored. The caller keeps groups and transactions away.
+// giveBack truncates the file to the reserve needed for u, which is all the data not stored yet.
+// The caller must exclude commits and transactions.
 func (r *reserve) giveBack(u unstored) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -139,7 +143,7 @@ func (r *reserve) giveBack(u unstored) {
 	}
 }
 
-// unstored is what is still to be stored in the buckets.
+// unstored measures the data that is still to be stored in the buckets.
 type unstored struct {
 	bytes    int64
 	machines int64 // a machine may be counted more than once
@@ -166,7 +170,7 @@ func (u *unstored) add(steps []engine.Step) {
 	}
 }
 
-// freesSpace reports whether a step only removes things; a tombstone is counted as such.
+// freesSpace reports whether a step only removes data. A tombstone counts as a removal.
 func freesSpace(s *engine.Step) bool {
 	for i := range s.Writes {
 		if w := &s.Writes[i]; !w.Purge && !w.Deleted && w.TrimTo == 0 && (len(w.Events) > 0 || len(w.Snapshots) > 0) {
@@ -176,9 +180,10 @@ func freesSpace(s *engine.Step) bool {
 	return true
 }
 
-// shrinkJournal replaces a journal that has grown by one of the first size, if it is a fifth of the file or more: the next process may write less, and
-// if it does not, its journal grows again. All of the journal is checkpointed, and the file is marked as closed, so an error leaves a good file. The
-// caller holds Engine.writing.
+// shrinkJournal replaces a journal that has grown with one of the initial size, if it takes up at
+// least a fifth of the file. The next process may write less, and otherwise the journal grows
+// again. The journal is fully checkpointed and the file is marked as closed, so an error leaves the
+// file intact. The caller holds Engine.writing.
 func shrinkJournal(e *Engine) {
 	j := e.journal
 	if j == nil || e.opt.journalMaxBytes == 0 || e.writableErr() != nil {
@@ -205,28 +210,32 @@ func shrinkJournal(e *Engine) {
 	}
 }
 
-// giveBack cuts off what a file has after its last page in use. It moves the pages after free ones before. The pages of a closed file are durable, and
-// stay as they are: so an error leaves a good file, which is only longer. The caller holds Engine.open for writing, and uses bbolt only to close it.
+// giveBack truncates the file after its last used page, first moving pages from the end into free
+// pages. The pages of a closed file are durable and are not overwritten, so an error leaves the
+// file intact, only longer. The caller holds Engine.open for writing, and afterwards uses bbolt
+// only to close it.
 func giveBack(e *Engine) {
 	if err := cutOff(e); err != nil {
 		e.opt.logger.Warn("free space at the end of the file cannot be given back", "file", e.path, "error", err)
 	}
 }
 
-// leastDiskFree is the free space on the disk below which a closed file keeps what it has: deletes may need it after the next opening.
+// leastDiskFree is the amount of free disk space below which Close does not shrink the file,
+// because deletes may need its space after the next Open.
 const leastDiskFree = 4 * maxReserve
 
-// packedAtMost is how many bytes of pages are moved at most when a file is closed, so that it ends after what it uses, and packTime how long that may take:
-// programs have some seconds to end. The pages of a large file may have to be read from a slow disk.
+// packedAtMost limits the bytes of pages that Close moves to shrink the file, and packTime limits
+// how long that may take. Applications have only a few seconds to shut down, and the pages of a
+// large file may have to be read from a slow disk.
 const (
 	packedAtMost = 64 << 20
 	packTime     = 2 * time.Second
 )
 
-// packedFile is a file whose pages can be moved for a time.
+// packedFile is a file whose reads fail after a deadline, which limits the time spent moving pages.
 type packedFile struct {
 	*os.File
-	until time.Time // zero: without end
+	until time.Time // zero means no deadline
 }
 
 func (f *packedFile) ReadAt(b []byte, at int64) (int, error) {

@@ -72,8 +72,8 @@ func TestReserve_NotSupported(t *testing.T) {
 	require.Equal(t, 1, calls)
 }
 
-// TestReserve_AsksOnce: the space that the disk has for the file already is not asked for again, because that costs
-// time for each of its pages, and not each group asks.
+// TestReserve_AsksOnce: the space that the disk has for the file already is not asked for again,
+// because that costs time for each of its pages, and not each group asks.
 func TestReserve_AsksOnce(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 1 << 20}} {
 		t.Run(mode, func(t *testing.T) {
@@ -124,7 +124,8 @@ func (d *smallDisk) commit(t *testing.T, steps []engine.Step) []engine.Result {
 	return out
 }
 
-// fill adds events of up to size bytes to random machines until the disk is full, and returns the bytes it has added.
+// fill adds events of up to size bytes to random machines until the disk is full, and returns the
+// bytes it has added.
 func (d *smallDisk) fill(t *testing.T, machines, size int) (added int) {
 	t.Helper()
 	for {
@@ -164,11 +165,12 @@ func (d *smallDisk) purge(t *testing.T) {
 	}
 }
 
-// TestReserve_OnlyDeletesFree fills a disk on which nothing but deletes frees space, deletes half of the machines, at random, and
-// fills it again, several times.
+// TestReserve_OnlyDeletesFree fills a disk on which nothing but deletes frees space, deletes half
+// of the machines, at random, and fills it again, several times.
 //  1. Deletes and checkpoints always fit.
-//  2. An eighth of what the disk took first, or more, is written again, also after the file was opened again. It is so much with events of a few bytes too, of which
-//     each page has dozens: pages that lose half of them are joined.
+//  2. An eighth of what the disk took first, or more, is written again, also after the file was
+//     opened again. It is so much with events of a few bytes too, of which each page has dozens:
+//     pages that lose half of them are joined.
 func TestReserve_OnlyDeletesFree(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, 1, 200)) {
@@ -195,7 +197,8 @@ func TestReserve_OnlyDeletesFree(t *testing.T) {
 	}
 }
 
-// TestReserve_GiveBack: a file that returns what it has reserved keeps what a checkpoint of the groups takes that are only in the journal.
+// TestReserve_GiveBack: a file that returns what it has reserved keeps what a checkpoint of the
+// groups takes that are only in the journal.
 func TestReserve_GiveBack(t *testing.T) {
 	full := false
 	o := config{journalBytes: 8 << 20, seams: seams{allocate: func(f *os.File, from, to int64) error {

@@ -9,11 +9,11 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// idleAfter is how long nothing is due before memory and disk space are given back that groups have taken. If no group comes for as
-// long again, the file is made shorter.
+// idleAfter is how long the checkpointer must be idle before it releases the memory and disk space
+// that groups have used. If no group arrives for the same time again, the file is shrunk.
 const idleAfter = 15 * time.Second
 
-// idle is called whenever nothing was due for idleAfter.
+// idle is called each time the checkpointer has been idle for idleAfter.
 func (c *checkpointer) idle(j *journalWriter) {
 	switch next := j.journal.Load().Next(); {
 	case next == c.seen:
@@ -25,38 +25,42 @@ func (c *checkpointer) idle(j *journalWriter) {
 	}
 }
 
-// rest stores what only the journal holds, so that its memory is free, and returns what the file has reserved for that to the disk. The next group takes both again. It
-// reports whether it could: not while a group is committed, or if there is an error, which the next checkpoint reports.
+// rest checkpoints the journal to free the memtable's memory, and releases the disk space that was
+// reserved for that checkpoint. The next group acquires both again. It returns false if a group is
+// being committed, or after an error, which the next checkpoint reports.
 func rest(j *journalWriter) bool {
 	e := j.e
 	if e.writableErr() != nil || j.checkpointInParts() != nil {
 		return false
 	}
-	if !e.writing.TryLock() { // whoever has it may wait for the checkpointer to end
+	if !e.writing.TryLock() { // the holder may be waiting for the checkpointer to stop
 		return false
 	}
 	defer e.writing.Unlock()
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
-	e.reserve.giveBack(e.memtable.unstored()) // of groups that came after the checkpoint
+	e.reserve.giveBack(e.memtable.unstored()) // groups may have arrived since the checkpoint
 	return true
 }
 
-// shortener vacuums a file at rest that is longer than twice its keys and values, and restSlack: a journal that has grown, and pages that deletes have
-// freed. So a vacuum never copies more than it gains. Nobody has asked for it, so it is left out wherever the old file has something that the new one would not.
+// shortener vacuums an idle file that is larger than twice its keys and values plus restSlack,
+// because its journal has grown or deletes have freed pages. Such a vacuum never copies more than
+// it reclaims. Since it was not requested, it is skipped whenever the old file has something that
+// the new one would lack.
 type shortener struct {
 	rate int64
 	done func()
 	busy atomic.Bool // its goroutine runs, or has failed; it guards fill
-	fill float64     // the share of keys and values in the pages in use when it was last measured; 0 = never
+	fill float64     // fraction of the used pages taken by keys and values when last measured; 0 = never measured
 }
 
 const restSlack = 8 << 20
 
-// errKeptWhole ends a vacuum that nobody has asked for.
+// errKeptWhole aborts an automatic vacuum.
 var errKeptWhole = errors.New("the file has damaged values, and its free pages may have good copies of them")
 
-// start looks at the file in a goroutine: a vacuum needs the checkpointer. next is the LSN of the next group.
+// start checks and vacuums the file in a new goroutine, because a vacuum needs the checkpointer.
+// next is the LSN of the next group.
 func (s *shortener) start(e *Engine, next uint64) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return
@@ -90,14 +94,15 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 	return err
 }
 
-// due reports whether the file is too long, and can be vacuumed without troubling anybody. It reads the pages only if an estimate says so.
+// due reports whether the file is too large and can be vacuumed without disturbing anything. It
+// reads the pages only if an estimate suggests that it is too large.
 func (s *shortener) due(ctx context.Context, e *Engine) (bool, error) {
 	info, err := e.file.Stat()
 	if err != nil {
 		return false, err
 	}
 	pages := float64(max(1, e.reserve.content()))
-	// A vacuum gains little where the pages are short of full only because entries are small.
+	// A vacuum gains little if pages are underfilled only because their entries are small.
 	long := func() bool { return float64(info.Size()) > max(2*s.fill, 1.25)*pages+restSlack }
 	if free, _ := diskSpace(e.file); !long() || free < 2*info.Size() || e.copies.held.Load() > 0 {
 		return false, nil
@@ -110,7 +115,7 @@ func (s *shortener) due(ctx context.Context, e *Engine) (bool, error) {
 	return long(), nil
 }
 
-// storedBytes returns the bytes of all keys and values but those of the journal.
+// storedBytes returns the total size of all keys and values, excluding the journal.
 func storedBytes(u *engine.Usage) (n int64) {
 	for _, b := range u.Buckets {
 		if b.Name != string(bucketJournal) {

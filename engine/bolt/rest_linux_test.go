@@ -29,7 +29,8 @@ func rested(t *testing.T, e *Engine, times int) (replaced bool) {
 	return replaced
 }
 
-// roomy returns an engine whose journal is most of its file, and that is idle only when the test says so.
+// roomy returns an engine whose journal is most of its file, and that is idle only when the test
+// says so.
 func roomy(t *testing.T) *Engine {
 	e, _ := small(t, 300)
 	t.Cleanup(func() { require.NoError(t, e.Close()) })
@@ -52,7 +53,8 @@ func TestRest_Shortens(t *testing.T) {
 	require.False(t, rested(t, e, 2), "it is short enough")
 }
 
-// TestRest_KeepsTheFile: a vacuum that nobody has asked for loses nothing that only the old file has.
+// TestRest_KeepsTheFile: a vacuum that nobody has asked for loses nothing that only the old file
+// has.
 func TestRest_KeepsTheFile(t *testing.T) {
 	e := roomy(t)
 	require.True(t, rest(e.journal))

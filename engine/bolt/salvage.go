@@ -27,17 +27,18 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// SalvageOptions are those of [Salvage]; package salvage describes them.
+// SalvageOptions are the options of [Salvage]. Package salvage documents them.
 type SalvageOptions struct {
-	Keys     encryption.Keys // without them the values of an encrypted file are carried over as they are
-	KeyStore keystore.Store  // of machines of erasable kinds; nil: their values are carried over as they are
+	Keys     encryption.Keys // if nil, the values of an encrypted file are copied unchanged
+	KeyStore keystore.Store  // for machines of erasable kinds; if nil, their values are copied unchanged
 	Logger   *slog.Logger
 	Progress func(done, total int64)
 }
 
-// Salvage reads a damaged file and makes a new one at the path to, which must not exist, with everything that is found whole:
-// in leaf pages that no tree leads to any more, in freed pages, and in the journal. The damaged file is neither changed nor
-// passed to bbolt. See package salvage, which is the way to call it.
+// Salvage reads a corrupt file and creates a new one at the path to, which must not exist. The new
+// file receives all intact data that is found, including data in leaf pages that are no longer
+// reachable, in freed pages, and in the journal. The corrupt file is neither modified nor passed to
+// bbolt. Applications should call it through package salvage.
 func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.SalvageReport, error) {
 	s := &salvage{from: from, to: to, opt: config{logger: o.Logger, keys: format.NewKeyring(o.Keys)}.withDefaults(), progress: o.Progress, started: time.Now()}
 	s.dictionaries.keys = s.opt.keys
@@ -60,30 +61,35 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.Sa
 	return &s.report, nil
 }
 
-// salvage makes a new file from a damaged one, in four steps.
+// salvage builds a new file from a corrupt one, in four steps.
 //
-//  1. The file is read once, from front to back (salvagescan.go). Each whole value is noted, with its place, in a sorter. What the
-//     journal holds becomes values as well, in the file aside.
-//  2. The root of the newest transaction is found. Values in the pages that it leads to are live: they count.
-//  3. The values are read in order, machine by machine (salvagemachine.go). What no live page has is taken from the others: freed
-//     pages have older versions of most values, and records do not change.
-//  4. The new file is opened once like any other, which compares all pages and sums, and stores what is missing of its index.
+//  1. The file is read once, sequentially (salvagescan.go). The location of each intact value is
+//     added to a sorter. The journal's records are converted to values too, which are written to
+//     the temporary file aside.
+//  2. The root of the latest transaction is found. Values in pages that are reachable from it are
+//     live, and take precedence.
+//  3. The values are read in order, machine by machine (salvagemachine.go). Anything missing from
+//     the live pages is taken from the other pages: freed pages hold older versions of most values,
+//     and records are immutable.
+//  4. The new file is opened once in the normal way, which verifies all pages and checksums and
+//     completes its index.
 //
-// The memory is that of the sorters, a window of the file, a few bits per page, and 100 bytes for each value of one machine.
+// Memory use consists of the sorters, a window of the file, a few bits per page, and 100 bytes for
+// each value of one machine.
 type salvage struct {
 	from, to string
 	opt      config
 	started  time.Time
 	report   engine.SalvageReport
-	progress func(done, total int64) // of the caller; nil if it does not want to know
-	done     int64                   // that it was last called with
+	progress func(done, total int64) // the caller's callback; may be nil
+	done     int64                   // the value last passed to progress
 
 	file   *os.File
 	survey *pagecheck.Survey
 	metas  pagecheck.Metas
 	roots  map[uint64]*foundRoot // by their page
-	root   *foundRoot            // the one that counts; an empty one if none is found
-	behind bool                  // the newest transaction may be another one, of which values are whole
+	root   *foundRoot            // the chosen root; empty if none is found
+	behind bool                  // a later transaction with intact values may exist
 	purged uint64                // machines up to here were purged: see foundGap
 
 	aside       *os.File
@@ -98,16 +104,16 @@ type salvage struct {
 
 	older        map[uint64]bool // numbers of machines that were purged and created again
 	lastNumber   uint64          // the highest number of a machine
-	lostNumbers  []numberRange   // machine numbers whose entries in bucket numbers are lost
-	lostHeads    [][2][]byte     // keys of machines whose heads are lost: from, and below; nil is no bound
+	lostNumbers  []numberRange   // machine numbers whose entries in the numbers bucket are lost
+	lostHeads    [][2][]byte     // key ranges [from, to) in which heads are lost; nil means unbounded
 	lostEvents   []eventRange
-	checkpointed uint64 // lsn up to which the buckets have the records of the journal
+	checkpointed uint64 // LSN up to which the journal's records are in the buckets
 	counters     fileCounters
 	dictionaries dictionaries
-	learnt       bool          // dictionaries has all that were found
-	identity     *fileIdentity // of the damaged file; nil if it is lost
-	encrypted    bool          // the damaged file lists encryption keys
-	ids          *HiddenIDs    // only to hide and show ids; nil if they are not hidden
+	learnt       bool          // all dictionaries that were found are loaded
+	identity     *fileIdentity // of the corrupt file; nil if it is lost
+	encrypted    bool          // the corrupt file lists encryption keys
+	ids          *HiddenIDs    // only to convert IDs; nil if they are not hidden
 	secret       func(machine string, id record.SecretID) (*record.Secret, error)
 	out          bulkWriter
 }
@@ -185,7 +191,8 @@ func (s *salvage) scan(ctx context.Context) error {
 	return errors.Join(err, scan.err, s.asideWriter.Flush())
 }
 
-// reached reports to the caller how far the work has come: each byte of the damaged file counts when it is read, and again when what it holds is written.
+// reached reports progress to the caller. Each byte of the corrupt file counts twice: when it is
+// read, and when its content is written.
 func (s *salvage) reached(done int64) {
 	if s.progress != nil && done > s.done {
 		s.done = done
@@ -193,7 +200,7 @@ func (s *salvage) reached(done int64) {
 	}
 }
 
-// watchedFile reports from where on a file is read.
+// watchedFile reports the offset of each read.
 type watchedFile struct {
 	io.ReaderAt
 	seen func(at int64)
@@ -205,7 +212,7 @@ func (f watchedFile) ReadAt(b []byte, at int64) (int, error) {
 	return f.ReaderAt.ReadAt(b, at)
 }
 
-// write makes the new file.
+// write creates the new file.
 func (s *salvage) write(ctx context.Context, temp string) error {
 	if err := writeEmpty(temp, &s.opt, fillEmpty); err != nil {
 		return err
@@ -233,7 +240,7 @@ func (s *salvage) write(ctx context.Context, temp string) error {
 	})
 }
 
-// eachMachine puts what is left of each machine into the new file.
+// eachMachine writes what remains of each machine to the new file.
 func (s *salvage) eachMachine(ctx context.Context) error {
 	return eachNumber(&s.values, s.isLive, func(values []foundValue) error {
 		if err := ctx.Err(); err != nil {
@@ -251,10 +258,10 @@ func (s *salvage) eachMachine(ctx context.Context) error {
 	})
 }
 
-// finish opens the new file as a program does, and closes it.
+// finish opens the new file as an application would, and closes it.
 func (s *salvage) finish(temp string) error {
 	c := config{mustExist: true, wholeCheck: math.MaxInt64, keys: s.opt.keys}
-	if c.keys == nil && s.encrypted { // it can be checked, and not written
+	if c.keys == nil && s.encrypted { // without keys it can be checked, but not written
 		c.readOnly, c.withoutKeys = true, true
 	}
 	e, err := openWith(temp, c)
@@ -269,7 +276,7 @@ func (s *salvage) finish(temp string) error {
 	return err
 }
 
-// rename renames the new file, unless another file has the name by now.
+// rename moves the new file to its final path, unless a file has appeared there in the meantime.
 func (s *salvage) rename(dir, temp string) error {
 	f, err := os.OpenFile(temp, os.O_RDWR, 0)
 	if err != nil {
@@ -300,20 +307,22 @@ func (s *salvage) read(f *foundValue) ([]byte, error) {
 	return b, nil
 }
 
-// foundRoot is a page with the list of buckets, or a part of it, as one transaction wrote it.
+// foundRoot is a page that holds all or part of the list of buckets, as one transaction wrote it.
 type foundRoot struct {
 	transaction uint64            // 0 = not known
-	buckets     map[string]uint64 // their root pages; those without pages of their own are left out
+	buckets     map[string]uint64 // their root pages; inline buckets are omitted
 	counters    fileCounters
-	lsn         uint64 // up to which the buckets have the journal
-	ahead       ahead  // what else they have of it
+	lsn         uint64 // the checkpointed LSN
+	ahead       ahead  // the parts of later groups that are in the buckets
 	intact      bool   // no page of the list of buckets is lost
 }
 
-// lost reports whether nothing is known of the buckets. In a small file, none has pages of its own.
+// lost reports whether nothing is known about the buckets. An empty map alone does not show that,
+// because all buckets of a small file are inline.
 func (r *foundRoot) lost() bool { return len(r.buckets) == 0 && !r.intact }
 
-// maxRoots bounds the roots that are kept; the one that a transaction replaces stays until its page is used again.
+// maxRoots limits the number of roots that are tracked. A replaced root stays in the file until its
+// page is reused.
 const maxRoots = 4096
 
 // rootAt returns what is known of the list of buckets in a page.
@@ -336,8 +345,9 @@ func (s *salvage) rootAt(page uint64) *foundRoot {
 	return r
 }
 
-// findRoot finds the newest transaction and notes the pages that it leads to. The newest meta page names its root. If a meta page is
-// damaged it may have been the newer one; the root page itself names its transaction, too.
+// findRoot finds the latest transaction and marks the pages that are reachable from it. Normally
+// the latest meta page names its root. A corrupt meta page may have been the later one, so in that
+// case it also uses the transaction ID in each root page.
 func (s *salvage) findRoot() error {
 	s.root = &foundRoot{}
 	newest := s.metas.Newest()
@@ -356,7 +366,7 @@ func (s *salvage) findRoot() error {
 	if s.behind = behind; page != 0 {
 		s.reach(page)
 	}
-	if s.root.lost() { // its page is damaged: an older one leads to most of the pages
+	if s.root.lost() { // its page is corrupt, but an older root reaches most of the pages
 		s.behind = true
 		best := uint64(0)
 		for at, r := range s.roots {
@@ -382,7 +392,7 @@ func (s *salvage) findRoot() error {
 	return s.findOlder()
 }
 
-// reach notes the pages below the list of buckets at a page.
+// reach marks the pages that are reachable from the list of buckets in page.
 func (s *salvage) reach(page uint64) {
 	found := &foundRoot{buckets: map[string]uint64{}}
 	missing := false
@@ -429,7 +439,7 @@ func (s *salvage) reach(page uint64) {
 // numberRange is a range of machine numbers.
 type numberRange struct{ from, to uint64 }
 
-// rangeOf returns the numbers with keys from lo up to hi; nil is no bound.
+// rangeOf returns the machine numbers whose keys are in [lo, hi). A nil bound is open.
 func rangeOf(lo, hi []byte) numberRange {
 	r := numberRange{0, math.MaxUint64}
 	if len(lo) == 8 {
@@ -441,8 +451,8 @@ func rangeOf(lo, hi []byte) numberRange {
 	return r
 }
 
-// isLive reports whether a value is one that counts: it is in a page of the newest transaction, or in a record of the journal that
-// the buckets do not have yet.
+// isLive reports whether a value is current: it is in a page of the latest transaction, or in a
+// journal record that is not in the buckets yet.
 func (s *salvage) isLive(f *foundValue) bool {
 	if f.lsn > 0 {
 		stored := s.root != nil && f.part == foundBlock && f.lsn <= s.root.ahead.lsn && f.number <= s.root.ahead.number
@@ -451,8 +461,8 @@ func (s *salvage) isLive(f *foundValue) bool {
 	return s.survey.Live(f.page)
 }
 
-// mayExist reports whether a machine may exist of which no page of the newest transaction has anything: the pages that would have
-// its head and its entry in bucket numbers are both lost.
+// mayExist reports whether a machine may exist although no page of the latest transaction mentions
+// it. That is so if the pages for its head and for its entry in the numbers bucket are both lost.
 func (s *salvage) mayExist(number uint64, key []byte) bool {
 	return number > s.purged &&
 		slices.ContainsFunc(s.lostNumbers, func(r numberRange) bool { return number >= r.from && number <= r.to }) &&
@@ -461,8 +471,8 @@ func (s *salvage) mayExist(number uint64, key []byte) bool {
 		})
 }
 
-// findOlder finds the machines that were purged and created again: of the numbers that a machine has had the one with a live
-// value counts, else the highest.
+// findOlder finds the obsolete numbers of machines that were purged and recreated. A machine's
+// current number is the one with a live value, or else the highest.
 func (s *salvage) findOlder() error {
 	s.older = map[uint64]bool{}
 	var key []byte

@@ -39,7 +39,8 @@ func valuesOf(t *testing.T, path string, number uint64) map[string]string {
 	return all
 }
 
-// TestSalvage_Encrypted: values that cannot be read, because they are encrypted or of a newer format, are carried over as they are.
+// TestSalvage_Encrypted: values that cannot be read, because they are encrypted or of a newer
+// format, are carried over as they are.
 func TestSalvage_Encrypted(t *testing.T) {
 	path, to := sampleFile(t), filepath.Join(t.TempDir(), "new.db")
 	change(t, path, func(tx *bbolt.Tx) error {
@@ -111,8 +112,8 @@ func TestSalvage_Progress(t *testing.T) {
 	assert.Equal(t, int64(2*size), seen[len(seen)-1])
 }
 
-// TestSalvage_Killed copies what lies beside the new file at each step, as a killed process would leave it. The next salvage into the directory removes it, whatever
-// name its file has.
+// TestSalvage_Killed copies what lies beside the new file at each step, as a killed process would
+// leave it. The next salvage into the directory removes it, whatever name its file has.
 func TestSalvage_Killed(t *testing.T) {
 	path, dir, steps := sampleFile(t), t.TempDir(), 0
 	killed := filepath.Join(t.TempDir(), "killed")

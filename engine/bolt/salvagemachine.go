@@ -17,7 +17,7 @@ import (
 type foundVersion struct {
 	foundValue
 	pieces []foundValue
-	whole  bool // all pieces are there
+	whole  bool // all pieces are present
 	live   bool
 }
 
@@ -38,13 +38,13 @@ func versionsOf(values []foundValue, live func(*foundValue) bool) (all []foundVe
 	return all
 }
 
-// salvagedMachine decides what of a machine counts.
+// salvagedMachine decides which of the values found for a machine to keep.
 type salvagedMachine struct {
 	s      *salvage
 	number uint64
 	key    []byte
-	owner  string         // the key that the library knows: ids may be hidden in the file
-	secret *record.Secret // of an erasable kind, once something was decrypted with it
+	owner  string         // the key as package savepoint sees it; IDs may be hidden in the file
+	secret *record.Secret // of an erasable kind; set after the first decryption
 
 	heads, snapshots, blocks []foundVersion
 	drops                    []foundValue
@@ -52,16 +52,16 @@ type salvagedMachine struct {
 
 	head   storedHead
 	record record.Head
-	made   bool // the newest head was lost
-	change bool // the head is not the stored one any more
-	opaque bool // the values cannot be read, and are carried over as they are
+	made   bool // the latest head was lost
+	change bool // the head differs from the stored one
+	opaque bool // the values cannot be read, and are copied unchanged
 
 	events []eventSpan
 	keep   []*foundVersion // snapshots, by seq
 	lost   []engine.LostRecords
 }
 
-// eventSpan is a range of events, and the block that has them.
+// eventSpan is a range of events, and the block that contains them.
 type eventSpan struct {
 	from, to uint64
 	block    *foundVersion
@@ -77,11 +77,11 @@ func (m *salvagedMachine) put(values []foundValue) error {
 		locked = locked || counts && encrypted
 		m.opaque = m.opaque || encrypted
 	}
-	if m.opaque && live && !locked && s.opt.keys != nil { // only free pages have values of keys that were given up
+	if m.opaque && live && !locked && s.opt.keys != nil { // values encrypted with retired keys remain only in free pages
 		m.opaque = false
 		values = slices.DeleteFunc(values, func(f foundValue) bool { return f.flags&isEncrypted != 0 })
 	}
-	if m.opaque && s.root.ahead.lsn > 0 { // nobody can take the events that belong to newer heads out of an encrypted block
+	if m.opaque && s.root.ahead.lsn > 0 { // events that belong to later heads cannot be removed from an encrypted block
 		return fmt.Errorf("%w: the program had ended in the middle of a checkpoint, and the rest of it is in the encrypted journal: give the keys", encryption.ErrKey)
 	}
 	for _, v := range versionsOf(values, s.isLive) {
@@ -130,7 +130,8 @@ func (m *salvagedMachine) put(values []foundValue) error {
 	return nil
 }
 
-// findKey finds the machine's key in its heads and snapshots, if bucket numbers has lost it.
+// findKey recovers the machine's key from its heads and snapshots, if it was lost from the numbers
+// bucket.
 func (m *salvagedMachine) findKey() error {
 	for i := range m.heads {
 		if m.key == nil {
@@ -176,7 +177,7 @@ func (m *salvagedMachine) text(v *foundVersion) ([]byte, error) {
 	return b, err
 }
 
-// sortHeads sorts the heads, the one that counts first.
+// sortHeads sorts the heads so that the preferred one is first.
 func (m *salvagedMachine) sortHeads() {
 	rank := func(v *foundVersion) int {
 		if v.live && !m.s.behind {
@@ -189,8 +190,8 @@ func (m *salvagedMachine) sortHeads() {
 	})
 }
 
-// chooseHead chooses the newest head. One that is not live counts if no live one is whole, or the newest transaction may be
-// another one than that which was found.
+// chooseHead chooses the latest head. A head that is not live is used if no live one is intact, or
+// if there may be a later transaction than the one that was found.
 func (m *salvagedMachine) chooseHead() error {
 	m.sortHeads()
 	m.made = true
@@ -209,7 +210,7 @@ func (m *salvagedMachine) chooseHead() error {
 			return err
 		}
 		if err := r.Parse(text, m.owner); err != nil {
-			return errLocked // it is whole, so another program than the library has written it, or a newer one
+			return errLocked // it is intact, so another program or a newer version wrote it
 		}
 		m.head, m.record = h, r
 		m.made = !m.heads[i].live && !m.s.behind
@@ -218,8 +219,8 @@ func (m *salvagedMachine) chooseHead() error {
 	return nil
 }
 
-// chooseEvents chooses the blocks: those that are live, and for what they lack others. Records do not change, so that it does not
-// matter which version of a block has them.
+// chooseEvents chooses the live blocks, and fills the gaps between them from other blocks. Records
+// are immutable, so any version of a block will do.
 func (m *salvagedMachine) chooseEvents() error {
 	var live, others []foundVersion
 	for _, v := range m.blocks {
@@ -238,7 +239,8 @@ func (m *salvagedMachine) chooseEvents() error {
 	return nil
 }
 
-// cover adds to spans, which are in order, the blocks that have events from from up to to that no span has.
+// cover fills the gaps in the sorted spans, within the seqs from through to, with events from
+// blocks.
 func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eventSpan) {
 	slices.SortStableFunc(blocks, func(a, b foundVersion) int { return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(b.last, a.last)) })
 	next, i := from, 0
@@ -271,7 +273,7 @@ func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eve
 	return out
 }
 
-// findLost notes the records that no block has.
+// findLost records the ranges of records that no block contains.
 func (m *salvagedMachine) findLost() {
 	next := m.record.Base + 1
 	add := func(to uint64) {
@@ -305,10 +307,11 @@ func (m *salvagedMachine) findLost() {
 	add(m.head.seq)
 }
 
-// carry puts values that cannot be read as they are: the live ones, and of those that have no live version the newest.
+// carry copies unreadable values unchanged: the live ones or, where there is no live version, the
+// latest.
 func (m *salvagedMachine) carry() error {
 	s := m.s
-	if len(m.heads) == 0 { // nobody can make one
+	if len(m.heads) == 0 { // a head cannot be rebuilt
 		s.report.Nameless++
 		for _, v := range slices.Concat(m.blocks, m.snapshots) {
 			m.head.seq = max(m.head.seq, v.last)
@@ -348,7 +351,7 @@ func (m *salvagedMachine) carry() error {
 	m.head.seq, m.made, m.keep = format.PeekHeader(b).Seq, !m.heads[0].live && !s.behind, kept[foundSnapshot]
 	m.lost = m.lostLocked(kept[foundBlock], m.head.seq)
 	for _, v := range kept[foundBlock] {
-		if v.flags&isEncrypted == 0 { // else nobody knows where it ends
+		if v.flags&isEncrypted == 0 { // the end of an encrypted block is unknown
 			s.report.Records += int64(v.last - v.seq + 1)
 		}
 	}
@@ -360,7 +363,8 @@ func (m *salvagedMachine) carry() error {
 	return m.storeHead(b)
 }
 
-// storeHead notes the head, which goes into the new file in the order of the keys, and the machine's number.
+// storeHead stores the machine's number and queues its head. Heads are written to the new file
+// later, in key order.
 func (m *salvagedMachine) storeHead(value []byte) error {
 	s := m.s
 	s.report.Machines++
@@ -370,10 +374,10 @@ func (m *salvagedMachine) storeHead(value []byte) error {
 		s.heads.Add(append(appendSorted(nil, m.key), value...)))
 }
 
-// maxDamaged is how many machines a report names.
+// maxDamaged is the maximum number of machines that a report lists.
 const maxDamaged = 10_000
 
-// report notes what is lost.
+// report adds the machine's losses to the salvage report.
 func (m *salvagedMachine) report(newest bool) {
 	r := &m.s.report
 	r.Snapshots += int64(len(m.keep))

@@ -9,26 +9,26 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// salvageScan notes what is found while the file is read.
+// salvageScan collects what is found while the file is read.
 type salvageScan struct {
 	s   *salvage
 	err error // of the sorters
 
-	page   []byte // copy of a page that has no structure
-	before []byte // the start of the page before it, which ends at beforeEnd
+	page   []byte // copy of a page without a valid structure
+	before []byte // the start of the previous page, which ends at the offset end
 	end    int64
 
-	neighbour struct{ page, number uint64 } // the last whole entry of bucket numbers
+	neighbour struct{ page, number uint64 } // the last intact entry of the numbers bucket
 	rec       []byte
 	scratch   []byte
 }
 
-// bucket notes the root page of a bucket.
+// bucket records the root page of a bucket.
 func (c *salvageScan) bucket(page uint64, name []byte, root uint64) {
 	c.s.rootAt(page).buckets[string(name)] = root
 }
 
-// entry notes an entry of a leaf page.
+// entry records an entry of a leaf page.
 func (c *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 	if !bytes.HasPrefix(value, format.Magic()) && (len(value) < format.HeaderLen || len(key) != valueKeyLen && len(key) != pieceKeyLen) {
 		return false
@@ -47,7 +47,7 @@ func (c *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 	return true
 }
 
-// loose searches bytes that have no structure for values and for records of the journal.
+// loose searches unstructured bytes for values and journal records.
 func (c *salvageScan) loose(from, to int64) int64 {
 	size := c.s.report.Bytes
 	c.page = append(c.page[:0], c.s.survey.Bytes(from, min(to-from+32, size-from))...)
@@ -55,7 +55,7 @@ func (c *salvageScan) loose(from, to int64) int64 {
 	if c.end != from {
 		before = nil
 	}
-	values := !journal.IsBlock(c.page, before) // a game may have stored bytes that look like a value
+	values := !journal.IsBlock(c.page, before) // the application may have stored bytes that look like a value
 	used := from
 	for at := from; at < to; {
 		value, record := -1, bytes.Index(c.page[at-from:], journal.RecordMagic())
@@ -79,7 +79,7 @@ func (c *salvageScan) loose(from, to int64) int64 {
 		}
 		found := at + int64(record)
 		at = found + 4
-		for _, start := range []int64{found - 16, found} { // of the two formats
+		for _, start := range []int64{found - 16, found} { // the offsets in the two formats
 			if start < from || start >= to {
 				continue
 			}
@@ -96,10 +96,11 @@ func (c *salvageScan) loose(from, to int64) int64 {
 	return used
 }
 
-// longestLoose bounds a value that is found without its page: the bytes that look like its header may be anything.
+// longestLoose limits the length of a value that is found outside of a valid page, because what
+// looks like its header may be arbitrary bytes.
 const longestLoose = 64 << 10
 
-// looseValue notes the value at an offset, and returns its length, 0 if there is none.
+// looseValue records the value at an offset and returns its length, or 0 if there is none.
 func (c *salvageScan) looseValue(at int64) int64 {
 	survey := c.s.survey
 	head := survey.Bytes(at, format.HeaderLen)
@@ -121,8 +122,8 @@ func (c *salvageScan) looseValue(at int64) int64 {
 	return n
 }
 
-// keyBefore returns the key of a head or a note, which is in the bytes before the value, in a leaf page. Other values name
-// their keys.
+// keyBefore returns the key of a head or a note, which precedes the value in a leaf page. Other
+// values contain their own keys.
 func keyBefore(value, before []byte) []byte {
 	h := format.PeekHeader(value)
 	if h.Type != format.TypeHead && h.Type != format.TypeNote || len(value) < format.HeaderLen+4 {
@@ -141,7 +142,7 @@ func keyBefore(value, before []byte) []byte {
 	return nil
 }
 
-// take notes a whole value.
+// take records an intact value.
 func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 	s := c.s
 	h, payload, err := format.ParseSealed(value, maxStep+valueSlack)
@@ -196,7 +197,7 @@ func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 	}
 }
 
-// head notes a head. Without its key it is of use as well: bucket numbers has the key.
+// head records a head. It is useful even without its key, which the numbers bucket also has.
 func (c *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
 	if f.part = foundHead; len(payload) < headPartLen {
 		return
@@ -213,7 +214,7 @@ func (c *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
 	c.add(f)
 }
 
-// other notes a value that belongs to no machine.
+// other records a value that belongs to no machine.
 func (c *salvageScan) other(f *foundValue, h *format.Header, key, payload, value []byte) {
 	s := c.s
 	switch h.Type {
@@ -248,23 +249,23 @@ func (c *salvageScan) other(f *foundValue, h *format.Header, key, payload, value
 	}
 }
 
-// named notes a value that belongs to no machine, under a name.
+// named records, under a name, a value that belongs to no machine.
 func (c *salvageScan) named(name []byte, f *foundValue) {
 	c.note(c.s.named.Add(f.append(appendSorted(nil, name))))
 }
 
-// The names under which salvage.named has values whose bucket has no names.
+// Prefixes in salvage.named for values whose buckets have numeric keys.
 const (
 	nameDictionary = "dictionary/"
 	nameEra        = "era/"
 )
 
-// group writes what a record of the journal holds to the file aside, as the values that a checkpoint makes of it. Records that are
-// in the buckets already are of use, too: their pages may be damaged.
+// group converts a journal record to the values that a checkpoint would store, and writes them to
+// the file aside. Checkpointed records are useful too, because their pages may be corrupt.
 func (c *salvageScan) group(rec *journal.Record) {
 	payload, err := c.s.opt.keys.UnpackGroup(rec.Payload, journal.MaxSegment)
 	if err != nil {
-		return // of a newer format, or its key is not there
+		return // it has a newer format, or its key is missing
 	}
 	var head format.GroupHeader
 	rest, err := head.Cut(payload)
@@ -287,7 +288,7 @@ func (c *salvageScan) group(rec *journal.Record) {
 	}
 }
 
-// write notes the parts of a write.
+// write records the parts of a write.
 func (c *salvageScan) write(lsn uint64, w *format.StepWrite) {
 	f := foundValue{number: w.Number, lsn: lsn, count: 1}
 	c.aside(f, foundNumber, &format.Header{Type: format.TypeNumber}, w.Machine)
@@ -324,7 +325,7 @@ func (c *salvageScan) block(f foundValue, w *format.StepWrite, entries []format.
 	c.aside(f, foundBlock, &format.Header{Type: format.TypeBlock, Seq: entries[0].Seq, Kind: w.Kind, Schema: w.Schema}, format.AppendBlock(nil, entries))
 }
 
-// aside notes a payload as the values that it is stored as.
+// aside encodes a payload as stored values, and passes them to store.
 func (c *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payload []byte) {
 	f.part, f.seq = part, h.Seq
 	h.Number, h.Raw = f.number, uint32(len(payload))
@@ -346,7 +347,7 @@ func (c *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payl
 	}
 }
 
-// store writes a value to the file aside and notes it.
+// store writes a value to the file aside and records its location.
 func (c *salvageScan) store(f *foundValue, value []byte) {
 	f.sum = binary.BigEndian.Uint32(value[format.HeaderLen-4:])
 	if _, _, sum, ok := format.PieceOf(value[format.HeaderLen:]); ok && f.count > 1 {
@@ -359,7 +360,7 @@ func (c *salvageScan) store(f *foundValue, value []byte) {
 	c.add(f)
 }
 
-// key notes that a machine has a number.
+// key records the number of a machine's key.
 func (c *salvageScan) key(key []byte, f *foundValue) {
 	c.rec = appendSorted(c.rec[:0], key)
 	c.rec = binary.BigEndian.AppendUint64(c.rec, f.number)
@@ -381,17 +382,17 @@ func (c *salvageScan) note(err error) {
 	}
 }
 
-// foundValue is the place of a whole value, or of a piece of one.
+// foundValue is the location of an intact value, or of one of its pieces.
 type foundValue struct {
 	number uint64 // of the machine
 	part   foundPart
 	seq    uint64
-	sum    uint32 // of the whole value: pieces of one version have the same
+	sum    uint32 // checksum of the entire value, shared by all of its pieces
 	piece  uint32
 
 	count uint32 // of pieces
 	last  uint64 // of a block: the last seq; of a gap: the last number; of a head: trims and edits
-	lsn   uint64 // of the journal record that has it: then it is in the file aside; 0 = it is in a page
+	lsn   uint64 // of the journal record that it came from, and then it is in the file aside; 0 = it is in a page
 	page  uint64
 	at    int64
 	size  uint32
@@ -399,11 +400,11 @@ type foundValue struct {
 	key   []byte // of a head: the machine's
 }
 
-// foundPart is what a found value is. Values of a machine are sorted by it.
+// foundPart is the type of a found value. The values of a machine are sorted by it.
 type foundPart uint8
 
 const (
-	foundGap foundPart = iota + 1 // two entries of bucket numbers were neighbours: the numbers between them were purged then
+	foundGap foundPart = iota + 1 // two entries of the numbers bucket were adjacent, so the numbers between them had been purged
 	foundNumber
 	foundHead
 	foundSnapshot
@@ -415,12 +416,13 @@ const (
 
 // The flags of a foundValue.
 const (
-	isDamaged   = 1 << 0 // the value is not whole; at is where it is
-	isEncrypted = 1 << 1 // or of a newer format: it cannot be read
+	isDamaged   = 1 << 0 // the value is corrupt; at is its offset
+	isEncrypted = 1 << 1 // unreadable: encrypted, or in a newer format
 	isShared    = 1 << 2 // compressed with a dictionary
 )
 
-// sameValue is the length of what identifies a value in its encoding: copies in other pages are equal up to there.
+// sameValue is the length of the prefix that identifies an encoded foundValue. Copies of a value in
+// other pages have the same prefix.
 const sameValue = 25
 
 func (f *foundValue) append(b []byte) []byte {
@@ -447,7 +449,8 @@ func (f *foundValue) parse(b []byte) {
 	}
 }
 
-// eachNumber calls fn with all values that have the same number, each once: the copy in a live page, if there is one.
+// eachNumber calls fn once for each number, with all values that have it. Duplicates are removed,
+// preferring the copy in a live page.
 func eachNumber(from *sorter.Sorter, live func(*foundValue) bool, fn func([]foundValue) error) error {
 	var all []foundValue
 	var before []byte

@@ -10,10 +10,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// errLocked says that what the library has stored of a machine cannot be read: its secret is not there, or a newer version has written it.
+// errLocked means that a machine's data cannot be read, because its secret is missing or a newer
+// version wrote it.
 var errLocked = errors.New("the machine cannot be read")
 
-// learnIDs finds the secret with which the ids of machines are hidden, if they are.
+// learnIDs finds the secret that hides the IDs of machines, if they are hidden.
 func (s *salvage) learnIDs() error {
 	return s.named.Each(func(rec []byte) error {
 		name, rest := cutSorted(rec)
@@ -35,7 +36,7 @@ func (s *salvage) learnIDs() error {
 	})
 }
 
-// setKey sets under which key the machine is stored.
+// setKey sets the key under which the machine is stored.
 func (m *salvagedMachine) setKey(key []byte) {
 	m.key, m.owner = key, string(key)
 	if m.s.ids != nil {
@@ -43,7 +44,8 @@ func (m *salvagedMachine) setKey(key []byte) {
 	}
 }
 
-// opened returns what open decrypts with a secret of the machine. The error matches errLocked if it cannot be decrypted.
+// opened looks up the machine's secret with the given ID, and calls open to decrypt with it. The
+// error matches errLocked if decryption is not possible.
 func (m *salvagedMachine) opened(id record.SecretID, open func(*record.Secret) ([]byte, error)) ([]byte, error) {
 	if m.secret == nil || m.secret.ID() != id {
 		if m.s.secret == nil {
@@ -89,8 +91,9 @@ func (m *salvagedMachine) openEvent(seq uint64, b []byte) ([]byte, error) {
 	return m.opened(id, func(s *record.Secret) ([]byte, error) { return s.OpenEvent(m.owner, seq, b) })
 }
 
-// lostLocked returns which records of a machine that cannot be read are lost: its head does not say where the log begins and what
-// earlier recoveries have given up, but the tree says which keys the lost pages had. kept are the blocks that the new file gets, by seq.
+// lostLocked returns the lost records of a machine that cannot be read. Its head cannot tell where
+// the log begins or what earlier recoveries discarded, but the tree shows which keys the lost pages
+// held. kept lists the blocks that go into the new file, sorted by seq.
 func (m *salvagedMachine) lostLocked(kept []*foundVersion, last uint64) (lost []engine.LostRecords) {
 	begin := m.lockedBase(kept, last) + 1
 	missing := slices.Clone(m.s.lostEvents)
@@ -146,7 +149,7 @@ func joinLost(lost []engine.LostRecords) (joined []engine.LostRecords) {
 	return joined
 }
 
-// lockedBase returns where the log of a machine that cannot be read begins, as far as its snapshots say that.
+// lockedBase returns the base of an unreadable machine's log, as far as its snapshots show it.
 func (m *salvagedMachine) lockedBase(kept []*foundVersion, last uint64) (base uint64) {
 	for i := range m.snapshots {
 		v := &m.snapshots[i]
@@ -160,16 +163,16 @@ func (m *salvagedMachine) lockedBase(kept []*foundVersion, last uint64) (base ui
 	return base
 }
 
-// eventPlace is the place of an event in the bucket of all.
+// eventPlace is the location of an event in the events bucket.
 type eventPlace struct{ number, seq uint64 }
 
-// eventRange are the events that a lost page had.
+// eventRange is the range of events that a lost page held.
 type eventRange struct {
 	first, last eventPlace
-	at          int64 // of a damaged value; else 0
+	at          int64 // offset of a corrupt value; otherwise 0
 }
 
-// eventsOf returns the events with keys from lo up to hi; nil is no bound.
+// eventsOf returns the range of events whose keys are in [lo, hi). A nil bound is open.
 func eventsOf(lo, hi []byte) eventRange {
 	r := eventRange{last: eventPlace{engine.MaxSeq, engine.MaxSeq}}
 	if number, seq, _, ok := splitValueKey(lo); ok {

@@ -54,8 +54,8 @@ func (m *salvagedMachine) block(v *foundVersion) (h format.Header, b format.Bloc
 	return format.PeekHeader(first), b, nil
 }
 
-// finishHead proves what was taken from pages that are not live, makes the head again if the newest one was lost, and finds what is
-// lost.
+// finishHead verifies the events that were taken from pages that are not live, rebuilds the head if
+// the latest one was lost, and determines which records are lost.
 func (m *salvagedMachine) finishHead() error {
 	m.sortSnapshots()
 	m.findLost()
@@ -67,14 +67,14 @@ func (m *salvagedMachine) finishHead() error {
 		}
 		switch {
 		case proven:
-		case m.s.behind: // nothing proves the head
+		case m.s.behind: // nothing confirms the head
 			m.head, m.record, m.made = storedHead{}, record.Head{Base: m.record.Base}, true
-		default: // the others have a write that was never acknowledged
+		default: // the other pages contain a write that was never acknowledged
 			m.events = slices.DeleteFunc(m.events, func(sp eventSpan) bool { return !sp.block.live })
 		}
 	}
 	if n := len(m.events); n > 0 && m.events[n-1].to > m.head.seq || slices.ContainsFunc(m.snapshots, func(v foundVersion) bool { return v.live && v.seq > m.head.seq }) {
-		m.made = true // a checkpoint had stored them and not the head
+		m.made = true // a checkpoint had stored them, but not yet the head
 	}
 	if m.made {
 		if err := m.makeHead(); err != nil {
@@ -86,13 +86,13 @@ func (m *salvagedMachine) finishHead() error {
 	return nil
 }
 
-// chained reports whether the digest of the events up to the head is the head's.
+// chained reports whether the digest of the events up to the head matches the head's digest.
 func (m *salvagedMachine) chained() (bool, error) {
 	var chain record.Chain
 	if base := m.record.Base; base > 0 {
 		s, err := m.snapshotAt(base)
 		if s == nil {
-			return true, err // nothing is known
+			return true, err // it cannot be verified
 		}
 		chain.Begin(s.Digest)
 	}
@@ -105,7 +105,7 @@ func (m *salvagedMachine) chained() (bool, error) {
 	return chain.At() == m.record.Digest, err
 }
 
-// snapshotAt returns the snapshot of a record, nil if none is whole.
+// snapshotAt returns the snapshot at seq, or nil if no intact one exists.
 func (m *salvagedMachine) snapshotAt(seq uint64) (*record.Snapshot, error) {
 	for i := range m.snapshots {
 		if m.snapshots[i].seq != seq {
@@ -126,7 +126,8 @@ func (m *salvagedMachine) snapshotAt(seq uint64) (*record.Snapshot, error) {
 	return nil, nil
 }
 
-// makeHead makes a head: from the newest one that was found, or a newer snapshot, and the records after it.
+// makeHead rebuilds the head. It starts from the latest head that was found, or from a later
+// snapshot, and applies the records after it.
 func (m *salvagedMachine) makeHead() error {
 	m.change = true
 	last := uint64(0)
@@ -150,7 +151,7 @@ func (m *salvagedMachine) makeHead() error {
 		if len(m.events) == 0 { // the strategy keeps no events
 			m.record.Base = last
 		}
-		err = m.eachEvent(max(last, 1)-1, func(e *foundEvent) error { // positions of events are not given again
+		err = m.eachEvent(max(last, 1)-1, func(e *foundEvent) error { // positions of events must not be reused
 			if e.Seq == last {
 				m.head.pos = e.Pos
 			}
@@ -180,8 +181,8 @@ func (m *salvagedMachine) makeHead() error {
 	return err
 }
 
-// chooseSnapshots chooses the live snapshots. Others may have been removed for a reason: of them only those are taken that the
-// machine cannot be rebuilt without.
+// chooseSnapshots chooses the live snapshots. Others may have been removed deliberately, so it
+// keeps them only if they are needed to rebuild the machine.
 func (m *salvagedMachine) chooseSnapshots() error {
 	var others []*foundVersion
 	for i := range m.snapshots {
@@ -194,12 +195,12 @@ func (m *salvagedMachine) chooseSnapshots() error {
 			others = append(others, v)
 		}
 	}
-	const enough = 3 // of a machine without a live one
+	const enough = 3 // for a machine without a live snapshot
 	spared := len(m.keep) == 0
 	has := func(from, to uint64) bool {
 		return slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= from && v.seq <= to })
 	}
-	after := uint64(0) // the newest record that is lost
+	after := uint64(0) // the latest lost record
 	for _, l := range m.lost {
 		after = l.To
 	}
@@ -213,7 +214,7 @@ func (m *salvagedMachine) chooseSnapshots() error {
 	return nil
 }
 
-// sortSnapshots sorts the snapshots by seq. Of several versions the one that counts is the first.
+// sortSnapshots sorts the snapshots by seq, with the preferred version of each first.
 func (m *salvagedMachine) sortSnapshots() {
 	m.dropSnapshots()
 	slices.SortStableFunc(m.snapshots, func(a, b foundVersion) int {
@@ -228,7 +229,7 @@ func rankOf(v *foundVersion) int {
 	return 0
 }
 
-// dropSnapshots leaves out the snapshots that a write in the journal has removed.
+// dropSnapshots discards the snapshots that a write in the journal has removed.
 func (m *salvagedMachine) dropSnapshots() {
 	for i := range m.drops {
 		d := &m.drops[i]
@@ -238,8 +239,8 @@ func (m *salvagedMachine) dropSnapshots() {
 	}
 }
 
-// newest reports whether the newest state can be rebuilt: from a snapshot, or a record with a whole state, after which no record
-// is lost.
+// newest reports whether the latest state can be rebuilt, from a snapshot or a full-state record
+// after which no record is lost.
 func (m *salvagedMachine) newest() (bool, error) {
 	after := uint64(0)
 	for _, l := range m.lost {
@@ -269,7 +270,7 @@ func (m *salvagedMachine) store() error {
 	if err != nil {
 		return err
 	}
-	if len(m.lost) > 0 && newest { // the library goes on as after a recovery that has given them up
+	if len(m.lost) > 0 && newest { // treat the lost records as if a recovery had discarded them
 		for _, l := range m.lost {
 			m.record.Gaps = append(m.record.Gaps, record.Gap{From: l.From, To: l.To})
 		}
@@ -297,7 +298,7 @@ func (m *salvagedMachine) store() error {
 	return m.storeHead(m.head.append(nil, m.key, new([headPartLen]byte), s.opt.keys.Sealer()))
 }
 
-// putEvents puts a block, or those events of it that count.
+// putEvents writes a block, or only the events of it that are in the span.
 func (m *salvagedMachine) putEvents(sp *eventSpan) error {
 	s, v := m.s, sp.block
 	s.report.Records += int64(sp.to - sp.from + 1)
@@ -321,7 +322,7 @@ func (m *salvagedMachine) putEvents(sp *eventSpan) error {
 	return s.putPayload(inEvents, h, format.AppendBlock(nil, entries))
 }
 
-// putSnapshot puts a snapshot, and the copy of a base.
+// putSnapshot writes a snapshot and, if it is a base, its copy.
 func (m *salvagedMachine) putSnapshot(v *foundVersion) error {
 	s := m.s
 	first, err := s.read(&v.pieces[0])

@@ -9,7 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// bulkWriter fills a new file in large transactions. They are not synced: nobody uses the file before all of it is.
+// bulkWriter fills a new file in large transactions. They are not synced, because the file is not
+// used until all of it has been synced.
 type bulkWriter struct {
 	h     *handle
 	keys  *format.Keyring
@@ -69,7 +70,7 @@ func (w *bulkWriter) commit() error {
 	return err
 }
 
-// end commits what is left, unless err ends the work.
+// end commits the open transaction, or rolls it back if err is not nil.
 func (w *bulkWriter) end(err error) error {
 	switch {
 	case w.tx == nil:
@@ -80,7 +81,7 @@ func (w *bulkWriter) end(err error) error {
 	return w.commit()
 }
 
-// The buckets of what put gets.
+// Bucket selectors for put.
 func inEvents(tx *txn) *tree    { return &tx.events }
 func inSnapshots(tx *txn) *tree { return &tx.snapshots }
 func inBases(tx *txn) *tree     { return &tx.bases }
@@ -141,8 +142,9 @@ func (s *salvage) putVersion(of func(tx *txn) *tree, v *foundVersion, number, se
 func inPositions(tx *txn) *tree { return &tx.positions }
 func inIndexes(tx *txn) *tree   { return &tx.indexes }
 
-// putNamed puts the notes, the dictionaries and the eras of positions. Of several versions of a note the one in a live page
-// counts, else the longest. Without the newest transaction no era is known to count.
+// putNamed writes the notes, the dictionaries and the eras of positions. Among the versions of a
+// note it prefers the one in a live page, and otherwise the longest. Eras are written only if they
+// are live, because no others are known to be valid.
 func (s *salvage) putNamed() error {
 	var name []byte
 	var best foundValue
@@ -196,9 +198,9 @@ func inHistory(tx *txn) *tree      { return &tx.history }
 func inDictionaries(tx *txn) *tree { return &tx.dictionaries }
 func inCopies(tx *txn) *tree       { return &tx.copies }
 
-// putCounters puts what is stored about all machines together.
+// putCounters writes the file's identity, mark, counters and machine counts.
 func (s *salvage) putCounters() error {
-	if s.root.transaction == 0 || s.behind { // purged machines may have had higher ones
+	if s.root.transaction == 0 || s.behind { // purged machines may have used higher numbers and positions
 		s.counters.number += counterSlack
 		s.counters.pos += counterSlack
 	}
@@ -282,7 +284,7 @@ func (s *salvage) decodeShared(payload []byte, raw uint32) ([]byte, error) {
 	return b, err
 }
 
-// appendSorted appends a key so that records sort by it, whatever follows.
+// appendSorted appends a key, escaped so that records sort by it regardless of what follows.
 func appendSorted(b, key []byte) []byte {
 	for _, c := range key {
 		if b = append(b, c); c == 0 {

@@ -14,21 +14,22 @@ import (
 )
 
 // scrub is one pass over all buckets, in rounds of a few pages. It reads from the disk, because the
-// page cache may hide corruption. Each round belongs to a bucketCheck, so the buckets are also
-// compared with their sums, except for a bucket during which another check runs.
+// page cache may hide corruption. Each round belongs to a bucketCheck, so each bucket is also
+// compared with its checksum, unless another check runs while the bucket is being read.
 //
-// The groups in the journal are not read: they are in memory too, until the next checkpoint.
+// The groups in the journal are not read, because they are also in memory until the next
+// checkpoint.
 type scrub struct {
 	e    *Engine
 	pass engine.Pass
 
 	reader *scrubReader
-	of     *os.File // that reader reads
+	of     *os.File // the file that reader reads
 	found  []scrubbed
 	report engine.CheckReport
 }
 
-// scrubbed is a damaged value, or a damaged page.
+// scrubbed is a corrupt value or page.
 type scrubbed struct {
 	bucket int
 	key    []byte
@@ -37,7 +38,7 @@ type scrubbed struct {
 	damage engine.Damage
 }
 
-// scrubBytes is how much a round reads: no transaction can be written meanwhile.
+// scrubBytes is how much one round reads. No write transaction can run during a round.
 const scrubBytes = 16 << 10
 
 func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
@@ -58,8 +59,7 @@ func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 	return s.report, err
 }
 
-// bucket reads bucket i of those that are summed. If from is not empty, an earlier scrub stopped
-// there.
+// bucket reads the i-th checksummed bucket. If from is not empty, an earlier scrub stopped there.
 func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 	t := newTxn(nil).summed()[i]
 	c, name := &bucketCheck{number: t.number, scrub: s, scrubbed: true}, string(t.name)
@@ -79,7 +79,7 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 			}
 			err := s.e.view(func(tx *txn) error {
 				if tx.sums.read(&tx.counters) != nil {
-					c.some = true // the file has no sums yet
+					c.some = true // the file has no checksums yet
 				}
 				want = tx.sums.of[c.number]
 				err := c.part(s.e, tx, tx.summed()[i])
@@ -115,8 +115,8 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 }
 
 // resume makes c continue the check that an earlier scrub left at the key from, or a little later.
-// Without its partial sum the rest of the bucket is read but not compared. Heads that have not been
-// compared since Open are read from the start instead.
+// Without its partial checksum the rest of the bucket is read but not compared. Heads that have not
+// been compared since Open are read from the start instead.
 func (s *scrub) resume(c *bucketCheck, from []byte) {
 	if left := s.e.checks.current; left.resumable() && left.number == c.number {
 		c.upTo, c.found = bytes.Clone(left.upTo), left.found
@@ -125,7 +125,7 @@ func (s *scrub) resume(c *bucketCheck, from []byte) {
 	}
 }
 
-// conclude acts on the comparison of a bucket with its sum.
+// conclude acts on the comparison of a bucket with its checksum.
 func (s *scrub) conclude(c *bucketCheck, differs bool) {
 	if differs {
 		s.e.requestFullCheck()
@@ -135,7 +135,8 @@ func (s *scrub) conclude(c *bucketCheck, differs bool) {
 	}
 }
 
-// placeAfter returns the place that a check of bucket i has reached: in it, or at the start of the next one.
+// placeAfter returns where a scrub continues after c, the check of bucket i: within that bucket, or
+// at the start of the next one.
 func placeAfter(i int, name string, c *bucketCheck) string {
 	all := newTxn(nil).summed()
 	switch {
@@ -147,12 +148,13 @@ func placeAfter(i int, name string, c *bucketCheck) string {
 	return string(all[i+1].name) + "/"
 }
 
-// eachEntry is like the function of that name, but reads from the disk, and goes on after a damaged page.
+// eachEntry is like the function of that name, but reads from the disk, and continues after a
+// corrupt page.
 func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) (next []byte, err error) {
 	if !t.there() || t.root() == 0 {
 		return eachEntry(s.e, tx, t, from, see)
 	}
-	if s.of != s.e.file { // at first, and after a vacuum
+	if s.of != s.e.file { // on the first call, and after a vacuum
 		s.reader, s.of = newScrubReader(s.e), s.e.file
 	}
 	s.reader.begin(tx.id())
@@ -162,18 +164,18 @@ func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) 
 	return next, pageError(err)
 }
 
-// value notes a damaged value.
+// value records a corrupt value.
 func (s *scrub) value(bucket int, k, v []byte) {
 	s.found = append(s.found, scrubbed{bucket: bucket, key: bytes.Clone(k), value: bytes.Clone(v), why: errors.New("its checksum differs")})
 }
 
-// page notes a damaged page whose first key is lo.
+// page records a corrupt page whose first key is lo.
 func (s *scrub) page(lo []byte, err error) {
 	s.report.Damaged++
 	s.found = append(s.found, scrubbed{key: bytes.Clone(lo), why: pageError(err)})
 }
 
-// name finds out which machines the damaged values belong to.
+// name determines which machines the corrupt values belong to.
 func (s *scrub) name(tx *txn) {
 	for i := range s.found {
 		f := &s.found[i]

@@ -26,7 +26,8 @@ func scrubbedFile(t *testing.T, c config) (*Engine, string) {
 	return openAt(t, path, c), path
 }
 
-// damageAt changes the byte at a distance from each copy of a text in the file, until the test ends. from returns where the byte is.
+// damageAt changes the byte at a distance from each copy of a text in the file, until the test
+// ends. from returns where the byte is.
 func damageAt(t *testing.T, path string, text []byte, from func(at int64) int64) (n int) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -50,7 +51,8 @@ func damageAt(t *testing.T, path string, text []byte, from func(at int64) int64)
 	return n
 }
 
-// firstBlock returns what the file has before the first block of events of a machine: its key, and the magic of the value.
+// firstBlock returns what the file has before the first block of events of a machine: its key, and
+// the magic of the value.
 func firstBlock(t *testing.T, e *Engine, machine string) (text []byte) {
 	t.Helper()
 	require.NoError(t, e.view(func(tx *txn) error {
@@ -61,7 +63,8 @@ func firstBlock(t *testing.T, e *Engine, machine string) (text []byte) {
 	return text
 }
 
-// TestScrub_Finds reads a file while it is written: a sound one has nothing to report, and a damaged value is reported with its machine.
+// TestScrub_Finds reads a file while it is written: a sound one has nothing to report, and a
+// damaged value is reported with its machine.
 func TestScrub_Finds(t *testing.T) {
 	for _, c := range []config{{}, {journalBytes: 1 << 20, journalMaxBytes: 1 << 20}} {
 		e, path := scrubbedFile(t, c)
@@ -146,7 +149,8 @@ func TestScrub_Page(t *testing.T) {
 	assert.Greater(t, rep.Entries, sound.Entries/2, "the others were read")
 }
 
-// TestScrub_Unreadable: a page that the disk cannot return is reported with its number. All others are read, also those after it, and the file goes on to be written.
+// TestScrub_Unreadable: a page that the disk cannot return is reported with its number. All others
+// are read, also those after it, and the file goes on to be written.
 func TestScrub_Unreadable(t *testing.T) {
 	for _, c := range []config{{}, {journalBytes: 1 << 20}} {
 		bad := map[int64]bool{} // places of pages

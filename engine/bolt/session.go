@@ -9,9 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// session is what each write transaction leaves for the next Open. It is stored as an optional
-// field of the counters, which older releases skip and may drop. The zero value stands for a
-// missing field, and makes Open check all of a file that was not closed.
+// session is the state that each write transaction saves for the next Open. It is stored as an
+// optional field of the counters, which older releases skip and may drop. The zero value stands for
+// a missing field, and makes Open run a full check on a file that was not closed.
 type session struct {
 	transaction uint64 // that stored it
 	boot        uint64 // identifies the boot of the host; 0 if unknown
@@ -20,11 +20,11 @@ type session struct {
 	scrub       scrubProgress
 }
 
-// scrubProgress is the partial sum of the bucket that a scrub is reading. With it a scrub that
-// resumes after a restart can still compare the bucket with its sum.
+// scrubProgress is the partial checksum of the bucket that a scrub is reading. It lets a scrub that
+// resumes after a restart still compare the bucket with its checksum.
 type scrubProgress struct {
 	bucket int       // number of the bucket; 0 if there is no progress
-	total  bucketSum // the bucket's stored sum; found is obsolete if that has changed
+	total  bucketSum // the bucket's stored checksum; found is obsolete if that has changed
 	found  bucketSum // of the entries before upTo
 	upTo   []byte
 }
@@ -37,8 +37,9 @@ const (
 	longestProgressKey = 900
 )
 
-// append appends the stored form, big-endian: transaction 8, boot 8, time 8, recheck 1, number of
-// the bucket 1, its total and partial sum as entries 8 and sum 8 each, and the key.
+// append appends the stored form. It is big-endian, with these lengths in bytes: transaction (8),
+// boot (8), time (8), recheck (1), bucket number (1), the bucket's total and partial checksum, each
+// as entries (8) and sum (8), and the key.
 func (s *session) append(b []byte) []byte {
 	for _, n := range []uint64{s.transaction, s.boot, uint64(s.time)} {
 		b = binary.BigEndian.AppendUint64(b, n)

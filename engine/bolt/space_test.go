@@ -50,7 +50,8 @@ func usageOf(t *testing.T, e *Engine) (u engine.Usage, values, pages int64) {
 }
 
 // TestSpace_SmallMachines: a file with many small machines is not much longer than what it holds.
-//  1. While groups are only in the journal, the file reserves what a checkpoint of them takes, and not what the journal has.
+//  1. While groups are only in the journal, the file reserves what a checkpoint of them takes, and
+//     not what the journal has.
 //  2. A checkpoint fills the pages of new machines.
 //  3. A file that rests returns what it has reserved.
 //  4. A closed file has a small journal, and ends after what it uses.

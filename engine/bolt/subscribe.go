@@ -13,36 +13,41 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// changeStream numbers what is committed and passes it on to the subscriber. Its methods do nothing if there is none.
+// changeStream numbers the committed changes and publishes them to the subscriber. Its methods do
+// nothing if there is no subscriber.
 //
-// The first byte of Change.Bytes says what follows: a group, as the journal has it, or values of the small buckets.
+// The first byte of Change.Bytes specifies what follows: a group in the journal's encoding, or
+// values of the small buckets.
 type changeStream struct {
 	to     engine.Subscriber
-	logged bool   // there is a journal: without one the lsn says nothing
+	logged bool   // there is a journal; without one, lsn is meaningless
 	bytes  []byte // scratch buffer for a change
 
 	mu     sync.Mutex
-	number uint64 // of the newest change
-	lsn    uint64 // of the newest group
+	number uint64 // of the latest change
+	lsn    uint64 // of the latest group
 }
 
 const (
 	changeGroup  = 'g'
 	changeValues = 'v'
 
-	maxChange   = 64 << 20 // a longer change is not passed on: the subscriber needs a new copy
+	maxChange   = 64 << 20 // a larger change is not published, and the subscriber needs a new copy
 	mostScratch = 1 << 20  // a longer scratch buffer is not kept
 )
 
-// lastOpening is what a file says of the opening before.
+// lastOpening is what the file records about the previous time it was opened.
 type lastOpening struct {
 	id           uint64 // of its era
-	checkpointed uint64 // the lsn up to which the buckets hold its groups
-	repaired     bool   // this opening has changed what that one has left
+	checkpointed uint64 // the LSN up to which its groups are in the buckets
+	repaired     bool   // this Open has modified what it left
+
+	restored restoredFrom // set if the file is unchanged since a restore
 }
 
-// subscribe starts to pass on what is committed. First come the groups that the last process has left in the journal, so that a subscriber that
-// got its changes can go on where they end, then all notes and eras, which are not in the journal.
+// subscribe starts publishing commits. It first publishes the groups that the previous process left
+// in the journal, so that a subscriber that received that process's changes can continue where they
+// end. Then it publishes all notes and eras, which are not journaled.
 func subscribe(o *opening) error {
 	e := o.e
 	if e.opt.subscriber == nil || e.opt.readOnly || e.report.ReadOnly != nil {
@@ -69,12 +74,15 @@ func subscribe(o *opening) error {
 		return err
 	}
 	origin := engine.Origin{Store: o.found.identity.id, Before: o.last.id, LSN: o.last.checkpointed, Repeated: uint64(len(o.entries)), Pos: o.found.counters.pos,
-		History: &engine.History{Eras: slices.Clone(e.counts.eras), Last: e.counters.pos}, Made: o.found.identity.public(nil).Made}
+		History: &engine.History{Eras: slices.Clone(e.counts.eras), Last: e.counters.pos}, Made: o.found.identity.public(nil).Made, Logged: e.changes.logged}
 	if n := len(e.counts.eras); n > 0 {
 		origin.Opening = e.counts.eras[n-1].ID
 	}
+	if from := o.last.restored; from.change > 0 {
+		origin.Before, origin.Restored = from.opening, from.change
+	}
 	if o.last.repaired || e.opt.adoptCopy || e.report.MetaDamaged || len(state) > maxChange {
-		origin.Before = 0
+		origin.Before, origin.Restored = 0, 0
 	}
 	e.changes.to.Opened(origin)
 	var r journalRecord
@@ -98,7 +106,7 @@ func subscribe(o *opening) error {
 	return nil
 }
 
-// group passes on a group that the journal has.
+// group publishes a journaled group.
 func (s *changeStream) group(r *journalRecord, lsn, pos uint64, edit bool) {
 	if s.to == nil {
 		return
@@ -110,8 +118,9 @@ func (s *changeStream) group(r *journalRecord, lsn, pos uint64, edit bool) {
 	}
 }
 
-// direct passes on the steps that a transaction has stored. A copy of the file from before cannot take them where a head was damaged:
-// what the file makes up for it, the copy would make up in another way.
+// direct publishes the steps that a transaction stored directly. If they involve a corrupt head, an
+// earlier copy of the file cannot apply them, because it would substitute a different head than the
+// file did.
 func (s *changeStream) direct(b *batch, lsn uint64) {
 	if s.to == nil {
 		return
@@ -125,7 +134,7 @@ func (s *changeStream) direct(b *batch, lsn uint64) {
 	s.group(b.record, lsn, pos, b.ledger.edit)
 }
 
-// note passes on the stored value of a note, nil if it was removed.
+// note publishes the stored value of a note, which is nil if the note was removed.
 func (s *changeStream) note(pos uint64, name string, stored []byte) {
 	if s.to == nil {
 		return
@@ -137,7 +146,7 @@ func (s *changeStream) note(pos uint64, name string, stored []byte) {
 	s.pass(s.lsn, engine.Change{Pos: pos, Bytes: v.append([]byte{changeValues})})
 }
 
-// pass passes on the next change. lsn is that of the newest group then.
+// pass publishes the next change. lsn is the LSN of the latest group at that point.
 func (s *changeStream) pass(lsn uint64, c engine.Change) {
 	s.mu.Lock()
 	s.number++
@@ -150,20 +159,21 @@ func (s *changeStream) pass(lsn uint64, c engine.Change) {
 	s.to.Committed(c)
 }
 
-// upTo returns the number of the newest change that the buckets hold, when they hold the groups up to lsn. The caller keeps transactions from
-// running: so each change since is a group, and there is one for each lsn.
+// upTo returns the number of the latest change in the buckets, given that they contain the groups
+// up to lsn. The caller must block transactions, so that every later change is a group, one per
+// LSN.
 func (s *changeStream) upTo(lsn uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.to == nil || !s.logged {
 		return s.number
 	}
-	return s.number + lsn - s.lsn // the newest group may not have been passed on yet
+	return s.number + lsn - s.lsn // the latest group may not have been published yet
 }
 
-// storedValue is a change of a bucket that has few values.
+// storedValue is a change to one of the small buckets.
 type storedValue struct {
-	op, bucket byte // the number of the bucket, as in the sums
+	op, bucket byte // bucket is numbered as for the checksums
 	key, value []byte
 }
 

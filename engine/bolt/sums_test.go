@@ -46,9 +46,9 @@ func grownFile(t *testing.T) (before, after []byte) {
 	return before, after
 }
 
-// TestContent_StalePages puts older pages, and pages of other places, into a file: each is a sound page, as after a
-// lost or misdirected write, or in a copy made under load. Whatever the file holds then, it is refused for writing, or
-// the report says that it differs, or it reads as it was.
+// TestContent_StalePages puts older pages, and pages of other places, into a file: each is a sound
+// page, as after a lost or misdirected write, or in a copy made under load. Whatever the file holds
+// then, it is refused for writing, or the report says that it differs, or it reads as it was.
 func TestContent_StalePages(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
@@ -105,8 +105,8 @@ func TestContent_StalePages(t *testing.T) {
 	require.Positive(t, told) // few on a slow machine, where more of the pages are free ones
 }
 
-// TestContent_OneDamagedValue: the damage of one value, or of one key, is that of a machine, and no reason to refuse
-// the file, whichever bit it is.
+// TestContent_OneDamagedValue: the damage of one value, or of one key, is that of a machine, and no
+// reason to refuse the file, whichever bit it is.
 func TestContent_OneDamagedValue(t *testing.T) {
 	sample := sampleFile(t)
 	raw, err := os.ReadFile(sample)
@@ -142,8 +142,8 @@ func TestContent_OneDamagedValue(t *testing.T) {
 	}
 }
 
-// TestContent_CheckWhileWriting: what is written between the rounds of a check is no difference, and a difference is
-// found whatever is written.
+// TestContent_CheckWhileWriting: what is written between the rounds of a check is no difference,
+// and a difference is found whatever is written.
 func TestContent_CheckWhileWriting(t *testing.T) {
 	for name, o := range map[string]config{"direct": {readBytes: 2000}, "journal": {readBytes: 2000, journalBytes: 64 << 10, journalSegment: 8 << 10}} {
 		t.Run(name, func(t *testing.T) {

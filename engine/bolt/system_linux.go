@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lookUp returns which file is at path, and its size. It does not ask for the file's times: since Linux 6.13 the next write after such a
-// question has to set a new time, and changes the inode of the file for that. The engine looks at the path after each commit.
+// lookUp returns the identity and the size of the file at path. It does not request the file's
+// timestamps: since Linux 6.13, the first write after such a request must set a new timestamp,
+// which modifies the inode. The engine calls lookUp after every commit.
 func lookUp(path string) (id fileID, size int64, err error) {
 	var s unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_NLINK|unix.STATX_SIZE, &s) == nil {
@@ -27,9 +28,10 @@ func lookUp(path string) (id fileID, size int64, err error) {
 	return fileID{uint64(old.Dev), old.Ino, uint64(old.Nlink)}, old.Size, err
 }
 
-// initialMmap returns the size of the initial memory map: while the file is smaller, its growth does not have to
-// wait for readers, such as a backup, before it is mapped again. It reserves addresses, not memory. A process has 128 TiB of them, as a
-// rule: when an eighth is left, after some 1,800 files, the maps of further files are small.
+// initialMmap returns the size of the initial memory map. While the file is smaller, it can grow
+// without a remap, which would wait for readers such as a backup. The map reserves address space,
+// not memory. A process usually has 128 TiB of address space; once only an eighth is left, after
+// about 1,800 files, further files get small maps.
 func initialMmap() int {
 	var limit syscall.Rlimit
 	const large, left = 64 << 30, 16 << 40
@@ -39,14 +41,14 @@ func initialMmap() int {
 	return large * (strconv.IntSize / 64)
 }
 
-// addresses reports whether the process has n addresses left in a row.
+// addresses reports whether the process has n bytes of contiguous address space left.
 func addresses(n int) bool {
 	b, err := syscall.Mmap(-1, 0, n, syscall.PROT_NONE, syscall.MAP_ANON|syscall.MAP_PRIVATE|syscall.MAP_NORESERVE)
 	return err == nil && syscall.Munmap(b) == nil
 }
 
-// diskSpace returns how many bytes the file's disk has left for this process, and its size; 0 if
-// the system does not say.
+// diskSpace returns the bytes available to this process on the file's disk, and the disk's size.
+// Both are 0 if the system does not report them.
 func diskSpace(file *os.File) (free, size int64) {
 	var fs syscall.Statfs_t
 	if err := syscall.Fstatfs(int(file.Fd()), &fs); err != nil {
@@ -55,7 +57,8 @@ func diskSpace(file *os.File) (free, size int64) {
 	return spaceOf(&fs)
 }
 
-// spaceOf counts in fragments. Some file systems, by FUSE and NFS, have much larger blocks: those that are best for a transfer.
+// spaceOf counts in units of the fragment size. On some FUSE and NFS file systems the block size is
+// the optimal transfer size, which is much larger.
 func spaceOf(fs *syscall.Statfs_t) (free, size int64) {
 	unit := int64(fs.Frsize)
 	if unit == 0 { // before Linux 2.6
@@ -97,9 +100,12 @@ func readDisk(f *os.File, at int64, b []byte) (err error) {
 	return nil
 }
 
-// startWriting makes the disk begin to write bytes of f, and waits for what it writes of the file more than mostUnwritten bytes before them:
-// the journal's writes do not wait for more than that. The wait takes the error of a write that has failed: the next sync of f returns
-// nil then, and only that of another descriptor, opened before the write, returns the error.
+// startWriting starts writeback of a range of f, and waits for writeback that is more than
+// mostUnwritten bytes before the end of that range. The journal's writes thus never queue behind
+// more than that amount.
+//
+// The wait consumes the error of a failed write. The next sync of f then returns nil, and only a
+// sync of another descriptor, opened before the write, returns the error.
 func startWriting(f *os.File, from, length int64) {
 	const write, wait = 2, 1 // SYNC_FILE_RANGE_WRITE, SYNC_FILE_RANGE_WAIT_BEFORE
 	_ = syscall.SyncFileRange(int(f.Fd()), from, length, write)
@@ -110,8 +116,8 @@ func startWriting(f *os.File, from, length int64) {
 
 const mostUnwritten = 4 << 20
 
-// allocate makes the disk have space for the bytes of f from from up to to, which it
-// keeps if it has them already.
+// allocate allocates disk space for the range [from, to) of f. Space that is already allocated is
+// unchanged.
 func allocate(f *os.File, from, to int64) error {
 	for {
 		err := syscall.Fallocate(int(f.Fd()), 0, from, to-from)
@@ -121,8 +127,9 @@ func allocate(f *os.File, from, to int64) error {
 	}
 }
 
-// keepPlaces makes btrfs write over the blocks of a new file, which is still empty. Otherwise each write of a block that the file has needs a new one,
-// and on a full disk nothing can be deleted. The file system then has no checksums of the file, which has its own.
+// keepPlaces disables copy-on-write for a new, still empty file on btrfs. Otherwise every overwrite
+// needs a new block, and nothing can be deleted on a full disk. This also disables the file
+// system's checksums, but the file has its own.
 func keepPlaces(f *os.File) {
 	const noCopyOnWrite = 0x00800000 // FS_NOCOW_FL
 	var fs syscall.Statfs_t
@@ -130,19 +137,19 @@ func keepPlaces(f *os.File) {
 		return
 	}
 	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
-		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // an error leaves a file like others there
+		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // after an error it is an ordinary btrfs file
 	}
 }
 
-// keepAccessTime makes reads of f leave the time of its last access as it is, which is in its inode too. Only the owner of a file may ask for that.
+// keepAccessTime stops reads of f from updating its access time, which would also modify the inode.
+// Only the file's owner may request this.
 func keepAccessTime(f *os.File) {
 	if flags, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0); err == nil {
 		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETFL, flags|unix.O_NOATIME)
 	}
 }
 
-// lockHolder returns a text that names the process that holds the file's lock, if
-// the system reports it.
+// lockHolder describes the process that holds the file's lock, if the system reports it.
 func lockHolder(path string) string {
 	pid, err := flockOwner(path)
 	switch {
@@ -181,15 +188,15 @@ func flockOwner(path string) (pid int, err error) {
 	return 0, nil
 }
 
-// openWatch reports when a program opens or closes a file, this one included.
+// openWatch reports when any process, including this one, opens or closes a file.
 type openWatch struct {
 	events *os.File
 	info   os.FileInfo // of the file
 }
 
-// watchOpens calls changed, in a goroutine of its own, with the number of descriptors of f that were opened and of
-// those that were closed. The system joins equal events that follow each other, so both can be too low. lost is called after
-// that when there were more events than the system keeps.
+// watchOpens calls changed, in a separate goroutine, with the number of times that f was opened and
+// closed. The kernel coalesces consecutive identical events, so both numbers can be too low. If the
+// kernel's event queue overflowed, lost is called after changed.
 func watchOpens(f *os.File, changed func(opened, closed int), lost func()) (*openWatch, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -200,7 +207,7 @@ func watchOpens(f *os.File, changed func(opened, closed int), lost func()) (*ope
 		return nil, os.NewSyscallError("inotify_init1", err)
 	}
 	w := &openWatch{os.NewFile(uintptr(fd), "inotify"), info}
-	// The link leads to the file itself, whatever is at its path by now.
+	// The link refers to the open file, even if another file is at its path by now.
 	if _, err := syscall.InotifyAddWatch(fd, fmt.Sprintf("/proc/self/fd/%d", f.Fd()), syscall.IN_OPEN|syscall.IN_CLOSE); err != nil {
 		w.events.Close()
 		return nil, os.NewSyscallError("inotify_add_watch", err)
@@ -234,10 +241,11 @@ func (w *openWatch) run(changed func(opened, closed int), lost func()) {
 	}
 }
 
-// stop ends the calls; one that is under way may still be running.
+// stop ends the callbacks. One that is in progress may still be running when it returns.
 func (w *openWatch) stop() { w.events.Close() }
 
-// openElsewhere reports whether another process has the file, which is at path, open, as far as this one may look.
+// openElsewhere reports whether another process has the file at path open. It sees only the
+// processes that this one may inspect.
 func (w *openWatch) openElsewhere(path string) bool {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -251,7 +259,7 @@ func (w *openWatch) openElsewhere(path string) bool {
 		}
 		entries, err := os.ReadDir(p + "/fd")
 		if err != nil {
-			continue // it has ended, or is another user's
+			continue // it has exited, or belongs to another user
 		}
 		for _, e := range entries {
 			fd := p + "/fd/" + e.Name()
@@ -266,11 +274,16 @@ func (w *openWatch) openElsewhere(path string) bool {
 	return false
 }
 
-// mapZeros returns n zeros that the collector does not count: a new journal has up to a gigabyte of them.
+// dropMapping removes the pages of a file's read-only map from the process's page tables. They stay
+// in the page cache, and the next access maps them again.
+func dropMapping(b []byte) { _ = unix.Madvise(b, unix.MADV_DONTNEED) } // It only saves time.
+
+// mapZeros returns n zero bytes outside of the garbage-collected heap. A new journal needs up to a
+// gigabyte of them.
 func mapZeros(n int) ([]byte, error) {
 	b, err := syscall.Mmap(-1, 0, n, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
 	if err == nil {
-		_ = syscall.Madvise(b, syscall.MADV_HUGEPAGE) // an error means that the system has none: then it takes longer
+		_ = syscall.Madvise(b, syscall.MADV_HUGEPAGE) // without huge pages it is only slower
 	}
 	return b, err
 }
@@ -278,15 +291,16 @@ func mapZeros(n int) ([]byte, error) {
 // unmapZeros returns the memory of mapZeros to the system.
 func unmapZeros(b []byte) {
 	if b != nil {
-		_ = syscall.Munmap(b) // it fails only for other memory
+		_ = syscall.Munmap(b) // it fails only for memory that is not from mapZeros
 	}
 }
 
-// provide lets the system provide memory of mapZeros before it is used. b starts at a page. All pages of a call take a tenth of the time that they take when each of them
-// is provided at its first use. Linux before 5.14 does only the latter.
+// provide prefaults memory from mapZeros. b must start at a page boundary. This takes a tenth of
+// the time of faulting in each page on first use, which is all that Linux before 5.14 supports.
 func provide(b []byte) { _ = unix.Madvise(b, unix.MADV_POPULATE_WRITE) }
 
-// hasAttributes reports whether somebody has given a file extended attributes, or an access list. A new file gets the labels of a security module by itself.
+// hasAttributes reports whether a file has extended attributes or an ACL. It ignores the labels of
+// security modules, which a new file gets automatically.
 func hasAttributes(f *os.File) bool {
 	names := make([]byte, 4096)
 	n, err := unix.Flistxattr(int(f.Fd()), names)

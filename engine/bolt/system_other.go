@@ -8,7 +8,8 @@ import (
 	"runtime"
 )
 
-// initialMmap returns 0 on Windows, where a file is as long as its map: so it is at most twice as long as its pages.
+// initialMmap returns the size of the initial memory map. It is 0 on Windows, where a file is as
+// long as its map, so that the file is at most twice as long as its pages.
 func initialMmap() int {
 	if runtime.GOOS == "windows" {
 		return 0
@@ -25,14 +26,14 @@ func startWriting(*os.File, int64, int64) {}
 // allocate is not implemented on this system.
 func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-// keepPlaces is for btrfs.
+// keepPlaces does nothing: it is only needed on btrfs.
 func keepPlaces(*os.File) {}
 
 // keepAccessTime is not implemented on this system.
 func keepAccessTime(*os.File) {}
 
-// lockHolder returns a text in place of the process that holds the file's lock,
-// which this system does not report.
+// lockHolder returns a generic description, because this system does not report which process holds
+// a lock.
 func lockHolder(string) string { return "another process, or in this one" }
 
 // openWatch exists on Linux only.
@@ -45,6 +46,8 @@ func watchOpens(*os.File, func(opened, closed int), func()) (*openWatch, error) 
 func (*openWatch) stop() {}
 
 func (*openWatch) openElsewhere(string) bool { return false }
+
+func dropMapping([]byte) {}
 
 // mapZeros returns n zeros.
 func mapZeros(n int) ([]byte, error) { return make([]byte, n), nil }

@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestThrottle: groups are committed during all of a slow checkpoint. They do not fill the journal first and wait then.
+// TestThrottle: groups are committed during all of a slow checkpoint. They do not fill the journal
+// first and wait then.
 func TestThrottle(t *testing.T) {
 	var groups atomic.Int64
 	var slow atomic.Bool
@@ -62,7 +63,8 @@ func TestThrottle(t *testing.T) {
 	require.Greater(t, seen[len(seen)-1], seen[len(seen)/2], "groups at the end of each part: %v", seen)
 }
 
-// TestThrottle_NoCheckpoint: without a checkpoint no group waits, however little space the journal has.
+// TestThrottle_NoCheckpoint: without a checkpoint no group waits, however little space the journal
+// has.
 func TestThrottle_NoCheckpoint(t *testing.T) {
 	new(throttle).delay(nil) // it does not look at the journal
 }

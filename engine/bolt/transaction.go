@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// view runs fn in a read transaction. fn copies what it needs and calls no code of
-// a caller, so that the transaction is short.
+// view runs fn in a read transaction. To keep the transaction short, fn should copy what it needs
+// and must not call application code.
 func (e *Engine) view(fn func(tx *txn) error) error {
 	e.open.RLock()
 	defer e.open.RUnlock()
@@ -28,8 +28,9 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 		if err != nil {
 			return err
 		}
-		defer func() { _ = tx.rollback() }() // after a panic too: a transaction that maps the file again waits for this one
-		// One commit may not be followed yet. Any other number is that of another program.
+		defer func() { _ = tx.rollback() }() // also after a panic: a transaction that remaps the file waits for this one
+		// The engine may not have recorded its latest commit yet. Any other ID comes from another
+		// program.
 		if id := tx.id(); least > 0 && (id < least || id > e.newest.tx.Load()+1) {
 			if err := e.newest.check(e.file); err != nil {
 				e.halt(err)
@@ -43,10 +44,9 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 	}))
 }
 
-// update runs fn in a write transaction and commits it. Its errors match
-// ErrNothingStored or ErrInDoubt; after the second kind writing has ended for
-// good. The caller holds Engine.writing or, with a journal,
-// journalWriter.checkpointing, unless the engine is not shared yet.
+// update runs fn in a write transaction and commits it. Its errors match ErrNothingStored or
+// ErrInDoubt; after ErrInDoubt, writing has stopped permanently. The caller holds Engine.writing
+// or, with a journal, journalWriter.checkpointing, unless the engine is not shared yet.
 func (e *Engine) update(fn func(tx *txn) error) error {
 	e.open.RLock()
 	defer e.open.RUnlock()
@@ -121,16 +121,15 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 func exclusively(e *Engine, fn func() error) error {
 	e.writing.Lock()
 	defer e.writing.Unlock()
-	if e.journal != nil { // a checkpoint under way ends first
+	if e.journal != nil { // wait for a running checkpoint
 		e.journal.checkpointing.Lock()
 		defer e.journal.checkpointing.Unlock()
 	}
 	return fn()
 }
 
-// confirm is called when a write is durable, before it is acknowledged: see
-// [Engine.findable]. Its error matches ErrInDoubt, because what was written is lost
-// unless somebody puts the file back.
+// confirm is called when a write is durable, before it is acknowledged; see [Engine.findable]. Its
+// error matches ErrInDoubt, because the write is lost unless the file is put back.
 func (e *Engine) confirm() error {
 	if err := e.findable(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
@@ -138,8 +137,8 @@ func (e *Engine) confirm() error {
 	return nil
 }
 
-// findable ends all writing if the next Open would not find the file any more, or finds
-// what another program has put into it. Its error matches ErrStopped.
+// findable stops all writing if the next Open would no longer find the file, or would find content
+// that another program wrote to it. Its error matches ErrStopped.
 func (e *Engine) findable() error {
 	err := e.name.check()
 	if err == nil {
@@ -153,9 +152,9 @@ func (e *Engine) findable() error {
 	return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 }
 
-// overwritten returns why nothing may be written now, nil if it may. It is called before
-// each write, so that what another program has put into the file, a backup perhaps, stays
-// as it is. Its error matches ErrNothingStored. The caller holds open.
+// overwritten returns an error if the file must not be written now. It is called before each write,
+// so that content that another program has put into the file, such as a backup, is left untouched.
+// Its error matches ErrNothingStored. The caller holds open.
 func (e *Engine) overwritten() error {
 	if err := e.writable(); err != nil {
 		return err
@@ -166,7 +165,7 @@ func (e *Engine) overwritten() error {
 	return e.writable()
 }
 
-// usable returns the error of every read, nil while the file can be read. The caller
+// usable returns nil while the file can be read, and otherwise the error for every read. The caller
 // holds open.
 func (e *Engine) usable() error {
 	if e.closed {
@@ -175,14 +174,14 @@ func (e *Engine) usable() error {
 	if dead := e.dead.Load(); dead != nil {
 		return *dead
 	}
-	if gone := e.newest.gone.Load(); gone != nil { // what is in the file is not what this engine has stored
+	if gone := e.newest.gone.Load(); gone != nil { // the file no longer contains what this engine stored
 		return fmt.Errorf("%w: %w", engine.ErrStopped, *gone)
 	}
 	return nil
 }
 
-// writable returns the error of every write, nil while the file can be written. It
-// matches ErrNothingStored, because what is refused is surely not stored. The caller
+// writable returns nil while the file can be written, and otherwise the error for every write. That
+// error matches ErrNothingStored, because a rejected write is certainly not stored. The caller
 // holds open.
 func (e *Engine) writable() error {
 	err := e.usable()
@@ -208,13 +207,14 @@ func (e *Engine) writableErr() error {
 	return e.overwritten()
 }
 
-// opaqueError has the text of an earlier error and does not match what that error
-// matches: the write that is refused now is not in doubt.
+// opaqueError has the message of an earlier error but does not wrap it, because the write that is
+// now rejected is not in doubt.
 type opaqueError struct{ cause error }
 
 func (e opaqueError) Error() string { return e.cause.Error() }
 
-// die records that bbolt panicked, and returns the error of all calls from now on. It matches ErrStopped and ErrCorrupt.
+// die records that bbolt panicked, and returns the error that all calls return from now on. It
+// matches ErrStopped and ErrCorrupt.
 func (e *Engine) die(doing string, cause error) error {
 	if err := e.newest.check(e.file); err != nil {
 		cause = fmt.Errorf("%w: %w", err, cause)
@@ -227,7 +227,7 @@ func (e *Engine) die(doing string, cause error) error {
 	return *e.dead.Load()
 }
 
-// broken returns what an error of guarded means: after a panic the handle is dead.
+// broken translates an error from guarded. After a panic, it marks the engine as unusable.
 func (e *Engine) broken(doing string, err error) error {
 	if err == nil {
 		return nil
@@ -236,7 +236,7 @@ func (e *Engine) broken(doing string, err error) error {
 		return e.die(doing, err)
 	}
 	if e.handle == nil { // bbolt could not open the file
-		if _, system := errors.AsType[syscall.Errno](err); system { // which says nothing about the bytes in it
+		if _, system := errors.AsType[syscall.Errno](err); system { // a system error does not imply corruption
 			return fmt.Errorf("%s %s: %w", doing, e.path, err)
 		}
 		return fmt.Errorf("%w: %s: %w", engine.ErrCorrupt, e.path, err)
@@ -244,7 +244,7 @@ func (e *Engine) broken(doing string, err error) error {
 	return err
 }
 
-// halt ends all writing for good, that of the journal as well (R6).
+// halt permanently stops all writing, including the journal (R6).
 func (e *Engine) halt(err error) {
 	if e.stopped.CompareAndSwap(nil, &err) {
 		e.opt.logger.Error("writing has stopped until the file is opened again", "file", e.path, "error", err)
@@ -259,16 +259,15 @@ func (e *Engine) stopJournal(cause error) {
 	}
 }
 
-// classifyCommitError returns what an error of a bbolt transaction's commit means.
-// untouched reports whether both of the file's meta pages are valid and neither
-// belongs to that transaction; without that proof no error means that nothing is
-// stored.
+// classifyCommitError classifies an error from the commit of a bbolt transaction. untouched reports
+// whether both meta pages are valid and neither belongs to that transaction. Without that proof, no
+// error guarantees that nothing was stored.
 //
-//	full at a plain write or at growing, untouched   nothing is stored; try again
-//	everything else, every sync                      in doubt; writing ends for good
+//	disk full in a write or in growing, and untouched   nothing is stored; try again
+//	anything else, including every sync error           in doubt; writing stops permanently
 //
-// After a failed sync the pages it was for count as clean, and a later sync says
-// nothing about them. So a disk that is full at a sync is not treated as full.
+// After a failed sync its pages count as clean, so a later successful sync proves nothing about
+// them. A full disk during a sync is therefore not reported as a full disk.
 func classifyCommitError(err error, untouched func() bool) error {
 	if fullAtWrite(err) && untouched() {
 		return fmt.Errorf("%w: %w: %w", engine.ErrDiskFull, engine.ErrNothingStored, err)
@@ -301,7 +300,7 @@ func fullDisk(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// panicError is a panic of bbolt, or of an access to the memory that it maps.
+// panicError is a panic in bbolt, or a fault in the memory that it maps.
 type panicError struct {
 	value any
 	stack []byte
@@ -328,11 +327,13 @@ func guarded(fn func() error) (err error) {
 	return fn()
 }
 
-// unlockAfterPanic releases what bbolt has locked when it starts a read transaction and the meta pages cannot be read, as
-// when another program truncates the file in that moment: db.metalock, and db.mmaplock for reading. Otherwise every transaction
-// that is under way would wait for them for ever when it ends, and Close for these transactions. bbolt has no
-// method for that, so the locks are found by their names: fields of bbolt.DB, by name and type. If a
-// later version has others, or releases metalock itself, nothing is released.
+// unlockAfterPanic releases the locks that bbolt leaves held if it cannot read the meta pages while
+// starting a read transaction, for example because another program has just truncated the file.
+// These are db.metalock and a read lock on db.mmaplock. Otherwise every running transaction would
+// block forever when it ends, and Close would wait for those transactions.
+//
+// bbolt has no API for this, so the locks are found by reflection, by field name and type. If a
+// later version has different fields, or releases metalock itself, nothing is released.
 func unlockAfterPanic(db any) {
 	fields := reflect.ValueOf(db).Elem()
 	meta, mapped := fields.FieldByName("metalock"), fields.FieldByName("mmaplock")
@@ -351,13 +352,17 @@ func unlockAfterPanic(db any) {
 	lock.Unlock()
 }
 
-// unlockTries is how many milliseconds a lock must be held before it counts as abandoned. Other transactions hold it for microseconds.
+// unlockTries is how many milliseconds a lock must be held before it counts as abandoned. Other
+// transactions hold it for microseconds.
 const unlockTries = 100
 
-// noteGrowth tells bbolt that a transaction has added the pages from one up to another to the end of the file. Beside an old read transaction bbolt uses
-// a freed page again only if it knows that a later transaction has made it, and it notes that only for pages from its free list. So once that list is empty,
-// each transaction would make the file longer for as long as somebody copies it. bbolt has no method for that either; if a later version has other
-// fields, nothing is noted. No write transaction may run.
+// noteGrowth tells bbolt that transaction tx appended the pages [from, to) to the file. While an
+// old read transaction is open, bbolt reuses a freed page only if it knows that a later transaction
+// allocated it, and it tracks that only for pages from its free list. Once that list is empty,
+// every transaction would grow the file for as long as it is being copied.
+//
+// bbolt has no API for this either. If a later version has different fields, noteGrowth does
+// nothing. No write transaction may be running.
 func noteGrowth(db any, tx uint64, from, to int64) {
 	v := reflect.ValueOf(db)
 	for _, name := range []string{"freelist", "allocs"} {

@@ -12,9 +12,9 @@ import (
 
 var _ engine.Bucketer = (*Engine)(nil)
 
-// Buckets implements engine.Bucketer: it reads the pages of the buckets, in many
-// short read transactions. A transaction that is open for long would keep all
-// pages that are freed meanwhile, and the file would grow.
+// Buckets implements engine.Bucketer. It reads the pages of the buckets in many short read
+// transactions, because one long transaction would prevent the reuse of freed pages and make the
+// file grow.
 func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) {
 	var u engine.Usage
 	names, err := e.measureFile(ctx, &u)
@@ -31,8 +31,8 @@ func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) {
 	return u, nil
 }
 
-// errNewerMeta is returned when commits have overwritten the meta page of the
-// transaction: then it is measured again.
+// errNewerMeta means that later commits have overwritten the transaction's meta page. The
+// measurement is then retried.
 var errNewerMeta = errors.New("the meta page of the transaction was overwritten")
 
 // measureFile fills in u except the buckets, whose names it returns.
@@ -63,7 +63,7 @@ func (e *Engine) measureFile(ctx context.Context, u *engine.Usage) (names []stri
 	}
 }
 
-// measureSystem counts the file's pages and those that no bucket has.
+// measureSystem counts the file's pages, and those that belong to no bucket.
 func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 	metas := pagecheck.ReadMetas(e.file)
 	meta := &metas[0]
@@ -97,7 +97,7 @@ func (f *openedFile) pages(tx *txn) pagecheck.File {
 	return pagecheck.File{R: f.file, Page: size, Pages: uint64(tx.size() / size)}
 }
 
-// measureJournal counts what the entries after the checkpointed lsn hold.
+// measureJournal counts the records and bytes in the entries after the checkpointed LSN.
 func measureJournal(entries []journalEntry, checkpointed uint64, u *engine.Usage) error {
 	u.Journal = engine.JournalUsage{}
 	for i := range entries {
@@ -129,8 +129,8 @@ func (t *memtable) all() (entries []journalEntry) {
 	return entries
 }
 
-// measureBucket counts what a bucket holds, readBytes of its pages in each
-// transaction. A bucket that was removed meanwhile holds nothing.
+// measureBucket measures a bucket, reading readBytes of its pages per transaction. A bucket that
+// was removed in the meantime counts as empty.
 func (e *Engine) measureBucket(ctx context.Context, b *engine.Bucket) error {
 	var u pagecheck.Usage
 	for next, more := []byte(nil), true; more; {
@@ -162,7 +162,7 @@ func (e *Engine) measurePart(tx *txn, t *tree, from []byte, u *pagecheck.Usage) 
 		f.Nested = true // the journal may be in pieces
 		return f.Measure(root, from, max(1, e.opt.readBytes/int(f.Page)), u)
 	}
-	cur := t.cursor() // it is shorter than a page
+	cur := t.cursor() // the bucket is smaller than a page
 	for k, v := cur.seek(from); k != nil; k, v = cur.next() {
 		u.Entries++
 		u.KeyBytes += int64(len(k))

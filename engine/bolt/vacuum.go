@@ -20,52 +20,59 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// vacuum makes a new file beside the one of an engine, with all that its buckets hold, and puts it in its place.
+// vacuum copies the content of an engine's buckets to a new file in the same directory, and
+// replaces the old file with it.
 //
-//  1. The first round copies all buckets, in the order of their keys and in short transactions. From then on the keys that
-//     each transaction of the engine changes are noted, and copied again.
-//  2. The new file is checked whole: its pages, and its values against their sums.
-//  3. Further rounds copy what has changed meanwhile. Each takes less time than the one before, so that little is left.
-//  4. Writers wait. The last changes are copied, the sums of both files are compared, and what only the journal holds is stored in the
-//     buckets of the new file. It is renamed to the path of the old one, and the engine goes on with it. It has the same identity,
-//     positions and LSNs, and an empty journal of its own.
+//  1. The first round copies all buckets in key order, in short transactions. From then on, the
+//     keys that the engine's transactions change are tracked and copied again.
+//  2. The new file gets a full check of its pages, and of its values against their checksums.
+//  3. Further rounds copy what has changed in the meantime. Each is shorter than the previous one,
+//     until little is left.
+//  4. Writers are paused. The last changes are copied, the checksums of both files are compared,
+//     and the groups that are only in the journal are stored in the buckets of the new file. The
+//     new file is renamed over the old one, and the engine switches to it. It has the same
+//     identity, positions and LSNs, and its own empty journal.
 //
-// Until the rename the old file is the only one that counts, and at the rename both have everything that was acknowledged. So a
-// crash leaves one of them, whole, and perhaps the unfinished one beside it, which the next opening removes.
+// Until the rename only the old file is authoritative, and at the rename both contain everything
+// that was acknowledged. A crash thus leaves one of them intact, possibly next to the unfinished
+// file, which the next Open removes.
 type vacuum struct {
 	e       *Engine
 	rate    int64
-	unasked bool    // see shortener
-	path    string  // of the file itself, where the engine's path is a symbolic link
+	unasked bool    // started automatically; see shortener
+	path    string  // the engine's path, with symbolic links resolved
 	next    *Engine // the new file; after the swap the old one
 	changed *changedKeys
 	entries entryBuffer
-	unequal [sumLen]bucketSum // by how much the sums may differ, because of values that were damaged before
-	last    *txn              // the last one of the new file before the swap
+	unequal [sumLen]bucketSum // allowed difference between the checksums, due to values that were already corrupt
+	last    *txn              // the new file's last transaction before the swap
 	report  engine.VacuumReport
 }
 
 const (
 	vacuumMark = ".savepoint-vacuum"
-	// changesAtOnce is how many changed keys the first round lets come together before it copies them.
+	// changesAtOnce is how many changed keys may accumulate in the first round before they are
+	// copied.
 	changesAtOnce = 1 << 16
-	// A further round that takes no longer than shortRound leaves so little that writers can wait for the last one. After mostRounds
-	// they wait in any case.
+	// After a round that takes less than shortRound, so little is left that writers can wait for
+	// the final one. After mostRounds they wait in any case.
 	shortRound = 10 * time.Millisecond
 	mostRounds = 12
-	// Where writes come as fast as they can be stored, rounds would not get shorter. So from the third one on writers are
-	// kept waiting for some milliseconds, more in each round, and then have brakeOff to write.
+	// If writes arrive as fast as they can be stored, rounds do not get shorter. From the third
+	// round on, writers are therefore paused repeatedly, for brakeStep longer in each round, and
+	// may write for brakeOff between pauses.
 	brakeStep = 2 * time.Millisecond
 	brakeOff  = 4 * time.Millisecond
 )
 
-// vacuumName returns the path of the unfinished file. One name is enough: only the process that has locked the file makes it.
+// vacuumName returns the path of the unfinished file. A fixed name suffices, because only the
+// process that holds the lock creates it.
 func vacuumName(path string) string {
 	dir, base := filepath.Split(path)
 	return filepath.Join(dir, besideName(base, vacuumMark))
 }
 
-// removeOldVacuum removes what a vacuum has left that a crash has ended.
+// removeOldVacuum removes the unfinished file of a vacuum that crashed.
 func removeOldVacuum(e *Engine) {
 	path, err := filepath.EvalSymlinks(e.path)
 	if err == nil {
@@ -76,7 +83,7 @@ func removeOldVacuum(e *Engine) {
 	}
 }
 
-// make makes the vacuum and reports it.
+// make runs the vacuum, and logs and returns its report.
 func (v *vacuum) make(ctx context.Context) (engine.VacuumReport, error) {
 	start := time.Now()
 	err := v.run(ctx)
@@ -135,7 +142,8 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 	return err
 }
 
-// look finds the file and what the disk has for another one.
+// look resolves the file's path, and checks that the file can be replaced and that the disk has
+// space for a second one.
 func (v *vacuum) look() (info os.FileInfo, err error) {
 	e := v.e
 	if !replaceable {
@@ -160,7 +168,7 @@ func (v *vacuum) look() (info os.FileInfo, err error) {
 	return info, nil
 }
 
-// create makes the new file, with the identity, the owner and the permissions of the old one.
+// create creates the new file, with the identity, the owner and the permissions of the old one.
 func (v *vacuum) create(info os.FileInfo) error {
 	e, o := v.e, v.e.opt
 	o.logger = slog.New(slog.DiscardHandler)
@@ -200,8 +208,8 @@ func (v *vacuum) create(info os.FileInfo) error {
 	})
 }
 
-// journalSize returns the size of the journal in the new file: that in the old one or, if it may grow under load, no more than what the file holds
-// besides it.
+// journalSize returns the size of the new file's journal. That is the size of the old journal but,
+// if the journal may grow under load, no more than the rest of the file's content.
 func (v *vacuum) journalSize() (size int64) {
 	e := v.e
 	_ = withoutWrites(e, func() error { size = e.journal.place.size(); return nil })
@@ -214,13 +222,13 @@ func (v *vacuum) journalSize() (size int64) {
 	return min(size, max(e.opt.journalBytes, e.reserve.content()))
 }
 
-// note makes changed the keys that transactions note; nil ends that.
+// note makes transactions record their changed keys in changed. A nil argument stops the tracking.
 func (v *vacuum) note(changed *changedKeys) error {
 	v.changed = changed
 	return withoutWrites(v.e, func() error { v.e.vacuums.changed = changed; return nil })
 }
 
-// copyAll copies all buckets. The one that every write changes comes last.
+// copyAll copies all buckets. The bucket that every write changes comes last.
 func (v *vacuum) copyAll(ctx context.Context) error {
 	began, copied := time.Now(), int64(0)
 	for number := sumLen - 1; number > 0; number-- {
@@ -254,7 +262,7 @@ func (v *vacuum) copyAll(ctx context.Context) error {
 	return nil
 }
 
-// putAll puts the entries of a bucket, which ascend, into the new file.
+// putAll writes v.entries, which are in ascending order, to a bucket of the new file.
 func (v *vacuum) putAll(number int) error {
 	if v.entries.len() == 0 {
 		return nil
@@ -271,7 +279,8 @@ func (v *vacuum) putAll(number int) error {
 	})
 }
 
-// spaceLeft returns an error before the new file takes the space that the old one needs to be written.
+// spaceLeft returns an error before the new file uses up the disk space that writes to the old file
+// need.
 func (v *vacuum) spaceLeft() error {
 	if free, size := diskSpace(v.e.file); size > 0 && free < maxReserve {
 		return fmt.Errorf("%w: the disk has %d MB left", engine.ErrDiskFull, free>>20)
@@ -279,8 +288,8 @@ func (v *vacuum) spaceLeft() error {
 	return nil
 }
 
-// copyChanged copies the keys that were noted, in their order: values that the old file has, and the lack of the others. also, if it is not
-// nil, is part of the last transaction.
+// copyChanged copies the changed keys in order, and removes those that the old file no longer has.
+// If also is not nil, it runs in the last transaction.
 func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) error {
 	keys, err := v.changed.take()
 	for first := true; err == nil && (len(keys) > 0 || first && also != nil); first = false {
@@ -330,7 +339,7 @@ func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) erro
 	return err
 }
 
-// check reads the whole new file.
+// check runs a full check of the new file.
 func (v *vacuum) check(ctx context.Context) error {
 	f := v.next.file
 	info, err := f.Stat()
@@ -355,7 +364,7 @@ func (v *vacuum) check(ctx context.Context) error {
 	return err
 }
 
-// endingReaderAt ends with its ctx.
+// endingReaderAt is an io.ReaderAt that fails once ctx is done.
 type endingReaderAt struct {
 	ctx context.Context
 	io.ReaderAt
@@ -368,7 +377,7 @@ func (r endingReaderAt) ReadAt(b []byte, at int64) (int, error) {
 	return r.ReaderAt.ReadAt(b, at)
 }
 
-// settle copies what has changed until little changes during a round.
+// settle copies changes in rounds, until a round is short enough.
 func (v *vacuum) settle(ctx context.Context) error {
 	for n := range mostRounds {
 		began := time.Now()
@@ -391,7 +400,7 @@ func (v *vacuum) round(ctx context.Context) error {
 	return v.copyChanged(ctx, nil)
 }
 
-// brake keeps writers waiting for a time, again and again, until release is called.
+// brake repeatedly pauses writers for the duration on, until release is called.
 func (v *vacuum) brake(on time.Duration) (release func()) {
 	if on <= 0 {
 		return func() {}
@@ -418,10 +427,11 @@ func closedWithin(c chan struct{}, d time.Duration) bool {
 	}
 }
 
-// errSumsDiffer is returned if the new file has other values than those that were written to the old one.
+// errSumsDiffer means that the new file's values differ from those that were written to the old
+// one.
 var errSumsDiffer = fmt.Errorf("%w: what was copied is not what was written to the file: nothing was changed", engine.ErrCorrupt)
 
-// swap puts the new file in the place of the old one.
+// swap replaces the old file with the new one.
 func (v *vacuum) swap(ctx context.Context) error {
 	e := v.e
 	e.writing.Lock()
@@ -448,7 +458,7 @@ func (v *vacuum) swap(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := e.findable(); err != nil { // it must not replace what somebody else has put there
+	if err := e.findable(); err != nil { // do not replace a file that another program has put there
 		return err
 	}
 	if err := e.opt.seams.rename(vacuumName(v.path), v.path); err != nil {
@@ -469,10 +479,11 @@ func (v *vacuum) swap(ctx context.Context) error {
 	return nil
 }
 
-// finish puts what is not in the summed buckets, compares the sums of both files, and stores the entries of the journal.
+// finish copies the values that no checksum covers, compares the checksums of both files, and
+// stores the journal's entries.
 func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	var sums sums
-	var rest entryBuffer // v.entries has what tx has put already
+	var rest entryBuffer // v.entries still holds values that tx has put
 	err := v.e.view(func(old *txn) error {
 		cur := old.counters.cursor()
 		for k, b := cur.first(); k != nil; k, b = cur.next() {
@@ -499,9 +510,10 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 		v.unequal = unequal
 		return errSumsDiffer
 	}
-	// A check of the old file goes on in the new one. It does not get what follows from the old one.
+	// A running check continues in the new file. It counts the writes below, but not the copied
+	// ones, which it has already counted in the old file.
 	tx.check, v.last = v.e.checks.current, tx
-	if err := putMark(tx, markOpen, v.e.opt.version, v.next.file); err != nil { // with the number of this file
+	if err := putMark(tx, markOpen, v.e.opt.version, v.next.file); err != nil { // records the identity of the new file
 		return err
 	}
 	j := v.e.journal
@@ -516,8 +528,8 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	return putJournalState(tx, j.journal.Load().State().Last, v.next.journal.place.salt)
 }
 
-// explain returns an error unless the old file has damaged values, which were copied as they are, and nothing else that would
-// make its sums differ from those of its values.
+// explain returns nil if the checksum mismatch is entirely due to corrupt values in the old file,
+// which were copied unchanged. Otherwise it returns an error.
 func (v *vacuum) explain(ctx context.Context) error {
 	found, err := v.e.Check(ctx)
 	switch {
@@ -531,8 +543,8 @@ func (v *vacuum) explain(ctx context.Context) error {
 	return nil
 }
 
-// exchange makes the new file the engine's, and v.next gets the old one. The caller holds writing and
-// journalWriter.checkpointing.
+// exchange switches the engine to the new file, and gives the old one to v.next. The caller holds
+// writing and journalWriter.checkpointing.
 func (v *vacuum) exchange() {
 	e, next := v.e, v.next
 	e.open.Lock()
@@ -548,12 +560,12 @@ func (v *vacuum) exchange() {
 	}
 }
 
-// vacuums runs the vacuums of a file, one at a time, and none beside a backup.
+// vacuums ensures that only one vacuum of a file runs at a time, and never during a backup.
 type vacuums struct {
-	turn    chan struct{}   // has a value while one of them runs
-	ending  context.Context // ends with Close
+	turn    chan struct{}   // holds a value while a vacuum or backup runs
+	ending  context.Context // canceled by Close
 	end     context.CancelFunc
-	still   pace.Mutex                // held by who has called quiesce, until resume
+	still   pace.Mutex                // held from quiesce until resume
 	changed *changedKeys              // nil if no vacuum is under way; guarded like Engine.batch
 	written *writtenPages             // nil if no backup is under way; guarded like Engine.batch
 	atRest  atomic.Pointer[shortener] // nil without VacuumAtRest
@@ -567,7 +579,7 @@ func (s *vacuums) init() {
 	s.ending, s.end = context.WithCancel(context.Background())
 }
 
-// wait waits until no vacuum and no backup runs, and keeps others from starting until free is called.
+// wait waits until no vacuum or backup is running, and blocks new ones until free is called.
 func (s *vacuums) wait(ctx context.Context) (free func(), err error) {
 	select {
 	case s.turn <- struct{}{}:
@@ -577,7 +589,7 @@ func (s *vacuums) wait(ctx context.Context) (free func(), err error) {
 	}
 }
 
-// begin starts a vacuum, whose ctx ends with Close too. Its caller calls end.
+// begin starts a vacuum. The returned context is also canceled by Close. The caller must call end.
 func (s *vacuums) begin(ctx context.Context) (_ context.Context, end func(), err error) {
 	s.mu.Lock()
 	if s.ending.Err() != nil {
@@ -604,7 +616,7 @@ func (s *vacuums) begin(ctx context.Context) (_ context.Context, end func(), err
 	return ctx, end, nil
 }
 
-// stop ends the vacuum that is under way and waits until it has cleaned up. No other starts.
+// stop cancels the running vacuum, waits until it has cleaned up, and prevents new ones.
 func (s *vacuums) stop() {
 	s.mu.Lock()
 	s.end()
@@ -612,23 +624,23 @@ func (s *vacuums) stop() {
 	s.running.Wait()
 }
 
-// changedKeys are the keys that transactions have changed since a vacuum has copied them. Each is the number of its bucket, one
-// byte, and the key.
+// changedKeys is the set of keys that transactions have changed since a vacuum copied them. Each
+// key is prefixed with its one-byte bucket number.
 type changedKeys struct {
 	mu     sync.Mutex
-	bucket int // buckets with lower numbers are not copied yet: their changes do not matter
+	bucket int // buckets with lower numbers are not copied yet, so their changes are ignored
 	keys   map[string]struct{}
 	full   bool
 }
 
-// mostChanged bounds the keys that are noted.
+// mostChanged limits the number of tracked keys.
 const mostChanged = 1 << 21
 
 var errChangesTooFast = errors.New("the file changes faster than it can be copied: try again when there is less load")
 
 func newChangedKeys() *changedKeys { return &changedKeys{bucket: sumLen, keys: map[string]struct{}{}} }
 
-// noted returns where a transaction notes the keys that it changes. c may be nil.
+// noted returns a list in which a transaction records the keys that it changes. c may be nil.
 func (c *changedKeys) noted() *[]string {
 	if c == nil {
 		return nil
@@ -651,7 +663,7 @@ func (c *changedKeys) committed(noted *[]string) {
 	}
 }
 
-// begin says that the copying of a bucket starts. Those with higher numbers are copied.
+// begin records that the copy of a bucket starts. Buckets with higher numbers are already copied.
 func (c *changedKeys) begin(bucket int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -664,7 +676,7 @@ func (c *changedKeys) len() int {
 	return len(c.keys)
 }
 
-// take returns the keys that were noted, in order, and forgets them.
+// take returns the tracked keys in order, and clears the set.
 func (c *changedKeys) take() ([]string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,12 +15,12 @@ import (
 )
 
 // testConcurrent reads while one committer writes. It checks that
-//  1. each Load is of one moment: the head's seq is that of the last event, the
+//  1. each Load is consistent: the head's seq is that of the last event, the
 //     events are consecutive, from the trim, a snapshot or the start on, and all
-//     bytes are those of their seq;
+//     bytes match their seq;
 //  2. every Load sees the writes whose Commit returned before it started;
 //  3. no Load returns an older state than an earlier one of the same reader;
-//  4. a Scan delivers heads in order, each of one moment.
+//  4. a Scan delivers heads in order, each of them consistent.
 func testConcurrent(s *subject) {
 	const machines = 5
 	groups := long.N(s.t, 200, 800)
@@ -55,7 +55,7 @@ func testConcurrent(s *subject) {
 		for g := range groups {
 			var steps []engine.Step
 			for m := range machines {
-				if m == machines-1 && g%7 == 6 { // the last machine is purged and created again
+				if m == machines-1 && g%7 == 6 { // Purge and recreate the last machine.
 					steps = append(steps, step(purge(name(m), seqs[m])))
 					seqs[m] = 0
 				}

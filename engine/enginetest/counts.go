@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// requireCounts compares Counts; the keys of want have no Machines.
+// requireCounts compares the result of Counts with want, whose keys have Machines set to 0.
 func requireCounts(s *subject, want map[engine.Count]int64) {
 	s.t.Helper()
 	got, err := s.e.Counts(s.ctx())
@@ -25,7 +25,7 @@ func requireCounts(s *subject, want map[engine.Count]int64) {
 	require.Equal(s.t, want, have)
 }
 
-// testCounts compares the counts of machines after each way of changing them.
+// testCounts checks the machine counts after every type of write that changes them.
 func testCounts(s *subject) {
 	at := func(machine string, expect, schema uint64, phase string) engine.Write {
 		w := grow(machine, expect, 1)
@@ -57,7 +57,7 @@ func testCounts(s *subject) {
 	delete(want, of(1, ""))
 	want[of(1, "turn")], want[of(3, "turn")] = 1, 1
 	check()
-	s.store(at("b", 3, 3, "over")) // alone
+	s.store(at("b", 3, 3, "over")) // a group with a single write
 	delete(want, of(3, "turn"))
 	want[of(3, "over")] = 1
 	check()

@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// testCut loses answers of the store: what is told to be stored is stored, once, and what is told
-// not to be stored is not.
+// testCut drops responses from the store. A write that is reported as stored must be stored exactly
+// once, and one that is reported as not stored must not be.
 func testCut(s *subject) {
 	if s.config.Cut == nil {
 		s.t.Skip("the store is not across a network")

@@ -26,7 +26,8 @@ func skipWithoutHeads(s *subject) {
 }
 
 func testHeads(s *subject) {
-	// Each third machine exists. Those before a machine, after it and between them do not, nor does one with a key that is too long.
+	// Every third machine exists. The keys before, after and between them do not, nor does a key
+	// that is too long.
 	skipWithoutHeads(s)
 	require.Empty(s.t, s.heads([]string{"a", "b"}))
 	var writes []engine.Write

@@ -26,7 +26,7 @@ func testLimits(s *subject) {
 	if l.MaxItems == 0 {
 		return
 	}
-	whole := grow("a", 1, uint64(l.MaxItems)-1) // and the head
+	whole := grow("a", 1, uint64(l.MaxItems)-1) // the head is the last item
 	refuse(with(whole, 5))
 	more := whole
 	more.Drop = []uint64{0}
@@ -39,15 +39,14 @@ func testLimits(s *subject) {
 }
 
 func testMaxSeq(s *subject) {
-	// No seq and no position is larger than what a signed integer of 64 bits holds, with a
-	// bit to spare.
+	// Seqs and positions must fit into a signed 64-bit integer, with one bit to spare.
 	pos := s.store(grow("a", 0, 1))[0]
 	for _, seq := range []uint64{engine.MaxSeq + 1, 1 << 63, engine.All - 1} {
 		out := s.commit(step(growTo("b", 0, seq, 1)), step(growTo("a", 1, seq, 1)))
 		require.Error(s.t, out[0].Err, seq)
 		require.Error(s.t, out[1].Err, seq)
 	}
-	out := s.commit(step(growTo("b", 0, engine.MaxSeq, 1))) // the position would be larger
+	out := s.commit(step(growTo("b", 0, engine.MaxSeq, 1))) // the position would exceed MaxSeq
 	require.Error(s.t, out[0].Err)
 	s.store(growTo("a", 1, engine.MaxSeq-pos-1<<20, 1), grow("b", 0, 1))
 	h, _ := s.load("b", everything)
@@ -57,15 +56,15 @@ func testMaxSeq(s *subject) {
 	s.store(grow("b", 1, 1))
 }
 
-// storeMany stores 30 events of each of two machines, and 30 snapshots.
+// storeMany stores 30 events for each of two machines, and 30 snapshots.
 func storeMany(s *subject) {
 	for seq := range uint64(30) {
 		s.store(with(grow("a", seq, 1), seq), grow("b", seq, 1))
 	}
 }
 
-// testLoadLimit tests that a Load delivers no more than it is asked for, and that another one
-// goes on after it. So do testFeedLimit and testQueryLimit.
+// testLoadLimit checks that Load delivers no more items than its limit. testFeedLimit and
+// testQueryLimit do the same for Feed and Query.
 func testLoadLimit(s *subject) {
 	storeMany(s)
 	for _, newest := range []bool{false, true} {

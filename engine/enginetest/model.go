@@ -11,13 +11,13 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// model holds in plain maps what the engine should hold.
+// model holds, in plain maps, the data that the engine should contain.
 type model struct {
 	machines map[string]*modelMachine
 	notes    map[string]string
-	numbers  map[uint64]string // key of the machine of each number seen so far
+	numbers  map[uint64]string // the machine key for each number seen so far
 	pos      uint64            // the last position assigned
-	about    map[uint64]about  // of every event ever stored, by pos
+	about    map[uint64]about  // every event ever stored, by position
 }
 
 type modelMachine struct {
@@ -50,8 +50,8 @@ func (m *model) token(machine string) (token [16]byte) {
 	return token
 }
 
-// take compares the result of a step with the expected one, and applies the step to
-// the model unless it should be refused.
+// take compares the result of a step with the expected one, and applies the step to the model
+// unless it should be rejected.
 func (m *model) take(step engine.Step, limits engine.Limits, r engine.Result) error {
 	if broken(step) || limits.Check(&step) != nil {
 		if r.Err == nil || r.Pos != nil {
@@ -80,7 +80,7 @@ func (m *model) take(step engine.Step, limits engine.Limits, r engine.Result) er
 	return nil
 }
 
-// conflict checks that the reported conflict is one that the step has.
+// conflict checks that the reported conflict really occurs in the step.
 func (m *model) conflict(step engine.Step, r engine.Result) error {
 	var c *engine.Conflict
 	if !errors.As(r.Err, &c) || r.Pos != nil {
@@ -216,8 +216,8 @@ func (mm *modelMachine) items(want engine.LoadRange) []item {
 	return append(snapshots, events...)
 }
 
-// requireHead compares a head, and stores the number of a machine that was not read
-// before.
+// requireHead compares a head with the model. The first time that a machine is read, it records the
+// machine's number.
 func (m *model) requireHead(s *subject, machine string, h engine.Head) {
 	s.t.Helper()
 	mm := m.machines[machine]
@@ -238,7 +238,7 @@ func (m *model) requireHead(s *subject, machine string, h engine.Head) {
 	}
 }
 
-// requireMachine compares one Load.
+// requireMachine compares one Load with the model.
 func (m *model) requireMachine(s *subject, machine string, want engine.LoadRange) {
 	s.t.Helper()
 	h, items := s.load(machine, want)
@@ -252,7 +252,7 @@ func (m *model) requireMachine(s *subject, machine string, want engine.LoadRange
 	}
 }
 
-// requireScan compares one Scan and its heads.
+// requireScan compares one Scan and its heads with the model.
 func (m *model) requireScan(s *subject, prefix, after string, limit int) {
 	s.t.Helper()
 	got := s.scan(prefix, after, limit)
@@ -275,7 +275,7 @@ func (m *model) requireNote(s *subject, name string) {
 	require.Equal(s.t, want, string(got), "note %q", name)
 }
 
-// requireAll compares everything, and some machines and notes that do not exist.
+// requireAll compares the entire store with the model. The given machines and notes need not exist.
 func (m *model) requireAll(s *subject, machines, notes []string) {
 	s.t.Helper()
 	m.requireScan(s, "", "", 0)
@@ -292,8 +292,8 @@ func (m *model) requireAll(s *subject, machines, notes []string) {
 	m.requireCounts(s)
 }
 
-// requireCounts compares the counts of all machines by kind and schema version: an
-// engine may take random bytes for a head with a phase.
+// requireCounts compares the machine counts with the model, by kind and schema version only. It
+// ignores phases, because an engine may parse one out of a head's random bytes.
 func (m *model) requireCounts(s *subject) {
 	s.t.Helper()
 	want, have := map[engine.Count]int64{}, map[engine.Count]int64{}

@@ -16,7 +16,7 @@ func testNotes(s *subject) {
 		b, err := s.e.Note(s.ctx(), name)
 		require.NoError(s.t, err)
 		own := append([]byte(nil), b...)
-		overwrite(b) // the bytes are the caller's
+		overwrite(b) // The caller owns the bytes.
 		if b != nil && own == nil {
 			own = []byte{}
 		}

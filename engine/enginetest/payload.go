@@ -50,7 +50,7 @@ func growTo(machine string, expect, seq, n uint64) engine.Write {
 	return w
 }
 
-// terms returns short, empty or hostile terms in turn.
+// terms cycles through empty, ordinary and hostile terms.
 func terms(seq uint64) engine.Terms {
 	switch seq % 3 {
 	case 0:

@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// hostileKeys has sorted keys: prefixes of one another, bytes that are special in
-// encodings, and keys of the greatest length.
+// hostileKeys is a sorted list of awkward keys: prefixes of one another, bytes that are special in
+// encodings, and keys of the maximum length.
 var hostileKeys = func() []string {
 	keys := []string{
 		"\x00", "\x00\x00", "\x00\x01", "\x01", " ", ".", "..", "../a", "/", "//",
@@ -31,7 +31,7 @@ var hostileKeys = func() []string {
 	return keys
 }()
 
-// scanned returns the keys that Scan has to deliver, out of keys, which is sorted.
+// scanned returns the elements of the sorted slice keys that Scan must deliver.
 func scanned(keys []string, prefix, after string, limit int) []string {
 	var want []string
 	for _, key := range keys {
@@ -85,7 +85,7 @@ func testScan(s *subject) {
 }
 
 func testScanMany(s *subject) {
-	// Thousands of machines, created in no order, read page by page.
+	// Create thousands of machines out of order, and read them page by page.
 	const n = 5000
 	var keys []string
 	for i := range n {
@@ -190,7 +190,7 @@ func testKeys(s *subject) {
 }
 
 func testLongKey(s *subject) {
-	// A key that is too long for the engine is refused alone; no key is truncated.
+	// A key that is too long for the engine fails only its own step. Keys are never truncated.
 	long := strings.Repeat("L", 1<<16)
 	out := s.commit(step(grow("a", 0, 1)), step(grow(long, 0, 1)), step(grow("b", 0, 1)))
 	require.NoError(s.t, out[0].Err)

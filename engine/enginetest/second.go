@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// testSecond writes with two engines in turn: each sees at once what the other has stored.
+// testSecond writes with two engines in turn. Each must immediately see what the other has stored.
 func testSecond(s *subject) {
 	o := s.shared()
 	last := uint64(0)
@@ -47,8 +47,9 @@ func testSecond(s *subject) {
 	}
 }
 
-// testSecondAtOnce lets two engines write to one machine at once. Each write is accepted only on
-// the token that it builds on, and the head's bytes count all that were accepted.
+// testSecondAtOnce has two engines write to one machine concurrently. A write may be accepted only
+// if the token that it is based on is current, so a counter in the head must equal the number of
+// accepted writes.
 func testSecondAtOnce(s *subject) {
 	o := s.shared()
 	const writes = 300
@@ -88,7 +89,7 @@ func testSecondAtOnce(s *subject) {
 	require.Equal(s.t, stored[0]+stored[1], binary.BigEndian.Uint64(h.Bytes), "%d and %d were accepted", stored[0], stored[1])
 }
 
-// testSecondSwap counts with a note from two engines at once.
+// testSecondSwap increments a counter in a note from two engines concurrently.
 func testSecondSwap(s *subject) {
 	o := s.shared()
 	const each = 100
@@ -120,7 +121,7 @@ func testSecondSwap(s *subject) {
 	require.Equal(s.t, uint64(2*each), binary.BigEndian.Uint64(value))
 }
 
-// newsWithin is how long news of another engine may take.
+// newsWithin is how long a notification from another engine may take.
 const newsWithin = 10 * time.Second
 
 func testListen(s *subject) {
@@ -154,9 +155,9 @@ func testListen(s *subject) {
 		require.Equal(s.t, seq+1, h.Seq, "what is told can be read")
 	}
 	o.store(growTo("a", 20, 20, 0))
-	await("a") // also of a write in place
+	await("a") // a write in place is reported too
 	o.store(purge("a", 20))
-	await("a") // and of a purge
+	await("a") // and so is a purge
 	cancel()
 	require.ErrorIs(s.t, <-ended, context.Canceled)
 	go func() { ended <- l.Listen(s.ctx(), func(machine string) { heard <- machine }) }()
@@ -170,7 +171,7 @@ func testListen(s *subject) {
 	}
 }
 
-// testOwner lets a second engine take the store over.
+// testOwner has a second engine take over the store.
 func testOwner(s *subject) {
 	first, ok := s.e.(engine.Owner)
 	if !ok {

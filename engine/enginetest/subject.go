@@ -25,7 +25,7 @@ func start(t *testing.T, c Config) *subject {
 	return s
 }
 
-// reopen opens the engine again, if it stores anything durably.
+// reopen reopens the engine, if it is durable.
 func (s *subject) reopen() {
 	s.t.Helper()
 	if s.config.Reopen != nil {
@@ -34,7 +34,7 @@ func (s *subject) reopen() {
 	}
 }
 
-// second returns another engine on the store of s, as a subject of its own.
+// second returns a new subject with another engine for the same store as s.
 func (s *subject) second() *subject {
 	if s.config.Second == nil {
 		s.t.Skip("the store is one engine's")
@@ -44,7 +44,7 @@ func (s *subject) second() *subject {
 	return o
 }
 
-// shared is second, and skips the test if one engine at a time may write.
+// shared is like second, but skips the test if only one engine at a time may write.
 func (s *subject) shared() *subject {
 	if _, ok := s.e.(engine.Owner); ok {
 		s.t.Skip("one engine at a time owns the store")
@@ -52,14 +52,14 @@ func (s *subject) shared() *subject {
 	return s.second()
 }
 
-// across skips a test of steps with several machines if the engine has none.
+// across skips the test if the engine does not support steps with several machines.
 func (s *subject) across() {
 	if !s.e.Limits().AtomicAcross {
 		s.t.Skip("the engine has no steps across machines")
 	}
 }
 
-// items returns n, or less where a write of n events would be beyond the engine's limit.
+// items returns n, or less if a write of n events would exceed the engine's limit.
 func (s *subject) items(n uint64) uint64 {
 	if limit := s.e.Limits().MaxItems; limit > 0 {
 		n = min(n, uint64(limit)-4)
@@ -84,7 +84,7 @@ func commit(ctx context.Context, e engine.Engine, steps []engine.Step) ([]engine
 		lent[i] = cloneStep(steps[i])
 	}
 	out := make([]engine.Result, len(steps))
-	for i := range out { // the engine has to set both fields
+	for i := range out { // The engine must set both fields.
 		out[i] = engine.Result{Pos: []uint64{1 << 60}, Err: errors.New("left over")}
 	}
 	err := e.Commit(ctx, lent, out)
@@ -144,8 +144,8 @@ func overwrite(b []byte) {
 	}
 }
 
-// store commits each write as a step of its own, all in one group, and returns the
-// position of each. None may be refused.
+// store commits each write as a separate step, all in one group, and returns their positions. None
+// may be rejected.
 func (s *subject) store(writes ...engine.Write) []uint64 {
 	s.t.Helper()
 	steps := make([]engine.Step, len(writes))
@@ -174,8 +174,8 @@ type item struct {
 // everything selects all items of a machine.
 var everything = engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}
 
-// load returns the head and the items. It overwrites the head's bytes, which are
-// the caller's, and returns a copy of them.
+// load returns the head and the items. It returns a copy of the head's bytes, and overwrites the
+// original, which the caller owns.
 func (s *subject) load(machine string, want engine.LoadRange) (engine.Head, []item) {
 	s.t.Helper()
 	h, items, err := load(s.ctx(), s.e, machine, want)
@@ -219,7 +219,7 @@ func (s *subject) scan(prefix, after string, limit int) []heading {
 	return got
 }
 
-// heads returns what Heads delivers. The engine is an engine.HeadReader.
+// heads returns the heads that Heads delivers. The engine must be an engine.HeadReader.
 func (s *subject) heads(machines []string) (got []heading) {
 	s.t.Helper()
 	asked := slices.Clone(machines)
@@ -242,13 +242,13 @@ func (s *subject) scanKeys(prefix, after string, limit int) []string {
 	return keys
 }
 
-// stored is everything that an engine holds of one machine.
+// stored is everything that an engine stores for one machine.
 type stored struct {
 	head  engine.Head
 	items []item
 }
 
-// all reads everything of every machine.
+// all reads every machine in full.
 func (s *subject) all() map[string]stored {
 	s.t.Helper()
 	all := make(map[string]stored)

@@ -42,8 +42,8 @@ func testBuckets(s *subject) {
 	require.ErrorIs(s.t, err, engine.ErrClosed)
 }
 
-// storedBytes returns how many bytes the engine reports to hold. It checks what holds of any
-// Usage while nothing is written.
+// storedBytes returns the number of bytes that the engine reports as stored. It also checks the
+// invariants of a Usage, which hold while there are no writes.
 func storedBytes(s *subject) (bytes int64) {
 	s.t.Helper()
 	u, err := s.e.(engine.Bucketer).Buckets(s.ctx())

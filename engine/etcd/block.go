@@ -11,11 +11,11 @@ type event struct {
 	bytes    []byte
 }
 
-// blockBytes is the size at which a block ends. The events that a transaction adds to a machine are one block, if they fit: so a
-// write is two keys, the block and the head.
+// blockBytes is the size limit of a block. The events that a transaction adds to a machine form one
+// block if they fit, so a write touches two keys: the block and the head.
 const blockBytes = 128 << 10
 
-// blocks returns the values that hold events, with the seq of the last event of each.
+// blocks splits events into encoded blocks, and yields each with the seq of its last event.
 func blocks(number uint64, events []event) iter.Seq2[uint64, string] {
 	return func(yield func(uint64, string) bool) {
 		for len(events) > 0 {
@@ -46,7 +46,8 @@ func encodeBlock(number uint64, events []event, size int) string {
 	return seal(of(eventKey, number, seq), b)
 }
 
-// decodeBlock returns the events of a block, at least one. They use the memory of value.
+// decodeBlock returns the events of a block, of which there is at least one. They share memory with
+// value.
 func decodeBlock(number, last uint64, value []byte) ([]event, error) {
 	body, err := unseal(of(eventKey, number, last), value)
 	if err != nil {

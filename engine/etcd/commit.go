@@ -14,7 +14,8 @@ func (s *store) Limits() engine.Limits {
 	return engine.Limits{AtomicAcross: true, MaxStep: s.opt.MaxRequestBytes / 6 * 5, MaxItems: s.opt.MaxTxnOps - 32, MaxKey: maxKey}
 }
 
-// Commit implements engine.Engine. A group becomes as many transactions as it needs, one after the other.
+// Commit implements engine.Engine. A group is split into as many consecutive transactions as it
+// needs.
 func (s *store) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	return s.write(ctx, func(ctx context.Context) error {
 		for at := 0; at < len(steps); {
@@ -40,7 +41,7 @@ func refuse(out []engine.Result, err error) {
 	}
 }
 
-// write calls fn with the lock for writes, unless the engine cannot write.
+// write calls fn while holding the write lock, unless the engine cannot write.
 func (s *store) write(ctx context.Context, fn func(context.Context) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
@@ -58,8 +59,8 @@ func (s *store) write(ctx context.Context, fn func(context.Context) error) error
 	return fn(within)
 }
 
-// commitSome stores the first steps, as many as fit into one transaction, and returns their number. After an error it is the number of those that
-// the error is about.
+// commitSome stores as many leading steps as fit into one transaction, and returns their number.
+// After an error, it returns the number of steps that the error applies to.
 func (s *store) commitSome(ctx context.Context, steps []engine.Step, out []engine.Result) (n int, err error) {
 	for p := (pause{}); ; {
 		if err := s.look(ctx, machinesOf(steps)); err != nil {
@@ -76,7 +77,8 @@ func (s *store) commitSome(ctx context.Context, steps []engine.Step, out []engin
 				break
 			}
 		}
-		if len(t.changes) == 0 { // all are refused, for what is known: is that still true?
+		// The cached state rejected every step. Check that it is still current.
+		if len(t.changes) == 0 {
 			if same, err := s.compare(ctx); same || err != nil {
 				return n, err
 			}

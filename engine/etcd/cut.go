@@ -9,10 +9,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// cut is what a write with TrimTo or Restore does to the events that are stored.
+// A cut describes what a write with TrimTo or Restore does to the stored events.
 type cut struct {
 	ops   []clientv3.Op
-	spans map[uint64]*span // that change, by their last position; those of all writes of the step
+	spans map[uint64]*span // modified spans by last position; shared by all writes of the step
 	cost  cost
 }
 
@@ -25,7 +25,7 @@ func (s *store) remove(from, to string) clientv3.Op {
 	return clientv3.OpDelete(s.at(from), clientv3.WithRange(s.at(to)))
 }
 
-// cut fills c. If what it reads changes before the transaction is stored, the transaction is refused.
+// cut fills in c. If the data that it reads changes before the commit, the transaction is rejected.
 func (t *txn) cut(ctx context.Context, w *engine.Write, old *head, c *cut) error {
 	to := w.TrimTo
 	if n := len(w.Restore); n > 0 {
@@ -40,7 +40,7 @@ func (t *txn) cut(ctx context.Context, w *engine.Write, old *head, c *cut) error
 	if kvs := r.Responses[1].GetResponseRange().Kvs; len(kvs) > 0 {
 		last := lastNumber(string(kvs[0].Key))
 		events, err := decodeBlock(number, last, kvs[0].Value)
-		if err == nil && events[0].seq <= to { // a damaged block stays as it is
+		if err == nil && events[0].seq <= to { // A corrupt block is left unchanged.
 			c.putBlocks(t.s, number, eventsAfter(events, to))
 		}
 	}
@@ -59,7 +59,7 @@ func (t *txn) cut(ctx context.Context, w *engine.Write, old *head, c *cut) error
 	}
 	if there {
 		from := uint64(0)
-		for last := range blocks(number, events) { // between those that are stored now
+		for last := range blocks(number, events) { // Delete the keys between the blocks that are about to be stored.
 			if from < last {
 				c.ops = append(c.ops, t.s.remove(of(eventKey, number, from), of(eventKey, number, last)))
 				c.cost.add(1, 2*opBytes)
@@ -77,7 +77,7 @@ func (c *cut) putBlocks(s *store, number uint64, events []event) {
 	}
 }
 
-// eventsAfter returns the events with a larger seq.
+// eventsAfter returns the events whose seq is greater than seq.
 func eventsAfter(events []event, seq uint64) []event {
 	for len(events) > 0 && events[0].seq <= seq {
 		events = events[1:]
@@ -85,7 +85,8 @@ func eventsAfter(events []event, seq uint64) []event {
 	return events
 }
 
-// place adds the restored events to the spans of their positions, where they are not in them any more.
+// place adds restored events back to the spans that cover their positions, unless they are still
+// listed there.
 func (c *cut) place(ctx context.Context, t *txn, w *engine.Write, number uint64) error {
 	stored, err := t.s.spansOf(ctx, w.Restore)
 	if err != nil {
@@ -95,7 +96,7 @@ func (c *cut) place(ctx context.Context, t *txn, w *engine.Write, number uint64)
 		o := &w.Restore[i]
 		sp := c.spanOf(t, o.Pos, stored[o.Pos])
 		if sp.damage == nil && !sp.has(number, o.Seq, o.Pos) {
-			changed := *sp // t may be stored without this step
+			changed := *sp // Modify a copy, because t may be committed without this step.
 			changed.runs = slices.Clone(sp.runs)
 			changed.add(w.Machine, number, o.Seq, o.Pos, o.Terms.Time)
 			c.spans[sp.last] = &changed
@@ -107,8 +108,9 @@ func (c *cut) place(ctx context.Context, t *txn, w *engine.Write, number uint64)
 	return nil
 }
 
-// spansOf returns the first span that ends at or after each position, by the position. Nearly all are found close to it: the cluster counts all keys of a
-// range, however few it returns.
+// spansOf maps each event's position to the first span that ends at or after it. It searches a
+// narrow range first, which finds nearly all of them, because etcd counts every key in a range
+// however few it returns.
 func (s *store) spansOf(ctx context.Context, events []engine.StoredEvent) (map[uint64]*span, error) {
 	found := map[uint64]*span{}
 	for _, width := range []uint64{spanWindow, engine.MaxSeq} {
@@ -137,7 +139,8 @@ func (s *store) spansOf(ctx context.Context, events []engine.StoredEvent) (map[u
 	return found, nil
 }
 
-// spanOf returns the span that holds a position: one that changes already, the stored one, or a new one.
+// spanOf returns the span that covers pos: one that is already being modified, the stored one, or a
+// new one.
 func (c *cut) spanOf(t *txn, pos uint64, stored *span) *span {
 	for _, spans := range []map[uint64]*span{c.spans, t.spans} {
 		for _, sp := range spans {

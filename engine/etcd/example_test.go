@@ -26,7 +26,8 @@ func (j Joined) Apply(r *Room, _ savepoint.Meta) error {
 	return nil
 }
 
-// A database in a cluster: what differs from a file is the engine. It needs a cluster, so it does not run as a test.
+// A database in a cluster: what differs from a file is the engine. It needs a cluster, so it does
+// not run as a test.
 func Example() {
 	ctx := context.Background()
 	client, err := clientv3.New(clientv3.Config{

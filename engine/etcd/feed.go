@@ -15,11 +15,11 @@ import (
 
 const (
 	spansAtOnce = 64
-	spanWindow  = 4096 // positions: the cluster counts the keys of a whole range, also if it returns few of them
+	spanWindow  = 4096 // positions; etcd counts every key in a range, however few it returns
 )
 
-// Inherit makes the positions of another store valid here: those of the records that were copied from it. Package
-// transfer calls it. Positions that are assigned from now on are those of this store.
+// Inherit adopts the history of another store, so that the positions of the records copied from it
+// remain valid here. Positions assigned afterwards belong to this store. Package transfer calls it.
 func (s *store) Inherit(ctx context.Context, h engine.History) error {
 	return s.write(ctx, func(ctx context.Context) error {
 		for p := (pause{}); ; {
@@ -43,7 +43,8 @@ func (s *store) Inherit(ctx context.Context, h engine.History) error {
 	})
 }
 
-// History implements engine.Feeder. Each opening by an owner begins an era. Engines that share a shard do not.
+// History implements engine.Feeder. An owner begins a new era each time it opens the shard. Engines
+// that share a shard do not.
 func (s *store) History(ctx context.Context) (h engine.History, err error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
@@ -112,7 +113,8 @@ func (s *store) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 	return after, nil
 }
 
-// spansAfter returns the next spans with positions greater than after, and up to where there are no others; more says whether there are any after that.
+// spansAfter returns the next spans with positions greater than after. They are all the spans up to
+// position upTo, and more reports whether others may follow.
 func (s *store) spansAfter(ctx context.Context, after uint64) (spans []*span, upTo uint64, more bool, err error) {
 	for width := uint64(spanWindow); ; width *= 16 {
 		to := min(after+width, engine.MaxSeq)
@@ -133,24 +135,26 @@ func (s *store) spansAfter(ctx context.Context, after uint64) (spans []*span, up
 	}
 }
 
-// wanted is what a span says of one machine, and what is found of it.
+// wanted lists one machine's events in a span, together with the blocks that were read for them.
 type wanted struct {
 	machine  string
 	number   uint64
 	low, top uint64 // seqs
 	runs     []run
 	blocks   []found
-	alive    bool // the machine is not purged
+	alive    bool // the machine has not been purged
 }
 
-// found is a block. The blocks of a wanted have all events up to the last one of them, and no others.
+// found is a block that was read. The blocks of a wanted contain all of its stored events up to the
+// end of the last block, and no others.
 type found struct {
 	last   uint64
 	events []event
 	err    error
 }
 
-// records returns the events of spans in the order of their positions. The newest of those that a machine has lost in a span has ErrTrimmed.
+// records returns the events of the spans in position order. If a machine's events in a span were
+// trimmed, the latest of them is returned with ErrTrimmed.
 func (s *store) records(ctx context.Context, spans []*span) (records []engine.Record, err error) {
 	var all []*wanted
 	for _, sp := range spans {
@@ -165,7 +169,7 @@ func (s *store) records(ctx context.Context, spans []*span) (records []engine.Re
 		return nil, err
 	}
 	missing := slices.DeleteFunc(slices.Clone(all), (*wanted).complete)
-	err = s.readWanted(ctx, missing, 2, func(w *wanted) []clientv3.Op { // a restored event may be in a block that ends later
+	err = s.readWanted(ctx, missing, 2, func(w *wanted) []clientv3.Op { // A restored event may be in a block that ends later.
 		return []clientv3.Op{s.between(of(eventKey, w.number, w.top+1), of(eventKey, w.number+1), clientv3.WithLimit(1)), clientv3.OpGet(s.at(headKey + w.machine))}
 	})
 	if err != nil {
@@ -193,7 +197,8 @@ func wantedOf(sp *span) (all []*wanted) {
 	return all
 }
 
-// readWanted reads each operations for each of all, as many at once as the cluster takes.
+// readWanted runs the reads that ops returns for every element of all, in batches as large as the
+// cluster allows. each is the number of reads per element.
 func (s *store) readWanted(ctx context.Context, all []*wanted, each int, ops func(*wanted) []clientv3.Op) error {
 	for len(all) > 0 {
 		some := all[:min(len(all), s.opt.MaxTxnOps/each)]
@@ -223,7 +228,8 @@ func (s *store) readWanted(ctx context.Context, all []*wanted, each int, ops fun
 	return nil
 }
 
-// find returns the event of a seq and position, or the error of its block. ok is false if it is not there.
+// find returns the event with the given seq and position, or the error of its block. ok is false if
+// the event is missing.
 func (w *wanted) find(seq, pos uint64) (bytes []byte, ok bool, err error) {
 	for i := range w.blocks {
 		b := &w.blocks[i]
@@ -284,8 +290,8 @@ func (w *wanted) appendRecords(records []engine.Record) []engine.Record {
 	return records
 }
 
-// Query implements engine.Querier. It delivers all events that were written between the positions together with one of a time that q wants: there is no
-// index of the other terms.
+// Query implements engine.Querier. Within the query's positions, it delivers all events of every
+// transaction whose times overlap the query's time range. The other terms are not indexed.
 func (s *store) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
@@ -352,7 +358,7 @@ func (s *store) queryUp(ctx context.Context, low, high uint64, each func(spans [
 	return nil
 }
 
-// queryDown reads windows of positions, which grow where there are no spans.
+// queryDown reads windows of positions in descending order, widening them where there are no spans.
 func (s *store) queryDown(ctx context.Context, low, high uint64, each func(spans []*span, newest bool) error) error {
 	r, err := s.read(ctx, clientv3.OpGet(s.at(stateKey)), s.between(of(spanKey, high), after(spanKey), clientv3.WithLimit(1)))
 	if err != nil {
@@ -362,7 +368,7 @@ func (s *store) queryDown(ctx context.Context, low, high uint64, each func(spans
 	if err != nil {
 		return err
 	}
-	spans := decodeSpans(r.Responses[1]) // the one that high is in
+	spans := decodeSpans(r.Responses[1]) // the span that contains high
 	for w := (window{low: low, high: min(high, last+1)}); err == nil; spans, err = s.spansBelow(ctx, &w) {
 		if err := each(spans, true); err != nil || w.high <= w.low {
 			return err
@@ -371,10 +377,11 @@ func (s *store) queryDown(ctx context.Context, low, high uint64, each func(spans
 	return err
 }
 
-// window moves down over positions. It grows where there are no spans.
+// A window moves downward over the positions. It widens where there are no spans.
 type window struct{ low, high, width uint64 }
 
-// spansBelow returns the next spans that end before w.high, and moves that down to where they begin.
+// spansBelow returns the next spans that end before w.high, and lowers w.high to the start of the
+// range that it has read.
 func (s *store) spansBelow(ctx context.Context, w *window) ([]*span, error) {
 	for w.high > w.low {
 		w.width = max(w.width, spansAtOnce)
@@ -390,7 +397,7 @@ func (s *store) spansBelow(ctx context.Context, w *window) ([]*span, error) {
 			}
 			spans = decodeSpans(r.Responses[0])
 			if more = len(spans) == mostBlocks && spans[mostBlocks-1].last+1 < w.high; more {
-				from = spans[mostBlocks-1].last + 1 // the newest ones are in a later page
+				from = spans[mostBlocks-1].last + 1 // The latest spans are in a later page.
 			}
 		}
 		w.high = from

@@ -7,19 +7,21 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// head is what is stored of a machine beside its events and snapshots.
+// head is everything that is stored for a machine other than its events and snapshots.
 type head struct {
 	engine.Head
-	counted   engine.Count // where the machine is counted; Machines is 0
-	snapshots []uint64     // their seqs, ascending
-	floor     uint64       // all events up to this seq are removed
-	changes   uint64       // writes that have removed or replaced something
-	mended    bool         // made by mend: it has no token, and is not counted
+	counted   engine.Count // the machine's key in the tallies; Machines is 0
+	snapshots []uint64     // the snapshots' seqs, ascending
+	floor     uint64       // all events up to this seq have been removed
+	changes   uint64       // the number of writes that removed or replaced something
+	mended    bool         // rebuilt by mend, so it has no token and is not counted
 }
 
 func (h *head) encode(machine string) string {
 	b := make([]byte, 0, 112+len(h.Bytes)+2*len(h.snapshots))
-	b = append(b, seal(headKey+machine, binary.BigEndian.AppendUint64(nil, h.Number))...) // by itself, to find the rest if the others are damaged
+	// The number has its own checksum, so that the machine's data can be found even if the rest of
+	// the head is corrupt.
+	b = append(b, seal(headKey+machine, binary.BigEndian.AppendUint64(nil, h.Number))...)
 	for _, n := range []uint64{h.floor, h.Seq, h.Pos, uint64(h.counted.Kind), h.counted.Schema, h.changes} {
 		b = binary.AppendUvarint(b, n)
 	}
@@ -38,10 +40,11 @@ func (h *head) encode(machine string) string {
 	return seal(headKey+machine, append(b, h.Bytes...))
 }
 
-// numberBytes is the length of the machine's number with its own checksum, at the start of a head.
+// numberBytes is the length of the machine's number and its checksum, at the start of a head.
 const numberBytes = 12
 
-// decodeHead returns a head that uses the memory of value. If it is damaged, Err is set, and Number if that can still be read.
+// decodeHead returns a head that shares memory with value. If the head is corrupt, Err is set, and
+// so is Number if it is still readable.
 func decodeHead(machine string, value []byte) *head {
 	h := &head{}
 	if number, err := unseal(headKey+machine, value[:min(numberBytes, len(value))]); err == nil {
@@ -71,7 +74,7 @@ func decodeHead(machine string, value []byte) *head {
 	return h
 }
 
-// addSnapshot notes that there is a snapshot of seq, and reports whether there was one.
+// addSnapshot records that a snapshot exists at seq, and reports whether one existed before.
 func (h *head) addSnapshot(seq uint64) bool {
 	i, found := slices.BinarySearch(h.snapshots, seq)
 	if !found {
@@ -80,7 +83,7 @@ func (h *head) addSnapshot(seq uint64) bool {
 	return found
 }
 
-// dropSnapshot notes that there is no snapshot of seq, and reports whether there was one.
+// dropSnapshot records that no snapshot exists at seq, and reports whether one existed before.
 func (h *head) dropSnapshot(seq uint64) bool {
 	i, found := slices.BinarySearch(h.snapshots, seq)
 	if found {

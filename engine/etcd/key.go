@@ -2,21 +2,21 @@ package etcd
 
 import "encoding/binary"
 
-// The keys of a shard, after its name and a zero byte. Numbers have 8 bytes, the most significant
-// one first, so that the keys are in their order.
+// The keys of a shard, which follow its name and a zero byte. Numbers are encoded as 8 bytes in
+// big-endian order, so that the keys sort numerically.
 const (
 	stateKey    = "c"
-	ownerKey    = "o" // exists as long as the owner's lease
+	ownerKey    = "o" // expires with the owner's lease
 	erasKey     = "a"
-	headKey     = "h" // and the key of the machine
-	eventKey    = "e" // and the number of the machine, and the seq of the last event of the block
-	snapshotKey = "s" // and the number of the machine, and the seq
-	spanKey     = "p" // and the last position of the span
-	countKey    = "k" // and a byte
-	noteKey     = "n" // and the name
+	headKey     = "h" // + the machine's key
+	eventKey    = "e" // + the machine's number + the seq of the block's last event
+	snapshotKey = "s" // + the machine's number + the seq
+	spanKey     = "p" // + the span's last position
+	countKey    = "k" // + one byte
+	noteKey     = "n" // + the note's name
 )
 
-// of returns a key that ends in numbers.
+// of returns the key that consists of kind followed by numbers.
 func of(kind string, numbers ...uint64) string {
 	b := make([]byte, 0, len(kind)+8*len(numbers))
 	b = append(b, kind...)
@@ -34,7 +34,8 @@ func lastNumber(key string) uint64 {
 	return binary.BigEndian.Uint64([]byte(key[len(key)-8:]))
 }
 
-// after returns the first key after all that start with prefix, the last byte of which is below 255.
+// after returns the smallest key that sorts after all keys with the given prefix. The last byte of
+// prefix must be below 255.
 func after(prefix string) string {
 	return prefix[:len(prefix)-1] + string([]byte{prefix[len(prefix)-1] + 1})
 }

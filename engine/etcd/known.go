@@ -7,19 +7,21 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// known is what an engine knows of its shard. It is true as long as raw is the value of the state: each
-// transaction compares that, and so needs to read nothing before.
+// known is an engine's cache of its shard. It is valid as long as raw equals the value of the state
+// key. Every transaction checks that, and therefore does not have to read anything first.
 type known struct {
-	raw     string // "" = the shard does not exist
+	raw     string // "" if the shard does not exist
 	state   state
 	tallies tallies
 	heads   heads
 }
 
-// heads holds the heads of machines that were used last, without their Bytes. A nil head is that of a machine that does not exist.
+// heads caches the heads of recently used machines, without their Bytes. A nil head means that the
+// machine does not exist.
 type heads struct{ young, old map[string]*head }
 
-// maxYoung is how many heads are held at least, once there are as many. It is more than the machines of a group.
+// maxYoung is the number of recent heads that the cache is guaranteed to retain. It exceeds the
+// number of machines in a group.
 const maxYoung = 1 << 15
 
 func (c *heads) get(machine string) (h *head, found bool) {
@@ -39,7 +41,7 @@ func (c *heads) put(machine string, h *head) {
 	c.young[machine] = h
 }
 
-// stateReads returns the reads whose responses setKnown takes.
+// stateReads returns the reads whose responses setKnown expects.
 func (s *store) stateReads(machines []string) []clientv3.Op {
 	ops := append(make([]clientv3.Op, 0, 3+len(machines)), clientv3.OpGet(s.at(stateKey)), clientv3.OpGet(s.at(ownerKey)), s.allOf(countKey))
 	for _, machine := range machines {
@@ -48,7 +50,8 @@ func (s *store) stateReads(machines []string) []clientv3.Op {
 	return ops
 }
 
-// setKnown takes the responses to stateReads, which are of one moment. The caller holds mu.
+// setKnown updates the cache from the responses to stateReads, which are all from one revision. The
+// caller holds mu.
 func (s *store) setKnown(machines []string, responses []*etcdserverpb.ResponseOp) error {
 	value := func(i int) []byte {
 		if kvs := responses[i].GetResponseRange().Kvs; len(kvs) > 0 {
@@ -85,7 +88,18 @@ func (s *store) setKnown(machines []string, responses []*etcdserverpb.ResponseOp
 	return nil
 }
 
-// look reads the heads of machines that are not known.
+// learn is setKnown for a read that precedes a write. An owner checks its lease here, because a
+// transaction that expects the new state would not notice another owner that has come and gone.
+func (s *store) learn(ctx context.Context, machines []string, responses []*etcdserverpb.ResponseOp) error {
+	before := s.known.raw
+	if err := s.setKnown(machines, responses); err != nil || s.lease == nil {
+		return err
+	}
+	_, err := s.own(ctx, before)
+	return err
+}
+
+// look reads the heads of the machines that are not cached.
 func (s *store) look(ctx context.Context, machines []string) error {
 	for again := true; again; {
 		raw := s.known.raw
@@ -104,14 +118,14 @@ func (s *store) look(ctx context.Context, machines []string) error {
 			if err != nil {
 				return err
 			}
-			if err := s.setKnown(some, r.Responses); err != nil {
+			if err := s.learn(ctx, some, r.Responses); err != nil {
 				return err
 			}
 			if err := s.mendKnown(ctx, some); err != nil {
 				return err
 			}
 			missing = missing[len(some):]
-			again = s.known.raw != raw // what was known before is not true any more
+			again = s.known.raw != raw // The heads cached earlier are stale.
 		}
 	}
 	return nil

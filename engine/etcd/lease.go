@@ -15,15 +15,15 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// lease is the right to be the only one that writes to the shard. The owner's key has a lease of the cluster, and every transaction compares
-// it, so no write depends on the clock of this process. That is needed for reads: what is in memory is the newest
-// state only as long as no other process writes.
+// A lease is the exclusive right to write to the shard. The owner key is attached to an etcd lease,
+// and every transaction checks that key, so no write depends on this process's clock. Only reads
+// do: the in-memory state is current only as long as no other process writes.
 type lease struct {
-	value  string // of the owner's key
+	value  string // the value of the owner key
 	began  time.Time
 	id     atomic.Int64
-	length atomic.Int64 // in nanoseconds, as the cluster has granted it
-	last   atomic.Int64 // when the newest renewal was sent, in nanoseconds after began
+	length atomic.Int64 // in nanoseconds, as granted by the cluster
+	last   atomic.Int64 // when the latest renewal was sent, in nanoseconds after began
 	lost   chan struct{}
 	once   sync.Once
 }
@@ -33,7 +33,7 @@ func newLease(id uint64, addr string) *lease {
 	return &lease{value: value, began: time.Now(), lost: make(chan struct{})}
 }
 
-// addrOf returns the address in the value of an owner's key.
+// addrOf extracts the address from the value of an owner key.
 func addrOf(owner string) (string, error) {
 	body, err := unseal(ownerKey, []byte(owner))
 	if err == nil && len(body) < 8 {
@@ -53,11 +53,11 @@ func ownedBy(owner string) string {
 	return fmt.Sprintf("the process %x at %q owns the shard", owner[:8], addr)
 }
 
-// grant is a lease of the cluster.
+// grant is a lease granted by the cluster.
 type grant struct {
 	id     clientv3.LeaseID
 	length time.Duration
-	sent   time.Time // when it was asked for
+	sent   time.Time // when it was requested
 }
 
 func (s *store) grant(ctx context.Context) (grant, error) {
@@ -72,7 +72,7 @@ func (s *store) grant(ctx context.Context) (grant, error) {
 	return g, nil
 }
 
-// use makes the owner's key depend on g from now on.
+// use records that the owner key is now attached to g.
 func (l *lease) use(g grant) {
 	l.id.Store(int64(g.id))
 	l.length.Store(int64(g.length))
@@ -103,7 +103,7 @@ func (l *lease) held() error {
 	return nil
 }
 
-// keep renews the lease until ctx ends or the shard is lost.
+// keep renews the lease until ctx is done or the shard is lost.
 func (s *store) keep(ctx context.Context) {
 	l := s.lease
 	for {
@@ -122,7 +122,7 @@ func (s *store) keep(ctx context.Context) {
 	}
 }
 
-// renew renews the lease once. After an error the next round tries again.
+// renew renews the lease once. After an error, the next round retries.
 func (s *store) renew(ctx context.Context, within time.Duration) {
 	id, sent := s.lease.id.Load(), time.Now()
 	short, cancel := context.WithTimeout(ctx, within)
@@ -136,12 +136,13 @@ func (s *store) renew(ctx context.Context, within time.Duration) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lease.id.Load() == id { // no write has regained the shard meanwhile
+	if s.lease.id.Load() == id { // No write has regained the shard in the meantime.
 		_ = s.regain(ctx)
 	}
 }
 
-// regain makes the engine the owner again after its lease was over, if nobody has written or owned the shard since. The caller holds mu.
+// regain reacquires ownership after the lease has expired, provided that no other process has
+// written to or owned the shard since. The caller holds mu.
 func (s *store) regain(ctx context.Context) error {
 	g, err := s.grant(ctx)
 	if err != nil {
@@ -154,7 +155,7 @@ func (s *store) regain(ctx context.Context) error {
 	case stored:
 		s.lease.use(g)
 	case err != nil:
-	case s.owner == s.holder: // an earlier attempt has succeeded, and its response was lost
+	case s.owner == s.holder: // An earlier attempt succeeded, but its response was lost.
 		s.lease.id.Store(s.ownerLease)
 	default:
 		s.lease.end()

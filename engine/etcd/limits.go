@@ -13,8 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// findLimits lowers the options to what the client and the cluster take at once. Both have limits that no request says: it sends what they have to refuse
-// before they do anything.
+// findLimits lowers the options to the limits of the client and the cluster. No request reports
+// those limits, so it probes them with transactions that have no effect and are rejected if they
+// are too large.
 func (s *store) findLimits(ctx context.Context) (err error) {
 	s.opt.MaxTxnOps, err = most(defaultOps, s.opt.MaxTxnOps, 1, func(n int) (bool, error) {
 		return s.takes(ctx, slices.Repeat([]clientv3.Op{clientv3.OpGet(s.at(ownerKey), clientv3.WithKeysOnly())}, n))
@@ -34,10 +35,11 @@ func (s *store) findLimits(ctx context.Context) (err error) {
 	return err
 }
 
-// requestBytes is more than what a request has beside a single value.
+// requestBytes is an upper bound on the overhead of a request with a single value.
 const requestBytes = 2048
 
-// takes reports whether a transaction may have these operations. It does none of them: they are those for a condition that is not met.
+// takes reports whether a transaction with these operations is accepted. They are not executed,
+// because they are placed in the Else branch of a transaction that always succeeds.
 func (s *store) takes(ctx context.Context, ops []clientv3.Op) (bool, error) {
 	_, err := s.ask(ctx, []clientv3.Op{clientv3.OpGet(s.at(ownerKey), clientv3.WithKeysOnly())}, ops)
 	if errors.Is(err, engine.ErrTooLarge) {
@@ -46,7 +48,8 @@ func (s *store) takes(ctx context.Context, ops []clientv3.Op) (bool, error) {
 	return err == nil, err
 }
 
-// most returns the largest number up to want that works, in steps. least has to work.
+// most returns the largest number up to want for which works returns true, searching in increments
+// of step. It returns an error if even least does not work.
 func most(least, want, step int, works func(n int) (bool, error)) (int, error) {
 	if ok, err := works(want); ok || err != nil {
 		return want, err
@@ -64,8 +67,10 @@ func most(least, want, step int, works func(n int) (bool, error)) (int, error) {
 	return least + (n-1)*step, failed
 }
 
-// refused notes that the cluster has refused a transaction as too large, for its steps with these results. Where several were joined, the next one will
-// have fewer: another member may have other limits than the one that was asked. Otherwise the step is refused, and refused returns how many have a result now.
+// refused handles a transaction that the cluster rejected as too large. out contains the results of
+// its steps. If it combined several steps, refused lowers the limit for the next transaction and
+// returns 0; this member may have lower limits than the one that was probed. Otherwise it fails the
+// step, and returns the number of steps that now have a result.
 func (s *store) refused(t *txn, out []engine.Result, why error) (n int) {
 	joined := 0
 	for i := range out {

@@ -8,7 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Listen implements engine.Listener. It watches the heads of all machines. The writes of this engine are heard too.
+// Listen implements engine.Listener. It watches the heads of all machines, so it also reports this
+// engine's own writes.
 func (e shared) Listen(ctx context.Context, heard func(machine string)) error {
 	within, end, err := e.begin(ctx)
 	if err != nil {
@@ -24,7 +25,8 @@ func (e shared) Listen(ctx context.Context, heard func(machine string)) error {
 	return over(within)
 }
 
-// watch calls heard until the watch ends: when a member has lost its leader, for example. It begins with heard("").
+// watch calls heard until the watch ends, for example because a member has lost its leader. The
+// first call is heard("").
 func (e shared) watch(ctx context.Context, heard func(machine string)) {
 	watching, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()

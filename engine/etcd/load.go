@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// loading is a Load. Its reads are of the revision of the first one, until the cluster compacts that.
+// loading is the state of a Load. All of its reads use the revision of the first, until the cluster
+// compacts that revision.
 type loading struct {
 	s        *store
 	machine  string
@@ -22,7 +23,8 @@ type loading struct {
 	fn       func(engine.Item) error
 }
 
-// Load implements engine.Engine. It takes a round trip for the head, and one more for a snapshot and some hundred kilobytes of events.
+// Load implements engine.Engine. It takes one round trip for the head, and one more for a snapshot
+// and a few hundred kilobytes of events.
 func (s *store) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
@@ -65,7 +67,7 @@ func (s *store) Written(ctx context.Context, machine string) (kind uint32, schem
 	return l.head.counted.Kind, l.head.counted.Schema, l.head.Err
 }
 
-// readHead reads the newest head, and takes its revision for what is still to be read.
+// readHead reads the latest head, and pins its revision for the remaining reads.
 func (l *loading) readHead(ctx context.Context) error {
 	r, err := l.s.read(ctx, clientv3.OpGet(l.s.at(headKey+l.machine)))
 	if err != nil {
@@ -85,7 +87,8 @@ func (l *loading) readHead(ctx context.Context) error {
 	return nil
 }
 
-// read reads at the revision of the Load. If the cluster has compacted it, the newest one will do, unless something was removed since.
+// read reads at the Load's revision. If the cluster has compacted that revision, it switches to the
+// latest one, unless something has been removed from the machine since.
 func (l *loading) read(ctx context.Context, ops func(at clientv3.OpOption) []clientv3.Op) (*clientv3.TxnResponse, error) {
 	for {
 		r, err := l.s.read(ctx, ops(clientv3.WithRev(l.revision))...)
@@ -116,7 +119,8 @@ func (l *loading) deliver(ctx context.Context, it engine.Item) error {
 
 const snapshotsAtOnce = 8
 
-// items delivers what is wanted. The first events come with the last snapshots.
+// items delivers the requested items. The first events are fetched in the same request as the last
+// snapshots.
 func (l *loading) items(ctx context.Context) error {
 	seqs := l.snapshots()
 	if l.want.Snapshot == engine.NewestSnapshot && len(seqs) > 0 {
@@ -160,7 +164,7 @@ func (l *loading) items(ctx context.Context) error {
 	return l.ascend(ctx, first)
 }
 
-// snapshots returns the seqs of the wanted snapshots, in the order in which they are delivered.
+// snapshots returns the seqs of the requested snapshots, in delivery order.
 func (l *loading) snapshots() []uint64 {
 	if l.want.Snapshot == engine.NoSnapshot {
 		return nil
@@ -192,7 +196,7 @@ func (l *loading) snapshot(seq uint64, kvs []*mvccpb.KeyValue) engine.Item {
 	return it
 }
 
-// page is some blocks of events with consecutive keys.
+// A page is a run of event blocks with consecutive keys.
 type page struct {
 	from  uint64 // the lowest seq
 	limit uint64
@@ -202,7 +206,7 @@ type page struct {
 const (
 	firstBlocks = 64
 	mostBlocks  = 4096
-	pageBytes   = 2 << 20 // of the pages after the first
+	pageBytes   = 2 << 20 // target size of the pages after the first
 )
 
 func (l *loading) firstPage() *page {
@@ -225,7 +229,7 @@ func (l *loading) readPage(ctx context.Context, p *page) error {
 	return err
 }
 
-// next returns the page after p: many small blocks, or few large ones.
+// next returns the page after p, with a limit that allows many small blocks or a few large ones.
 func (p *page) next() *page {
 	size := uint64(1)
 	for _, kv := range p.kvs {
@@ -235,7 +239,8 @@ func (p *page) next() *page {
 	return &page{from: lastNumber(string(p.kvs[len(p.kvs)-1].Key)) + 1, limit: min(max(limit, 8), mostBlocks)}
 }
 
-// events returns the events of a page up to the seq to, in their order. Damaged blocks are items with Err.
+// events returns a page's events up to the seq to, in order. A corrupt block becomes an item with
+// Err set.
 func (l *loading) events(p *page, to uint64) (items []engine.Item) {
 	from := p.from
 	for _, kv := range p.kvs {
@@ -258,7 +263,8 @@ func (l *loading) events(p *page, to uint64) (items []engine.Item) {
 	return items
 }
 
-// ascend delivers the events in their order. first may have been read before.
+// ascend delivers the events in ascending order. If first is not nil, it is the first page, already
+// read.
 func (l *loading) ascend(ctx context.Context, first *page) error {
 	p := first
 	if p == nil {
@@ -284,7 +290,8 @@ func (l *loading) ascend(ctx context.Context, first *page) error {
 	}
 }
 
-// descend delivers the newest events first. The cluster reads in ascending order only, so it reads windows of seqs, which grow where there are no events.
+// descend delivers the events in descending order. The cluster scans only in ascending order, so
+// descend reads windows of seqs, widening them where there are no events.
 func (l *loading) descend(ctx context.Context) error {
 	low, width := l.want.After+1, uint64(firstBlocks)
 	for high := l.want.To; high >= low; {
@@ -300,7 +307,7 @@ func (l *loading) descend(ctx context.Context) error {
 			}
 			n := uint64(len(p.kvs))
 			if more = n == p.limit && lastNumber(string(p.kvs[n-1].Key)) < high; more {
-				p.from = lastNumber(string(p.kvs[n-1].Key)) + 1 // the newest ones are in a later page
+				p.from = lastNumber(string(p.kvs[n-1].Key)) + 1 // The latest events are in a later page.
 			}
 		}
 		items := l.events(p, high)
@@ -318,7 +325,7 @@ func (l *loading) descend(ctx context.Context) error {
 	return nil
 }
 
-// Heads implements engine.HeadReader. It takes a round trip for as many heads as a transaction may have operations.
+// Heads implements engine.HeadReader. It takes one round trip per Options.MaxTxnOps heads.
 func (s *store) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {

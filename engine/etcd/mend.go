@@ -8,7 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// mend returns a head in the place of a damaged one. It is at the newest event or snapshot that can be found, which needs the number of the machine.
+// mend builds a replacement for a corrupt head, at the latest event or snapshot that can be found.
+// Finding them requires the machine's number.
 func (s *store) mend(ctx context.Context, damaged *head) (*head, error) {
 	h := &head{Head: engine.Head{Number: damaged.Number}, mended: true}
 	if h.Number == 0 {
@@ -38,7 +39,8 @@ func (s *store) mend(ctx context.Context, damaged *head) (*head, error) {
 	return h, nil
 }
 
-// mendKnown mends the damaged ones of the known heads of machines, so that a recovery can replace them.
+// mendKnown repairs any corrupt cached heads of the given machines, so that a recovery can replace
+// them.
 func (s *store) mendKnown(ctx context.Context, machines []string) error {
 	for _, machine := range machines {
 		if h, _ := s.known.heads.get(machine); h != nil && h.Err != nil {
@@ -52,9 +54,9 @@ func (s *store) mendKnown(ctx context.Context, machines []string) error {
 	return nil
 }
 
-// recount counts all machines, if their counts are not right. The caller holds mu.
+// recount counts all machines again if the counts are marked as wrong. The caller holds mu.
 func (s *store) recount(ctx context.Context) error {
-	for try := 0; s.known.state.recount && try < 5; try++ { // others may write all the time
+	for try := 0; s.known.state.recount && try < 5; try++ { // Concurrent writers may keep interfering.
 		var all tallies
 		for from, more := s.at(headKey), true; more; {
 			r, err := s.read(ctx, clientv3.OpGet(from, clientv3.WithRange(s.at(after(headKey))), clientv3.WithLimit(headsAtOnce)))

@@ -26,7 +26,7 @@ func (s *store) Note(ctx context.Context, name string) ([]byte, error) {
 	return noteOf(key, r.Responses[0])
 }
 
-// noteOf returns the value of a note, nil if it is not set.
+// noteOf returns the value of a note, or nil if it is not set.
 func noteOf(key string, answer *etcdserverpb.ResponseOp) (value []byte, err error) {
 	for _, kv := range answer.GetResponseRange().Kvs {
 		if value, err = unseal(key, kv.Value); err != nil {
@@ -65,7 +65,7 @@ func (s *store) SwapNote(ctx context.Context, name string, old, value []byte) (s
 	return s.swap(ctx, name, value, func(have []byte) bool { return (have == nil) == (old == nil) && string(have) == string(old) })
 }
 
-// swap sets a note if it may.
+// swap sets a note if may accepts its current value.
 func (s *store) swap(ctx context.Context, name string, value []byte, may func(have []byte) bool) (swapped bool, err error) {
 	if most := s.Limits().MaxStep; len(value) > most {
 		return false, fmt.Errorf("%w: note of %d bytes, at most %d", engine.ErrTooLarge, len(value), most)
@@ -77,7 +77,7 @@ func (s *store) swap(ctx context.Context, name string, value []byte, may func(ha
 			if err != nil {
 				return err
 			}
-			if err := s.setKnown(nil, r.Responses); err != nil {
+			if err := s.learn(ctx, nil, r.Responses); err != nil {
 				return err
 			}
 			if have, err := noteOf(key, r.Responses[3]); !may(have) {

@@ -17,7 +17,7 @@ import (
 // owned is an engine that owns its shard.
 type owned struct{ *store }
 
-// shared is an engine on a shard that others write to.
+// shared is an engine for a shard that other processes also write to.
 type shared struct{ *store }
 
 var (
@@ -31,12 +31,16 @@ var (
 	_ engine.HeadReader = (*store)(nil)
 )
 
-// Open opens a shard of the cluster that client is connected to, and creates it if it does not exist. The client stays the
-// caller's, who closes it after the engine. Several engines may use one client.
+// Open opens a shard in the cluster that client is connected to, creating the shard if it does not
+// exist. The caller still owns the client, and must close it after the engine. Several engines may
+// share a client.
 //
-// The engine owns the shard, and is an engine.Owner, unless Options.Shared or ReadOnly is set; then it is an
-// engine.Listener. The error matches engine.ErrLocked if another process owns the shard for longer than Options.Wait, ErrNewer if a newer version has
-// written it, ErrCorrupt if it is damaged, and ErrUnavailable if the cluster does not respond.
+// By default the engine owns the shard, and implements engine.Owner. If Options.Shared or ReadOnly
+// is set, it implements engine.Listener instead.
+//
+// The error matches engine.ErrLocked if another process owns the shard for longer than
+// Options.Wait, ErrNewer if a newer release has written it, ErrCorrupt if it is corrupt, and
+// ErrUnavailable if the cluster does not respond.
 func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Engine, error) {
 	if err := opt.complete(); err != nil {
 		return nil, fmt.Errorf("etcd: open: %w", err)
@@ -54,10 +58,10 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 	return owned{s}, nil
 }
 
-// OwnerOf returns the Options.Addr of the process that owns a shard, for a gateway that sends players there: "" if no process owns it at present,
-// which may change soon.
+// OwnerOf returns the Options.Addr of the process that owns a shard, so that a gateway can route
+// players to it. It returns "" if the shard currently has no owner, which may change soon.
 //
-// The error matches fs.ErrNotExist, and engine.ErrUnavailable too, if there is no such shard.
+// If there is no such shard, the error matches both fs.ErrNotExist and engine.ErrUnavailable.
 func OwnerOf(ctx context.Context, client *clientv3.Client, shard string) (addr string, err error) {
 	opt := Options{Shard: shard}
 	if err := opt.complete(); err != nil {
@@ -80,7 +84,7 @@ func OwnerOf(ctx context.Context, client *clientv3.Client, shard string) (addr s
 	return addr, nil
 }
 
-// open creates the shard, or takes it. It waits for an owner.
+// open creates the shard or takes it over, waiting for its current owner if there is one.
 func (s *store) open(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,7 +132,7 @@ func (s *store) openToRead() error {
 	return nil
 }
 
-// take makes the first transaction of the engine. It returns false if another process came first.
+// take runs the engine's first transaction. It returns false if another process got there first.
 func (s *store) take(ctx context.Context) (done bool, err error) {
 	created := s.known.raw == ""
 	s.report = engine.OpenReport{Created: created, Clean: created || s.known.state.clean || s.lease == nil}
@@ -159,7 +163,7 @@ func (s *store) take(ctx context.Context) (done bool, err error) {
 	return stored, err
 }
 
-// maxEras is how many eras are kept.
+// maxEras is the maximum number of eras that are kept.
 const maxEras = 1000
 
 func encodeEras(eras []engine.Era) string {
@@ -171,7 +175,7 @@ func encodeEras(eras []engine.Era) string {
 	return seal(erasKey, b)
 }
 
-// eras returns the eras of the positions.
+// eras returns the shard's eras.
 func (s *store) eras(ctx context.Context) ([]engine.Era, error) {
 	r, err := s.read(ctx, clientv3.OpGet(s.at(erasKey)))
 	if err != nil || len(r.Responses[0].GetResponseRange().Kvs) == 0 {
@@ -203,16 +207,17 @@ func (e owned) Lost() <-chan struct{} { return e.lease.lost }
 // OpenReport implements engine.Reporter.
 func (s *store) OpenReport() engine.OpenReport { return s.report }
 
-// closeTime is how long Close waits for the cluster. After that the shard is free when the lease is over.
+// closeTime is how long Close waits for the cluster. If it times out, the shard is released when
+// the lease expires.
 const closeTime = 5 * time.Second
 
-// Close implements engine.Engine. The shard is free at once.
+// Close implements engine.Engine. It releases the shard immediately.
 func (s *store) Close() error {
 	if s.closed.Swap(true) {
 		return nil
 	}
 	s.end()
-	s.mu.Lock() // the write that is under way may begin a sweep
+	s.mu.Lock() // Wait for the write in progress, which may start a sweep.
 	owns := s.lease != nil && !s.lease.isLost()
 	s.mu.Unlock()
 	s.background.Wait()
@@ -230,6 +235,6 @@ func (s *store) Close() error {
 	if err != nil {
 		return fmt.Errorf("etcd: close shard %q: it is free when the lease of this process is over: %w", s.opt.Shard, err)
 	}
-	_, _ = s.client.Revoke(ctx, clientv3.LeaseID(s.lease.id.Load())) // nothing depends on it any more
+	_, _ = s.client.Revoke(ctx, clientv3.LeaseID(s.lease.id.Load())) // No key is attached to the lease anymore.
 	return nil
 }

@@ -7,41 +7,46 @@ import (
 	"time"
 )
 
-// Options are the settings of Open. The zero value means the defaults.
+// Options configure Open. The zero value selects the defaults.
 type Options struct {
-	// Shard is the name of the store in the cluster. All of its keys start with this name and a zero
-	// byte, so that a cluster holds many shards beside other data. Default "savepoint".
+	// Shard is the name of the store in the cluster. All of its keys start with this name and a
+	// zero byte, so a cluster can hold many shards alongside other data. Default "savepoint".
 	Shard string
-	// Shared lets several processes write to the shard at once. Each of them needs
-	// savepoint.Options.Shared, and each use of a machine costs one more round trip. Default
+	// Shared lets several processes write to the shard concurrently. Each of them must set
+	// savepoint.Options.Shared, and every access to a machine costs an extra round trip. Default
 	// false: one process at a time owns the shard.
 	Shared bool
-	// ReadOnly opens a shard that exists for reading only, whoever owns it or writes to it. The
-	// program needs savepoint.Options.ReadOnly and Shared. Default false.
+	// ReadOnly opens an existing shard for reading only, regardless of who owns it or writes to it.
+	// You must also set ReadOnly and Shared in savepoint.Options. Default false.
 	ReadOnly bool
-	// Lease is how long a process owns the shard after its newest renewal. If it dies, another one may
-	// take the shard over after this time. The cluster may lengthen it: its shortest lease is one and a half
-	// times its election timeout. At least 1 second, in whole seconds; default 10 seconds. It has no effect with Shared or ReadOnly.
+	// Lease is how long a process owns the shard after its latest renewal. If the process dies,
+	// another one can take over after this time. The cluster may extend it, because its shortest
+	// lease is 1.5 times its election timeout. It must be a whole number of seconds, at least 1;
+	// default 10 seconds. It has no effect with Shared or ReadOnly.
 	Lease time.Duration
-	// Wait is how long Open waits for a shard that another process owns. Default twice the
-	// Lease, so that a program that was killed can be started again at once. Below 0 = Open does not wait.
+	// Wait is how long Open waits for a shard that another process owns. The default is twice
+	// Lease, so that a killed process can be restarted immediately. If Wait is negative, Open does
+	// not wait.
 	Wait time.Duration
-	// Addr is where the clients of the shard find this process. OwnerOf returns it to the
-	// gateway. The engine does not use it. Default "".
+	// Addr is the address at which the shard's clients can reach this process. OwnerOf returns it
+	// to the gateway; the engine itself does not use it. Default "".
 	Addr string
-	// Timeout is how long a call tries again while the cluster does not respond. After that it
-	// returns an error that matches engine.ErrUnavailable, and the next call tries again. A write that
-	// may be stored is tried again until that is known. Default 30 seconds.
+	// Timeout is how long a call keeps retrying while the cluster does not respond. The call then
+	// returns an error that matches engine.ErrUnavailable, and the next call tries again. A write
+	// that may have been stored is retried until its outcome is known. Default 30 seconds.
 	Timeout time.Duration
-	// MaxTxnOps is the cluster's --max-txn-ops; Open finds out if the cluster takes less. At least 128, which is the default of both. It limits how many machines are written
-	// at once, and the size of a step: see Limits.MaxItems of the engine.
+	// MaxTxnOps is the cluster's --max-txn-ops. It limits the number of machines per transaction,
+	// and the size of a step; see the engine's Limits.MaxItems. Open detects if the cluster allows
+	// fewer operations. The minimum is 128, which is the default both here and in etcd.
 	MaxTxnOps int
-	// MaxRequestBytes is the cluster's --max-request-bytes. At least 1 MiB, default 1.5 MiB, as that of the cluster. It
-	// limits the size of a step: see Limits.MaxStep of the engine. Above 2 MiB the client needs a larger clientv3.Config.MaxCallSendMsgSize,
-	// too. Open finds out if one of them takes less.
+	// MaxRequestBytes is the cluster's --max-request-bytes. It limits the size of a step; see the
+	// engine's Limits.MaxStep. Above 2 MiB, the client also needs a larger
+	// clientv3.Config.MaxCallSendMsgSize. Open detects if the cluster or the client has a lower
+	// limit. At least 1 MiB; default 1.5 MiB, as in etcd.
 	MaxRequestBytes int
-	// QuotaBackendBytes is the cluster's --quota-backend-bytes, for clusters before etcd 3.6, which do not say it. It is the size of the disk in
-	// savepoint's Stats and Health. Default 0: as the cluster says, or not known.
+	// QuotaBackendBytes is the cluster's --quota-backend-bytes, for clusters before etcd 3.6, which
+	// do not report it. Stats and Health use it as the size of the disk. Default 0: the value that
+	// the cluster reports, or else unknown.
 	QuotaBackendBytes int64
 }
 
@@ -54,7 +59,7 @@ const (
 	maxShard       = 512
 )
 
-// complete replaces zero values by the defaults, and returns an error for values that cannot be used.
+// complete replaces zero values with the defaults, and returns an error if a value is invalid.
 func (o *Options) complete() error {
 	if o.Shard == "" {
 		o.Shard = defaultShard

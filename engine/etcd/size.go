@@ -28,8 +28,8 @@ func (s *store) Counts(ctx context.Context) ([]engine.Count, error) {
 	return all.list(), nil
 }
 
-// Size implements engine.Engine. FileBytes, FileFree and the disk are those of one member, with everything that the cluster holds; the disk is the
-// member's quota.
+// Size implements engine.Engine. FileBytes, FileFree and the disk figures describe one member, and
+// include everything that the cluster holds. The size of the disk is the member's quota.
 func (s *store) Size(ctx context.Context) (size engine.Size, err error) {
 	counts, err := s.Counts(ctx)
 	if err != nil {

@@ -8,15 +8,15 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// span lists the events at the positions that one transaction has assigned. No position is in two spans.
+// A span lists the events at the positions that one transaction assigned. Spans do not overlap.
 type span struct {
 	first, last    uint64
-	oldest, newest int64 // times of the events
+	oldest, newest int64 // the range of the events' times
 	runs           []run
-	damage         error // only last is known
+	damage         error // if set, only last is valid
 }
 
-// run is some events of one machine with consecutive seqs and positions.
+// A run is a sequence of one machine's events with consecutive seqs and positions.
 type run struct {
 	machine  string
 	number   uint64
@@ -24,7 +24,7 @@ type run struct {
 	events   uint64
 }
 
-// add adds an event. Those of a machine are added in their order.
+// add adds an event. A machine's events must be added in order.
 func (s *span) add(machine string, number, seq, pos uint64, time int64) {
 	if len(s.runs) == 0 {
 		s.oldest, s.newest = time, time
@@ -39,7 +39,7 @@ func (s *span) add(machine string, number, seq, pos uint64, time int64) {
 	s.runs = append(s.runs, run{machine, number, seq, pos, 1})
 }
 
-// has reports whether the span has the event.
+// has reports whether the span lists the event.
 func (s *span) has(number, seq, pos uint64) bool {
 	return slices.ContainsFunc(s.runs, func(r run) bool {
 		return r.number == number && seq <= r.seq && r.seq-seq < r.events && r.seq-seq == r.pos-pos
@@ -77,12 +77,12 @@ func decodeSpan(last uint64, value []byte) *span {
 	return s
 }
 
-// within reports whether the span may have events of a time.
+// within reports whether the span may contain events in the given time range.
 func (s *span) within(from, to int64) bool {
 	return from == 0 && to == 0 || s.damage != nil || s.newest >= from && s.oldest <= to
 }
 
-// decodeSpans returns the spans that a read has found.
+// decodeSpans decodes the spans in the response to a read.
 func decodeSpans(answer *etcdserverpb.ResponseOp) (spans []*span) {
 	for _, kv := range answer.GetResponseRange().Kvs {
 		spans = append(spans, decodeSpan(lastNumber(string(kv.Key)), kv.Value))

@@ -8,35 +8,35 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// format is the number of the form in which a shard is stored.
+// format is the version of a shard's storage format.
 const format = 1
 
-// state is what every transaction changes, and compares with what its engine has seen last. So all transactions of a
-// shard follow each other, whoever sends them.
+// state is the value that every transaction updates, on the condition that it still equals what the
+// engine last saw. This serializes all transactions on a shard, whichever process sends them.
 type state struct {
 	number  uint64 // the last machine number assigned
 	pos     uint64 // the last position assigned
-	clean   bool   // the last owner has closed the shard
-	recount bool   // counts or heads were damaged: the next Open counts the machines
+	clean   bool   // the last owner closed the shard cleanly
+	recount bool   // counts or heads were corrupt, so the next Open recounts the machines
 	spans   garbage
 	writers []writer
 }
 
-// garbage says when the spans are worth a sweep.
+// garbage tracks whether the spans are worth sweeping.
 type garbage struct {
-	runs     uint64 // in all spans, at most
-	swept    uint64 // in all spans after the newest sweep
-	removals uint64 // writes since then that have removed events
+	runs     uint64 // upper bound on the number of runs in all spans
+	swept    uint64 // the number of runs left by the latest sweep
+	removals uint64 // the number of writes since then that removed events
 }
 
-// writer is an engine that has written, with the number of its newest transaction. An engine that has lost the
-// response to a transaction finds here whether it is stored.
+// writer identifies an engine that has written, and the number of its latest transaction. An engine
+// that has lost a response looks here to learn whether the transaction committed.
 type writer struct{ id, n uint64 }
 
-// maxWriters is how many engines the state names, those that wrote last.
+// maxWriters is the number of most recent writers that the state lists.
 const maxWriters = 16
 
-// by returns the state after a transaction of an engine.
+// by returns the state after transaction n of the engine id.
 func (s state) by(id, n uint64) state {
 	writers := append(make([]writer, 0, maxWriters), writer{id, n})
 	for _, w := range s.writers {
@@ -48,7 +48,8 @@ func (s state) by(id, n uint64) state {
 	return s
 }
 
-// has reports whether a transaction is stored, if no later one of the same engine is.
+// has reports whether transaction n of the engine id has committed. The result is valid only if no
+// later transaction of that engine has.
 func (s *state) has(id, n uint64) bool { return slices.Contains(s.writers, writer{id, n}) }
 
 func (s *state) encode() string {

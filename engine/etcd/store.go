@@ -20,15 +20,15 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// store is a shard in a cluster, and what every engine can do with it.
+// store represents a shard in a cluster, and implements the methods common to owned and shared.
 type store struct {
 	client *clientv3.Client
 	opt    Options
-	id     uint64 // of this engine as a writer
+	id     uint64 // identifies this engine as a writer
 	report engine.OpenReport
 
 	closed  atomic.Bool
-	closing context.Context // ends with Close
+	closing context.Context // canceled by Close
 	end     context.CancelFunc
 
 	background sync.WaitGroup
@@ -36,27 +36,27 @@ type store struct {
 
 	mu         sync.Mutex // held by each write
 	known      known
-	owner      string // the value of the owner's key, as it was seen last
+	owner      string // the last seen value of the owner key
 	ownerLease int64
-	holder     string // the value that each transaction expects there; "" = nobody owns the shard
+	holder     string // the value that each transaction expects there; "" means no owner
 	lease      *lease // nil if the engine does not own the shard
-	sent       uint64 // transactions
-	joined     cost   // the most of a transaction that has several steps
+	sent       uint64 // the number of transactions sent
+	joined     cost   // the size limit of a transaction that combines several steps
 }
 
 func (s *store) at(key string) string { return s.opt.Shard + "\x00" + key }
 
-// allOf reads all keys that start with a prefix.
+// allOf returns a read of all keys that start with prefix.
 func (s *store) allOf(prefix string, more ...clientv3.OpOption) clientv3.Op {
 	return s.between(prefix, after(prefix), more...)
 }
 
-// between reads the keys from one up to and without another, in their order.
+// between returns a read of the keys in the range [from, to), in order.
 func (s *store) between(from, to string, more ...clientv3.OpOption) clientv3.Op {
 	return clientv3.OpGet(s.at(from), append(more, clientv3.WithRange(s.at(to)))...)
 }
 
-// begin returns a context that also ends with Close. end frees it.
+// begin returns a context that Close also cancels. Call end to release it.
 func (s *store) begin(parent context.Context) (within context.Context, end func(), err error) {
 	if s.closing.Err() != nil {
 		return nil, nil, engine.ErrClosed
@@ -69,7 +69,7 @@ func (s *store) begin(parent context.Context) (within context.Context, end func(
 	return within, func() { stop(); cancel(nil) }, nil
 }
 
-// over returns why a context of begin has ended.
+// over returns the reason why a context from begin is done.
 func over(within context.Context) error {
 	if errors.Is(context.Cause(within), engine.ErrClosed) {
 		return engine.ErrClosed
@@ -77,8 +77,9 @@ func over(within context.Context) error {
 	return within.Err()
 }
 
-// attemptTime is how long the first response to a request is awaited, before it is sent again, to another member if there is one. Each later
-// attempt takes twice as long, up to maxAttempt. A member whose leader has died responds after 7 seconds only.
+// attemptTime is how long the first attempt waits for a response before the request is resent, to
+// another member if there is one. Each later attempt waits twice as long, up to maxAttempt. A
+// member whose leader has died takes 7 seconds to respond.
 const (
 	attemptTime = time.Second
 	maxAttempt  = 8 * time.Second
@@ -86,7 +87,7 @@ const (
 
 var errClient = errors.New("the client of the cluster is closed: close the engine first")
 
-// attempt sends a transaction, for the n-th time after the first.
+// attempt sends a transaction. n is the number of earlier attempts.
 func (s *store) attempt(ctx context.Context, n int, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, error) {
 	if s.client.Ctx().Err() != nil {
 		return nil, errClient
@@ -96,12 +97,13 @@ func (s *store) attempt(ctx context.Context, n int, expected []clientv3.Cmp, the
 	return s.client.Txn(within).If(expected...).Then(then...).Else(otherwise...).Commit()
 }
 
-// read reads at one moment. It tries again while the cluster does not respond, for Options.Timeout.
+// read runs the reads at a single revision. While the cluster does not respond, it retries for up
+// to Options.Timeout.
 func (s *store) read(ctx context.Context, ops ...clientv3.Op) (*clientv3.TxnResponse, error) {
 	return s.ask(ctx, ops, nil)
 }
 
-// ask is read with operations that are not done.
+// ask is like read, but also sends the operations in never, which are not executed.
 func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.TxnResponse, error) {
 	var p pause
 	began := time.Now()
@@ -125,7 +127,9 @@ func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.Tx
 	}
 }
 
-// connected waits for a connection to the cluster. A transaction that is sent without one is in doubt after its time is over, and this is known to be not sent.
+// connected waits for a connection to the cluster. A transaction that times out is in doubt, even
+// if there was no connection. If connected fails instead, the transaction is known not to have been
+// sent.
 func (s *store) connected(ctx context.Context) error {
 	if s.client.ActiveConnection().GetState() == connectivity.Ready {
 		return nil
@@ -134,8 +138,8 @@ func (s *store) connected(ctx context.Context) error {
 	return err
 }
 
-// refusal returns the error with which the cluster has refused a request for good, so that nothing of it is done. It returns nil if
-// the request may be done, or can be sent again.
+// refusal returns an error if the cluster has definitively rejected a request, which then had no
+// effect. It returns nil if the request may have been executed, or can be retried.
 func refusal(err error) error {
 	if err == errClient {
 		return err
@@ -160,13 +164,14 @@ func refusal(err error) error {
 		return fmt.Errorf("%w: the user of the client needs to read and write all keys that start with the name of the shard: %w", fs.ErrPermission, err)
 	case errors.Is(err, rpctypes.ErrTooManyOps):
 		return fmt.Errorf("%w: %w: raise --max-txn-ops of the cluster, and Options.MaxTxnOps", engine.ErrTooLarge, err)
-	case errors.Is(err, rpctypes.ErrRequestTooLarge), code == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max"): // the client's own limit has no error of its own
+	// The client's size limit has no distinct error.
+	case errors.Is(err, rpctypes.ErrRequestTooLarge), code == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max"):
 		return fmt.Errorf("%w: %w: raise --max-request-bytes of the cluster, MaxCallSendMsgSize of the client, and Options.MaxRequestBytes", engine.ErrTooLarge, err)
 	}
 	return err
 }
 
-// pause is the time between two attempts. It doubles, up to half a second.
+// pause is the backoff between attempts. It doubles, up to half a second.
 type pause struct{ last time.Duration }
 
 func (p *pause) wait(ctx context.Context) error {

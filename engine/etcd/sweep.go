@@ -8,14 +8,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// sweepAfter is how many runs the spans have at least before they are swept.
+// sweepAfter is the minimum number of runs in the spans before they are swept.
 const sweepAfter = 10_000
 
-// spansSwept is how many spans are swept at once. Writes wait for that.
+// spansSwept is the number of spans that are swept per batch. Writes wait during a batch.
 const spansSwept = 16
 
-// sweepIfDue starts a sweep when the runs have doubled since the last one. So what is of no use takes as much space as the rest, at
-// most, and the sweeps cost as much as the writes. The caller holds mu.
+// sweepIfDue starts a sweep if the number of runs has doubled since the last one. Garbage thus
+// takes at most as much space as live data, and sweeping costs about as much as the writes. The
+// caller holds mu.
 func (s *store) sweepIfDue() {
 	g := s.known.state.spans
 	if g.removals == 0 || g.runs < 2*g.swept+sweepAfter || s.closing.Err() != nil || s.sweeping.Swap(true) {
@@ -27,11 +28,12 @@ func (s *store) sweepIfDue() {
 	})
 }
 
-// sweep removes from the spans the events that purged machines had, and those that others have lost. Of these the newest one stays, so that a
-// Feed shows that events are missing. A sweep that ends early is begun again by a later write.
+// sweep removes the events of purged machines, and the trimmed events of other machines, from the
+// spans. It keeps each machine's latest trimmed event, so that a Feed shows that events are
+// missing. If a sweep is interrupted, a later write restarts it.
 func (s *store) sweep(ctx context.Context, before garbage) {
 	w := window{low: 1, high: s.position() + 1}
-	lost := map[uint64]bool{} // machines of which the newest lost event was found
+	lost := map[uint64]bool{} // machines whose latest trimmed event has been found
 	runs := uint64(0)
 	for p := (pause{}); w.high > w.low; {
 		began := time.Now()
@@ -43,7 +45,7 @@ func (s *store) sweep(ctx context.Context, before garbage) {
 			_ = p.wait(ctx)
 			continue
 		}
-		p = pause{last: time.Since(began)} // half of the time is for the writes
+		p = pause{last: time.Since(began)} // Leave half of the time to writes.
 		runs += left
 		_ = p.wait(ctx)
 	}
@@ -65,7 +67,7 @@ func (s *store) position() uint64 {
 	return s.known.state.pos
 }
 
-// sweepSome sweeps the next spans below w.high. It returns how many runs they have left.
+// sweepSome sweeps the next spans below w.high, and returns the number of runs that remain in them.
 func (s *store) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) (left uint64, stored bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,12 +117,13 @@ func (s *store) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) 
 	return left, true, nil
 }
 
-// useful returns the runs that are still needed. It notes in found the machines of which the newest lost event is among them.
+// useful returns the runs that are still needed. It adds to found the machines whose latest trimmed
+// event is among them.
 func (s *store) useful(runs []run, lost, found map[uint64]bool) (some []run) {
 	for _, r := range slices.Backward(runs) {
 		h, _ := s.known.heads.get(r.machine)
 		switch {
-		case h != nil && (h.Err != nil || h.mended): // it may have any of them
+		case h != nil && (h.Err != nil || h.mended): // The head is unreliable, so keep all of the machine's runs.
 		case h == nil || h.Number != r.number:
 			continue
 		case r.seq <= h.floor:

@@ -14,10 +14,11 @@ import (
 // tally counts machines. Machines is 0 in the keys.
 type tally map[engine.Count]int64
 
-// tallies are the counts of a shard. Those of all phases of a schema version are in the same tally, each of which has a key of its own.
+// tallies are the machine counts of a shard. Each tally is stored under its own key, and all phases
+// of a schema version are in the same tally.
 type tallies [8]tally
 
-// namedPhases is how many phases of a schema version are counted by their name.
+// namedPhases is the maximum number of phases per schema version that are counted by name.
 const namedPhases = 256
 
 // tallyOf returns the index of the tally in which a machine is counted.
@@ -25,7 +26,8 @@ func tallyOf(c engine.Count) int {
 	return int((c.Schema*0x9E3779B97F4A7C15 + uint64(c.Kind)*0xC2B2AE3D27D4EB4F) >> 61)
 }
 
-// counted returns where a machine is counted that is none of those counted until now.
+// counted returns the key under which to count an additional machine. It is c, with the phase
+// replaced by OtherPhases if there are too many phases.
 func (t tally) counted(c engine.Count) engine.Count {
 	if _, named := t[c]; named {
 		return c
@@ -75,7 +77,7 @@ func decodeTally(i int, value []byte) (tally, error) {
 	return t, nil
 }
 
-// decodeTallies returns the counts that a read of all of them has found.
+// decodeTallies decodes the response to a read of all tallies.
 func decodeTallies(answer *etcdserverpb.ResponseOp) (all tallies, err error) {
 	for _, kv := range answer.GetResponseRange().Kvs {
 		i := int(kv.Key[len(kv.Key)-1])
@@ -89,7 +91,7 @@ func decodeTallies(answer *etcdserverpb.ResponseOp) (all tallies, err error) {
 	return all, nil
 }
 
-// list returns the counts in their order.
+// list returns the counts, sorted.
 func (t *tallies) list() []engine.Count {
 	out := []engine.Count{}
 	for _, some := range t {

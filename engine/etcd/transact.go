@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// transact makes t durable. It returns false if another engine has written since what t was made from, which is known then: t has to
-// be made again. The caller holds mu.
+// transact commits t. It returns false if another engine has written since t was built. The cache
+// has then been refreshed, and the caller must rebuild t. The caller holds mu.
 func (s *store) transact(ctx context.Context, t *txn) (stored bool, err error) {
 	for {
 		before := s.known.raw
@@ -24,7 +24,7 @@ func (s *store) transact(ctx context.Context, t *txn) (stored bool, err error) {
 	}
 }
 
-// compare reads the state, and reports whether it is the one that was known.
+// compare reads the state, and reports whether it matches the cached one.
 func (s *store) compare(ctx context.Context) (same bool, err error) {
 	before := s.known.raw
 	if err := s.refresh(ctx); err != nil {
@@ -34,8 +34,8 @@ func (s *store) compare(ctx context.Context) (same bool, err error) {
 	return err == nil && s.known.raw == before, err
 }
 
-// own returns an error if the shard has another owner than it should have. If only the lease was over, and nobody has written since the state
-// before, the engine becomes the owner again, and own returns true.
+// own returns an error if the shard has an unexpected owner. If the lease has merely expired, and
+// the state still equals before, the engine regains ownership and own returns true.
 func (s *store) own(ctx context.Context, before string) (regained bool, err error) {
 	switch {
 	case s.owner == s.holder:
@@ -49,7 +49,8 @@ func (s *store) own(ctx context.Context, before string) (regained bool, err erro
 	return true, s.regain(ctx)
 }
 
-// expected returns the conditions of every transaction: nobody else has written, and the owner is the same.
+// expected returns the conditions of every transaction: no other engine has written, and the owner
+// is unchanged.
 func (s *store) expected() []clientv3.Cmp {
 	is := func(key, value string) clientv3.Cmp {
 		if value == "" {
@@ -60,9 +61,10 @@ func (s *store) expected() []clientv3.Cmp {
 	return []clientv3.Cmp{is(stateKey, s.known.raw), is(ownerKey, s.holder)}
 }
 
-// send is transact without a look at the owner. If a response is lost, the same transaction is sent again. At most one of the
-// two is stored, for each expects the state before it and changes that. If the second is refused, the state names the newest
-// transaction of this engine, and so says whether the first is stored; if it is not, it cannot be stored any more.
+// send is like transact, but does not handle a change of owner. If a response is lost, it resends
+// the same transaction. At most one of the two commits, because each expects the previous state and
+// changes it. If the second fails its conditions, the state lists this engine's latest transaction,
+// which shows whether the first committed. If it did not, it never can.
 func (s *store) send(ctx context.Context, t *txn) (stored bool, err error) {
 	if err := s.connected(ctx); err != nil {
 		return false, nothingStored(err)
@@ -76,7 +78,7 @@ func (s *store) send(ctx context.Context, t *txn) (stored bool, err error) {
 	raw := next.encode()
 	expected, machines := s.expected(), t.order
 	if s.lease != nil {
-		machines = nil // nobody else writes: the heads will not be needed
+		machines = nil // No other engine writes, so the heads will not be needed.
 	}
 	then := append(t.build(), clientv3.OpPut(s.at(stateKey), raw))
 	var p pause
@@ -94,7 +96,7 @@ func (s *store) send(ctx context.Context, t *txn) (stored bool, err error) {
 			return doubt && s.known.state.has(s.id, n), nil
 		}
 		why := refusal(err)
-		if errors.Is(why, engine.ErrDiskFull) { // the cluster returns it too for a transaction that fills it, which is stored
+		if errors.Is(why, engine.ErrDiskFull) { // etcd also returns this for the transaction that fills the quota, which does commit.
 			if stored, err := s.has(ctx, n); stored || err != nil {
 				return stored, err
 			}
@@ -111,7 +113,8 @@ func (s *store) send(ctx context.Context, t *txn) (stored bool, err error) {
 	}
 }
 
-// has reads whether the n-th transaction of the engine is stored, if it is the newest one. It waits for the cluster.
+// has reads the state, and reports whether transaction n, which must be the engine's latest, has
+// committed. It waits for the cluster to respond.
 func (s *store) has(ctx context.Context, n uint64) (bool, error) {
 	for p := (pause{}); ; {
 		err := s.refresh(ctx)
@@ -126,7 +129,8 @@ func (s *store) has(ctx context.Context, n uint64) (bool, error) {
 	}
 }
 
-// unsettled returns the error of a transaction that may be stored if it is in doubt.
+// unsettled wraps why in ErrInDoubt if the transaction may have committed, and otherwise in
+// ErrNothingStored.
 func unsettled(doubt bool, why error) error {
 	if doubt {
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, why)

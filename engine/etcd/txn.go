@@ -11,36 +11,37 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// txn is a transaction in the making. The writes to one machine are merged, because etcd takes each key once.
+// txn is a transaction under construction. Writes to the same machine are merged, because etcd
+// allows each key to be written only once per transaction.
 type txn struct {
 	s       *store
 	next    state
 	changes map[string]*change
-	order   []string // machines
-	span    span     // of the new events
+	order   []string // the machines, in the order of their first write
+	span    span     // lists the new events
 	spans   map[uint64]*span
 	tallies tallies
-	counted [len(tallies{})]bool // tallies that have changed, and are copies
+	counted [len(tallies{})]bool // which tallies have been copied for modification
 	ops     []clientv3.Op
 	cost    cost
 }
 
 // change is what a transaction does to one machine.
 type change struct {
-	head      *head // after it; nil if the machine is purged
+	head      *head // the new head; nil if the machine is purged
 	events    []event
-	snapshots map[uint64][]byte // nil removes one
-	ops       []clientv3.Op     // beside the values above
-	closed    bool              // etcd refuses a key in a range that is removed: the next write needs a transaction of its own
+	snapshots map[uint64][]byte // a nil value removes the snapshot
+	ops       []clientv3.Op     // additional operations
+	closed    bool              // the next write needs a new transaction, as etcd rejects a put in a deleted range
 }
 
-// cost is what the cluster limits. It is at least the real one.
+// cost is an upper bound on the size of a transaction, in the units that the cluster limits.
 type cost struct{ ops, bytes int }
 
 func (c *cost) add(ops, bytes int) { c.ops, c.bytes = c.ops+ops, c.bytes+bytes }
 
 const (
-	opBytes   = 48 // of an operation, beside its key and value
+	opBytes   = 48 // overhead of an operation, apart from its key and value
 	headBytes = 160
 )
 
@@ -64,7 +65,8 @@ func (t *txn) head(machine string) *head {
 	return h
 }
 
-// add adds a step, or notes at out why it is refused. It returns false if the step does not fit into this transaction any more.
+// add adds a step, or stores the reason for rejecting it in out. It returns false if the step does
+// not fit into this transaction.
 func (t *txn) add(ctx context.Context, step *engine.Step, out *engine.Result) (fits bool, err error) {
 	if out.Err = t.refuse(step); out.Err != nil {
 		return true, nil
@@ -102,7 +104,7 @@ func (t *txn) add(ctx context.Context, step *engine.Step, out *engine.Result) (f
 	return true, nil
 }
 
-// refuse returns the error for which the step cannot be stored, or nil.
+// refuse returns an error if the step cannot be stored.
 func (t *txn) refuse(step *engine.Step) error {
 	if err := step.Check(); err != nil {
 		return err
@@ -138,7 +140,7 @@ func (t *txn) refuse(step *engine.Step) error {
 	return nil
 }
 
-// costOf returns what a write adds, at most.
+// costOf returns an upper bound on the cost that a write adds.
 func (t *txn) costOf(w *engine.Write, cut *cut) (c cost) {
 	machine := len(w.Machine)
 	if w.Purge {
@@ -170,7 +172,8 @@ func (t *txn) costOf(w *engine.Write, cut *cut) (c cost) {
 	return c
 }
 
-// write adds a write that refuse has accepted, and returns the position of its record Seq, 0 for a purge.
+// write adds a write that refuse has accepted. It returns the position of record w.Seq, or 0 for a
+// purge.
 func (t *txn) write(w *engine.Write, cut *cut) uint64 {
 	old, c := t.head(w.Machine), t.changes[w.Machine]
 	if c == nil {
@@ -261,7 +264,7 @@ func (t *txn) writeSnapshots(w *engine.Write, c *change) {
 	}
 }
 
-// count adds by to the number of machines at c, and returns where they are counted.
+// count adds by to the number of machines at c, and returns the key under which they are counted.
 func (t *txn) count(c engine.Count, by int64) engine.Count {
 	i := tallyOf(c)
 	if !t.counted[i] {
@@ -280,7 +283,7 @@ func (t *txn) count(c engine.Count, by int64) engine.Count {
 	return c
 }
 
-// build returns the operations, without that of the state.
+// build returns the transaction's operations, except for the update of the state.
 func (t *txn) build() []clientv3.Op {
 	ops := slices.Clone(t.ops)
 	put := func(key, value string) { ops = append(ops, clientv3.OpPut(t.s.at(key), value)) }
@@ -318,14 +321,14 @@ func (t *txn) build() []clientv3.Op {
 	return ops
 }
 
-// stored notes that the transaction is stored.
+// stored updates the cache after the transaction has committed.
 func (t *txn) stored(raw string, next state) {
 	k := &t.s.known
 	defer t.s.sweepIfDue()
 	k.raw, k.state, k.tallies = raw, next, t.tallies
 	for machine, c := range t.changes {
 		if c.head != nil {
-			c.head.Bytes = nil // the caller's
+			c.head.Bytes = nil // The caller owns this memory.
 		}
 		k.heads.put(machine, c.head)
 	}

@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 )
 
-// Every value ends with a checksum of its key, without the name of the shard, and of what is before it. So a
-// value in the place of another one is found too.
+// Every value ends with a checksum of its key, without the shard's name, and its body. This also
+// detects a value that is stored under the wrong key.
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -15,12 +15,12 @@ var (
 	errForm    = errors.New("its form is wrong")
 )
 
-// seal returns the value with this body. It may change the memory after the body.
+// seal returns body with its checksum appended. It may overwrite the spare capacity of body.
 func seal(key string, body []byte) string {
 	return string(binary.BigEndian.AppendUint32(body, checksum(key, body)))
 }
 
-// unseal returns the body of a value.
+// unseal verifies a value's checksum and returns its body.
 func unseal(key string, value []byte) ([]byte, error) {
 	n := len(value) - 4
 	if n < 0 || binary.BigEndian.Uint32(value[n:]) != checksum(key, value[:n]) {
@@ -33,7 +33,8 @@ func checksum(key string, body []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, body)
 }
 
-// fields reads the parts of a body, one after the other. After the end, or a part that does not fit, wrong is set and all are zero.
+// fields decodes the fields of a body in sequence. After a read past the end or a malformed field,
+// wrong is set and all further reads return zero.
 type fields struct {
 	rest  []byte
 	wrong bool
@@ -49,7 +50,7 @@ func (f *fields) number() uint64 {
 	return n
 }
 
-// bytes returns a part that is not copied.
+// bytes returns a length-prefixed field without copying it.
 func (f *fields) bytes() []byte { return f.some(f.number()) }
 
 func (f *fields) some(n uint64) []byte {

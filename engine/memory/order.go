@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// order holds machines sorted by key, in runs that are short, so that an insert
-// moves few of them. No run is empty.
+// order holds machines sorted by key. They are split into short runs, so that an insert moves only
+// a few of them. No run is empty.
 type order struct{ runs [][]*machine }
 
-// longestRun is the largest length of a run; a longer one is cut in two.
+// longestRun is the maximum length of a run. A longer one is split in two.
 const longestRun = 512
 
-// find returns the place of the first key that is not less than key, or the place
-// at which it would be.
+// find returns the location of the first key that is not less than key, or where such a key would
+// be inserted.
 func (o *order) find(key string) (run, at int) {
 	run = sort.Search(len(o.runs), func(i int) bool {
 		r := o.runs[i]
@@ -31,7 +31,7 @@ func (o *order) find(key string) (run, at int) {
 // insert adds a machine whose key is not in o yet.
 func (o *order) insert(m *machine) {
 	run, at := o.find(m.key)
-	if run == len(o.runs) { // after all others: at the end of the last run
+	if run == len(o.runs) { // The key sorts after all others, so append it to the last run.
 		if run == 0 {
 			o.runs = [][]*machine{{m}}
 			return
@@ -57,8 +57,7 @@ func (o *order) remove(key string) {
 	}
 }
 
-// scan returns the machines whose key starts with prefix and is greater than after,
-// in the order of keys.
+// scan returns the machines whose key starts with prefix and is greater than after, in key order.
 func (o *order) scan(prefix, after string) iter.Seq[*machine] {
 	return func(yield func(*machine) bool) {
 		run, at := o.find(max(prefix, after))

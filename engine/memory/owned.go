@@ -10,8 +10,8 @@ import (
 
 var _ engine.Owner = (*Owned)(nil)
 
-// Owned is an Engine that owns its store until another one takes it over, as an engine with a
-// lease does. It is for tests of what a program does when that happens.
+// Owned is an Engine that owns its store until another one takes over, like an engine with a lease.
+// Use it to test how your application handles a takeover.
 type Owned struct {
 	*Engine
 	lost chan struct{}
@@ -20,7 +20,8 @@ type Owned struct {
 	unsure bool
 }
 
-// TakeOver returns an engine that owns the store from now on. It may be called once.
+// TakeOver transfers ownership of the store to a new engine, and returns that engine. It may be
+// called only once.
 func (o *Owned) TakeOver() *Owned {
 	o.fence.Lock()
 	defer o.fence.Unlock()
@@ -29,7 +30,7 @@ func (o *Owned) TakeOver() *Owned {
 	return next
 }
 
-// SetUnsure makes Held return ErrUnavailable, or end that.
+// SetUnsure sets whether Held returns ErrUnavailable, as it would if a lease could not be renewed.
 func (o *Owned) SetUnsure(unsure bool) {
 	o.fence.Lock()
 	o.unsure = unsure

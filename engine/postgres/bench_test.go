@@ -21,8 +21,9 @@ import (
 //
 //	go test -run '^$' -bench Append -benchtime 7x .
 //
-// They take turns in each of the 7 rounds, for half a second each, and the tables at the end have the medians of the rounds. -short makes it 20 ms. The server
-// and the file have their data in TMPDIR.
+// They take turns in each of the 7 rounds, for half a second each, and the tables at the end have
+// the medians of the rounds. -short makes it 20 ms. The server and the file have their data in
+// TMPDIR.
 func BenchmarkAppend(b *testing.B) {
 	if binaries() == "" {
 		b.Skip("PostgreSQL is not installed")
@@ -146,7 +147,8 @@ func openBench(b *testing.B, shard *postgres.Owned, o savepoint.Options) (*savep
 	return s, db
 }
 
-// measureCalls measures single calls, one after the other: machines have 50 records, of which none is in a snapshot.
+// measureCalls measures single calls, one after the other: machines have 50 records, of which none
+// is in a snapshot.
 func measureCalls(b *testing.B, t *table, column int, url string, hand *hand, during time.Duration) {
 	const machines, records = 20, 50
 	t.clear(column)

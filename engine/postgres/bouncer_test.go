@@ -59,8 +59,8 @@ default_pool_size = %d
 	return fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres?sslmode=disable", port)
 }
 
-// TestBouncer opens a shard several times through a pgbouncer, which passes the sessions of one engine on to the next one, and ends its connections. A follower
-// is notified.
+// TestBouncer opens a shard several times through a pgbouncer, which passes the sessions of one
+// engine on to the next one, and ends its connections. A follower is notified.
 func TestBouncer(t *testing.T) {
 	url, admin, shard := bouncer(t, "session", 50), administrator(t), newShard()
 	for round := range 3 {
@@ -92,7 +92,8 @@ func TestBouncer(t *testing.T) {
 	}
 }
 
-// TestBouncer_Refused: a pgbouncer that is not in session mode is found before anything is set in the sessions that others use.
+// TestBouncer_Refused: a pgbouncer that is not in session mode is found before anything is set in
+// the sessions that others use.
 func TestBouncer_Refused(t *testing.T) {
 	for _, mode := range []string{"transaction", "statement"} {
 		url := bouncer(t, mode, 20)

@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// hand appends events as a program without savepoint does: pgx prepares the statements, and a pool has as many connections as a shard.
+// hand appends events as a program without savepoint does: pgx prepares the statements, and a pool
+// has as many connections as a shard.
 type hand struct {
 	pool     *pgxpool.Pool
 	schema   string
@@ -37,7 +38,8 @@ func newHand(b testing.TB, url string) *hand {
 
 func (h *hand) sql(text string) string { return fmt.Sprintf(text, h.schema) }
 
-// steps returns the obvious way: a transaction with an UPDATE that expects the version, and an INSERT.
+// steps returns the obvious way: a transaction with an UPDATE that expects the version, and an
+// INSERT.
 func (h *hand) steps() *contender {
 	update := h.sql(`UPDATE %s.games SET version = version + 1, state = $3 WHERE id = $1 AND version = $2`)
 	insert := h.sql(`INSERT INTO %s.events VALUES ($1, $2, $3)`)

@@ -12,8 +12,8 @@ import (
 
 func nothingStored(why error) error { return fmt.Errorf("%w: %w", engine.ErrNothingStored, why) }
 
-// commit stores a group of steps. Where all heads are what the writes expect, and the writes only add to machines, that is one
-// round trip. Otherwise the heads are read first.
+// commit stores a group of steps. It takes one round trip if every head matches what the writes
+// expect and the writes only append. Otherwise it reads the heads first.
 func (w *writer) commit(ctx context.Context, steps []engine.Step, out []engine.Result, limits engine.Limits) (notify bool, err error) {
 	p := newPlan(steps, out, limits, nil, 0)
 	if p.live == 0 && !p.uncertain {
@@ -39,7 +39,7 @@ func (w *writer) commit(ctx context.Context, steps []engine.Step, out []engine.R
 		for i := range steps {
 			switch out[i] = (engine.Result{Err: breaksRule(&steps[i], limits)}); {
 			case out[i].Err != nil:
-			case p.places[i] == nil: // it was refused
+			case p.places[i] == nil: // The step was rejected.
 				out[i].Err = nothingStored(engine.ErrUnavailable)
 			default:
 				out[i].Err = err
@@ -47,7 +47,9 @@ func (w *writer) commit(ctx context.Context, steps []engine.Step, out []engine.R
 		}
 		return false, nil
 	}
-	for i := range steps { // a refusal may be for what an earlier step would have stored
+	// Reset the results, because a rejection may have depended on an earlier step that was not
+	// stored after all.
+	for i := range steps {
 		out[i] = engine.Result{Err: breaksRule(&steps[i], limits)}
 	}
 	return false, nothingStored(err)
@@ -66,12 +68,12 @@ func (w *writer) send(ctx context.Context, c *pgx.Conn, p *plan) (r receipt, err
 	return r, c.SendBatch(ctx, &b).Close()
 }
 
-// examineAndSend reads the heads of all machines of a group while no other writer can change them, and stores the steps that
-// fit to them.
+// examineAndSend reads the heads of the group's machines while other writers are locked out, and
+// stores the steps that are consistent with them.
 func (w *writer) examineAndSend(ctx context.Context, c *pgx.Conn, steps []engine.Step, out []engine.Result, limits engine.Limits) (r receipt, p *plan, err error) {
 	p = &plan{places: make([][]place, len(steps)), examined: true}
 	for i := range steps {
-		p.places[i] = []place{} // in doubt, as long as nothing is known
+		p.places[i] = []place{} // Every step is in doubt until the heads are known.
 	}
 	given, heads, err := w.examine(ctx, c, steps)
 	if err != nil {
@@ -89,7 +91,8 @@ func (w *writer) examineAndSend(ctx context.Context, c *pgx.Conn, steps []engine
 	return r, p, c.SendBatch(ctx, &b).Close()
 }
 
-// examine starts a transaction that no other writer can overtake.
+// examine begins a transaction that locks out other writers. It returns the last assigned position
+// and the heads of the steps' machines.
 func (w *writer) examine(ctx context.Context, c *pgx.Conn, steps []engine.Step) (given uint64, heads map[string]head, err error) {
 	var keys [][]byte
 	for i := range steps {
@@ -131,7 +134,8 @@ func (w *writer) examine(ctx context.Context, c *pgx.Conn, steps []engine.Step) 
 	return given, heads, nil
 }
 
-// mend replaces what the head of a machine says of its end by the end of what is stored of it, so that a recovery or a purge can replace the head.
+// mend resets the seq and position of a corrupt head from the machine's stored events and
+// snapshots, so that a recovery or a purge can replace the head.
 func (w *writer) mend(ctx context.Context, c *pgx.Conn, machine string) (h head, err error) {
 	var seq, pos int64
 	err = c.QueryRow(ctx, w.shard.sql(`UPDATE @.machines m SET

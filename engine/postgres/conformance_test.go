@@ -23,7 +23,8 @@ func openOwned(t *testing.T, shard string) engine.Engine {
 	return &owned{open(t, postgres.Options{Shard: shard, Lease: leaseOfTests, MaxStep: 16 << 20}).(*postgres.Owned), shard}
 }
 
-// TestConformance_Owned runs what differs between an owned and a shared shard, and the whole suite with SAVEPOINT_LONG.
+// TestConformance_Owned runs what differs between an owned and a shared shard, and the whole suite
+// with SAVEPOINT_LONG.
 func TestConformance_Owned(t *testing.T) {
 	server(t)
 	only := []string{"Commit_Group", "Commit_Conflict", "Commit_Was", "Feed_History", "Notes", "Close", "Second"}

@@ -25,7 +25,8 @@ const gameVariable = "POSTGRES_TEST_GAME"
 
 const gameMachines = 20
 
-// serveGame appends to machines until its input ends. Then it prints how many records each machine has.
+// serveGame appends to machines until its input ends. Then it prints how many records each machine
+// has.
 func serveGame(path string) {
 	db, err := savepoint.Open(path, &savepoint.Options{Admin: true})
 	if err != nil {
@@ -63,8 +64,8 @@ func serveGame(path string) {
 	_ = json.NewEncoder(os.Stdout).Encode(records)
 }
 
-// TestCommand copies the file of a server that goes on writing, kills the command in the middle of the next copy, and copies the rest after the server
-// has ended.
+// TestCommand copies the file of a server that goes on writing, kills the command in the middle of
+// the next copy, and copies the rest after the server has ended.
 func TestCommand(t *testing.T) {
 	admin, shard, file := administrator(t), newShard(), filepath.Join(t.TempDir(), "game.db")
 	command := filepath.Join(t.TempDir(), "savepoint-copy")
@@ -96,7 +97,8 @@ func TestCommand(t *testing.T) {
 	all := fmt.Sprintf("copied %d of %[1]d machines", gameMachines)
 	copies(file, url, "a server has the file open", all)
 
-	// The next one waits when it has brought the machines to their places, and not yet stored their records.
+	// The next one waits when it has brought the machines to their places, and not yet stored their
+	// records.
 	hold, err := administrator(t).Begin(t.Context())
 	require.NoError(t, err)
 	_, err = hold.Exec(t.Context(), fmt.Sprintf("LOCK TABLE %q.events IN EXCLUSIVE MODE", shard))

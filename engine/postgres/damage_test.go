@@ -12,8 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// TestDamage changes bytes of rows, and removes one, as a disk without checksums may do: the machine is put in quarantine, the others are served, and
-// what precedes the damage can be recovered.
+// TestDamage changes bytes of rows, and removes one, as a disk without checksums may do: the
+// machine is put in quarantine, the others are served, and what precedes the damage can be
+// recovered.
 func TestDamage(t *testing.T) {
 	admin := administrator(t)
 	for what, x := range map[string]struct {
@@ -59,7 +60,8 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// TestDamage_Values changes single values, or puts those of another machine or note in their place: each way to read them says so, and returns the others.
+// TestDamage_Values changes single values, or puts those of another machine or note in their place:
+// each way to read them says so, and returns the others.
 func TestDamage_Values(t *testing.T) {
 	admin := administrator(t)
 	for what, sql := range map[string]string{

@@ -75,8 +75,8 @@ func TestWriters_ServerCrashes(t *testing.T) {
 	w.requireStored(t, shard)
 }
 
-// TestWriters_ServerAway stops the server for longer than calls wait: writers get an error, nothing is lost, and the same database goes on when the server is
-// back.
+// TestWriters_ServerAway stops the server for longer than calls wait: writers get an error, nothing
+// is lost, and the same database goes on when the server is back.
 func TestWriters_ServerAway(t *testing.T) {
 	c, shard := server(t), newShard()
 	_, s := tallies(t, open(t, postgres.Options{Shard: shard, Timeout: 200 * time.Millisecond, Lease: leaseOfTests}), savepoint.Options{})
@@ -104,7 +104,8 @@ func TestWriters_ServerAway(t *testing.T) {
 	w.requireStored(t, shard)
 }
 
-// TestWriter_RequestLate: a request reaches the server after its connection was lost, and after the engine has sent it again and gone on. It changes nothing.
+// TestWriter_RequestLate: a request reaches the server after its connection was lost, and after the
+// engine has sent it again and gone on. It changes nothing.
 func TestWriter_RequestLate(t *testing.T) {
 	p := newProxy(t, server(t).address())
 	e := p.open(t, postgres.Options{Shard: newShard()})
@@ -121,7 +122,8 @@ func TestWriter_RequestLate(t *testing.T) {
 	require.Equal(t, "2", string(value))
 }
 
-// TestWriter_InDoubt: the engine gives up on a request that still waits in the server. What is read afterwards does not change any more.
+// TestWriter_InDoubt: the engine gives up on a request that still waits in the server. What is read
+// afterwards does not change any more.
 func TestWriter_InDoubt(t *testing.T) {
 	admin, p, shard := administrator(t), newProxy(t, server(t).address()), newShard()
 	e := p.open(t, postgres.Options{Shard: shard, Shared: true, Timeout: time.Second})
@@ -145,8 +147,9 @@ func TestWriter_InDoubt(t *testing.T) {
 	require.Equal(t, string(before), string(after))
 }
 
-// TestWriter_TakenOverInDoubt: an owner loses the connection in the middle of a write, and then another process takes the shard and writes. The first one still
-// finds out whether its write is stored.
+// TestWriter_TakenOverInDoubt: an owner loses the connection in the middle of a write, and then
+// another process takes the shard and writes. The first one still finds out whether its write is
+// stored.
 func TestWriter_TakenOverInDoubt(t *testing.T) {
 	for _, stored := range []bool{true, false} {
 		t.Run(fmt.Sprint("stored=", stored), func(t *testing.T) {
@@ -182,7 +185,8 @@ func TestWriter_TakenOverInDoubt(t *testing.T) {
 	}
 }
 
-// TestWriter_OldConnection: the database refuses what it still finds of a connection that another one has replaced, also if it could not end that session.
+// TestWriter_OldConnection: the database refuses what it still finds of a connection that another
+// one has replaced, also if it could not end that session.
 func TestWriter_OldConnection(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		e := open(t, postgres.Options{Shard: newShard(), Shared: shared})

@@ -21,10 +21,11 @@ var (
 	_ engine.Owner         = (*Owned)(nil)
 )
 
-// Engine is what engines on a shard have in common. Open returns a *Shared or an *Owned.
+// Engine implements the methods common to [Shared] and [Owned]. Open returns a *Shared or an
+// *Owned.
 type Engine struct {
 	*reader
-	writer *writer // nil if the engine is read only
+	writer *writer // nil if the engine is read-only
 	news   *notifier
 	limits engine.Limits
 	report engine.OpenReport
@@ -35,13 +36,14 @@ type Engine struct {
 	close      sync.Once
 }
 
-// Shared is an engine on a shard to which several processes write, or one that only reads. It hears of what the others write.
+// Shared is an engine for a shard that several processes write to, or a read-only engine. It learns
+// of the writes of other processes.
 type Shared struct{ *Engine }
 
-// Owned is an engine on a shard that this process owns.
+// Owned is an engine for a shard that this process owns.
 type Owned struct{ *Engine }
 
-// writable returns why nothing can be written, or nil.
+// writable returns nil if the engine can write, and otherwise the reason why it cannot.
 func (e *Engine) writable(ctx context.Context) error {
 	switch {
 	case e.isClosed():
@@ -120,7 +122,7 @@ func (e *Engine) Counts(ctx context.Context) ([]engine.Count, error) { return e.
 // Limits implements engine.Engine.
 func (e *Engine) Limits() engine.Limits { return e.limits }
 
-// Size implements engine.Engine. The free space of the server is not known.
+// Size implements engine.Engine. It does not report the server's free space.
 func (e *Engine) Size(ctx context.Context) (engine.Size, error) { return e.size(ctx) }
 
 // Feed implements engine.Feeder.
@@ -131,12 +133,13 @@ func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 // History implements engine.Feeder.
 func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.history(ctx) }
 
-// Query implements engine.Querier. The server tests the terms.
+// Query implements engine.Querier. The terms are evaluated on the server.
 func (e *Engine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return e.query(ctx, q, fn)
 }
 
-// Buckets implements engine.Bucketer: the buckets are tables. It reads all rows, which takes long in a large shard.
+// Buckets implements engine.Bucketer, reporting each table as a bucket. It reads every row, which
+// is slow in a large shard.
 func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) { return e.buckets(ctx) }
 
 // Notes implements engine.Contents.
@@ -147,8 +150,8 @@ func (e *Engine) Written(ctx context.Context, machine string) (kind uint32, sche
 	return e.written(ctx, machine)
 }
 
-// Inherit makes the positions of another store valid here: those of the records that were copied from it. Package
-// transfer calls it. Positions that are assigned from now on are those of this store.
+// Inherit adopts the history of another store, so that the positions of the records copied from it
+// remain valid here. Positions assigned afterwards belong to this store. Package transfer calls it.
 func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 	if err := e.writable(ctx); err != nil {
 		return err
@@ -159,10 +162,11 @@ func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 // OpenReport implements engine.Reporter.
 func (e *Engine) OpenReport() engine.OpenReport { return e.report }
 
-// closeTime is how long Close waits for reads that are on their way.
+// closeTime is how long Close waits for reads in progress.
 const closeTime = time.Second
 
-// Close implements engine.Engine. It releases the shard, so that another process need not wait for the end of the lease.
+// Close implements engine.Engine. It releases the shard, so that another process need not wait for
+// the lease to expire.
 func (e *Engine) Close() error {
 	e.close.Do(func() {
 		close(e.closed)

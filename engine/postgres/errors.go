@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// SQLSTATEs of errors.
+// SQLSTATE error codes.
 const (
-	codeHeads     = "SV001" // of the function refuse: a head is not what the writer expects
+	codeHeads     = "SV001" // raised by the SQL function refuse: a head differs from what the writer expects
 	codeOwner     = "SV002" // another process owns the shard
 	codeFenced    = "SV003" // a newer connection has replaced this one
 	codeNull      = "23502"
@@ -22,18 +22,19 @@ const (
 	codeCheck     = "23514"
 	codeReadOnly  = "25006"
 	codeNoLock    = "55P03"
-	codeCanceled  = "57014" // the statement, by an operator
+	codeCanceled  = "57014" // an operator canceled the statement
 	codeForbidden = "42501"
 	codeNoTable   = "42P01"
 	codeDiskFull  = "53100"
-	codeTooMany   = "53300" // connections
-	codeProtocol  = "08P01" // also what pgbouncer says
+	codeTooMany   = "53300" // too many connections
+	codeProtocol  = "08P01" // also used by pgbouncer
 )
 
-// away are the SQLSTATEs, or the classes of them, with which a server ends or refuses connections for some time.
+// away lists the SQLSTATEs, and classes of them, with which a server closes or rejects connections
+// temporarily.
 var away = []string{"08", "57P01", "57P02", "57P03", "57P05"}
 
-// codeOf returns the SQLSTATE of an error of the server, "" of other errors.
+// codeOf returns the SQLSTATE of a server error, or "" for any other error.
 func codeOf(err error) string {
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return pe.Code
@@ -41,13 +42,14 @@ func codeOf(err error) string {
 	return ""
 }
 
-// temporary reports whether the server has refused a statement for a reason that passes.
+// temporary reports whether the server rejected a statement for a transient reason.
 func temporary(err error) bool {
 	code := codeOf(err)
 	return strings.HasPrefix(code, "40") || slices.Contains([]string{codeNoLock, codeReadOnly, codeFenced, codeCanceled}, code)
 }
 
-// explain adds the error of package engine, or of io/fs, that an error of the database means. All errors of the engine pass it.
+// explain wraps a database error with the corresponding error from package engine or io/fs. All of
+// the engine's errors pass through it.
 func (s *shard) explain(err error) error {
 	code := codeOf(err)
 	_, isConnect := errors.AsType[*pgconn.ConnectError](err)
@@ -70,7 +72,7 @@ func (s *shard) explain(err error) error {
 	case errors.Is(err, engine.ErrUnavailable):
 	case code == codeProtocol:
 		err = fmt.Errorf("%w: %s: %w", engine.ErrUnavailable, s.needs(), err)
-	case slices.ContainsFunc(away, is), isConnect && !is("3D"): // not the name of the database
+	case slices.ContainsFunc(away, is), isConnect && !is("3D"): // Class 3D is a wrong database name.
 		err = fmt.Errorf("%w: %w", engine.ErrUnavailable, err)
 	}
 	return fmt.Errorf("shard %q: %w", s.name, err)
@@ -82,7 +84,8 @@ func (s *shard) needs() string {
 		s.reads+2, poolFactor*s.reads+2)
 }
 
-// behind is the error of an owner whose server has gone back to an earlier moment. What the owner has in memory is not in the store any more.
+// behind is the error of an owner whose server has reverted to an earlier point in time. The
+// owner's in-memory state then contains writes that the store has lost.
 type behind struct{}
 
 func (behind) Error() string {

@@ -6,13 +6,15 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Hang keeps the engine from writing and from renewing its lease, as if its process was stopped, until resume is called.
+// Hang keeps the engine from writing and from renewing its lease, as if its process was stopped,
+// until resume is called.
 func (o *Owned) Hang() (resume func()) {
 	_ = o.writer.acquire(context.Background())
 	return o.writer.release
 }
 
-// WriteOn starts a transaction that writes on another connection, as if that was the one so many connections ago.
+// WriteOn starts a transaction that writes on another connection, as if that was the one so many
+// connections ago.
 func (e *Engine) WriteOn(ctx context.Context, c *pgx.Conn, ago int64) error {
 	w := writer{shard: e.shard, node: e.writer.node, owner: e.writer.owner, lease: e.writer.lease, epoch: e.writer.epoch - ago}
 	var b pgx.Batch
@@ -39,8 +41,8 @@ func Migrate(sql string) (undo func()) {
 // FirstMigration returns the statements that create a shard of format 1.
 func FirstMigration() string { return migrations[0] }
 
-// Statistic returns a counter of one of the shard's tables, after the engine's idle connections have
-// reported their work. what is an expression and the view that it is selected from.
+// Statistic returns a counter of one of the shard's tables, after the engine's idle connections
+// have reported their work. what is an expression and the view that it is selected from.
 func (e *Engine) Statistic(ctx context.Context, what, table string) (n int, err error) {
 	const flush = "SELECT pg_stat_force_next_flush()"
 	for _, c := range e.pool.conns.AcquireAllIdle(ctx) {

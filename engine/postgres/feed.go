@@ -10,19 +10,19 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// recordPage is how many records one statement of a Feed or a Query reads.
+// recordPage is the number of records that Feed and Query read per statement.
 const recordPage = 512
 
-// recording reads pages of records in the order of their positions.
+// A recording delivers pages of records in position order.
 type recording struct {
 	fn    func(engine.Record) error
-	left  int // records until the limit; below 0 = no limit
-	n     int // in the present page
+	left  int // records left before the limit; negative means no limit
+	n     int // rows in the current page
 	last  uint64
-	ended error // of fn, or Stop
+	ended error // fn's error, or Stop
 }
 
-// newRecording starts to read at most limit records, 0 = all.
+// newRecording returns a recording that delivers at most limit records, or all if limit is 0.
 func newRecording(limit int, fn func(engine.Record) error) *recording {
 	if limit == 0 {
 		limit = -1
@@ -30,7 +30,7 @@ func newRecording(limit int, fn func(engine.Record) error) *recording {
 	return &recording{fn: fn, left: limit}
 }
 
-// page returns how many records to read.
+// page starts a new page, and returns the number of records to read.
 func (o *recording) page() int {
 	o.n = 0
 	if o.left > 0 {
@@ -39,7 +39,7 @@ func (o *recording) page() int {
 	return recordPage
 }
 
-// take passes the rows of a page to fn. Rows without bytes are those of trimmed events.
+// take passes the rows of a page to fn. A row without bytes stands for trimmed events.
 func (o *recording) take(rows pgx.Rows) error {
 	for rows.Next() {
 		var key []byte
@@ -70,7 +70,7 @@ func (o *recording) take(rows pgx.Rows) error {
 	return rows.Err()
 }
 
-// err returns the error of fn, nil after Stop.
+// err returns fn's error, or nil if that was Stop.
 func (o *recording) err() error {
 	if errors.Is(o.ended, engine.Stop) {
 		return nil
@@ -78,8 +78,8 @@ func (o *recording) err() error {
 	return o.ended
 }
 
-// feed implements Feed of engine.Feeder. Whoever writes holds the row of the last position until the end of the transaction. So
-// everything up to that position is there as soon as it can be read.
+// feed implements Feed of engine.Feeder. A writer locks the row that holds the last position until
+// its transaction ends. So once a position is visible, so is every record up to it.
 func (r *reader) feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	o := newRecording(limit, fn)
 	o.last = after

@@ -13,18 +13,18 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// lease is the right of a node to be the only one that writes to the shard. The database refuses the writes of
-// every other node, so the lease does not have to be right for that. It is needed for reads: what a process has in memory is
-// the newest state only as long as no other process writes.
+// A lease gives a node the exclusive right to write to the shard. The database itself rejects
+// writes from other nodes, so writes are safe even if the lease is inaccurate. Reads depend on it:
+// the in-memory state is current only as long as no other process writes.
 //
-// The methods do nothing for a nil lease.
+// The methods microseconds and renew accept a nil lease.
 type lease struct {
 	length time.Duration
 	began  time.Time
-	last   atomic.Int64 // when the newest renewal was sent, in nanoseconds after began
+	last   atomic.Int64 // when the latest renewal was sent, in nanoseconds after began
 	lost   chan struct{}
 	once   sync.Once
-	why    error // that it is lost
+	why    error // why the lease was lost
 }
 
 func (l *lease) microseconds() int64 {
@@ -34,17 +34,17 @@ func (l *lease) microseconds() int64 {
 	return l.length.Microseconds()
 }
 
-// renew notes that the database has renewed the lease at some time after at.
+// renew records that the database renewed the lease at some time after at.
 func (l *lease) renew(at time.Time) {
 	if l != nil {
 		l.last.Store(int64(at.Sub(l.began)))
 	}
 }
 
-// age returns how long ago the newest renewal was sent.
+// age returns how long ago the latest renewal was sent.
 func (l *lease) age() time.Duration { return time.Since(l.began) - time.Duration(l.last.Load()) }
 
-// end ends the lease for good, and returns why.
+// end ends the lease permanently, and returns the reason given to its first call.
 func (l *lease) end(why error) error {
 	l.once.Do(func() {
 		l.why = why
@@ -66,10 +66,10 @@ func (l *lease) held() error {
 	return nil
 }
 
-// seenEvery is how often a node that shares the shard shows that it is there.
+// seenEvery is the heartbeat interval of a node that shares the shard.
 const seenEvery = 20 * time.Second
 
-// keep renews the lease while nothing is written, until ctx ends or the lease is lost.
+// keep renews the lease while the writer is idle, until ctx is done or the lease is lost.
 func (w *writer) keep(ctx context.Context) {
 	every := seenEvery
 	if w.lease != nil {
@@ -82,7 +82,7 @@ func (w *writer) keep(ctx context.Context) {
 		case <-tick.C:
 		}
 		if w.lease != nil && w.lease.age() < every/2 {
-			continue // a write has renewed it
+			continue // A write has renewed it.
 		}
 		if err := w.renewOnce(ctx); errors.Is(err, engine.ErrLost) {
 			return
@@ -90,7 +90,8 @@ func (w *writer) keep(ctx context.Context) {
 	}
 }
 
-// renewOnce renews the lease, or shows that the node is there. After an error the next tick tries again.
+// renewOnce renews the lease or, without one, sends a heartbeat. After an error, the next tick
+// retries.
 func (w *writer) renewOnce(ctx context.Context) error {
 	if err := w.acquire(ctx); err != nil {
 		return err
@@ -111,11 +112,12 @@ func (w *writer) renewOnce(ctx context.Context) error {
 	return err
 }
 
-// holding is what the shard says of its owner. It changes with each write and each renewal.
+// holding describes a shard's owner, as recorded in the shard. It changes with every write and
+// every renewal.
 type holding struct {
 	owner            *[16]byte
 	addr             string
-	lease, left      time.Duration // left is below 0 when the lease is over by the clock of the database
+	lease, left      time.Duration // left is negative once the lease has expired by the database's clock
 	writes, renewals int64
 }
 
@@ -134,12 +136,13 @@ func (h holding) String() string {
 	return fmt.Sprintf("the process %x at %q owns it, and its lease has %v left", *h.owner, h.addr, max(h.left, 0).Round(time.Millisecond))
 }
 
-// take makes the node the owner of the shard, or lets all nodes write if it does not want to own it. It waits for another owner, at most for the
-// time wait, and reports whether that one had closed the shard.
+// take makes this node the owner of the shard or, in shared mode, lets all nodes write. It waits up
+// to wait for another owner, and reports whether the previous owner closed the shard cleanly.
 //
-// An owner that is alive writes or renews its lease several times in the time of the lease. So one that has not done so for the
-// whole lease by the clock of this process is gone. It may be taken for gone earlier if its lease is over by the clock of the database; a third of
-// the lease has to pass nevertheless, because that clock may have been set.
+// A live owner writes or renews its lease several times per lease period. So an owner that has done
+// neither for an entire period, by this process's clock, is dead. It is presumed dead earlier if
+// its lease has expired by the database's clock. Even then a third of the period must pass, because
+// that clock may have been changed.
 func (w *writer) take(ctx context.Context, addr string, wait time.Duration) (clean bool, err error) {
 	if err := w.acquire(ctx); err != nil {
 		return false, err
@@ -170,8 +173,8 @@ func (w *writer) take(ctx context.Context, addr string, wait time.Duration) (cle
 	}
 }
 
-// takeFrom replaces the owner, unless it has written or renewed its lease since h was read. The row of that one in the table nodes then says what it has
-// written.
+// takeFrom replaces the owner, unless the owner has written or renewed its lease since h was read.
+// It records how much the previous owner has written in that owner's row of the table nodes.
 func (w *writer) takeFrom(ctx context.Context, h *holding, addr string) (taken bool, err error) {
 	began := time.Now()
 	var b pgx.Batch
@@ -193,7 +196,7 @@ func (w *writer) takeFrom(ctx context.Context, h *holding, addr string) (taken b
 		return err
 	})
 	err = w.conn.SendBatch(ctx, &b).Close()
-	if codeOf(err) == codeNoLock && h.owner != nil { // it hangs in the middle of a write
+	if codeOf(err) == codeNoLock && h.owner != nil { // The owner is stuck in the middle of a write.
 		return false, endSessions(ctx, w.conn, *h.owner)
 	}
 	if temporary(err) {

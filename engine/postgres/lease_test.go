@@ -12,10 +12,11 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/postgres"
+	"github.com/liap-tui/savepoint/internal/compat/shardtest"
 )
 
-// TestLease_TakenOver lets an owner hang until another process has its shard: the late write is refused, and what the first one had in
-// memory is not served any more.
+// TestLease_TakenOver lets an owner hang until another process has its shard: the late write is
+// refused, and what the first one had in memory is not served any more.
 func TestLease_TakenOver(t *testing.T) {
 	shard, admin := newShard(), administrator(t)
 	mine := open(t, postgres.Options{Shard: shard, Lease: leaseOfTests, Addr: "10.0.0.1:7350"}).(*postgres.Owned)
@@ -54,7 +55,8 @@ func TestLease_TakenOver(t *testing.T) {
 	require.Equal(t, "10.0.0.2:7350", addr)
 }
 
-// TestLease_HangsInTransaction lets an owner hang in the middle of a write, in which it has locked the row of the lease.
+// TestLease_HangsInTransaction lets an owner hang in the middle of a write, in which it has locked
+// the row of the lease.
 func TestLease_HangsInTransaction(t *testing.T) {
 	shard, hung := newShard(), administrator(t)
 	e := open(t, postgres.Options{Shard: shard, Lease: leaseOfTests}).(*postgres.Owned)
@@ -88,7 +90,8 @@ func TestLease_Closed(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-// TestLease_RunsOut: an owner that could not renew its lease in time goes on if no other process has taken the shard.
+// TestLease_RunsOut: an owner that could not renew its lease in time goes on if no other process
+// has taken the shard.
 func TestLease_RunsOut(t *testing.T) {
 	e := open(t, postgres.Options{Shard: newShard(), Lease: leaseOfTests}).(*postgres.Owned)
 	defer e.Close()
@@ -99,8 +102,8 @@ func TestLease_RunsOut(t *testing.T) {
 	require.Eventually(t, func() bool { return e.Held() == nil }, time.Minute, time.Millisecond)
 }
 
-// TestLease_ClockJumps sets the clock of the database, as far as the lease can see: an owner that is alive keeps the shard, and one that is gone does not
-// keep it for longer than its lease.
+// TestLease_ClockJumps sets the clock of the database, as far as the lease can see: an owner that
+// is alive keeps the shard, and one that is gone does not keep it for longer than its lease.
 func TestLease_ClockJumps(t *testing.T) {
 	const lease = 2 * time.Second
 	shard, admin := newShard(), administrator(t)
@@ -132,4 +135,9 @@ func TestLease_ClockJumps(t *testing.T) {
 	jump("1 hour")
 	next := open(t, postgres.Options{Shard: shard, Lease: lease, Wait: 10 * lease})
 	require.NoError(t, next.Close())
+}
+
+func TestLease_Downtime(t *testing.T) {
+	o := postgres.Options{Shard: newShard(), Lease: leaseOfTests, Wait: time.Minute}
+	shardtest.Downtime(t, func() engine.Engine { return open(t, o) }, func(e engine.Engine) func() { return e.(*postgres.Owned).Hang() })
 }

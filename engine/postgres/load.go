@@ -10,14 +10,16 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// The most items that one statement of a Load reads.
+// The maximum number of items that Load reads per statement.
 const (
 	snapshotPage = 32
 	eventPage    = 512
 )
 
-// loading is a Load. One batch reads the head, the snapshots and the events, and is enough for most machines. After it the Load goes on
-// page by page, in one transaction as long as the connection lives, and ends with ErrChanged if the machine has lost something in between.
+// loading is the state of a Load. The first batch reads the head, the snapshots and the events, and
+// is enough for most machines. Further pages are read in one transaction, for as long as the
+// connection lasts. The Load fails with ErrChanged if anything is removed from the machine in
+// between.
 type loading struct {
 	shard   *shard
 	machine string
@@ -28,11 +30,11 @@ type loading struct {
 	cuts, drops int32
 	begun       bool  // the head was read
 	inEvents    bool  // all snapshots were delivered
-	floor       int64 // events after it are still to be delivered; with Newest those up to ceiling
+	floor       int64 // events in (floor, ceiling] are still to be delivered
 	ceiling     int64
 	snapshots   struct{ floor, ceiling int64 }
 	given       int
-	ended       error // of fn, or Stop
+	ended       error // fn's error, or Stop
 }
 
 // load implements Load of engine.Engine.
@@ -54,7 +56,7 @@ func (r *reader) load(ctx context.Context, machine string, want engine.LoadRange
 	return l.row.head(), nil
 }
 
-// run delivers what is left of the items.
+// run delivers the remaining items.
 func (l *loading) run(ctx context.Context, c *pgx.Conn) error {
 	more, err := l.page(ctx, c, false)
 	if err != nil || !more {
@@ -71,12 +73,13 @@ func (l *loading) run(ctx context.Context, c *pgx.Conn) error {
 	return err
 }
 
-// page reads the next items, and reports whether there may be more. Without a transaction it reads both snapshots and events.
+// page reads the next items, and reports whether there may be more. Outside a transaction, it reads
+// both snapshots and events.
 func (l *loading) page(ctx context.Context, c *pgx.Conn, inTransaction bool) (more bool, err error) {
 	var b pgx.Batch
 	l.queueHead(&b)
 	left := l.left(snapshotPage)
-	full := false // the last page was not the end of its part
+	full := false // whether the page was full, so that more items may follow
 	if !l.inEvents {
 		l.queueSnapshots(&b, left, &full)
 	}
@@ -91,7 +94,7 @@ func (l *loading) page(ctx context.Context, c *pgx.Conn, inTransaction bool) (mo
 	switch {
 	case l.ended != nil, l.row.number == 0:
 		return false, nil
-	case !l.inEvents: // there are more snapshots, and events were not delivered
+	case !l.inEvents: // There are more snapshots, so no events were delivered.
 		return true, nil
 	}
 	return full || l.want.Events && !events && l.floor < l.ceiling, nil
@@ -105,7 +108,8 @@ func (l *loading) left(page int) int {
 	return page
 }
 
-// queueHead reads the head, or finds out whether the items are still those of the head that was read.
+// queueHead queues a read of the head. On later pages, it checks that the items still belong to the
+// head that was read first.
 func (l *loading) queueHead(b *pgx.Batch) {
 	b.Queue(l.shard.sql("SELECT number, seq, pos, token, head, crc, cuts, drops FROM @.machines WHERE key = $1"), []byte(l.machine)).Query(func(rows pgx.Rows) error {
 		var h headRow
@@ -203,7 +207,7 @@ func (l *loading) queueEvents(b *pgx.Batch, full *bool) {
 	})
 }
 
-// deliver passes an item to fn, or its damage.
+// deliver passes an item to fn. A corrupt item is passed with an error instead of its bytes.
 func (l *loading) deliver(it engine.Item, part string, crc int32) {
 	it.Last = it.Seq
 	if checksum(l.machine, it.Seq, it.Bytes) != crc {

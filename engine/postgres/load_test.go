@@ -98,8 +98,8 @@ func (w *writers) run(t *testing.T, during func()) {
 	wg.Wait()
 }
 
-// requireStored compares what the shard has with the results of the writers: what was acknowledged is there, once and in order, and of
-// the rest only what was in doubt may be there.
+// requireStored compares what the shard has with the results of the writers: what was acknowledged
+// is there, once and in order, and of the rest only what was in doubt may be there.
 func (w *writers) requireStored(t *testing.T, shard string) {
 	t.Helper()
 	e := open(t, postgres.Options{Shard: shard, ReadOnly: true}).(*postgres.Shared)

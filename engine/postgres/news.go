@@ -13,8 +13,11 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Listeners are notified after a transaction, by another connection: a NOTIFY inside of it would make the commits of all shards of a
-// cluster wait for each other. If a process dies in between, listeners find the write when they look at the number of writes.
+// Listeners are notified after the transaction, on another connection. A NOTIFY inside the
+// transaction would serialize the commits of all shards in a cluster. If a process dies between the
+// commit and the notification, listeners discover the write by polling the write count.
+//
+// A notifier sends the keys of the machines that this process has written to.
 
 // notifier sends the keys of machines that this process has written to.
 type notifier struct {
@@ -26,16 +29,16 @@ type notifier struct {
 }
 
 const (
-	maxNotification = 7900 // bytes; PostgreSQL takes less than 8,000
+	maxNotification = 7900 // bytes; PostgreSQL requires fewer than 8,000
 	anyMachine      = "*"
-	maxNews         = 2000 // keys; listeners take more for a write to any machine
+	maxNews         = 2000 // keys; beyond that, anyMachine is sent instead
 )
 
 func newNotifier(r *reader) *notifier {
 	return &notifier{reader: r, wake: make(chan struct{}, 1), keys: map[string]struct{}{}}
 }
 
-// add notes the machines of the steps that are stored.
+// add queues the machines of the steps that were stored.
 func (n *notifier) add(steps []engine.Step, out []engine.Result) {
 	n.mu.Lock()
 	for i := range steps {
@@ -50,7 +53,8 @@ func (n *notifier) add(steps []engine.Step, out []engine.Result) {
 	}
 }
 
-// take returns the notifications for all machines that were noted, each with the node first.
+// take empties the queue and returns the payloads for its machines. Each payload starts with the
+// node's ID.
 func (n *notifier) take(node [16]byte) (payloads []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -74,7 +78,7 @@ func (n *notifier) take(node [16]byte) (payloads []string) {
 	return payloads
 }
 
-// run sends notifications until ctx ends.
+// run sends notifications until ctx is done.
 func (n *notifier) run(ctx context.Context, node [16]byte) {
 	for {
 		select {
@@ -91,9 +95,9 @@ func (n *notifier) run(ctx context.Context, node [16]byte) {
 }
 
 const (
-	lookEvery   = 10 * time.Second       // a listener looks for writes of which it was not notified
-	lookOften   = 100 * time.Millisecond // where the server does not notify, as a standby
-	listenedFor = time.Minute            // after it, writers do not notify unless a listener announces itself again
+	lookEvery   = 10 * time.Second       // interval of polls for writes whose notification was missed
+	lookOften   = 100 * time.Millisecond // the same if the server does not notify, as on a standby
+	listenedFor = time.Minute            // writers stop notifying after this, unless a listener announces itself again
 	listenAgain = listenedFor / 3
 )
 

@@ -6,7 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// setNote stores a note. With swap it does that only if the value was old, and reports whether it was.
+// setNote stores a note. If swap is set, it does so only if the current value equals old. It
+// reports whether it stored the note.
 func (w *writer) setNote(ctx context.Context, name string, value []byte, swap bool, old []byte) (did bool, err error) {
 	_, err = w.transact(ctx, len(value), func(ctx context.Context, c *pgx.Conn) (r receipt, err error) {
 		var b pgx.Batch

@@ -11,18 +11,21 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Open opens a shard of the database at url, and creates it if it does not exist. The url is a
+// Open opens a shard of the database at url, creating the shard if it does not exist. The url is a
 // PostgreSQL URL or a list of settings, as psql accepts them: the servers, the role, TLS (sslmode,
 // sslrootcert) and target_session_attrs. Engines with the same url share their connections for
 // reads; pool_max_conns limits the concurrent reads of each shard, and defaults to 4.
 //
-// The engine is passed to savepoint.Open as Options.Engine, which then closes it; otherwise the caller must close it. It is an *Owned,
-// or a *Shared with Options.Shared and Options.ReadOnly.
+// The result is a *Shared if Options.Shared or Options.ReadOnly is set, and otherwise an *Owned. If
+// you pass it to savepoint.Open as Options.Engine, the database closes it; otherwise you must close
+// it.
 //
-// A pgbouncer has to be in session mode, which is tested before anything is changed.
+// If the url points to pgbouncer, it must be in session mode. Open checks this before it changes
+// anything.
 //
-// Errors match engine.ErrUnavailable, engine.ErrLocked with the owner's address, engine.ErrForeign, engine.ErrNewer, fs.ErrPermission, or
-// fs.ErrNotExist for a shard that is to be read only and does not exist. ctx ends the opening, and not the engine.
+// Errors match engine.ErrUnavailable, engine.ErrLocked (the message includes the owner's address),
+// engine.ErrForeign, engine.ErrNewer, fs.ErrPermission, or fs.ErrNotExist if a shard that is opened
+// read-only does not exist. ctx applies only to Open, not to the lifetime of the engine.
 func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
@@ -46,7 +49,7 @@ func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 	return &Owned{e}, nil
 }
 
-// maxKey is the longest key of a machine: an index takes about 2,700 bytes.
+// maxKey is the maximum length of a machine's key. An index entry is limited to about 2,700 bytes.
 const maxKey = 2000
 
 func (e *Engine) open(ctx context.Context, o *Options) (err error) {
@@ -117,7 +120,8 @@ func (w *writer) dialFirst(ctx context.Context) (c *pgx.Conn, err error) {
 	}
 }
 
-// within calls a step of Open with the time limit of calls, and a bit more. A pgbouncer whose pool is used up takes connections, and does not answer.
+// within runs one stage of Open with the usual call timeout, extended by more. A pgbouncer whose
+// pool is exhausted accepts connections but never responds.
 func (w *writer) within(ctx context.Context, more time.Duration, do func(context.Context) error) error {
 	limit := max(w.timeout, w.shard.config.ConnConfig.ConnectTimeout) + max(0, more)
 	within, cancel := context.WithTimeout(ctx, limit)
@@ -129,7 +133,8 @@ func (w *writer) within(ctx context.Context, more time.Duration, do func(context
 	return err
 }
 
-// open takes the shard, and starts an era of positions. It reports whether the last owner has closed the shard.
+// open takes over the shard and starts a new era. It reports whether the previous owner closed the
+// shard cleanly.
 func (w *writer) open(ctx context.Context, c *pgx.Conn, o *Options) (clean bool, err error) {
 	if _, _, err = w.use(ctx, c, false); err == nil {
 		if clean, err = w.take(ctx, o.Addr, o.Wait); err == nil {
@@ -142,8 +147,8 @@ func (w *writer) open(ctx context.Context, c *pgx.Conn, o *Options) (clean bool,
 	return clean, err
 }
 
-// beginEra notes that positions are assigned under a new id from now on, unless other nodes assign positions too. It also removes what is left of nodes that
-// are gone.
+// beginEra records that positions are assigned under a new era ID from now on, unless other nodes
+// are assigning positions too. It also deletes the rows of dead nodes.
 func (w *writer) beginEra(ctx context.Context) error {
 	place := w.place(ctx)
 	var b pgx.Batch
@@ -157,7 +162,7 @@ func (w *writer) beginEra(ctx context.Context) error {
 	return w.conn.SendBatch(ctx, &b).Close()
 }
 
-// inherit replaces the eras before the present one.
+// inherit replaces the eras before the current one.
 func (w *writer) inherit(ctx context.Context, eras []engine.Era) error {
 	ids, after := make([]int64, len(eras)), make([]int64, len(eras))
 	for i, era := range eras {
@@ -176,11 +181,12 @@ func (w *writer) inherit(ctx context.Context, eras []engine.Era) error {
 	return err
 }
 
-// place returns which schema of which server this is: a copy, and a database that was restored to an earlier moment, have another one.
+// place returns a string that identifies this schema on this server. It is different for a copy,
+// and for a database that was restored to an earlier point in time.
 func (w *writer) place(ctx context.Context) (place string) {
 	const sql = `SELECT concat_ws(' ', s.system_identifier, c.timeline_id, n.oid) FROM pg_control_system() s, pg_control_checkpoint() c, pg_namespace n WHERE n.nspname = $1`
 	if err := w.conn.QueryRow(ctx, sql, w.shard.name).Scan(&place); err != nil {
-		return "" // other servers than PostgreSQL do not have these functions
+		return "" // Servers other than PostgreSQL lack these functions.
 	}
 	return place
 }

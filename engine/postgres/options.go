@@ -7,40 +7,42 @@ import (
 	"time"
 )
 
-// Options are the settings of Open. The zero value means the defaults.
+// Options configure Open. The zero value selects the defaults.
 type Options struct {
-	// Shard is the name of the schema in the database that holds the store, at most 63 bytes without $.
-	// Open creates it if it does not exist. Default "savepoint".
+	// Shard is the name of the schema that holds the store. It is at most 63 bytes long and must
+	// not contain $. Open creates the schema if it does not exist. Default "savepoint".
 	Shard string
-	// Shared lets several processes write to the shard at once. Each of them needs
-	// savepoint.Options.Shared, and each use of a machine costs one more round trip. Default
+	// Shared lets several processes write to the shard concurrently. Each of them must set
+	// savepoint.Options.Shared, and every access to a machine costs an extra round trip. Default
 	// false: one process at a time owns the shard.
 	Shared bool
-	// ReadOnly opens a shard that exists for reading only, whoever owns it or writes to it. The
-	// program needs savepoint.Options.ReadOnly and Shared. Default false.
+	// ReadOnly opens an existing shard for reading only, regardless of who owns it or writes to it.
+	// You must also set ReadOnly and Shared in savepoint.Options. Default false.
 	ReadOnly bool
-	// Lease is how long a process owns the shard after its newest write or renewal. If it
-	// dies, another one may take the shard over after this time. It has to be longer than the
-	// longest write, and than the interruptions of the network that players should not notice.
-	// At least 1 second, default 10 seconds. It has no effect with Shared or ReadOnly.
+	// Lease is how long a process owns the shard after its latest write or renewal. If the process
+	// dies, another one can take over after this time. It must be longer than the slowest write,
+	// and longer than any network interruption that players should not notice. At least 1 second,
+	// default 10 seconds. It has no effect with Shared or ReadOnly.
 	Lease time.Duration
-	// Wait is how long Open waits for a shard that another process owns. Default twice the
-	// Lease, so that a program that was killed can be started again at once. Below 0 = Open does not wait.
+	// Wait is how long Open waits for a shard that another process owns. The default is twice
+	// Lease, so that a killed process can be restarted immediately. If Wait is negative, Open does
+	// not wait.
 	Wait time.Duration
-	// Addr is where the clients of the shard find this process. OwnerOf returns it to the
-	// gateway. The engine does not use it. Default "".
+	// Addr is the address at which the shard's clients can reach this process. OwnerOf returns it
+	// to the gateway; the engine itself does not use it. Default "".
 	Addr string
-	// Timeout is how long a call tries again while the database does not respond. After that it
+	// Timeout is how long a call keeps retrying while the database does not respond. The call then
 	// returns an error that matches engine.ErrUnavailable, and the next call tries again. Open
-	// waits as long for its first connection, also while the server has none left, and at least for
-	// the connect_timeout of the URL (5 seconds). Default 30 seconds.
+	// waits equally long for its first connection, even if the server has no connections left, and
+	// at least for the URL's connect_timeout (5 seconds). Default 30 seconds.
 	Timeout time.Duration
-	// MaxStep is the most bytes of one step. All writes wait while a large one is on its way.
-	// At most 256 MiB, default 64 MiB.
+	// MaxStep is the maximum size of a step in bytes. All other writes wait while a large step is
+	// being sent. At most 256 MiB, default 64 MiB.
 	MaxStep int
-	// AcceptLoss accepts a database that may lose acknowledged writes when its machine fails, because fsync
-	// or synchronous_commit is off. Without it Open refuses such a database, and the engine's own connections keep
-	// synchronous_commit on if it is switched off later. Default false.
+	// AcceptLoss allows a database that may lose acknowledged writes when its host fails, because
+	// fsync or synchronous_commit is off. Without it, Open rejects such a database, and the
+	// engine's connections keep synchronous_commit on even if it is turned off later. Default
+	// false.
 	AcceptLoss bool
 }
 
@@ -50,10 +52,10 @@ const (
 	defaultTimeout = 30 * time.Second
 	defaultMaxStep = 64 << 20
 	maxMaxStep     = 256 << 20
-	maxShard       = 63 // bytes of an identifier
+	maxShard       = 63 // maximum length of an identifier, in bytes
 )
 
-// complete replaces zero values by the defaults, and returns an error for values that cannot be used.
+// complete replaces zero values with the defaults, and returns an error if a value is invalid.
 func (o *Options) complete() error {
 	if o.Shard == "" {
 		o.Shard = defaultShard

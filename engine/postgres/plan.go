@@ -7,52 +7,54 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// plan is what a group of steps changes in the tables. All writes to a machine that only add to it become one change, so that
-// the number of statements does not depend on the number of steps.
+// A plan describes how a group of steps changes the tables. All append-only writes to a machine are
+// merged into one change, so that the number of statements does not depend on the number of steps.
 type plan struct {
-	stages    [][]*change // in the order of execution; a machine is in each of them once
+	stages    [][]*change // in execution order; a machine appears at most once per stage
 	ends      map[string]*end
-	places    [][]place // for each step, nil if it is refused
-	positions uint64    // that the group takes
-	numbers   uint64    // of machines that it creates
+	places    [][]place // one entry per step; nil if the step is rejected
+	positions uint64    // the number of positions that the group takes
+	numbers   uint64    // the number of machines that it creates
 	bytes     int
-	live      int // steps that are stored
+	live      int // the number of steps to be stored
 
-	// examined is set if the heads were read before. Without it the plan assumes that each machine is where
-	// its first write expects it, and the database compares that.
+	// examined is set if the heads were read first. Otherwise the plan assumes that each head is
+	// what the machine's first write expects, and the database verifies that.
 	examined bool
-	// uncertain is set if the heads have to be read: what the assumptions lead to is not all that there is to know.
+	// uncertain is set if the assumptions are not enough to determine the outcome, so the heads
+	// must be read.
 	uncertain bool
 }
 
-// place is the position of a write: an offset in the positions of the group, or a position.
+// place is the position of a write, either as an offset into the group's positions or as an
+// absolute position.
 type place struct{ offset, pos uint64 }
 
-// end is the head of a machine after the writes that are planned.
+// end is the head of a machine after the writes planned so far.
 type end struct {
 	seq     uint64
 	token   [16]byte
 	known   bool // the token is known
 	exists  bool
 	place   place
-	change  *change // the newest one, nil if there is none
-	stage   int     // from which the next change can be
+	change  *change // the latest change; nil if there is none
+	stage   int     // the earliest stage for the next change
 	assumed *assumption
 }
 
-// assumption is the head of a machine before the group.
+// assumption is the assumed head of a machine before the group.
 type assumption struct {
 	seq   uint64
 	token [16]byte // the zero value is not compared
 }
 
-// change is what one stage changes in one machine.
+// change describes what one stage changes in one machine.
 type change struct {
 	machine string
-	create  uint64 // offset of the number of a new machine, 0 if it exists
+	create  uint64 // offset of a new machine's number; 0 if the machine exists
 	from    assumption
-	last    *engine.Write // with the head
-	offset  uint64        // of the head's position, 0 = it stays
+	last    *engine.Write // the write that supplies the head
+	offset  uint64        // offset of the head's position; 0 if it is unchanged
 	added   []addedEvent
 	drops   []uint64
 	puts    []engine.Snapshot
@@ -67,18 +69,19 @@ type addedEvent struct {
 	event       *engine.Event
 }
 
-// maxBlind is the most positions that a group takes without a look at how many are left.
+// maxBlind is the maximum number of positions that a group may take without checking how many are
+// left.
 const maxBlind = 1 << 40
 
-// head is what the database has of a machine.
+// head is a machine's head as stored in the database.
 type head struct {
 	seq, pos uint64
 	token    [16]byte
-	damaged  bool // the token is not known
+	damaged  bool // the head is corrupt, so the token is unknown
 }
 
-// newPlan decides which steps are stored, and sets the errors of the others. heads are those of all machines of the group, and given is the
-// last position that was assigned; heads is nil if nothing was read.
+// newPlan decides which steps to store, and sets the errors of the others. heads contains the heads
+// of the group's machines, or is nil if they were not read. given is the last assigned position.
 func newPlan(steps []engine.Step, out []engine.Result, limits engine.Limits, heads map[string]head, given uint64) *plan {
 	p := &plan{ends: map[string]*end{}, places: make([][]place, len(steps)), examined: heads != nil}
 	for i := range steps {
@@ -101,7 +104,7 @@ func newPlan(steps []engine.Step, out []engine.Result, limits engine.Limits, hea
 	return p
 }
 
-// breaksRule returns the error of a step that is refused whatever is stored.
+// breaksRule returns an error if the step is invalid regardless of what is stored.
 func breaksRule(s *engine.Step, limits engine.Limits) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -109,13 +112,13 @@ func breaksRule(s *engine.Step, limits engine.Limits) error {
 	return limits.Check(s)
 }
 
-// refuse returns why the step cannot be stored after those before it, or nil.
+// refuse returns an error if the step cannot be stored after the preceding ones.
 func (p *plan) refuse(s *engine.Step, heads map[string]head, given uint64) error {
 	positions := p.positions
 	for i := range s.Writes {
 		w := &s.Writes[i]
 		e := p.end(w, heads)
-		if !e.known { // the first write that names the token decides what is compared
+		if !e.known { // The first write that specifies a token determines the one to compare.
 			e.token, e.known = w.Was, w.Was != [16]byte{}
 			if !p.examined {
 				e.assumed.token = w.Was
@@ -135,7 +138,7 @@ func (p *plan) refuse(s *engine.Step, heads map[string]head, given uint64) error
 	return nil
 }
 
-// end returns where the machine of w is.
+// end returns the planned head of w's machine.
 func (p *plan) end(w *engine.Write, heads map[string]head) *end {
 	if e := p.ends[w.Machine]; e != nil {
 		return e
@@ -150,11 +153,11 @@ func (p *plan) end(w *engine.Write, heads map[string]head) *end {
 	return e
 }
 
-// add adds a write that is stored, and returns its position.
+// add adds an accepted write to the plan, and returns its position.
 func (p *plan) add(w *engine.Write) place {
 	e := p.ends[w.Machine]
 	if w.Purge || len(w.Restore) > 0 || w.TrimTo > 0 || w.Seq == w.Expect {
-		p.uncertain = true // such a write is rare: it is enough if there is one way to store it
+		p.uncertain = true // Such writes are rare, so they have no fast path.
 	}
 	if w.Purge {
 		if e.exists {
@@ -208,7 +211,7 @@ func (p *plan) addSnapshots(c *change, w *engine.Write) {
 	}
 }
 
-// change starts another change of a machine, in a stage after the last one.
+// change starts a new change to a machine, in the stage after its previous one.
 func (p *plan) change(e *end, machine string) *change {
 	c := &change{machine: machine, from: assumption{seq: e.seq}}
 	if e.stage == 0 {
@@ -223,7 +226,8 @@ func (p *plan) change(e *end, machine string) *change {
 	return c
 }
 
-// results sets the positions of the steps that are stored. last is the last position assigned, after the group.
+// results sets the positions of the stored steps. last is the last assigned position after the
+// group.
 func (p *plan) results(out []engine.Result, last uint64) {
 	for i, places := range p.places {
 		if places == nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// rawKind is the kind of the machines that tests write directly. No registered kind gets its number.
+// rawKind is the kind of the machines that tests write directly. No registered kind gets its
+// number.
 const rawKind = 99
 
 // appendTo returns a write of one event with the given time.

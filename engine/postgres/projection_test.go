@@ -268,7 +268,8 @@ func TestProjection_Losses(t *testing.T) {
 	assert.Equal(t, []string{"compacted", ""}, catchUp())
 }
 
-// PostgreSQL marks only the last of a machine's archived records, so Unarchive must report the others.
+// PostgreSQL marks only the last of a machine's archived records, so Unarchive must report the
+// others.
 func TestProjection_Unarchived(t *testing.T) {
 	ctx := t.Context()
 	shard, err := postgres.Open(ctx, server(t).url(""), postgres.Options{Shard: newShard()})

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// proxy is between an engine and its server. It loses what one of them says, delays it, and counts round trips.
+// proxy is between an engine and its server. It loses what one of them says, delays it, and counts
+// round trips.
 type proxy struct {
 	net.Listener
 	to   string
@@ -81,7 +82,8 @@ func (p *proxy) port() int { return p.Addr().(*net.TCPAddr).Port }
 // url returns the URL of the server through the proxy.
 func (p *proxy) url() string { return (&cluster{port: p.port()}).url("") }
 
-// open opens a shard through the proxy. All connections are there when it returns: none that is opened in the background takes what is meant for the one that writes.
+// open opens a shard through the proxy. All connections are there when it returns: none that is
+// opened in the background takes what is meant for the one that writes.
 func (p *proxy) open(t testing.TB, o postgres.Options) engine.Engine {
 	t.Helper()
 	e, err := postgres.Open(t.Context(), p.url()+"&pool_max_conns=1", o)

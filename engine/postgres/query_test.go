@@ -110,7 +110,10 @@ func TestQuery_ByTime(t *testing.T) {
 		} {
 			for _, q.Newest = range []bool{false, true} {
 				q.Limit = 100
-				pages := pagesOf(t, e, "events", func() { checkQuery(t, e, times, q) })
+				// The server reports the pages that VACUUM has read with a delay, so they can be
+				// added to one measurement.
+				measure := func() int { return pagesOf(t, e, "events", func() { checkQuery(t, e, times, q) }) }
+				pages := min(measure(), measure())
 				require.Less(t, pages, all/8, "%s, %s, Newest %v", state, name, q.Newest)
 			}
 		}

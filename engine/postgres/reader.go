@@ -12,16 +12,17 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// reader runs all statements that only read, on connections of a pool. The statements of one batch see one moment.
+// A reader runs all read-only statements, on pooled connections. The statements in a batch see a
+// consistent snapshot.
 type reader struct {
 	shard   *shard
 	pool    *pool
 	slots   semaphore // limits the shard's reads, so that it cannot occupy the entire pool
-	writer  *writer   // nil if the engine is read only
+	writer  *writer   // nil if the engine is read-only
 	timeout time.Duration
 	closed  chan struct{}
 
-	reading  context.Context // of all reads; ends a moment after Close
+	reading  context.Context // cancels all reads shortly after Close
 	endReads context.CancelFunc
 }
 
@@ -34,8 +35,8 @@ func (r *reader) isClosed() bool {
 	}
 }
 
-// read calls do with a connection, again if the connection is lost. do returns errors of the connection only, and goes on where it
-// was when it is called again.
+// read calls do with a connection, and retries if the connection is lost. do must return only
+// errors from the connection, and must resume where it left off when it is called again.
 func (r *reader) read(ctx context.Context, do func(ctx context.Context, c *pgx.Conn) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -97,7 +98,8 @@ func (r *reader) one(ctx context.Context, sql string, args []any, into ...any) e
 	})
 }
 
-// stored returns a number as the database has it: nothing stored is larger than MaxSeq.
+// stored converts n to a bigint, capping it just above MaxSeq, the largest value that can be
+// stored.
 func stored(n uint64) int64 { return int64(min(n, engine.MaxSeq+1)) }
 
 // note implements Note of engine.Engine.
@@ -170,7 +172,7 @@ func (r *reader) size(ctx context.Context) (s engine.Size, err error) {
 	return s, err
 }
 
-// buckets implements Buckets of engine.Bucketer: the tables. It reads all rows.
+// buckets implements Buckets of engine.Bucketer, with a bucket for each table. It reads every row.
 func (r *reader) buckets(ctx context.Context) (u engine.Usage, err error) {
 	size, err := r.size(ctx)
 	if err != nil {
@@ -226,7 +228,7 @@ type heading struct {
 	head    engine.Head
 }
 
-// scanPage is how many heads one statement reads.
+// scanPage is the number of heads that are read per statement.
 const scanPage = 500
 
 // scan implements Scan of engine.Engine.
@@ -317,7 +319,8 @@ func (r *reader) headRows(ctx context.Context, where string, args ...any) (page 
 	return page, err
 }
 
-// keyAfter returns the first key after all keys that start with prefix, nil if there is none.
+// keyAfter returns the smallest key that sorts after all keys with the given prefix, or nil if
+// there is none.
 func keyAfter(prefix string) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] < 0xff {
@@ -327,7 +330,7 @@ func keyAfter(prefix string) []byte {
 	return nil
 }
 
-// headRow is a head as the database has it.
+// headRow is a head as stored in the table machines.
 type headRow struct {
 	number, seq, pos int64
 	token, bytes     []byte
@@ -340,7 +343,7 @@ func (h *headRow) head() engine.Head {
 	return out
 }
 
-// check returns a *Damage if the head is not the one that was written.
+// check returns a *Damage if the head does not match its checksum.
 func (h *headRow) check(machine string) error {
 	if h.crc == headChecksum(machine, uint64(h.seq), h.token, h.bytes) {
 		return nil

@@ -10,12 +10,12 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// migrations change the tables of a shard. The format of a shard is the number of those that were
-// run. One that was released never changes. Earlier releases reject a later format, so prefer an
-// addition (upgrade.go).
+// migrations create and change the tables of a shard. A shard's format is the number of migrations
+// that have run on it. Never change a released migration. Earlier releases reject a later format,
+// so prefer an addition (upgrade.go).
 //
-// Keys, terms and names are bytea, because text has no zero bytes. Integers without a sign are stored as bigint with the
-// same bits.
+// Keys, terms and names are bytea, because text cannot contain zero bytes. Unsigned integers are
+// stored as a bigint with the same bits.
 var migrations = []string{`
 CREATE FUNCTION @.refuse(code text, why text) RETURNS bigint LANGUAGE plpgsql AS $$
 BEGIN
@@ -124,7 +124,8 @@ CREATE TABLE @.notes (
 );
 `}
 
-// format returns how many migrations the schema has seen, 0 if it is empty or does not exist.
+// format returns the number of migrations that have run on the schema, or 0 if it is empty or does
+// not exist.
 func (s *shard) format(ctx context.Context, c *pgx.Conn) (format int, exists bool, err error) {
 	var tables int
 	var ours bool
@@ -161,7 +162,7 @@ func (s *shard) migrate(ctx context.Context, c *pgx.Conn, readOnly bool) (create
 	if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock(hashtext($1))", "savepoint "+s.name); err != nil {
 		return false, err
 	}
-	format, exists, err := s.format(ctx, c) // another process may have been faster
+	format, exists, err := s.format(ctx, c) // Another process may have migrated it by now.
 	if err != nil {
 		return false, err
 	}

@@ -76,7 +76,8 @@ func TestOpen_Fsync(t *testing.T) {
 	require.ErrorContains(t, err, "fsync = off")
 }
 
-// TestOpen_Role works with a role that has no more rights than it needs: it creates a schema, and cannot have temporary objects.
+// TestOpen_Role works with a role that has no more rights than it needs: it creates a schema, and
+// cannot have temporary objects.
 func TestOpen_Role(t *testing.T) {
 	c, admin := server(t), administrator(t)
 	for _, sql := range []string{`CREATE ROLE game LOGIN`, `GRANT CREATE ON DATABASE postgres TO game`, `REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC`} {
@@ -143,7 +144,8 @@ func TestFollower(t *testing.T) {
 	}
 }
 
-// TestFollower_NotNotified: the role of a follower may only read, so that it cannot ask writers to notify it. It hears of a write nevertheless, because it looks for them.
+// TestFollower_NotNotified: the role of a follower may only read, so that it cannot ask writers to
+// notify it. It hears of a write nevertheless, because it looks for them.
 func TestFollower_NotNotified(t *testing.T) {
 	c, admin, shard := server(t), administrator(t), newShard()
 	e := open(t, postgres.Options{Shard: shard})

@@ -12,9 +12,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Settings of sessions. They are set by a statement, because pgbouncer does not pass them on at the beginning of a connection.
-// The statements have to use the indexes also while the tables are small, or their plans would be wrong for the
-// large tables of later; and they are planned once. Time limits are those of the calls: the ones that a role has would end them early.
+// Session settings. They are applied with a statement, because pgbouncer does not forward them as
+// startup parameters. Statements are planned only once, so they must use the indexes even while the
+// tables are small; otherwise their plans would be wrong once the tables have grown. The role's
+// timeouts are disabled, because they would preempt the engine's own.
 var (
 	everySetting = map[string]string{
 		"enable_seqscan": "off", "enable_hashjoin": "off", "enable_mergejoin": "off", "jit": "off", "plan_cache_mode": "force_generic_plan",
@@ -36,7 +37,7 @@ func with(some, more map[string]string) map[string]string {
 	return out
 }
 
-// set changes the settings that the server has.
+// set applies the settings to the session, skipping any that the server does not support.
 func set(ctx context.Context, c *pgx.Conn, settings map[string]string) error {
 	var names, values []string
 	for name, value := range settings {
@@ -60,14 +61,15 @@ func connect(ctx context.Context, config *pgx.ConnConfig, settings map[string]st
 	return c, nil
 }
 
-// closeConn closes a connection, and does not wait for a server that is silent.
+// closeConn closes a connection, waiting at most a second for an unresponsive server.
 func closeConn(c *pgx.Conn) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_ = c.Close(ctx)
 }
 
-// dial returns a new connection for the writer. The first one is examined before anything is changed.
+// dial returns a new connection for the writer. The first connection is checked before anything is
+// changed.
 func (w *writer) dial(ctx context.Context, first bool) (*pgx.Conn, error) {
 	config := w.shard.config.ConnConfig.Copy()
 	config.OnNotice = w.notice
@@ -88,8 +90,9 @@ func (w *writer) dial(ctx context.Context, first bool) (*pgx.Conn, error) {
 	return c, nil
 }
 
-// begin sets what the writer needs, in its session alone. It returns an error if the server acknowledges what it may lose. What is
-// set for the server may change at any time, and counts when a transaction commits.
+// begin applies the writer's settings to its session. It returns an error if the server may lose
+// acknowledged writes. It pins synchronous_commit, because the server-wide value can change at any
+// time and takes effect at commit.
 func (w *writer) begin(ctx context.Context, c *pgx.Conn, first bool) error {
 	settings := with(writingSettings, map[string]string{"application_name": application(w.node)})
 	if w.durable {
@@ -115,7 +118,8 @@ func (w *writer) begin(ctx context.Context, c *pgx.Conn, first bool) error {
 	return set(ctx, c, settings)
 }
 
-// ask returns the row of a statement without parameters. It leaves nothing behind in the session.
+// ask runs a statement without parameters and returns its first row. It leaves no state in the
+// session.
 func ask(ctx context.Context, c *pgx.Conn, sql string) (row []string, err error) {
 	results, err := c.PgConn().Exec(ctx, sql).ReadAll()
 	if err != nil {
@@ -127,13 +131,13 @@ func ask(ctx context.Context, c *pgx.Conn, sql string) (row []string, err error)
 	return row, nil
 }
 
-// checkSession returns an error if the statements of a connection do not all get to the same session, as with a pgbouncer that is not in session
-// mode. What one program sets there is set for others, too.
+// checkSession returns an error if a connection's statements do not all reach the same session, as
+// with a pgbouncer that is not in session mode. One client's settings would then leak to others.
 func (s *shard) checkSession(ctx context.Context, c *pgx.Conn) error {
 	const sql = "SELECT pg_backend_pid()"
 	first, err := ask(ctx, c, sql)
 	if err != nil || first[0] == strconv.FormatUint(uint64(c.PgConn().PID()), 10) {
-		return err // there is nothing in between
+		return err // There is no proxy in between.
 	}
 	other, err := pgx.ConnectConfig(ctx, s.config.ConnConfig.Copy())
 	if err != nil {
@@ -141,7 +145,7 @@ func (s *shard) checkSession(ctx context.Context, c *pgx.Conn) error {
 	}
 	defer closeConn(other)
 	for range 5 {
-		for range 2 { // its next session may be another one
+		for range 2 { // The next statement may reach a different session.
 			if now, err := ask(ctx, c, sql); err != nil {
 				return err
 			} else if now[0] != first[0] {
@@ -164,14 +168,15 @@ func (s *shard) checkSession(ctx context.Context, c *pgx.Conn) error {
 
 var errPooled = errors.New("the URL leads to a pgbouncer that shares its connections between programs: set pool_mode = session there, or use the URL of the server")
 
-// notice notes a warning of the server. One that comes with a commit says that the standby may not have it.
+// notice records a warning from the server. A warning during a commit means that the standby may
+// not have the transaction.
 func (w *writer) notice(_ *pgconn.PgConn, n *pgconn.Notice) {
 	if n.SeverityUnlocalized == "WARNING" {
 		w.warning.Store(&n.Message)
 	}
 }
 
-// warned returns an error if the server has warned since the last call.
+// warned returns an error if the server has sent a warning since the last call.
 func (w *writer) warned() error {
 	if w.warning.Load() == nil {
 		return nil

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// configure changes a setting of the server until the test ends, or until the function that is returned is called.
+// configure changes a setting of the server until the test ends, or until the function that is
+// returned is called.
 func configure(t *testing.T, admin *pgx.Conn, name, value string) (undo func()) {
 	var before string
 	require.NoError(t, admin.QueryRow(t.Context(), "SELECT current_setting($1)", name).Scan(&before))
@@ -43,8 +44,8 @@ func endAll(t *testing.T, admin *pgx.Conn) {
 	require.NoError(t, err)
 }
 
-// TestSession_Durable switches off in the server what keeps acknowledged writes, while a shard is open: its own session goes on to wait for the disk, and so does
-// each one after it.
+// TestSession_Durable switches off in the server what keeps acknowledged writes, while a shard is
+// open: its own session goes on to wait for the disk, and so does each one after it.
 func TestSession_Durable(t *testing.T) {
 	admin := administrator(t)
 	e := open(t, postgres.Options{Shard: newShard(), Timeout: 100 * time.Millisecond}).(*postgres.Owned)
@@ -67,7 +68,8 @@ func TestSession_Durable(t *testing.T) {
 	require.NoError(t, put())
 }
 
-// TestSession_StandbyWaitCancelled: an operator cancels a write that waits for a standby. It is not acknowledged before a standby has it.
+// TestSession_StandbyWaitCancelled: an operator cancels a write that waits for a standby. It is not
+// acknowledged before a standby has it.
 func TestSession_StandbyWaitCancelled(t *testing.T) {
 	admin := administrator(t)
 	e := open(t, postgres.Options{Shard: newShard()})
@@ -96,7 +98,8 @@ func TestSession_StandbyWaitCancelled(t *testing.T) {
 	require.NoError(t, <-result)
 }
 
-// TestSession_LostWrites: the server goes back to an earlier moment, as with an asynchronous standby that is promoted. The owner does not go on with what it has in memory.
+// TestSession_LostWrites: the server goes back to an earlier moment, as with an asynchronous
+// standby that is promoted. The owner does not go on with what it has in memory.
 func TestSession_LostWrites(t *testing.T) {
 	admin, shard := administrator(t), newShard()
 	e := open(t, postgres.Options{Shard: shard}).(*postgres.Owned)
@@ -111,7 +114,8 @@ func TestSession_LostWrites(t *testing.T) {
 	require.ErrorIs(t, e.Held(), engine.ErrLost)
 }
 
-// TestSession_URL: settings of the URL and of the role that suit other programs do not break the engine.
+// TestSession_URL: settings of the URL and of the role that suit other programs do not break the
+// engine.
 func TestSession_URL(t *testing.T) {
 	for _, settings := range []string{"&default_query_exec_mode=exec", "&default_query_exec_mode=simple_protocol", "&statement_cache_capacity=0", "&statement_timeout=20&lock_timeout=20"} {
 		admin, shard := administrator(t), newShard()
@@ -149,7 +153,8 @@ func TestHealth(t *testing.T) {
 	require.Eventually(t, func() bool { return db.Health().Status == report.Good }, time.Minute, time.Millisecond)
 }
 
-// TestErrors lets the server refuse the statements of each method with each SQLSTATE that has a meaning for the caller.
+// TestErrors lets the server refuse the statements of each method with each SQLSTATE that has a
+// meaning for the caller.
 func TestErrors(t *testing.T) {
 	admin, shard := administrator(t), newShard()
 	run := func(sql string) {

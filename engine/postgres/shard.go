@@ -18,14 +18,14 @@ type shard struct {
 	name   string
 	quoted string
 	config *pgxpool.Config
-	texts  sync.Map                    // statements, by their text with an @ for the schema
+	texts  sync.Map                    // expanded statements, keyed by their text with @ for the schema
 	reads  int                         // limit of concurrent reads
 	added  [len(additions)]atomic.Bool // the additions that are known to exist
 }
 
 const (
 	connectTimeout = 5 * time.Second
-	deadAfter      = 20 * time.Second // a connection whose other end is silent, in both directions
+	deadAfter      = 20 * time.Second // a connection is dropped after this much silence, whether sending or receiving
 	statementCache = 2048             // per connection; each shard has its own statements
 	defaultReads   = 4                // concurrent reads of a shard, unless the URL has pool_max_conns
 	idleTime       = 10 * time.Second // after which the pool closes an additional connection
@@ -34,7 +34,7 @@ const (
 func newShard(url, name string) (*shard, error) {
 	config, err := pgxpool.ParseConfig(url)
 	if err != nil {
-		return nil, err // without the password
+		return nil, err // The error does not contain the password.
 	}
 	if !strings.Contains(url, "pool_max_conns") {
 		config.MaxConns = defaultReads
@@ -53,12 +53,12 @@ func newShard(url, name string) (*shard, error) {
 		Control:         limitSilence,
 	}
 	config.ConnConfig.DialFunc = dialer.DialContext
-	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement // the others cannot encode all parameters
+	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement // Other modes cannot encode all parameters.
 	config.ConnConfig.StatementCacheCapacity = max(config.ConnConfig.StatementCacheCapacity, statementCache)
 	return &shard{name: name, quoted: pgx.Identifier{name}.Sanitize(), config: config, reads: int(config.MaxConns)}, nil
 }
 
-// sql returns the statement with the name of the schema in the place of each @.
+// sql returns the statement with each @ replaced by the schema's name.
 func (s *shard) sql(text string) string {
 	if sql, ok := s.texts.Load(text); ok {
 		return sql.(string)
@@ -68,7 +68,7 @@ func (s *shard) sql(text string) string {
 	return sql
 }
 
-// channel is the name under which writers notify listeners.
+// channel returns the name of the channel on which writers notify listeners.
 func (s *shard) channel() string {
 	h := fnv.New64a()
 	h.Write([]byte(s.name))

@@ -5,10 +5,10 @@ import (
 	"syscall"
 )
 
-// tcpUserTimeout is TCP_USER_TIMEOUT of tcp(7).
+// tcpUserTimeout is TCP_USER_TIMEOUT; see tcp(7).
 const tcpUserTimeout = 18
 
-// limitSilence ends a connection whose other end does not confirm what was sent.
+// limitSilence makes the kernel drop a connection whose peer stops acknowledging data.
 func limitSilence(network, _ string, c syscall.RawConn) (err error) {
 	if !strings.HasPrefix(network, "tcp") {
 		return nil

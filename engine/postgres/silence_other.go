@@ -4,5 +4,5 @@ package postgres
 
 import "syscall"
 
-// limitSilence does nothing: only Linux has a limit for data that is not confirmed.
+// limitSilence does nothing, because only Linux has a timeout for unacknowledged data.
 func limitSilence(string, string, syscall.RawConn) error { return nil }

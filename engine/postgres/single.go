@@ -10,8 +10,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// With one writer most transactions add one record to one machine. This statement does that, in less time than the statements for groups. It
-// follows a fence. If the machine is not where the writer expects it, its number is NULL, which the table refuses.
+// appendRecord is the fast path for appending one record to one machine, which is what most
+// transactions of a single writer do. It is faster than the statements for groups, and must follow
+// a fence. If the head is not what the writer expects, the machine's number is NULL, which the
+// table rejects.
 const appendRecord = `, m AS (
 		UPDATE @.machines AS m SET token = $6, head = $7, seq = $8::bigint, pos = s.pos, crc = $9 FROM s
 		WHERE key = $10 AND seq = $11::bigint AND ($12::bytea = '' OR token = $12::bytea) AND kind = $13 AND schema = $14 AND phase = $15 AND deleted = $16 RETURNING number
@@ -20,20 +22,22 @@ const appendRecord = `, m AS (
 	SELECT (SELECT number FROM m), $8::bigint, s.pos, $13::bigint, $17::smallint, $18::bigint, $19::bytea, $20::bytea, $21::bytea, $22::bytea, $23::bytea, $24::integer FROM s
 	RETURNING pos, (SELECT heard FROM s)`
 
-// counted is where a machine is in the table counts. It is kept in the Memo, because appendRecord does not change the counts.
+// counted identifies a machine's row in the table counts. It is cached in the Memo, because
+// appendRecord does not update the counts.
 type counted engine.Count
 
 func countedOf(w *engine.Write) counted {
 	return counted{Kind: w.Kind, Schema: w.Schema, Phase: w.Phase, Deleted: w.Deleted}
 }
 
-// isCounted reports whether the Memo says that the machine is counted there already.
+// isCounted reports whether, according to the Memo, the machine is already counted in the row that
+// w implies.
 func isCounted(w *engine.Write) bool {
 	known, ok := w.Memo.Known.(counted)
 	return ok && known == countedOf(w)
 }
 
-// remember notes where the machines of a plan that is stored are counted.
+// remember caches the counts row of each machine in a plan that has been stored.
 func (p *plan) remember() {
 	for _, stage := range p.stages {
 		for _, c := range stage {
@@ -44,7 +48,7 @@ func (p *plan) remember() {
 	}
 }
 
-// single returns the change of a plan that appendRecord can store, and nil for other plans.
+// single returns the plan's only change if appendRecord can store it, and nil otherwise.
 func (p *plan) single() *change {
 	if len(p.stages) != 1 || len(p.stages[0]) != 1 || p.uncertain {
 		return nil
@@ -59,7 +63,8 @@ func (p *plan) single() *change {
 	return c
 }
 
-// parameters are those of a statement, in PostgreSQL's binary format: pgx would look up for each write how to encode them.
+// parameters holds a statement's parameters in PostgreSQL's binary format. This saves pgx from
+// looking up their encodings on every write.
 type parameters struct {
 	values  [][]byte
 	scratch []byte
@@ -72,14 +77,15 @@ func (p *parameters) int32(n int32) { p.add(binary.BigEndian.AppendUint32(p.scra
 func (p *parameters) int16(n int16) { p.add(binary.BigEndian.AppendUint16(p.scratch, uint16(n))) }
 func (p *parameters) bool(is bool)  { p.add(append(p.scratch, byte(number(is)))) }
 
-// add adds the end of scratch, which has grown to b.
+// add adds a parameter that was appended to scratch. b is the result of the append.
 func (p *parameters) add(b []byte) {
 	p.values, p.scratch = append(p.values, b[len(p.scratch):]), b
 }
 
 var binaryFormat = []int16{pgx.BinaryFormatCode}
 
-// sendSingle stores a change that single has returned. It stores nothing, and returns no error, if the node may not write.
+// sendSingle stores a change that single returned. If the node may not write, it stores nothing and
+// returns no error.
 func (w *writer) sendSingle(ctx context.Context, c *pgx.Conn, positions uint64, one *change) (r receipt, err error) {
 	last, event := one.last, one.added[0].event
 	terms, was := &event.Terms, []byte{}

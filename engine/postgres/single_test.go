@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// TestCommit_OneRecord appends single records with a Memo, for which the engine has a statement of its own: it compares the machine as the others do, and the
-// counts stay right.
+// TestCommit_OneRecord appends single records with a Memo, for which the engine has a statement of
+// its own: it compares the machine as the others do, and the counts stay right.
 func TestCommit_OneRecord(t *testing.T) {
 	e := open(t, postgres.Options{Shard: newShard()})
 	defer e.Close()

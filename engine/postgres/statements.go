@@ -38,10 +38,10 @@ func (s *shard) queuePurges(b *pgx.Batch, stage []*change) {
 		ON CONFLICT (kind, schema, phase, deleted) DO UPDATE SET machines = c.machines + EXCLUDED.machines`), keys)
 }
 
-// column has bytea values. pgx encodes a [][]byte several times slower.
+// column is a list of bytea values. pgx encodes a plain [][]byte several times more slowly.
 type column = pgtype.FlatArray[[]byte]
 
-// heads are columns of the table machines.
+// heads holds columns for the table machines.
 type heads struct {
 	keys, tokens, phases, heads column
 	seqs, offsets               []int64
@@ -60,7 +60,7 @@ func (h *heads) add(c *change) {
 	h.crcs = append(h.crcs, headChecksum(c.machine, w.Seq, w.Token[:], w.Head))
 }
 
-// queueNew creates machines. That one exists already is an error of the index.
+// queueNew creates machines. If one already exists, the unique index reports an error.
 func (s *shard) queueNew(b *pgx.Batch, p *plan, stage []*change) {
 	var h heads
 	var numbers []int64
@@ -85,7 +85,8 @@ func (s *shard) queueNew(b *pgx.Batch, p *plan, stage []*change) {
 		h.keys, h.tokens, h.phases, h.heads, h.seqs, h.offsets, h.kinds, h.schemas, h.deleted, h.crcs, numbers, int64(p.positions), int64(p.numbers))
 }
 
-// queueHeads updates the heads of machines that exist, and refuses the transaction unless each of them is what the writer expects.
+// queueHeads updates the heads of existing machines. It aborts the transaction unless every head is
+// what the writer expects.
 func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change, tracking bool) {
 	var h heads
 	var expects []int64
@@ -141,7 +142,7 @@ func number(is bool) int32 {
 	return 0
 }
 
-// events are columns of the table events.
+// events holds columns for the table events.
 type events struct {
 	keys, names, froms, tos, actors, bytes column
 	seqs, places, kinds, times             []int64
@@ -158,7 +159,8 @@ func (e *events) add(w *engine.Write, seq, place uint64, ev *engine.Event) {
 	e.crcs = append(e.crcs, checksum(w.Machine, seq, ev.Bytes))
 }
 
-// insert stores the events. The places are offsets in the positions of a group that takes so many, or positions if it is 0.
+// insert stores the events. positions is the number of positions that the group takes, and the
+// places are offsets into them. If it is 0, the places are absolute positions.
 func (e *events) insert(s *shard, b *pgx.Batch, positions uint64) {
 	if e.keys == nil {
 		return
@@ -181,7 +183,8 @@ func (s *shard) queueEvents(b *pgx.Batch, p *plan, stage []*change) {
 	e.insert(s, b, p.positions)
 }
 
-// queueTrims removes events, and keeps their places. What is restored replaces the events up to its last one.
+// queueTrims removes events, and records their seqs and positions in the table trimmed. A restore
+// first removes the events up to its last one.
 func (s *shard) queueTrims(b *pgx.Batch, stage []*change) {
 	var keys column
 	var upTo []int64
@@ -204,7 +207,7 @@ func (s *shard) queueTrims(b *pgx.Batch, stage []*change) {
 		INSERT INTO @.trimmed SELECT number, max(seq), max(pos), array_agg(seq ORDER BY seq), array_agg(pos ORDER BY seq) FROM gone GROUP BY number`), keys, upTo)
 }
 
-// queueRestored stores events again, and forgets their places among those of the removed ones.
+// queueRestored reinserts restored events, and removes them from the table trimmed.
 func (s *shard) queueRestored(b *pgx.Batch, stage []*change) {
 	var e events
 	for _, c := range stage {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// table has the figures of a benchmark, one for each round in a cell, and prints their medians for the docs.
+// table has the figures of a benchmark, one for each round in a cell, and prints their medians for
+// the docs.
 type table struct {
 	title   string
 	columns []string

@@ -21,7 +21,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// certificateFiles are the paths of a server's certificate and key, and of an unrelated certificate.
+// certificateFiles are the paths of a server's certificate and key, and of an unrelated
+// certificate.
 type certificateFiles struct{ cert, key, other string }
 
 var certificatesDir string // removed by TestMain

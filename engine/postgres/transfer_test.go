@@ -44,7 +44,8 @@ func play(t *testing.T, db *savepoint.DB, s *savepoint.Store[tally], round int) 
 	require.NoError(t, db.SaveFeedPos(t.Context(), "reader", 100))
 }
 
-// TestTransfer copies a file to a shard, brings the copy up to date after more writes, goes on in the shard, and copies it back to a new file.
+// TestTransfer copies a file to a shard, brings the copy up to date after more writes, goes on in
+// the shard, and copies it back to a new file.
 func TestTransfer(t *testing.T) {
 	server(t)
 	path, shard := filepath.Join(t.TempDir(), "game.db"), newShard()

@@ -8,12 +8,13 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Each value has a checksum, which covers the machine and the seq too: PostgreSQL does not compare its pages with checksums unless
-// the cluster was created with them, and a value in another's place is sound by itself.
+// Every value has its own checksum, because PostgreSQL verifies page checksums only if the cluster
+// was created with them. The checksum also covers the machine and the seq, so that an otherwise
+// intact value in the wrong row is detected.
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksum returns that of a value of a machine, as the database stores it.
+// checksum returns the checksum of one of a machine's values, as stored in the database.
 func checksum(machine string, seq uint64, bytes []byte) int32 {
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], seq)
@@ -21,7 +22,7 @@ func checksum(machine string, seq uint64, bytes []byte) int32 {
 	return int32(crc32.Update(sum, castagnoli, []byte(machine)))
 }
 
-// headChecksum returns that of a head.
+// headChecksum returns the checksum of a head.
 func headChecksum(machine string, seq uint64, token, bytes []byte) int32 {
 	return int32(crc32.Update(uint32(checksum(machine, seq, bytes)), castagnoli, token))
 }
@@ -32,7 +33,8 @@ func damage(machine, part string, seq uint64) error {
 	return &engine.Damage{Machine: machine, Part: part, Seq: seq, Why: errChecksum}
 }
 
-// storedPhase returns the phase as Counts has it: names that are too long for an index are counted together.
+// storedPhase returns the phase as Counts reports it. Names that are too long for an index are
+// counted together.
 func storedPhase(phase string) []byte {
 	if len(phase) > 255 {
 		phase = engine.OtherPhases
@@ -40,7 +42,7 @@ func storedPhase(phase string) []byte {
 	return []byte(phase)
 }
 
-// notNil returns b, which must not be NULL in the database.
+// notNil returns b, or an empty slice if b is nil, so that it is not stored as NULL.
 func notNil(b []byte) []byte {
 	if b == nil {
 		return []byte{}

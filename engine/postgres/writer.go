@@ -14,30 +14,32 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// writer runs all transactions that change the shard, one after the other, on a connection of its own.
+// A writer runs all transactions that change the shard, one at a time, on a dedicated connection.
 //
-// Each transaction counts itself, and the database refuses those of older connections. When a connection is lost, the next one first increases
-// the epoch beside that count: this waits for a transaction that the old connection has started, and whatever the server still finds of the
-// old connection is refused. Then the count shows whether the transaction is stored. Epoch and count are those of the table state if the node owns the shard, and
-// otherwise those of its row in the table nodes.
+// Each transaction increments a write count, and the database rejects transactions from older
+// connections. After a connection is lost, its replacement first increments the epoch, which is in
+// the same row as the count. That waits for any transaction that the old connection has started,
+// and fences off any statement from it that arrives later. The count then shows whether the
+// transaction was committed. The epoch and the count are in the table state if the node owns the
+// shard, and otherwise in the node's row of the table nodes.
 type writer struct {
 	shard   *shard
 	node    [16]byte
-	owner   any // the node if it owns the shard, nil if all nodes may write
+	owner   any // the node if it owns the shard; nil if all nodes may write
 	lease   *lease
 	timeout time.Duration
-	durable bool // what the server acknowledges has to be on its disk
+	durable bool // acknowledged writes must be on the server's disk
 	closing chan struct{}
-	warning atomic.Pointer[string] // of the server, about the last transaction
+	warning atomic.Pointer[string] // the server's warning about the last transaction
 
-	// unsettled is set while a transaction may still be stored whose callers have got ErrInDoubt.
+	// unsettled is set while a transaction whose callers received ErrInDoubt may still commit.
 	unsettled atomic.Bool
 
-	lock   semaphore // holds one value while the fields below are in use
+	lock   semaphore // guards the fields below
 	conn   *pgx.Conn
-	append *pgconn.StatementDescription // of sendSingle, on conn
-	epoch  int64                        // of conn
-	writes int64                        // transactions that have written
+	append *pgconn.StatementDescription // sendSingle's statement, prepared on conn
+	epoch  int64                        // conn's epoch
+	writes int64                        // the number of write transactions
 
 	tracking bool // the shard has the columns described in changes.go
 }
@@ -45,15 +47,15 @@ type writer struct {
 // receipt is the server's response to a transaction.
 type receipt struct {
 	pos     uint64 // the last position assigned, after the transaction
-	heard   bool   // somebody wants to be notified
-	wrote   bool   // it has passed the fence
-	renewed bool   // the lease is renewed
+	heard   bool   // a listener wants to be notified
+	wrote   bool   // the transaction passed the fence
+	renewed bool   // the lease was renewed
 }
 
 const (
-	firstWait = 5 * time.Millisecond // between two attempts; then it doubles
+	firstWait = 5 * time.Millisecond // between attempts; doubles each time
 	maxWait   = time.Second
-	patience  = 20 * time.Second // for the response to a transaction, and another second for each MiB
+	patience  = 20 * time.Second // timeout of a transaction, plus one second per MiB
 )
 
 func newWriter(s *shard, o *Options) *writer {
@@ -67,25 +69,26 @@ func newWriter(s *shard, o *Options) *writer {
 	return w
 }
 
-// acquire locks the connection, unless ctx ends first.
+// acquire locks the connection, unless ctx is done first.
 func (w *writer) acquire(ctx context.Context) error { return w.lock.acquire(ctx) }
 
 func (w *writer) release() { w.lock.release() }
 
-// attempt runs one transaction on the connection. It returns an error of the server, after which nothing is stored, or loses
-// the connection.
+// An attempt runs one transaction on the connection. If it fails, either the server returned an
+// error and nothing was stored, or the connection was lost.
 type attempt func(ctx context.Context, c *pgx.Conn) (receipt, error)
 
-// transact runs a transaction until it is stored or refused. size is about how many bytes it sends.
+// transact retries a transaction until it is committed or rejected. size is the approximate number
+// of bytes that it sends.
 //
-// An error matches engine.ErrInDoubt where it is not known whether the transaction is stored. After any other one it is
-// not, and never will be.
+// If the outcome is unknown, the error matches engine.ErrInDoubt. After any other error, the
+// transaction is not committed and never will be.
 func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, error) {
 	if err := w.acquire(ctx); err != nil {
 		return receipt{}, err
 	}
 	defer w.release()
-	sent := false // and there was no response
+	sent := false // the transaction was sent, but no response arrived
 	until := time.Now().Add(w.timeout)
 	for wait := time.Duration(0); ; wait = min(2*wait+firstWait, maxWait) {
 		r, err := w.once(ctx, size, &sent, try)
@@ -112,7 +115,7 @@ func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, 
 	}
 }
 
-// over returns why nothing is tried any more, or nil.
+// over returns the reason to stop retrying, or nil if there is none.
 func (w *writer) over(ctx context.Context, until time.Time) error {
 	select {
 	case <-w.closing:
@@ -135,7 +138,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// refused returns the error of a writer that may not write.
+// refused returns the error for a writer that is not allowed to write.
 func (w *writer) refused() error {
 	if w.lease == nil {
 		return fmt.Errorf("%w: a process owns the shard, and no other one may write", engine.ErrLocked)
@@ -145,7 +148,8 @@ func (w *writer) refused() error {
 
 func (w *writer) connected() bool { return w.conn != nil && !w.conn.IsClosed() }
 
-// once runs the transaction once. If the response gets lost, sent is set until the next connection knows more.
+// once runs the transaction once. If the response is lost, *sent stays set until the next
+// connection has determined the outcome.
 func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (receipt, error) {
 	if !w.connected() {
 		stored, r, err := w.connect(ctx, *sent)
@@ -158,7 +162,9 @@ func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (r
 	defer cancel()
 	began := time.Now()
 	r, err := try(within, w.conn)
-	if warning := w.warned(); warning != nil || codeOf(err) == codeCanceled { // it may be stored here, and not by the standby: the next connection waits for that
+	// The transaction may be committed on the primary but not on the standby. The next connection
+	// waits for the standby.
+	if warning := w.warned(); warning != nil || codeOf(err) == codeCanceled {
 		err = errors.Join(err, warning)
 		closeConn(w.conn)
 	}
@@ -177,16 +183,17 @@ func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (r
 			closeConn(w.conn)
 		}
 	}
-	if code := codeOf(err); code == codeFenced || code == codeReadOnly { // the connection is an old one, or leads to a standby
+	if code := codeOf(err); code == codeFenced || code == codeReadOnly { // The connection is stale, or reaches a standby.
 		closeConn(w.conn)
 	}
 	return r, err
 }
 
-// application returns the name under which the server lists the connections of a node.
+// application returns the application_name of a node's connections.
 func application(node [16]byte) string { return fmt.Sprintf("savepoint %x", node) }
 
-// connect replaces the connection. If a transaction was sent without a response, it reports whether that is stored.
+// connect replaces the connection. If a transaction was sent without a response, it reports whether
+// that transaction was committed.
 func (w *writer) connect(ctx context.Context, sent bool) (stored bool, r receipt, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -197,15 +204,15 @@ func (w *writer) connect(ctx context.Context, sent bool) (stored bool, r receipt
 	return w.use(ctx, c, sent)
 }
 
-// use replaces the connection by c, or closes c.
+// use makes c the writer's connection. It closes c on failure.
 func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, r receipt, err error) {
 	defer func() {
 		if err != nil {
 			closeConn(c)
 		}
 	}()
-	_ = w.warned()   // about the beginning of the session
-	if w.epoch > 0 { // an old connection may wait for the rest of a statement
+	_ = w.warned()   // Discard warnings from the session's startup.
+	if w.epoch > 0 { // An old connection may be waiting for the rest of a statement.
 		if err := endSessions(ctx, c, w.node); err != nil {
 			return false, r, err
 		}
@@ -229,8 +236,8 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 	return stored, receipt{pos: uint64(pos), heard: true}, nil
 }
 
-// nextEpoch makes the database refuse the transactions of older connections. It returns how many transactions have written, and the last
-// position after them.
+// nextEpoch makes the database reject transactions from older connections. It returns the new
+// epoch, the number of write transactions, and the last position after them.
 func (w *writer) nextEpoch(ctx context.Context, c *pgx.Conn) (epoch, writes, pos int64, err error) {
 	if w.lease != nil {
 		err = c.QueryRow(ctx, w.shard.sql("UPDATE @.state SET epoch = epoch + 1 WHERE owner = $1 RETURNING epoch, writes, pos"), w.node).Scan(&epoch, &writes, &pos)
@@ -246,13 +253,13 @@ func (w *writer) nextEpoch(ctx context.Context, c *pgx.Conn) (epoch, writes, pos
 	return epoch, writes, pos, err
 }
 
-// endSessions ends the other connections with which the node writes.
+// endSessions terminates the node's write connections, other than c.
 func endSessions(ctx context.Context, c *pgx.Conn, node [16]byte) error {
 	_, err := c.Exec(ctx, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = $1 AND pid <> pg_backend_pid()", application(node))
 	return err
 }
 
-// settle waits until no transaction that is in doubt can be stored any more.
+// settle waits until no transaction that is in doubt can still commit.
 func (w *writer) settle(ctx context.Context) error {
 	if !w.unsettled.Load() {
 		return nil
@@ -290,7 +297,7 @@ func (w *writer) fenceText() string {
 		)`
 }
 
-// fence queues the statement with which a transaction starts that writes. It refuses a node that may not write.
+// fence queues the first statement of a write transaction, which rejects a node that may not write.
 func (w *writer) fence(b *pgx.Batch, positions, numbers uint64, r *receipt) {
 	b.Queue(w.shard.sql(w.fenceText()+`
 		SELECT pos, heard FROM s UNION ALL
@@ -304,18 +311,18 @@ func (w *writer) fence(b *pgx.Batch, positions, numbers uint64, r *receipt) {
 	})
 }
 
-// close ends what is under way, and removes what the shard knows of the node.
+// close stops the work in progress, and removes the node from the shard.
 func (w *writer) close() {
 	close(w.closing)
 	ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
 	defer cancel()
 	if w.acquire(ctx) != nil {
-		return // a statement is on its way: it ends, or the server ends it when the process is gone
+		return // A statement is in flight. It finishes, or the server aborts it when the process exits.
 	}
 	defer w.release()
 	if !w.connected() {
 		if _, _, err := w.connect(ctx, false); err != nil {
-			return // the lease runs out
+			return // The lease will expire.
 		}
 	}
 	if w.lease != nil {

@@ -10,19 +10,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// content is the copy of what one machine holds. The machine is in the target already, at its place.
+// content copies the contents of one machine. The machine already exists in the target, with the
+// right seq and position.
 //
-// Records are restored from the newest to the oldest ones, because what is restored replaces everything before it. The last write has the
-// token of the source, so that a machine whose copy was stopped is copied again.
+// Records are restored from the latest to the oldest, because a restore replaces everything before
+// it. Only the last write carries the source's token, so a machine whose copy was interrupted is
+// copied again.
 type content struct {
 	*copying
 	machine string
 	head    engine.Head
-	write   engine.Write // the next one
+	write   engine.Write // the write being built
 	size    int
 }
 
-// errChanged means that the machine was written to since its head was read.
+// errChanged means that the machine was written to after its head was read.
 var errChanged = errors.New("the machine has changed")
 
 func (m *content) copy(ctx context.Context) (err error) {
@@ -51,7 +53,7 @@ func (m *content) copy(ctx context.Context) (err error) {
 	return m.end(ctx, h.Bytes)
 }
 
-// clear removes what the target has of the machine.
+// clear removes the machine's records and snapshots from the target.
 func (m *content) clear(ctx context.Context) error {
 	if m.current[m.machine].Number == 0 {
 		return nil
@@ -68,7 +70,7 @@ func (m *content) clear(ctx context.Context) error {
 	return m.add(ctx, m.write, 0)
 }
 
-// begin starts another write in place.
+// begin starts a new write that leaves the machine's seq unchanged.
 func (m *content) begin() {
 	m.write, m.size = engine.Write{Machine: m.machine, Expect: m.head.Seq, Seq: m.head.Seq, Token: m.token()}, 0
 }
@@ -86,7 +88,7 @@ func (m *content) take(it engine.Item) {
 	m.write.Restore = append(m.write.Restore, engine.StoredEvent{Event: engine.Event{Bytes: own, Terms: termsOf(own)}, Seq: it.Seq, Pos: it.Pos})
 }
 
-// send stores the write, and starts another one.
+// send queues the write, and starts a new one.
 func (m *content) send(ctx context.Context) (err error) {
 	w := m.write
 	slices.Reverse(w.Restore)
@@ -97,8 +99,9 @@ func (m *content) send(ctx context.Context) (err error) {
 	return err
 }
 
-// end stores the last write, with the head of the source. If the machine has lost records, the target gets the place of the last one first, and then
-// removes it: readers of its feed learn that records are missing.
+// end queues the last write, which carries the source's head. If records were trimmed from the
+// machine, end first restores a placeholder for the last of them and then trims it, so that readers
+// of the target's feed learn that records are missing.
 func (m *content) end(ctx context.Context, head []byte) (err error) {
 	if lost, is := m.lost[m.machine]; is && (len(m.write.Restore) == 0 || lost.Seq < m.write.Restore[len(m.write.Restore)-1].Seq) {
 		m.write.Restore = append(m.write.Restore, engine.StoredEvent{Seq: lost.Seq, Pos: lost.Pos})
@@ -117,7 +120,7 @@ func (m *content) end(ctx context.Context, head []byte) (err error) {
 	return m.add(ctx, w, 0)
 }
 
-// termsOf returns the terms that the record names.
+// termsOf extracts the terms from an encoded record.
 func termsOf(b []byte) engine.Terms {
 	t, _ := record.PeekTerms(b)
 	return engine.Terms{Name: string(t.Name), From: string(t.From), To: string(t.To), Actor: string(t.Actor), Origin: t.Origin, Time: t.Time}

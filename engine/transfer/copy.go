@@ -11,51 +11,55 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Source is the engine that is copied. It may be read only, and another program may write to it.
+// A Source is an engine to copy from. It may be read-only, and another process may write to it
+// during the copy.
 type Source interface {
 	engine.Engine
 	engine.Contents
 	engine.Feeder
 }
 
-// Target is the engine that gets the contents. Nobody else writes to it.
+// A Target is an engine to copy to. No other process may write to it during the copy.
 type Target = Source
 
-// Report says what a copy has done.
+// A Report summarizes a copy.
 type Report struct {
-	Machines  int64 // in the source
-	Copied    int64 // machines that the target did not have, or not as they are now
-	Same      int64 // machines that it had
-	Records   int64 // of them
-	Snapshots int64 // of them
-	Removed   int64 // machines that the source does not have any more
-	Notes     int64 // in the source
-	// Changed is the number of machines that were written to during the copy: the target has them when the copy is made again.
+	Machines  int64 // machines in the source
+	Copied    int64 // machines that were missing or outdated in the target
+	Same      int64 // machines that were already up to date
+	Records   int64 // records copied
+	Snapshots int64 // snapshots copied
+	Removed   int64 // machines removed because they no longer exist in the source
+	Notes     int64 // notes in the source
+	// Changed is the number of machines that were written to during the copy. Run the copy again to
+	// transfer them.
 	Changed int64
 }
 
-// copying is one Copy.
+// copying is the state of one call of Copy.
 type copying struct {
 	from   Source
 	to     Target
 	limits engine.Limits
-	most   int // bytes of the items of one write, if it has several
+	most   int // limit on the bytes in a write with several items
 	rep    Report
 	seen   func(Report)
 
-	heads   map[string]engine.Head // of the source, without their bytes
+	heads   map[string]engine.Head // the source's heads, without their bytes
 	lost    map[string]engine.Record
 	steps   []engine.Step
-	places  []uint64 // that the steps have to get, 0 = any
+	places  []uint64 // the position that each step must get; 0 means any
 	bytes   int
 	tokens  uint64
-	current map[string]engine.Head // of the target
+	current map[string]engine.Head // the target's heads
 }
 
-// Copy makes the target hold what the source holds. seen is called with the report so far from time to time; it may be nil.
+// Copy makes the target's contents equal to the source's. If seen is not nil, it is called
+// periodically with the progress so far.
 //
-// An error that matches engine.ErrDamaged names a machine of the source that has to be recovered first. After any error, and after a ctx that has ended,
-// the target is incomplete, and no server may use it until another Copy has succeeded.
+// An error that matches engine.ErrDamaged names a machine in the source that must be recovered
+// first. After any error, including a canceled ctx, the target is incomplete, and no server may use
+// it until another Copy has succeeded.
 func Copy(ctx context.Context, from Source, to Target, seen func(Report)) (Report, error) {
 	c := &copying{from: from, to: to, limits: to.Limits(), most: groupBytes, seen: seen, heads: map[string]engine.Head{}, current: map[string]engine.Head{}, lost: map[string]engine.Record{}}
 	if c.limits.MaxStep > 0 {
@@ -72,10 +76,10 @@ func Copy(ctx context.Context, from Source, to Target, seen func(Report)) (Repor
 	return c.rep, nil
 }
 
-// filler is the machine that takes the positions of machines that were purged.
+// filler is the key of a temporary machine that consumes the positions of purged machines.
 const filler = "\x00savepoint transfer"
 
-// examine reads the heads of both stores, and which records of the source were removed.
+// examine reads the heads of both stores, and finds the records that were trimmed in the source.
 func (c *copying) examine(ctx context.Context) error {
 	read := func(e engine.Engine, into map[string]engine.Head) error {
 		return e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
@@ -104,10 +108,10 @@ func (c *copying) examine(ctx context.Context) error {
 	return err
 }
 
-// same reports whether the target has a machine as it is.
+// same reports whether two heads describe the same state of a machine.
 func same(a, b engine.Head) bool { return a.Seq == b.Seq && a.Pos == b.Pos && a.Token == b.Token }
 
-// remove purges the machines that the source does not have, or has created again.
+// remove purges the target's machines that were removed or recreated in the source.
 func (c *copying) remove(ctx context.Context) error {
 	for machine, have := range c.current {
 		h, there := c.heads[machine]
@@ -125,7 +129,7 @@ func (c *copying) remove(ctx context.Context) error {
 	return c.flush(ctx)
 }
 
-// place brings all machines to the seq and the position that they have in the source.
+// place advances every machine to the seq and position that it has in the source.
 func (c *copying) place(ctx context.Context) error {
 	var all []advance
 	for machine, h := range c.heads {
@@ -169,7 +173,8 @@ func (c *copying) place(ctx context.Context) error {
 	return c.flush(ctx)
 }
 
-// token returns one that no machine of a program has: a machine with it is incomplete.
+// token returns a token that no application's machine has. It marks a machine as incompletely
+// copied.
 func (c *copying) token() (t [16]byte) {
 	c.tokens++
 	copy(t[:], "transfer")
@@ -228,7 +233,8 @@ func (c *copying) copyNotes(ctx context.Context) error {
 	return nil
 }
 
-// heir is a target that can take over the history of positions, so that the readers of the feed go on where they were.
+// An heir is a target that can adopt the source's history of positions, so that feed readers can
+// resume where they left off.
 type heir interface {
 	Inherit(ctx context.Context, h engine.History) error
 }
@@ -245,12 +251,13 @@ func (c *copying) copyHistory(ctx context.Context) error {
 	return to.Inherit(ctx, h)
 }
 
-// The most that one Commit gets.
+// groupBytes and groupSteps limit the size of one Commit.
 const groupBytes = 4 << 20
 
-var groupSteps = 1000 // a test changes it
+var groupSteps = 1000 // Tests change it.
 
-// add stores a write, later ones together with it. A place above 0 is the position that it has to get.
+// add queues a write, and commits the queue when it is full. If place is not 0, it is the position
+// that the write must get.
 func (c *copying) add(ctx context.Context, w engine.Write, place uint64) error {
 	c.steps, c.places = append(c.steps, engine.Step{Writes: []engine.Write{w}}), append(c.places, place)
 	for i := range w.Restore {
@@ -265,7 +272,7 @@ func (c *copying) add(ctx context.Context, w engine.Write, place uint64) error {
 	return c.flush(ctx)
 }
 
-// flush stores the writes that were added.
+// flush commits the queued writes.
 func (c *copying) flush(ctx context.Context) error {
 	if len(c.steps) == 0 {
 		return nil
@@ -286,7 +293,7 @@ func (c *copying) flush(ctx context.Context) error {
 	return nil
 }
 
-// phaseOf returns what Counts needs of the head of a machine.
+// phaseOf extracts the fields that Counts needs from a machine's head.
 func phaseOf(head []byte) (phase string, deleted bool) {
 	b, deleted, _ := record.PeekPhase(head)
 	return string(b), deleted

@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestCopy copies a store to a file, and again after more writes: only what has changed is copied then.
+// TestCopy copies a store to a file, and again after more writes: only what has changed is copied
+// then.
 func TestCopy(t *testing.T) {
 	ctx, from := t.Context(), memory.New()
 	to, err := bolt.Open(filepath.Join(t.TempDir(), "copy.db"), nil)

@@ -9,8 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Digest returns the SHA-256 of all that an engine holds: machines with their heads, kinds, versions, positions, snapshots and records, in
-// the order of their keys, and notes. Two engines with the same digest hold the same. Machine numbers and the eras of positions are left out.
+// Digest returns the SHA-256 of an engine's entire contents: its machines in key order, with their
+// heads, kinds, versions, positions, snapshots and records, and its notes. Two engines with the
+// same digest have the same contents. Machine numbers and eras are not included.
 func Digest(ctx context.Context, e Source) (sum [32]byte, err error) {
 	d := digest{sha256.New()}
 	var machines []string

@@ -1,7 +1,10 @@
-// Package transfer copies all that one engine stores to another one: from a file to PostgreSQL or etcd, and back. Machines keep their keys, their
-// records with seqs, positions and times, their snapshots and heads; notes are copied too, and with them what the store knows of kinds and of the readers of
-// the feed. The machine numbers, and the eras of positions, are those of the target.
+// Package transfer copies the entire contents of one engine to another, such as from a file to
+// PostgreSQL or etcd, and back. Machines keep their keys, heads and snapshots, and their records
+// keep their seqs, positions and times. Notes are copied too, including what the store knows about
+// kinds and feed readers. The target assigns its own machine numbers. It adopts the source's eras
+// if it has an Inherit method, as the PostgreSQL and etcd engines do, and otherwise keeps its own.
 //
-// A copy that was stopped goes on where it was. A copy that is made again brings the target up to date, and copies only the machines that
-// have changed: so most of a store can be copied while a server uses it, and the rest in the moment between two servers.
+// An interrupted copy resumes where it stopped. Repeating a copy brings the target up to date, and
+// copies only the machines that have changed. You can therefore copy most of a store while a server
+// is using it, and the rest between stopping that server and starting the next.
 package transfer

@@ -7,35 +7,41 @@ import (
 	"slices"
 )
 
-// The position of a machine's newest record is assigned by the engine that stores it: a write that adds n records takes the next n positions. To
-// keep the positions, the target first gets writes without records that take the same positions as in the source.
+// The engine assigns the position of a machine's latest record: a write that adds n records takes
+// the next n positions. To preserve positions, the target first receives writes without records,
+// which consume the same positions as in the source.
 //
-// Each machine has a fixed place, the position of its newest record. It took as many other positions before that one as it has other records. Which of them does not
-// matter, because the records themselves are restored with their own positions. So the machines take the free positions in the order of their
-// fixed places, the one that is due first before the others. There are always enough, because the source had enough.
+// Each machine has one fixed position: the position of its latest record. Before it, the machine
+// must consume one position for each of its other records. It does not matter which ones, because
+// the records are later restored with their original positions. So the free positions are handed
+// out in the order of the machines' fixed positions, earliest first. There are always enough,
+// because the source had enough.
+//
+// An advance describes how far a machine must be moved forward.
 
 // advance is how far a machine goes on.
 type advance struct {
 	machine  string
 	from, to uint64 // seqs
-	place    uint64 // of record to
+	place    uint64 // the position of record to
 }
 
-// piece is one write without records.
+// A piece is one write without records.
 type piece struct {
-	machine  string // "" = the position belongs to no machine
+	machine  string // "" if the positions belong to no machine
 	from, to uint64 // seqs
-	place    uint64 // of record to
+	place    uint64 // the position of record to
 }
 
-// errPlaces means that the positions of the source are taken in the target.
+// errPlaces means that the target has already used positions that the source's records need.
 var errPlaces = errors.New("the target has assigned positions that other records have in the source: copy to an empty target")
 
-// pieces returns the writes that take the positions after last up to end, in their order.
+// pieces returns, in order, the writes that consume the positions after last, up to and including
+// end.
 func pieces(all []advance, last, end uint64) (out []piece, err error) {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b advance) int { return cmp.Compare(a.place, b.place) })
-	due := 0 // the first machine that needs other positions
+	due := 0 // the first machine that still needs free positions
 	take := func(upTo uint64) {
 		for last < upTo {
 			for due < len(all) && all[due].to-all[due].from <= 1 {

@@ -24,8 +24,9 @@ func (s *stopping) Commit(ctx context.Context, steps []engine.Step, out []engine
 	return s.Target.Commit(ctx, steps, out)
 }
 
-// TestCopy_Stopped stops a copy after its first commit, the next one after its second commit, and so on until one succeeds. The source is written to in
-// between, and machines are created again and purged.
+// TestCopy_Stopped stops a copy after its first commit, the next one after its second commit, and
+// so on until one succeeds. The source is written to in between, and machines are created again and
+// purged.
 func TestCopy_Stopped(t *testing.T) {
 	defer func(n int) { groupSteps = n }(groupSteps)
 	groupSteps = 1

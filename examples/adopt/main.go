@@ -2,8 +2,8 @@
 // savepoint to a server that was not written for it; docs/ADOPTING.md is the guide.
 //
 // The rules (table.go) know nothing of savepoint. This file opens the database, persist.go resumes
-// the games, and server.go passes each message to Store.Send, which holds it back until the table is
-// on disk.
+// the games, and server.go passes each message to Store.Send, which holds it back until the table
+// is on disk.
 //
 // Start it with "go run .", and open the address that it prints in two browser tabs. Kill it in the
 // middle of a game and start it again: both tabs reconnect, and the game continues.

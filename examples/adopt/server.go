@@ -180,8 +180,8 @@ func (s *Server) broadcast(t *Table) {
 	}
 }
 
-// send writes a message once the table is on disk. If the write fails, it closes the connection, and
-// the player can rejoin.
+// send writes a message once the table is on disk. If the write fails, it closes the connection,
+// and the player can rejoin.
 func (s *Server) send(t *Table, conn *websocket.Conn, v view) {
 	data, _ := json.Marshal(v)
 	s.store.Send(t.id, t, &t.mu, func() {

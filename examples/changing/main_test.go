@@ -21,8 +21,8 @@ func TestMigrations_ThereAndBack(t *testing.T) {
 	require.NoError(t, savepoint.CheckMigration(Cards.Migrations[1], savepoint.Doc{"Seat": 0, "Card": "card 1"}))
 }
 
-// TestMain_TheWholeStory runs the commands of docs/CHANGING.md, and compares what they print: the quick start plays,
-// this program continues, and then the quick start again after a migration back.
+// TestMain_TheWholeStory runs the commands of docs/CHANGING.md, and compares what they print: the
+// quick start plays, this program continues, and then the quick start again after a migration back.
 func TestMain_TheWholeStory(t *testing.T) {
 	long.Sweep(t)
 	dir := t.TempDir()

@@ -39,8 +39,9 @@ func TestMain(m *testing.M) {
 // lease is short, so that the test is.
 const lease = 2 * time.Second
 
-// TestCluster_Kill lets many players play on two servers, and kills first one of them, then the other. The server that is left continues
-// all games. In the end the games have exactly the moves that were acknowledged, each once.
+// TestCluster_Kill lets many players play on two servers, and kills first one of them, then the
+// other. The server that is left continues all games. In the end the games have exactly the moves
+// that were acknowledged, each once.
 func TestCluster_Kill(t *testing.T) {
 	url := database(t)
 	db, err := pgxpool.New(t.Context(), url)
@@ -90,7 +91,8 @@ func start(t *testing.T, url string) *exec.Cmd {
 	return cmd
 }
 
-// awaitOwners waits until each of the servers owns an equal part of the shards; with 0 servers, until nobody owns any.
+// awaitOwners waits until each of the servers owns an equal part of the shards; with 0 servers,
+// until nobody owns any.
 func awaitOwners(t *testing.T, db *pgxpool.Pool, servers int) {
 	t.Helper()
 	require.Eventually(t, func() bool {

@@ -15,8 +15,9 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// fleet is this server's part in sharing the shards. Each server shows in a table that it is alive, and takes shards without an owner, up
-// to its fair share. If the table is wrong for a moment, no game is harmed: the lease of a shard alone decides which server owns it.
+// fleet is this server's part in sharing the shards. Each server shows in a table that it is alive,
+// and takes shards without an owner, up to its fair share. If the table is wrong for a moment, no
+// game is harmed: the lease of a shard alone decides which server owns it.
 type fleet struct {
 	db    *pgxpool.Pool
 	url   string
@@ -28,8 +29,9 @@ type fleet struct {
 	tasks sync.WaitGroup // one for each shard, from its opening until it is closed
 }
 
-// silence is after which time a server counts as gone. One that is alive is seen, and renews its leases, more often. postgres.Open watches
-// a shard for a third of the lease before it takes it from an owner, and that has to end with the lease.
+// silence is after which time a server counts as gone. One that is alive is seen, and renews its
+// leases, more often. postgres.Open watches a shard for a third of the lease before it takes it
+// from an owner, and that has to end with the lease.
 func (f *fleet) silence() time.Duration { return f.lease / 4 }
 
 // run takes part until ctx ends, and then releases all shards.
@@ -59,7 +61,8 @@ func (f *fleet) run(ctx context.Context) error {
 	return err
 }
 
-// look shows the others that this server is alive. It returns how many shards each living server should have, and which shards are free.
+// look shows the others that this server is alive. It returns how many shards each living server
+// should have, and which shards are free.
 func (f *fleet) look(ctx context.Context) (share int, free []int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.lease)
 	defer cancel()
@@ -99,7 +102,8 @@ func (f *fleet) balance(ctx context.Context, share int, free []int) {
 	}
 }
 
-// take owns a shard in the background, until ctx ends, balance releases it or another server has taken it.
+// take owns a shard in the background, until ctx ends, balance releases it or another server has
+// taken it.
 func (f *fleet) take(ctx context.Context, n int) {
 	s := new(shard)
 	s.ctx, s.end = context.WithCancel(ctx)

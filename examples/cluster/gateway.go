@@ -29,7 +29,8 @@ func route(ctx context.Context, database, addr string) error {
 	return nil
 }
 
-// gateway passes each connection on to the server that owns the game. While no server owns it, the player waits.
+// gateway passes each connection on to the server that owns the game. While no server owns it, the
+// player waits.
 func gateway(db *pgxpool.Pool) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /games/{id}", &httputil.ReverseProxy{
@@ -43,8 +44,8 @@ func gateway(db *pgxpool.Pool) http.Handler {
 	return mux
 }
 
-// owners sends each request to the server that owns the game. It asks the database at most once in each retry, however many
-// players wait.
+// owners sends each request to the server that owns the game. It asks the database at most once in
+// each retry, however many players wait.
 type owners struct {
 	db *pgxpool.Pool
 	http.Transport
@@ -58,7 +59,8 @@ type owners struct {
 
 const retry = 20 * time.Millisecond
 
-// RoundTrip implements http.RoundTripper. It tries again until a server has the game, or the player has gone.
+// RoundTrip implements http.RoundTripper. It tries again until a server has the game, or the player
+// has gone.
 func (o *owners) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, shard := r.Context(), shardOf(path.Base(r.URL.Path))
 	for ; ctx.Err() == nil; sleep(ctx, retry) {

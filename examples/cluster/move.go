@@ -9,7 +9,8 @@ import (
 // seat is that of the player. Bots have the other three.
 const seat = 0
 
-// Move is what a player sends. It is made at most once, however often it is sent: after it the game is not at Seq any more.
+// Move is what a player sends. It is made at most once, however often it is sent: after it the game
+// is not at Seq any more.
 type Move struct {
 	Seq    uint64       // of the View on which the player has decided
 	Name   string       // of the event

@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// player is a client. It plays one game after the other through the gateway, and connects again whenever a connection ends.
+// player is a client. It plays one game after the other through the gateway, and connects again
+// whenever a connection ends.
 type player struct {
 	gateway string // host and port
 	name    string

@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// database starts a PostgreSQL for one test and returns its URL. It skips the test where PostgreSQL is not installed.
+// database starts a PostgreSQL for one test and returns its URL. It skips the test where PostgreSQL
+// is not installed.
 func database(t *testing.T) string {
 	t.Helper()
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")

@@ -32,8 +32,9 @@ func (r room) enter(ctx context.Context) error {
 	return err
 }
 
-// move makes a move of the player, and all moves that follow until it is the player's turn again. Either all of them are stored or none.
-// A move that was made before changes nothing. refused is why the rules forbid the move, if they do.
+// move makes a move of the player, and all moves that follow until it is the player's turn again.
+// Either all of them are stored or none. A move that was made before changes nothing. refused is
+// why the rules forbid the move, if they do.
 func (r room) move(ctx context.Context, move Move) (refused, err error) {
 	_, err = r.game.Update(ctx, func(m *machine) error {
 		e, err := move.event()
@@ -51,7 +52,8 @@ func (r room) move(ctx context.Context, move Move) (refused, err error) {
 	return nil, err
 }
 
-// goOn makes the moves of the bots and of the server, until it is the player's turn or the game is over.
+// goOn makes the moves of the bots and of the server, until it is the player's turn or the game is
+// over.
 func goOn(m *machine) error {
 	if err := m.With(savepoint.By("system")); err != nil {
 		return err

@@ -12,7 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// serve runs a server until ctx ends. Then it releases its shards, so that the other servers have them at once.
+// serve runs a server until ctx ends. Then it releases its shards, so that the other servers have
+// them at once.
 func serve(ctx context.Context, url, addr string, lease time.Duration) error {
 	db, err := pgxpool.New(ctx, url)
 	if err != nil {
@@ -33,7 +34,8 @@ func serve(ctx context.Context, url, addr string, lease time.Duration) error {
 	return f.run(ctx)
 }
 
-// connect serves the player of a game, until the connection ends or the server does not own the game any more.
+// connect serves the player of a game, until the connection ends or the server does not own the
+// game any more.
 func (f *fleet) connect(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
 	s := f.open(shardOf(id))
@@ -51,8 +53,8 @@ func (f *fleet) connect(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// talk sends the game, and again after each move that it receives, until the connection ends. After an error the player connects again,
-// perhaps to another server.
+// talk sends the game, and again after each move that it receives, until the connection ends. After
+// an error the player connects again, perhaps to another server.
 func talk(ctx context.Context, conn *websocket.Conn, r room) error {
 	if err := r.enter(ctx); err != nil {
 		return err

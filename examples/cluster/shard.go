@@ -12,8 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// shards is the number of databases that the games are spread over. One server at a time owns each of them. A change of the number would
-// need games to be moved, so a fleet starts with more shards than it will have servers.
+// shards is the number of databases that the games are spread over. One server at a time owns each
+// of them. A change of the number would need games to be moved, so a fleet starts with more shards
+// than it will have servers.
 const shards = 4
 
 // shardOf returns the shard of a game.
@@ -29,8 +30,9 @@ type shard struct {
 	end   context.CancelFunc
 }
 
-// own opens the shard when its last owner is gone, calls opened, and closes the shard when s ends. s ends too when another server has
-// taken the shard, because this one did not renew its lease in time.
+// own opens the shard when its last owner is gone, calls opened, and closes the shard when s ends.
+// s ends too when another server has taken the shard, because this one did not renew its lease in
+// time.
 func (s *shard) own(url string, o postgres.Options, opened func(*savepoint.Store[game.Game])) error {
 	e, err := postgres.Open(s.ctx, url, o)
 	if err != nil {

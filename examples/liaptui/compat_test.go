@@ -24,7 +24,8 @@ var formats = []string{"format-1", "format-1-killed", "format-2"}
 
 const compatDir = "../../testdata/compat"
 
-// TestCompat_FilesOfEveryFormatOpen opens the file of each format, replays its games, and continues them.
+// TestCompat_FilesOfEveryFormatOpen opens the file of each format, replays its games, and continues
+// them.
 func TestCompat_FilesOfEveryFormatOpen(t *testing.T) {
 	if *update {
 		makeCompat(t, formats[len(formats)-1])

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-
-	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
 // gameID returns the id of a machine: table and game, both counted from 1.
@@ -28,13 +26,4 @@ func dice(seed uint64, table, number int, seq uint64) *rand.Rand {
 		binary.LittleEndian.PutUint64(key[8*i:], n)
 	}
 	return rand.New(rand.NewChaCha8(key))
-}
-
-// actor returns who makes the next move: a player's name, or the server, which seats
-// the bots, deals and counts.
-func actor(g *game.Game) string {
-	if g.ToMove == game.NoSeat {
-		return "system"
-	}
-	return g.Players[g.ToMove].Name
 }

@@ -19,7 +19,7 @@ import (
 
 func main() {
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") { // a verb for the file, such as: liaptui ls liaptui.db
-		cli.Main(cli.Kind(stored.Kind()))
+		cli.Main(cli.Kind(stored.Kind()), cli.Picture(web.Picture))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // the second Ctrl-C ends at once
@@ -56,6 +56,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	work := play
 	if c.verify {
 		work = verify
+	} else if c.http != "" {
+		work = serve
 	}
 	if err := work(ctx, &c, stdout, stderr); err != nil {
 		complain(stderr, &c, err)
@@ -72,7 +74,7 @@ func parse(args []string, stderr io.Writer) (config, error) {
 	f.IntVar(&c.games, "games", 3, "games per table, those already finished in the file included; 0 = until stopped")
 	f.Uint64Var(&c.seed, "seed", 1, "seed of the bots' random choices: equal seeds result in equal games")
 	f.BoolVar(&c.verify, "verify", false, "replay every game in the file and compare it with what is stored, instead of playing")
-	f.StringVar(&c.http, "http", "", "people play, and see each game at each move, in a browser at this `address`, such as localhost:8080, until stopped")
+	f.StringVar(&c.http, "http", "", "people play, and see each game at each move, in a browser at this `address`, such as localhost:8080, until stopped or until the same command is started again and takes over")
 	f.DurationVar(&c.pace, "pace", 0, "time that the bots think about a move; 0 = as fast as the disk; with -http 300ms unless it is set")
 	f.DurationVar(&c.clock.Turn, "turn", 45*time.Second, "time that a person has for a move, with -http; then a bot makes it")
 	f.SetOutput(io.Discard) // run prints the error, once
@@ -105,6 +107,6 @@ func parse(args []string, stderr io.Writer) (config, error) {
 		}
 		c.http, err = pageAddress(c.http)
 	}
-	c.clock.Pace, c.clock.Started = c.pace, time.Now()
+	c.clock.Pace = c.pace
 	return c, err
 }

@@ -1,10 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -19,11 +18,13 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// pagePace is how long the bots think when somebody may look at them, unless -pace says something else.
+// pagePace is how long the bots think when somebody may look at them, unless -pace says something
+// else.
 const pagePace = 300 * time.Millisecond
 
-// pageAddress returns the address that -http names, which is one of this machine; without a host it is localhost. The tables are for all who reach it. What
-// package inspect shows stays on this machine.
+// pageAddress returns the address that -http names, which is one of this machine; without a host it
+// is localhost. The tables are for all who reach it. What package inspect shows stays on this
+// machine.
 func pageAddress(text string) (string, error) {
 	const use = "use localhost:8080, or 0.0.0.0:8080 to play with others in your network"
 	host, port, err := net.SplitHostPort(text)
@@ -42,11 +43,8 @@ func pageAddress(text string) (string, error) {
 	return net.JoinHostPort(host, port), nil
 }
 
-// listen opens the address of the page: nil if there is none.
-func listen(c *config) (net.Listener, error) {
-	if c.http == "" {
-		return nil, nil
-	}
+// listen listens on the address of -http.
+func (c *config) listen() (net.Listener, error) {
 	l, err := net.Listen("tcp", c.http)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("another program uses %s: name another port with -http, or 0 for any", c.http)
@@ -54,58 +52,55 @@ func listen(c *config) (net.Listener, error) {
 	return l, err
 }
 
-// pageURL is the address to open in a browser on this machine, and friendsURL the one on others: "" if there is none.
-func pageURL(c *config, l net.Listener) string {
-	host, _, _ := net.SplitHostPort(c.http) // parse has looked at it
-	if all, err := netip.ParseAddr(host); err == nil && all.IsUnspecified() {
+// pageURL returns the URL to open in a browser on this host.
+func pageURL(c *config) string {
+	host, port, _ := net.SplitHostPort(c.http) // parse has validated it.
+	if isUnspecified(host) {
 		host = "localhost"
 	}
-	return urlOf(host, l)
+	return urlOf(host, port)
 }
 
-func friendsURL(c *config, l net.Listener) string {
-	host, _, _ := net.SplitHostPort(c.http)
-	if all, err := netip.ParseAddr(host); err != nil || !all.IsUnspecified() {
-		return ""
+// printURLs prints where people can play, on this host and on others.
+func printURLs(w io.Writer, c *config) {
+	fmt.Fprintf(w, "play, and see each game at each move: %s\n", pageURL(c))
+	host, port, _ := net.SplitHostPort(c.http)
+	if !isUnspecified(host) {
+		return
 	}
-	addresses, _ := net.InterfaceAddrs() // without them nothing is printed
+	addresses, _ := net.InterfaceAddrs() // Without them nothing is printed.
 	for _, a := range addresses {
 		if in, ok := a.(*net.IPNet); ok && in.IP.IsPrivate() && in.IP.To4() != nil {
-			return urlOf(in.IP.String(), l)
+			fmt.Fprintf(w, "others in your network play at %s\n", urlOf(in.IP.String(), port))
+			return
 		}
 	}
-	return ""
 }
 
-func urlOf(host string, l net.Listener) string {
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	return "http://" + net.JoinHostPort(host, port) + "/"
+func isUnspecified(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.IsUnspecified()
 }
 
-// servePage lets people play, and shows all games to who runs the server, until the server is closed.
-func servePage(l net.Listener, store *savepoint.Store[game.Game], clock web.Clock) *http.Server {
+func urlOf(host, port string) string { return "http://" + net.JoinHostPort(host, port) + "/" }
+
+// routes serves the tables to everyone, and the inspector to the user who runs the server.
+func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
 	const all = "/debug/savepoint/"
 	tables := web.Handler(store, clock)
 	mux := http.NewServeMux()
 	mux.Handle(all, inspect.Handler(store.DB(), inspect.Options{
 		Actions: func(*http.Request) (string, bool) { return "operator", true }, // whoever may look: the user who runs the server
-		Views:   []inspect.View{web.Views(store)},
+		Views:   []inspect.View{web.Views(store), inspect.PictureOf(web.Picture)},
 	}))
 	mux.Handle("/", tables)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {
 		if w.Header().Set("Vary", "Accept"); strings.Contains(r.Header.Get("Accept"), "text/html") {
 			tables.ServeHTTP(w, r)
 		} else { // programs get the JSON of all games
-			http.Redirect(w, r, all, http.StatusFound)
+			w.Header().Set("Location", "."+all) // Unlike http.Redirect, this keeps a proxy's path prefix.
+			w.WriteHeader(http.StatusFound)
 		}
 	})
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		if err := store.RunTimers(ctx); ctx.Err() == nil && !errors.Is(err, savepoint.ErrClosed) {
-			log.Print("liaptui: the tables of people stand still: ", err)
-		}
-	}()
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
-	go func() { _ = server.Serve(l); cancel() }() // ends with Close
-	return server
+	return mux
 }

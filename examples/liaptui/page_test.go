@@ -36,7 +36,8 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// TestRun_Page opens the address that the command prints, as its user does, while the bots play and after they have ended.
+// TestRun_Page opens the address that the command prints, as its user does, while the bots play and
+// after they have ended.
 func TestRun_Page(t *testing.T) {
 	t.Parallel()
 	for name, args := range map[string][]string{"playing": {"-games", "0"}, "over": {"-games", "1", "-tables", "1", "-pace", "0"}} {
@@ -75,7 +76,8 @@ func TestRun_Page(t *testing.T) {
 	}
 }
 
-// TestRun_PageErrors names addresses at which no page can be: one line says why, and no file is made.
+// TestRun_PageErrors names addresses at which no page can be: one line says why, and no file is
+// made.
 func TestRun_PageErrors(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -68,7 +68,8 @@ func manualPages(t *testing.T, root string) (pages []string) {
 		pages = append(pages, found...)
 	}
 	require.Contains(t, pages, "docs/cli.md")
-	return slices.DeleteFunc(pages, func(page string) bool { return strings.HasPrefix(page, "bin/") })
+	// TestTutorial in tests/tutorial runs the tutorial's commands.
+	return slices.DeleteFunc(pages, func(page string) bool { return strings.HasPrefix(page, "bin/") || page == "docs/TUTORIAL.md" })
 }
 
 // pageCommand is a command of a page. If shown is set, the page has its output.

@@ -33,7 +33,7 @@ func tables(t *testing.T, clock web.Clock) (address string, games *savepoint.Sto
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	require.NoError(t, err)
 	kind := stored.Kind()
-	kind.Timer = clock.Timer
+	kind.Timer = clock.Timer(db)
 	games, err = savepoint.Register(db, kind)
 	require.NoError(t, err)
 	ended := make(chan error)
@@ -48,8 +48,8 @@ func tables(t *testing.T, clock web.Clock) (address string, games *savepoint.Sto
 	return server.URL + "/", games
 }
 
-// TestPeople_Kill plays a whole game with three bots, and kills the server when it is the player's turn: he goes on where he was, and the move that he
-// makes while the server is away counts once.
+// TestPeople_Kill plays a whole game with three bots, and kills the server when it is the player's
+// turn: he goes on where he was, and the move that he makes while the server is away counts once.
 func TestPeople_Kill(t *testing.T) {
 	t.Parallel()
 	path := file(t)
@@ -94,7 +94,8 @@ func TestPeople_Kill(t *testing.T) {
 	assert.Zero(t, m.Seats[m.You].Missed)
 }
 
-// TestPeople_HiddenHands walks through all JSON that players and somebody who looks on are sent in a round.
+// TestPeople_HiddenHands walks through all JSON that players and somebody who looks on are sent in
+// a round.
 func TestPeople_HiddenHands(t *testing.T) {
 	t.Parallel()
 	address, games := tables(t, web.Clock{Turn: time.Minute})
@@ -193,7 +194,8 @@ func eachList(t *testing.T, text []byte, fn func([]int)) {
 	walk(v)
 }
 
-// TestPeople_Seats has many who want the three free seats at once: each seat has one player, and nobody else can move for him.
+// TestPeople_Seats has many who want the three free seats at once: each seat has one player, and
+// nobody else can move for him.
 func TestPeople_Seats(t *testing.T) {
 	t.Parallel()
 	address, _ := tables(t, web.Clock{Turn: time.Minute})
@@ -257,7 +259,12 @@ func TestPeople_TimeUp(t *testing.T) {
 		if r.Name == "declared" && strings.Contains(fmt.Sprintf("%+v", r.Event), "Seat:0") {
 			late++
 			assert.Equal(t, savepoint.OriginTimeout, r.Origin)
+			assert.Equal(t, "Ann", r.Actor)
 		}
+		if strings.Contains(fmt.Sprintf("%s %+v", r.Name, r.Event), "declared {Seat:1") {
+			assert.Equal(t, m.Seats[1].Name, r.Actor)
+		}
+		assert.NotEmpty(t, r.Actor, r.Name)
 	}
 	assert.Equal(t, 1, late)
 	code, text := ann.do("play", map[string]any{"Step": "1.1.declaration.32.0", "Pieces": m.Hand[:1]})
@@ -312,7 +319,8 @@ func TestPeople_ListWithoutKey(t *testing.T) {
 	}
 }
 
-// TestPeople_Markup uses names and ids that are markup: they are sent as data, and no page makes markup of data.
+// TestPeople_Markup uses names and ids that are markup: they are sent as data, and no page makes
+// markup of data.
 func TestPeople_Markup(t *testing.T) {
 	t.Parallel()
 	address, _ := tables(t, web.Clock{Turn: time.Minute})

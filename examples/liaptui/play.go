@@ -22,6 +22,9 @@ type tally struct {
 	moves atomic.Int64 // durable ones
 	games atomic.Int64 // finished
 
+	played bool          // the bots were seated
+	took   time.Duration // how long they played
+
 	mu   sync.Mutex
 	last string // how the last game ended
 }
@@ -33,10 +36,22 @@ func (y *tally) finished(result string) {
 	y.last = result
 }
 
+// options returns the database's options, including those from the environment.
+func options(readOnly bool, stderr io.Writer) (*savepoint.Options, error) {
+	logger := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return savepoint.FromEnv(&savepoint.Options{ReadOnly: readOnly, Admin: true, Logger: logger})
+}
+
+// register registers the kind, with the turn clock that the flags specify.
+func (c *config) register(db *savepoint.DB) (*savepoint.Store[game.Game], error) {
+	kind := stored.Kind()
+	kind.Timer = c.clock.Timer(db)
+	return savepoint.Register(db, kind)
+}
+
 // open opens the file and registers the kind.
 func open(c *config, readOnly bool, stderr io.Writer) (*savepoint.DB, *savepoint.Store[game.Game], error) {
-	logger := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	opts, err := savepoint.FromEnv(&savepoint.Options{ReadOnly: readOnly, Admin: true, Logger: logger})
+	opts, err := options(readOnly, stderr)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -44,62 +59,57 @@ func open(c *config, readOnly bool, stderr io.Writer) (*savepoint.DB, *savepoint
 	if err != nil {
 		return nil, nil, unopened{err}
 	}
-	kind := stored.Kind()
-	kind.Timer = c.clock.Timer
-	store, err := savepoint.Register(db, kind)
+	store, err := c.register(db)
 	if err != nil {
 		return nil, nil, errors.Join(err, db.Close())
 	}
 	return db, store, nil
 }
 
-// play resumes the games of the file and plays until every table has its games or ctx
-// ends.
+const stopped = "stopped: all moves are on disk; run the same command again to continue"
+
+// play resumes the games in the file, and plays until every table has finished its games or ctx is
+// done.
 func play(ctx context.Context, c *config, stdout, stderr io.Writer) error {
-	l, err := listen(c) // first: where it fails, no file is made
-	if err != nil {
-		return err
-	}
-	if l != nil {
-		defer l.Close()
-	}
 	db, store, err := open(c, false, stderr)
 	if err != nil {
 		return err
 	}
+	var y tally
+	if err = playBots(ctx, c, store, &y, stdout); err == nil && ctx.Err() != nil {
+		fmt.Fprintln(stdout, stopped)
+	}
+	err = errors.Join(err, db.Close())
+	summary(stdout, c, &y, db.Stats())
+	return err
+}
+
+// playBots seats the bots and lets them play, until they have finished or ctx is done.
+func playBots(ctx context.Context, c *config, store *savepoint.Store[game.Game], y *tally, stdout io.Writer) error {
 	tables, found, err := seat(ctx, c, store)
+	if err != nil && ctx.Err() != nil {
+		return nil
+	}
 	if err != nil {
-		return errors.Join(err, db.Close())
+		return err
 	}
 	kept := "every move is kept in " + c.db
 	if c.db == savepoint.Memory {
 		kept = "nothing is kept"
 	}
 	fmt.Fprintf(stdout, "Liap Tui: %s, four bots each, %s; %s\n", count(c.tables, "table"), goal(c), kept)
-	if l != nil {
-		defer servePage(l, store, c.clock).Close()
-		fmt.Fprintf(stdout, "play, and see each game at each move: %s\n", pageURL(c, l))
-		if friends := friendsURL(c, l); friends != "" {
-			fmt.Fprintf(stdout, "others in your network play at %s\n", friends)
-		}
+	if c.http != "" {
+		printURLs(stdout, c)
 	}
 	found.print(stdout)
 
-	start := time.Now()
-	var y tally
-	stop := watch(stdout, func() (float64, string) { return progress(c, found, &y, time.Since(start)) })
-	err = playAll(ctx, tables, &y)
+	// After a failed handover, y already counts what this process played before it.
+	found.toPlay += int(y.games.Load())
+	start := time.Now().Add(-y.took)
+	stop := watch(stdout, func() (float64, string) { return progress(c, found, y, time.Since(start)) })
+	err = playAll(ctx, tables, y)
 	stop()
-	if ctx.Err() != nil {
-		fmt.Fprintln(stdout, "stopped: all moves are on disk; run the same command again to continue")
-	}
-	took := time.Since(start)
-	if l != nil && err == nil && ctx.Err() == nil {
-		fmt.Fprintf(stdout, "all games are played: look at them at %s until you press Ctrl-C\n", pageURL(c, l))
-		<-ctx.Done()
-	}
-	err = errors.Join(err, db.Close())
-	summary(stdout, c, &y, db.Stats(), took)
+	y.played, y.took = true, time.Since(start)
 	return err
 }
 
@@ -133,10 +143,13 @@ func progress(c *config, f *found, y *tally, took time.Duration) (part float64, 
 	return float64(games) / float64(max(f.toPlay, 1)), fmt.Sprintf("%s of %s, %s", thousands(games), count(f.toPlay, "game"), text)
 }
 
-// summary prints what the run did. The database is closed, so that its counts and the
-// size of the file are final.
-func summary(w io.Writer, c *config, y *tally, s report.Stats, took time.Duration) {
-	moves := y.moves.Load()
+// summary prints what the bots did, if they were seated. Call it after the database is closed, when
+// its counts and the size of the file are final.
+func summary(w io.Writer, c *config, y *tally, s report.Stats) {
+	if !y.played {
+		return
+	}
+	moves, took := y.moves.Load(), y.took
 	fmt.Fprintf(w, "\n%s finished in %s\n", count(int(y.games.Load()), "game"), took.Round(time.Millisecond))
 	if y.last != "" {
 		fmt.Fprintf(w, "  the last   %s\n", y.last)

@@ -27,17 +27,20 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// script is one run of a file in testdata/script. A line that begins with "$ " is a command, and what it prints follows: first the standard output, then the
-// errors, each after "! ", and the exit code if it is not 0. Times, sizes and numbers that differ from run to run are masked. The commands are liaptui
-// and savepoint, and those of script.builtin. While a server plays, each of them is a process with the real main function, as an operator has it; otherwise
-// it runs in this process, for a process takes longer to start than most verbs take.
+// script is one run of a file in testdata/script. A line that begins with "$ " is a command, and
+// what it prints follows: first the standard output, then the errors, each after "! ", and the exit
+// code if it is not 0. Times, sizes and numbers that differ from run to run are masked. The
+// commands are liaptui and savepoint, and those of script.builtin. While a server plays, each of
+// them is a process with the real main function, as an operator has it; otherwise it runs in this
+// process, for a process takes longer to start than most verbs take.
 type script struct {
 	t      *testing.T
 	dir    string
 	server *exec.Cmd
 }
 
-// TestScripts runs all scripts, and compares what the commands print. With the variable of savepointtest.UpdateVariable the files are written again.
+// TestScripts runs all scripts, and compares what the commands print. With the variable of
+// savepointtest.UpdateVariable the files are written again.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
 	require.NoError(t, err)
@@ -227,10 +230,12 @@ var masks = []struct {
 	{regexp.MustCompile(`(checksum |says )[0-9a-f]{8}\b`), "${1}SUM"},
 	{regexp.MustCompile(`\d+ (chunk|segment)s?\b`), "N ${1}s"}, // the process before may have ended while it stored one
 	{regexp.MustCompile(`"(Bytes|Took|Paused)": \d+`), `"$1": N`},
-	// The transaction before the last one is that of an open file, unless the journal had grown: then it is made smaller after the file was closed.
+	// The transaction before the last one is that of an open file, unless the journal had grown:
+	// then it is made smaller after the file was closed.
 	{regexp.MustCompile(`(?m)^(! savepoint: one of the two meta pages is damaged: .*\n)! savepoint: the file was not closed: .*\n`), "$1"},
 	{regexp.MustCompile(` {2,}`), "  "},
-	// How events are put together depends on when the checkpoints came, and a full copy may come after the last move.
+	// How events are put together depends on when the checkpoints came, and a full copy may come
+	// after the last move.
 	{regexp.MustCompile(`[\d,]+ (values|states compared|snapshots|full backup)s?\b`), "N $1"},
 	{regexp.MustCompile(`(?m)^(\w+|  \d)  [\d,]+  SIZE`), "$1  N  SIZE"},
 	{regexp.MustCompile(`(?m)^\(reserved to grow\)  SIZE\n`), ""}, // on some file systems

@@ -61,7 +61,7 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 	writes := context.WithoutCancel(ctx) // a move that was started is finished
 	if by == "" {
 		err := room.View(writes, func(s *savepoint.State[game.Game]) error {
-			by = actor(&s.Value)
+			by = stored.Actor(&s.Value)
 			return nil
 		})
 		if err != nil {
@@ -69,7 +69,7 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 		}
 	}
 	move := func(m *savepoint.Machine[game.Game]) error {
-		if now := actor(m.State()); now != by { // an operator has taken the game back, and it is another's move
+		if now := stored.Actor(m.State()); now != by { // an operator has taken the game back, and it is another's move
 			by = now
 			return nil
 		}
@@ -80,7 +80,7 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 		if err := m.Append(stored.Event(e)); err != nil {
 			return err
 		}
-		by, result = actor(m.State()), outcome(id, m.State())
+		by, result = stored.Actor(m.State()), outcome(id, m.State())
 		return nil
 	}
 	var acks [window]*savepoint.Ack // in the order of the moves, the oldest at next

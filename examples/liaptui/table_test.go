@@ -11,7 +11,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestTable_TakenBack: bots go on with a game that is taken back while they play, and the next move has the name of who makes it.
+// TestTable_TakenBack: bots go on with a game that is taken back while they play, and the next move
+// has the name of who makes it.
 func TestTable_TakenBack(t *testing.T) {
 	c := &config{db: savepoint.Memory, games: 1, seed: 1, pace: time.Microsecond}
 	db, store, err := open(c, false, t.Output())

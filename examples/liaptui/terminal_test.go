@@ -12,8 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTerminal runs commands on a terminal, which script of util-linux makes: there are colours, but not with NO_COLOR or on one that has none, and a verb that takes something away
-// asks before it does.
+// TestTerminal runs commands on a terminal, which script of util-linux makes: there are colours,
+// but not with NO_COLOR or on one that has none, and a verb that takes something away asks before
+// it does.
 func TestTerminal(t *testing.T) {
 	tool, err := exec.LookPath("script")
 	if err != nil || runtime.GOOS != "linux" {

@@ -106,7 +106,8 @@ func (v *visitor) watch(until func(*seen) bool) (found *seen) {
 	return found
 }
 
-// play calls move each time when it is the visitor's turn, until the game or the table is as until wants.
+// play calls move each time when it is the visitor's turn, until the game or the table is as until
+// wants.
 func (v *visitor) play(until func(*seen) bool, move func(m *seen, what string, how map[string]any)) *seen {
 	return v.watch(func(m *seen) bool {
 		if until(m) {

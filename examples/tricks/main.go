@@ -1,5 +1,8 @@
-// Tricks is a card game for four players who do not see each other's hands, over HTTP. Who has not played after -turn plays his lowest card.
-// Kill it at any time: the next run goes on with all games. Start it with go run ./examples/tricks, and play from another terminal:
+// Tricks is an HTTP server for a card game in which four players do not see each other's hands. A
+// player who takes longer than -turn plays their lowest card. Ctrl-C or SIGTERM shuts it down
+// cleanly, but you can also kill it: the next run continues all games, and the time in between does
+// not count against the players. Start it with go run ./examples/tricks, and play from another
+// terminal:
 //
 //	for p in ann bob cat dan; do curl -X POST "localhost:8080/g1/join?as=$p"; done    # the fourth one deals
 //	hand=$(curl -sm1 'localhost:8080/g1?as=ann' | grep Hand); echo "$hand"           # what ann sees, with her cards
@@ -21,6 +24,8 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"os"
+	"os/signal"
 	"slices"
 	"syscall"
 	"time"
@@ -131,14 +136,21 @@ func main() {
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "tricks", Events: savepoint.Events[Game]{"joined": Joined{}, "played": Played{}},
 		Version: savepoint.V(1, 1, 0), // 1.0 stored labels without the prefix
 		Phase:   (*Game).phase, Final: []string{"over"}, Labels: (*Game).labels,
+		TimerActor: func(g *Game) string { return g.Players[g.turn()] },
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
 			if g := &s.Value; g.phase() == "playing" {
-				return s.Updated.Add(*turn), Played{g.Players[g.turn()], slices.Min(g.Hands[g.turn()])}
+				return s.Updated.Add(*turn + db.Downtime(s.Updated)), Played{g.Players[g.turn()], slices.Min(g.Hands[g.turn()])}
 			}
 			return time.Time{}, nil
 		}})
 	must(err)
-	go func() { must(games.RunTimers(context.Background())) }()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // A second signal kills the process.
+	go func() {
+		if err := games.RunTimers(ctx); ctx.Err() == nil {
+			must(err)
+		}
+	}()
 	tables := view.New(games, see)
 	move := func(w http.ResponseWriter, r *http.Request, e savepoint.Event[Game]) {
 		_, no := games.Append(r.Context(), r.PathValue("id"), e, savepoint.By(r.FormValue("as")))
@@ -159,8 +171,29 @@ func main() {
 			fmt.Fprintln(w, h.ID, h.Phase)
 		}
 	})
+	http.HandleFunc("/{prefix}/{rest...}", func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, "no route for this method and path; a proxy must strip its path prefix (nginx: end proxy_pass with a slash)", http.StatusNotFound)
+	})
 	log.Printf("%s has the games of %s", address, *file)
-	must(http.Serve(l, nil))
+	must(errors.Join(serveUntil(ctx, l), db.Close()))
+}
+
+// serveUntil serves until ctx is done. Then it stops accepting connections, ends the streams, and
+// waits for the other requests.
+func serveUntil(ctx context.Context, l net.Listener) error {
+	server, failed := &http.Server{ReadHeaderTimeout: 10 * time.Second}, make(chan error, 1)
+	go func() { failed <- server.Serve(l) }()
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	grace, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	if server.Shutdown(grace) != nil { // A stalled client must not hold up a deploy.
+		return server.Close()
+	}
+	return nil
 }
 
 // listen takes the port of an address. It returns what to open in a browser, too.

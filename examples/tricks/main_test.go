@@ -32,11 +32,13 @@ func TestMain(m *testing.M) {
 		os.Args = []string{"tricks", "-turn", os.Getenv("TRICKS_TURN"), "-db", args, "-http", os.Getenv("TRICKS_ADDR")}
 		flag.CommandLine = flag.NewFlagSet("tricks", flag.ExitOnError)
 		main()
+		return
 	}
 	os.Exit(long.Run(m))
 }
 
-// TestGame_Killed lets one player play a card and all of them sleep then, kills the server 5 times in the middle, and looks at what each of them was shown.
+// TestGame_Killed lets one player play a card and all of them sleep then, kills the server 5 times
+// in the middle, and looks at what each of them was shown.
 func TestGame_Killed(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -74,8 +76,9 @@ func TestGame_Killed(t *testing.T) {
 		method, path, want string
 		status             int
 	}{
-		{http.MethodGet, "/g2?as=ann", "retry: 1000\n\nevent: gone\ndata: \n\n", http.StatusOK},
+		{http.MethodGet, "/g2?as=ann", `retry: \d+` + "\n\nevent: gone\ndata: \n\n", http.StatusOK},
 		{http.MethodPost, "/%01/join?as=ann", "there is no such game\n", http.StatusNotFound},
+		{http.MethodPost, "/games/g1/join?as=eve", "no route .* a proxy must strip its path prefix .*\n", http.StatusNotFound},
 		{http.MethodPost, "/g1/join?as=eve", "there is no seat for you\n", http.StatusConflict},
 		{http.MethodPost, "/g1/play?as=eve&card=3", "you cannot play that card now\n", http.StatusConflict},
 		{http.MethodPost, "/g1/play?as=ann&card=x", "you cannot play that card now\n", http.StatusConflict},
@@ -88,7 +91,7 @@ func TestGame_Killed(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, answer.Body.Close())
 		assert.Equal(t, c.status, answer.StatusCode, c.path)
-		assert.Equal(t, c.want, string(b), "a player gets our words, and none of the library's")
+		assert.Regexp(t, "^"+c.want+"$", string(b), "a player gets our words, and none of the library's")
 	}
 	look := func(viewer string) (seen Table) {
 		r, err := http.Get("http://" + addr + "/g1?as=" + viewer)
@@ -141,8 +144,8 @@ func TestGame_Killed(t *testing.T) {
 	assert.Equal(t, 51, timeouts, "each card but ann's is played by the timer, once")
 }
 
-// startServer runs the program on a file and returns its address.
-func startServer(t *testing.T, path string) string {
+// startServer runs the program on a file and returns its address and its process.
+func startServer(t *testing.T, path string) (string, *exec.Cmd) {
 	t.Helper()
 	server := exec.Command(os.Args[0])
 	server.Env = append(os.Environ(), serve+"="+path, "TRICKS_ADDR=localhost:0", "TRICKS_TURN=1h")
@@ -154,7 +157,7 @@ func startServer(t *testing.T, path string) string {
 	require.NoError(t, err)
 	address := regexp.MustCompile(`http://(localhost:[1-9]\d*)/ has the games of `).FindStringSubmatch(line)
 	require.NotNil(t, address, line)
-	return address[1]
+	return address[1], server
 }
 
 // A player's list contains only their games, including those stored with the labels of version 1.0.
@@ -172,7 +175,8 @@ func TestList_OwnGamesOnly(t *testing.T) {
 	}
 	require.NoError(t, db.Close())
 
-	url := "http://" + startServer(t, path)
+	address, _ := startServer(t, path)
+	url := "http://" + address
 	body := func(r *http.Response, err error) string {
 		require.NoError(t, err)
 		defer r.Body.Close()
@@ -192,7 +196,7 @@ func TestDoc_Commands(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("there is no curl")
 	}
-	address := startServer(t, filepath.Join(t.TempDir(), "tricks.db"))
+	address, _ := startServer(t, filepath.Join(t.TempDir(), "tricks.db"))
 
 	source, err := os.ReadFile("main.go")
 	require.NoError(t, err)

@@ -1,7 +1,10 @@
-// Package browsertest tests the page of package inspect, and the table of examples/liaptui, in Chromium. It has only tests, and is a module of its own so that
-// programs which use savepoint do not depend on chromedp. `make browser` runs them.
+// Package browsertest tests the inspector (package inspect) and the game table of examples/liaptui
+// in Chromium. It contains only tests, and is a separate module so that applications that use
+// savepoint do not depend on chromedp. Run the tests with `make browser`.
 //
-// The browser is the program that CHROMIUM names, or chromium on the PATH. AXE names the file axe.min.js of axe-core. What is missing is reported as a skipped test.
-// The tests of live updates behind a proxy start their own nginx, from the PATH or /usr/sbin.
-// With -pictures dir the tests write a picture of each view: light, dark, and on a phone.
+// The environment variable CHROMIUM names the browser; the default is chromium on the PATH. AXE
+// names axe-core's file axe.min.js. A test is skipped if something that it needs is missing. The
+// tests of live updates behind a proxy start their own nginx, which they find on the PATH or in
+// /usr/sbin. With -pictures dir, the tests save screenshots of each view: light, dark, and on a
+// phone.
 package browsertest

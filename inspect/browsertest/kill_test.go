@@ -5,10 +5,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp/kb"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
@@ -65,78 +63,43 @@ func next(people []*tab, done ...string) (b *tab, s sight) {
 	return b, s
 }
 
-// TestTable_Kill: two people play a whole game against the example program, which is killed three times in the middle of a turn. Nobody reloads a page, and
-// the file has exactly the moves that they made.
+// TestTable_Kill plays a full game against the example program, which is killed three times in the
+// middle of a turn. No page is reloaded, and the file contains exactly the players' moves.
 func TestTable_Kill(t *testing.T) {
-	host, guest := newTab(t), newTab(t)
-	people, names := []*tab{host, guest}, map[*tab]string{host: "Maple", guest: "Cedar"}
-	host.use(phone)
-	guest.use(phone)
-	path := newPath(t)
-	args := []string{"-db", path, "-http", lastingAddress(t), "-tables", "1", "-games", "1", "-pace", "0", "-turn", "1h"}
-	address, kill := start(t, "liaptui", args...)
-	id := host.host(address, names[host], "Invite friends")
-	guest.join(host, names[guest])
-	host.click("button", "Start with bots")
-
+	m := newMatch(t)
+	host := m.people[0]
+	for _, b := range m.people {
+		b.use(phone)
+	}
+	address, kill := start(t, "liaptui", m.args...)
+	m.sitDown(address)
 	restart := func(meanwhile func()) {
 		kill()
-		for _, b := range people {
+		for _, b := range m.people {
 			b.sees("#notice", "The server is away")
 		}
 		meanwhile()
-		_, kill = start(t, "liaptui", args...)
-		for _, b := range people {
+		_, kill = start(t, "liaptui", m.args...)
+		for _, b := range m.people {
 			b.reads("#notice")
 		}
 	}
-	made, kills := map[uint64]string{}, 0
-	b, s := next(people)
-	first := b.seq()
-	for done := []string(nil); s.Phase != game.GameOver; b, s = next(people, done...) {
-		made[b.seq()+1], done = names[b], append(done, s.Step)
-		if s.Led == 0 || kills == 3 {
-			b.move()
-			continue
-		}
-		switch kills++; kills {
-		case 1: // while a player thinks
-			restart(func() { b.picture("table-away-phone") })
-			require.Equal(t, s, b.sight())
-			b.move()
-		case 2: // and the player moves without a server
-			restart(b.move)
-		case 3: // while a move is on its way
-			b.move()
-			restart(func() {})
-		}
-	}
-	assert.Equal(t, 3, kills)
-	host.sees("#status", "the game")
-	guest.reads(".scores tbody td", value[[]string](host, `probe.texts('.scores tbody td')`)...)
+	m.play(func(b *tab) { // while a player thinks
+		before := b.sight()
+		restart(func() { b.picture("table-away-phone") })
+		require.Equal(t, before, b.sight())
+		b.move()
+	}, func(b *tab) { // the player moves without a server
+		restart(b.move)
+	}, func(b *tab) { // while a move is in flight
+		b.move()
+		restart(func() {})
+	})
 	last := host.seq()
 	host.click("a", "How did this game go?")
-	host.reads("h1", id)
+	host.reads("h1", m.id)
 	host.isAt(last)
 
 	kill()
-	verify(t, path)
-	assert.Equal(t, made, movesOfPeople(t, path, id, first))
-	t.Log(len(made), "moves of people")
-}
-
-// movesOfPeople returns who has made each move after a record, but for those of the clock.
-func movesOfPeople(t *testing.T, path, id string, after uint64) map[uint64]string {
-	t.Helper()
-	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})
-	require.NoError(t, err)
-	defer db.Close()
-	moves := map[uint64]string{}
-	for r, err := range db.Events(t.Context(), "liaptui", id, savepoint.EventRange{}) {
-		require.NoError(t, err)
-		if r.Seq > after && r.Origin != savepoint.OriginTimeout {
-			moves[r.Seq] = r.Actor
-		}
-	}
-	return moves
+	m.checkFile()
 }

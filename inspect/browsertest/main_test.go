@@ -14,6 +14,9 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
+// hostName resolves to 127.0.0.1 in the browser, but is not a secure context as localhost is.
+const hostName = "games.test"
+
 var pictures = flag.String("pictures", "", "write a picture of each view to this `directory`")
 
 var patience = flag.Duration("patience", 2*time.Minute, "how long a test waits for one thing before it fails")
@@ -62,7 +65,7 @@ func options(path string) []chromedp.ExecAllocatorOption {
 		chromedp.Flag("disable-quic", true),
 		chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1"),
+		chromedp.Flag("host-resolver-rules", "MAP "+hostName+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1"),
 		// Each window would start processes for an address bar that nobody sees.
 		chromedp.Flag("disable-features", "Translate,InitialWebUI,PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,WebUIReloadButton"),
 		chromedp.Flag("font-render-hinting", "none"),

@@ -9,7 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 	"time"
 
@@ -20,7 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// nginxConfig changes only where nginx keeps its files. The proxy has its default settings.
+// nginxConfig changes only where nginx keeps its files. Its arguments are an address and a
+// location.
 const nginxConfig = `daemon off;
 master_process off;
 pid nginx.pid;
@@ -35,7 +36,7 @@ http {
 	scgi_temp_path scgi;
 	server {
 		listen %s;
-		location / { proxy_pass http://%s; }
+		%s
 	}
 }
 `
@@ -46,8 +47,14 @@ type proxy struct {
 	url, dir string
 }
 
-// newProxy skips the test if nginx is not installed.
+// newProxy starts nginx with its default settings.
 func newProxy(t *testing.T, backend string) *proxy {
+	t.Helper()
+	return startNginx(t, "location / { proxy_pass http://"+backend+"; }")
+}
+
+// startNginx skips the test if nginx is not installed.
+func startNginx(t *testing.T, location string) *proxy {
 	t.Helper()
 	program, err := exec.LookPath("nginx")
 	if err != nil {
@@ -58,7 +65,7 @@ func newProxy(t *testing.T, backend string) *proxy {
 	}
 	address, dir := lastingAddress(t), t.TempDir()
 	config := filepath.Join(dir, "nginx.conf")
-	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, address, backend), 0o600))
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, nginxConfig, address, location), 0o600))
 	cmd := exec.Command(program, "-p", dir, "-c", config)
 	cmd.Stderr = t.Output()
 	require.NoError(t, cmd.Start())
@@ -70,18 +77,19 @@ func newProxy(t *testing.T, backend string) *proxy {
 	return &proxy{t, "http://" + address + "/", dir}
 }
 
-// awaitBadGateway waits until nginx has answered a request for each of the paths with 502.
+func (p *proxy) accessLog() string {
+	log, err := os.ReadFile(filepath.Join(p.dir, "access.log"))
+	assert.NoError(p.t, err)
+	return string(log)
+}
+
+// awaitBadGateway waits until nginx has answered a request for each of the paths with 502. The
+// paths are regular expressions.
 func (p *proxy) awaitBadGateway(paths ...string) {
 	p.t.Helper()
 	for _, path := range paths {
 		require.Eventually(p.t, func() bool {
-			log, _ := os.ReadFile(filepath.Join(p.dir, "access.log"))
-			for line := range strings.Lines(string(log)) {
-				if strings.Contains(line, "GET "+path) && strings.Contains(line, `" 502 `) {
-					return true
-				}
-			}
-			return false
+			return regexp.MustCompile("GET " + path + `.*" 502 `).MatchString(p.accessLog())
 		}, *patience, 10*time.Millisecond, path)
 	}
 }
@@ -129,7 +137,6 @@ func TestNginx_Stream(t *testing.T) {
 			require.True(t, lines.Scan(), "%s: %v", line, lines.Err())
 		}
 	}
-	await("retry: 1000")
 	await(`data: ["Maple",""]`)
 	c.append("t", game.Joined{Seat: 1, Name: "Cedar"})
 	await(`data: ["Maple","Cedar"]`)
@@ -168,7 +175,7 @@ func TestNginx_Example(t *testing.T) {
 	operator.isAt(player.seq())
 
 	kill()
-	p.awaitBadGateway("/watch", "/debug/savepoint/follow")
+	p.awaitBadGateway("/(watch|look)", "/debug/savepoint/follow")
 	player.sees("#notice", "The server is away")
 	player.move()
 	start(t, "liaptui", args...)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
+	"github.com/liap-tui/savepoint/examples/liaptui/web"
 	"github.com/liap-tui/savepoint/inspect"
 )
 
@@ -47,7 +48,8 @@ func (b *tab) showsMove(c *club, id string, seq uint64) {
 	b.until(script(`[...probe.find('.tree tr', 'Hand').querySelectorAll('.list > :not(del)')].map(probe.text).join(' ') === %s`, strings.Trim(fmt.Sprintf("%d", hands), "[]")))
 }
 
-// drag drags along the strip at the top of the timeline, which is the whole game, between two parts of its width. It returns the move that this leads to.
+// drag drags along the strip at the top of the timeline, which is the whole game, between two parts
+// of its width. It returns the move that this leads to.
 func (b *tab) drag(from, to float64, least, most uint64) (seq uint64) {
 	b.t.Helper()
 	b.repeat(fmt.Sprint("to drag to a move from ", least, " to ", most), func() bool {
@@ -94,7 +96,7 @@ func TestPage_Game(t *testing.T) {
 	})
 	later := c.play(id, func(s *savepoint.State[game.Game]) bool { return s.Value.Round > middle.Value.Round })
 	end := c.play(id, phase(game.GameOver)).Seq
-	b.open(c.page(inspect.Options{}) + gamePath(id) + fmt.Sprint("&at=", middle.Seq))
+	b.open(c.page(drawn(web.Picture)) + gamePath(id) + fmt.Sprint("&at=", middle.Seq))
 	b.showsMove(c, id, middle.Seq)
 	b.reads(".tree del", strings.Fields(strings.Trim(fmt.Sprintf("%d", middle.Value.Plays[2].Pieces), "[]"))...)
 	b.sees("header .status", "games.db")
@@ -189,7 +191,8 @@ func TestPage_Restart(t *testing.T) {
 	b.until(`!probe.find('.notice', 'server')`)
 }
 
-// TestPage_Command: the verb page shows a file with the types of a program, and without them over the socket of a server that starts meanwhile.
+// TestPage_Command: the verb page shows a file with the types of a program, and without them over
+// the socket of a server that starts meanwhile.
 func TestPage_Command(t *testing.T) {
 	const id = "t0001-g0001"
 	b, c := newTab(t), newClub(t)

@@ -34,7 +34,8 @@ func (b *tab) use(s screen) {
 	b.until(script(`innerWidth === %s`, s.width))
 }
 
-// review checks what the tab shows, light on a desktop and dark on a phone: it fits the width, and axe finds no violation.
+// review checks what the tab shows, light on a desktop and dark on a phone: it fits the width, and
+// axe finds no violation.
 func (b *tab) review(name string) {
 	b.t.Helper()
 	before, screens := b.screen, []screen{desktop, phone}

@@ -44,11 +44,12 @@ func TestPage_Search(t *testing.T) {
 	b.reads(".found [role=status]", fmt.Sprint(s.Value.Turn+1, " moves")) // each turn, and the move that cleared the piles of round 2
 	b.click("button", "Last")
 	b.isAt(s.Seq)
-	b.sees(".changes li", s.Value.Players[s.Value.Leader].Name+" › Piles")
+	b.sees(".changes li", s.Value.Players[s.Value.Leader].Name+") › Piles")
 	b.review("page-search")
 }
 
-// TestPage_Days goes from the plot of the days to the records of one day, saves some of them, and opens one.
+// TestPage_Days goes from the plot of the days to the records of one day, saves some of them, and
+// opens one.
 func TestPage_Days(t *testing.T) {
 	const day = 24 * time.Hour
 	b, c := newTab(t), newClub(t)

@@ -25,7 +25,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// A club is a file of games in which only the test moves the bots, so that every run has the same deals.
+// A club is a file of games in which only the test moves the bots, so that every run has the same
+// deals.
 type club struct {
 	t     *testing.T
 	path  string
@@ -107,7 +108,7 @@ func (c *club) load(id string) savepoint.State[game.Game] {
 }
 
 // serve returns the address of a handler, with a slash at its end.
-func serve(t *testing.T, h http.Handler) string {
+func serve(t testing.TB, h http.Handler) string {
 	server := httptest.NewServer(h)
 	t.Cleanup(func() { _ = server.Config.Close() }) // server.Close would wait for the streams of open tabs
 	return server.URL + "/"
@@ -117,8 +118,15 @@ var build = sync.OnceValues(func() ([]byte, error) {
 	return exec.Command("go", "build", "-C", "../..", "-ldflags=-s", "-o", programs, "./examples/liaptui", "./cmd/savepoint").CombinedOutput()
 })
 
-// start runs liaptui or savepoint, and returns the address that it prints and a function that ends it as kill -9 does.
-func start(t *testing.T, program string, args ...string) (address string, kill func()) {
+// A process is a running liaptui or savepoint command.
+type process struct {
+	address func() string // waits for the first URL that it prints
+	kill    func()        // ends it as kill -9 does
+	wait    func() error  // waits for it to exit, and kills it if that takes too long
+}
+
+// launch starts liaptui or savepoint, and returns immediately.
+func launch(t *testing.T, program string, args ...string) *process {
 	t.Helper()
 	out, err := build()
 	require.NoError(t, err, "%s", out)
@@ -127,15 +135,31 @@ func start(t *testing.T, program string, args ...string) (address string, kill f
 	stdout, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	kill = sync.OnceFunc(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	t.Cleanup(kill)
-	defer time.AfterFunc(*patience, kill).Stop()
-	printed := regexp.MustCompile(`http://\S+/`)
-	for lines := bufio.NewScanner(stdout); address == "" && lines.Scan(); {
-		address = printed.FindString(lines.Text())
+	p, signal := &process{}, func() { _ = cmd.Process.Kill() }
+	p.wait = sync.OnceValue(func() error {
+		defer time.AfterFunc(*patience, signal).Stop()
+		return cmd.Wait()
+	})
+	p.kill = func() { signal(); _ = p.wait() }
+	t.Cleanup(p.kill)
+	p.address = func() (address string) {
+		t.Helper()
+		defer time.AfterFunc(*patience, signal).Stop()
+		printed := regexp.MustCompile(`http://\S+/`)
+		for lines := bufio.NewScanner(stdout); address == "" && lines.Scan(); {
+			address = printed.FindString(lines.Text())
+		}
+		require.NotEmpty(t, address, "%s has printed no address", program)
+		return address
 	}
-	require.NotEmpty(t, address, "%s has printed no address", program)
-	return address, kill
+	return p
+}
+
+// start is like launch, but waits until the process has printed its address.
+func start(t *testing.T, program string, args ...string) (address string, kill func()) {
+	t.Helper()
+	p := launch(t, program, args...)
+	return p.address(), p.kill
 }
 
 // verify lets the example program replay the games of a file.
@@ -147,7 +171,8 @@ func verify(t *testing.T, path string) {
 
 var ports atomic.Int64
 
-// lastingAddress returns an address for a server that is started several times. Its port is below those that the system hands out, so that nobody gets it in between.
+// lastingAddress returns an address for a server that is started several times. Its port is below
+// those that the system hands out, so that nobody gets it in between.
 func lastingAddress(t *testing.T) string {
 	t.Helper()
 	for tries := 0; ; tries++ {

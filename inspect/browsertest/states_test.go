@@ -72,7 +72,8 @@ func (b *tab) hasSum(n uint64) {
 	b.reads(".tree > .pairs > :nth-child(2) > *", "Sum", fmt.Sprint(n)) // the second, as in the struct
 }
 
-// TestPage_Markup: ids, names, values and addresses are shown as they are in each view, and so is a number that JavaScript would round.
+// TestPage_Markup: ids, names, values and addresses are shown as they are in each view, and so is a
+// number that JavaScript would round.
 func TestPage_Markup(t *testing.T) {
 	const text, large = `"><img src=x onerror=f()>`, 1<<53 + 1
 	ids := []string{"..", "a/b?c=d&e#f%41+", "</script><script>f()</script>"}
@@ -128,7 +129,8 @@ func TestPage_Quarantine(t *testing.T) {
 	b.hasSum(4)
 }
 
-// TestPage_LongGame: a page that falls far behind catches up, and reaches each part of a game that is too long for one timeline.
+// TestPage_LongGame: a page that falls far behind catches up, and reaches each part of a game that
+// is too long for one timeline.
 func TestPage_LongGame(t *testing.T) {
 	b := newTab(t)
 	s, address := tallies(t, newPath(t), added{})

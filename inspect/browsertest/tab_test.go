@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,25 +21,42 @@ import (
 //go:embed testdata/probe.js
 var probe string
 
-// A tab is the browser of one person, with cookies of its own. Its methods wait until they can do what they say, and end the test if they never can.
+// A tab is the browser of one person, with cookies of its own. Its methods wait until they can do
+// what they say, and end the test if they never can.
 type tab struct {
-	t      *testing.T
+	t      testing.TB
 	ctx    context.Context
 	screen screen
 }
 
-// newTab skips the test if there is no browser. An exception of a page, or a breach of its content security policy, fails the test.
-func newTab(t *testing.T) *tab {
+// newTab skips the test if there is no browser. An exception of a page, or a breach of its content
+// security policy, fails the test.
+func newTab(t testing.TB) *tab {
 	t.Helper()
 	if chromium == nil {
 		t.Skip("the tests in a browser: chromium is not installed: SKIPPED")
 	}
-	ctx, cancel := chromedp.NewContext(chromium, chromedp.WithNewBrowserContext())
+	return openTab(t, chromium, chromedp.WithNewBrowserContext())
+}
+
+// window opens another visible window of the same browser, which shares its cookies and
+// connections.
+func (b *tab) window() *tab {
+	b.t.Helper()
+	return openTab(b.t, b.ctx)
+}
+
+func openTab(t testing.TB, parent context.Context, opts ...chromedp.ContextOption) *tab {
+	t.Helper()
+	ctx, cancel := chromedp.NewContext(parent, opts...)
 	messages, ended := chromedp.Console(ctx), make(chan struct{})
 	go func() {
 		defer close(ended)
 		for m, err := range messages {
-			if err == nil && (m.IsException() || m.Type == "error" && m.Source != "network") {
+			if err != nil || strings.HasPrefix(m.Text, "The Cross-Origin-Opener-Policy header has been ignored") { // over plain HTTP
+				continue
+			}
+			if m.IsException() || m.Type == "error" && m.Source != "network" {
 				t.Errorf("the console has: %s (%s:%d)", m.Text, m.URL, m.Line+1)
 			}
 		}
@@ -78,7 +96,8 @@ func script(format string, values ...any) string {
 	return fmt.Sprintf(format, texts...)
 }
 
-// value returns the value of an expression once it has one: null is none, and a page that is being replaced has none.
+// value returns the value of an expression once it has one: null is none, and a page that is being
+// replaced has none.
 func value[T any](b *tab, expression string) T {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, *patience)
@@ -135,7 +154,8 @@ func (b *tab) sees(selector, text string) {
 	b.until(script(`probe.find(%s, %s)`, selector, text))
 }
 
-// reads waits until the visible elements of a selector have exactly these texts; without texts, until there are none.
+// reads waits until the visible elements of a selector have exactly these texts; without texts,
+// until there are none.
 func (b *tab) reads(selector string, texts ...string) {
 	b.t.Helper()
 	b.until(script(`JSON.stringify(probe.texts(%s)) === JSON.stringify(%s ?? [])`, selector, texts))
@@ -158,7 +178,8 @@ func (b *tab) click(selector, text string) {
 	})
 }
 
-// press sends each character with its key going down, as a keyboard does. chromedp.KeyEvent would type it even if the page has used the key.
+// press sends each character with its key going down, as a keyboard does. chromedp.KeyEvent would
+// type it even if the page has used the key.
 func (b *tab) press(keys string, with ...kb.Modifier) {
 	b.t.Helper()
 	for _, r := range keys {
@@ -180,7 +201,8 @@ func (b *tab) fill(selector, text string) {
 	b.press(text)
 }
 
-// choose picks an option of a list. The menu of a list is not part of the page, and takes no clicks.
+// choose picks an option of a list. The menu of a list is not part of the page, and takes no
+// clicks.
 func (b *tab) choose(label, option string) {
 	b.t.Helper()
 	b.until(script(`(list => {

@@ -108,7 +108,8 @@ func TestTable_WithBots(t *testing.T) {
 	b.review("table-none")
 }
 
-// TestTable_Friends: people come by a link, each sees one hand and a spectator none, and their names are shown as they typed them.
+// TestTable_Friends: people come by a link, each sees one hand and a spectator none, and their
+// names are shown as they typed them.
 func TestTable_Friends(t *testing.T) {
 	const first, second = `<img src=x onerror=f()>`, `"><script>f()</script>`
 	host, guest, spectator, c := newTab(t), newTab(t), newTab(t), newClub(t)
@@ -204,7 +205,8 @@ func TestTable_Keyboard(t *testing.T) {
 	b.shows(".south", g.Players[0].Hand[7:])
 }
 
-// TestTable_LateAnswer: a player who sees that it is their turn again can move, though the answer to their last move is still on its way.
+// TestTable_LateAnswer: a player who sees that it is their turn again can move, though the answer
+// to their last move is still on its way.
 func TestTable_LateAnswer(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	tables := c.tables()

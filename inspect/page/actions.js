@@ -34,7 +34,7 @@ export function act(move, then) {
 		put(would, el('p', { class: 'none' }, '…'));
 		try {
 			const a = await post({ ...request(), dry_run: true });
-			const states = action === 'revert' && a.differences && (await Promise.all([a.head, move.at].map(at => ask('machine', { ...move, at }))));
+			const states = action === 'revert' && a.differences && (await Promise.all([a.head, move.at].map(at => ask('machine', { ...move, at, bytes: 'list' }))));
 			if (mine !== asked) return;
 			head = a.head;
 			put(would, el('p', {}, a.text), states ? [el('h3', {}, 'What would change'), changeList(changes(states[0].state, states[1].state), 8)]

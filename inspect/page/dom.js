@@ -23,7 +23,9 @@ export function put(e, ...children) {
 	return e;
 }
 
-export const number = n => Math.round(n).toLocaleString('en-US');
+const integers = new Intl.NumberFormat('en-US');
+
+export const number = n => integers.format(Math.round(n));
 
 export function count(n, one, many = one + 's') { return number(n) + ' ' + (n === 1 ? one : many); }
 

@@ -6,11 +6,13 @@ import { Game } from './game.js';
 import { Moves } from './moves.js';
 import { Finder } from './finder.js';
 import { act } from './actions.js';
+import { Picture } from './picture.js';
 import { report } from './quarantine.js';
-import { state, changes, changeList, text, unknown } from './state.js';
+import { state, reveal, changes, changeList, text, unknown } from './state.js';
 
 const speeds = [1, 2, 5, 10, 30, 60]; // moves a second
 const mostHeld = 20000; // records of a game that is followed; then its newest part is read
+const maxBatch = 40, batchBytes = 200e3; // limits of one request for states
 const paths = { first: 'M4 3v10M13 3 7 8l6 5z', back: 'M11 3 5 8l6 5z', play: 'M5 3l8 5-8 5z', stop: 'M5 3v10M11 3v10', next: 'M5 3l6 5-6 5z', last: 'M12 3v10M3 3l6 5-6 5z' };
 const icon = name => el('svg', { viewBox: '0 0 16 16', width: 16, height: 16, 'aria-hidden': 'true' }, el('path', { d: paths[name] }));
 
@@ -18,6 +20,7 @@ export function machine(main, query, { name, about, visit }) {
 	const { kind, id } = query;
 	let game, reading, at = -1, base = 0, as = query.as || '', follow = !query.at, speed = 5, timer = 0, unlisten, ended = false, asked = 0, drawn = -99, absent = '';
 	let states = new Map(); // by the number of the record
+	let batch = 2; // how many states to request together, which depends on their size
 
 	const title = el('div', { class: 'title' });
 	const play = el('button', { class: 'play', title: 'Play (Space)', 'aria-label': 'Play', onclick: () => toggle() }, icon('play'));
@@ -32,6 +35,7 @@ export function machine(main, query, { name, about, visit }) {
 	const actions = el('button', { name: 'actions', hidden: true, title: 'Snapshot, fork, take back, mark, rebuild (A)', onclick: () => offer() }, 'Actions …');
 	const trouble = el('section', { class: 'quarantine', hidden: true });
 	const tree = el('div', { class: 'tree', tabIndex: 0 }), treeTitle = el('h2', {}), event = el('section', { class: 'event', tabIndex: 0, 'aria-label': 'Record' });
+	const picture = new Picture();
 	const step = (name, title, fn) => el('button', { title, 'aria-label': title, onclick: fn }, icon(name));
 
 	name(id);
@@ -39,7 +43,7 @@ export function machine(main, query, { name, about, visit }) {
 		el('div', { class: 'controls' },
 			step('first', 'First move (Home)', () => go(0)), step('back', 'Back (←)', () => by(-1)), play, step('next', 'On (→)', () => by(1)), step('last', 'Newest move (End)', () => newest()),
 			el('label', {}, el('span', {}, 'Move'), move), of, pace, finder.element, el('span', { class: 'compared' }, compared), live, actions),
-		el('div', { class: 'panes' }, records.element, el('section', { class: 'state', 'aria-label': 'State' }, el('div', { class: 'over' }, treeTitle, viewer), tree), event));
+		el('div', { class: 'panes' }, records.element, el('section', { class: 'state', 'aria-label': 'State' }, el('div', { class: 'over' }, treeTitle, viewer), picture.element, tree), event));
 	about.then(o => { actions.hidden = !o.actions; });
 	offerViews(as ? [as] : []);
 
@@ -58,7 +62,7 @@ export function machine(main, query, { name, about, visit }) {
 			if (!signal.aborted) fail(e);
 			return false;
 		}
-		unlisten = listen(() => address('follow', { kind, id, after: game.head.seq }), { records: take, reset: () => again(follow ? undefined : game.seq[at]) });
+		unlisten = listen(() => address('follow', { kind, id, after: game.head.seq }), { records: take, reset: () => again(follow ? undefined : game.seq[at]) }, 100);
 		return true;
 	}
 
@@ -86,7 +90,7 @@ export function machine(main, query, { name, about, visit }) {
 	}
 
 	function diagnose() {
-		ask('quarantine', { kind, id }).then(d => { trouble.hidden = !d.cause; put(trouble, d.cause && report(d, go)); }, () => {}); // the stream tells of a server in trouble
+		ask('quarantine', { kind, id }).then(d => { trouble.hidden = !d.cause; put(trouble, d.cause && report(d, go)); }, () => {}); // listen reports an unreachable server
 	}
 
 	function offer() {
@@ -162,29 +166,53 @@ export function machine(main, query, { name, about, visit }) {
 	function row(seq, n) {
 		if (!states.has(seq)) {
 			n = Math.max(1, Math.min(n, game.head.seq - seq + 1));
-			const answer = ask('states', { kind, id, at: seq, n, as }).then(a => a.states, error => [{ seq, problem: error.message }]);
+			const answer = ask('states', { kind, id, at: seq, n, as, bytes: 'list', picture: 1 }).then(measure, error => [{ seq, problem: error.message }]);
 			for (let s = seq; s < seq + n && !states.has(s); s++) {
 				states.set(s, answer.then(list => list.find(x => x.seq === s) || void states.delete(s)));
-				if (states.size > 1000) states.delete(states.keys().next().value);
+				if (states.size > 25 * batch) states.delete(states.keys().next().value);
 			}
 		}
 		return states.get(seq);
 	}
 
-	// load shows the state of the place. While it is asked for, the place may move on: then only the last one is asked for next.
+	/**
+	 * Sets the batch size from a response, and returns its states. Large states are requested one
+	 * at a time, so that a step never waits for states that it does not show.
+	 * @param {{states: object[]}} response
+	 */
+	function measure(response) {
+		const last = response.states.at(-1);
+		if (last?.state) batch = Math.max(1, Math.min(maxBatch, Math.floor(batchBytes / JSON.stringify(last).length)));
+		return response.states;
+	}
+
+	/**
+	 * Requests the states that further steps of the same size will need.
+	 * @param {number} step Negative when going back.
+	 */
+	function prefetch(step) {
+		for (const ahead of [step, 2 * step, Math.sign(step) * Math.ceil(batch / 3)]) {
+			for (const seq of [game.seq[at + ahead - 1], game.seq[at + ahead]]) {
+				if (seq !== undefined && !states.has(seq)) row(step > 0 ? seq : Math.max(0, seq - batch + 1), batch);
+			}
+		}
+	}
+
+	// load draws the state at the current position. If the position changes while it waits for the
+	// server, it skips to the latest one.
 	async function load() {
 		if (asked++) return;
 		for (let n = 0; n !== asked && !ended;) {
 			n = asked;
 			const seq = game.seq[at], before = base || (game.states ? game.seq[at - 1] ?? 0 : seq - 1), step = seq - drawn;
-			const many = Math.abs(step) <= 10 ? 40 : 2; // who goes step by step will go on
-			if (step < 0 && many > 2 && !states.has(seq - 1)) row(Math.max(0, seq - many), many + 1);
+			const stepping = step !== 0 && Math.abs(step) <= 10, many = stepping ? batch : Math.min(2, batch);
+			if (stepping && step < 0 && !states.has(seq - 1)) row(Math.max(0, seq - many), many);
 			const [old, now] = await Promise.all([get(before, base ? 1 : many), get(seq, many)]);
 			if (ended) return;
 			drawn = seq;
 			draw(now, old, before);
 			if (now.problem || now.behind || old.behind) states = new Map(); // a server may know better by the next time
-			if (many > 2 && step > 0 && game.seq[at + 15]) row(game.seq[at + 15], many);
+			else if (stepping && n === asked) prefetch(step);
 		}
 		asked = 0;
 	}
@@ -194,14 +222,16 @@ export function machine(main, query, { name, about, visit }) {
 		const was = old.problem || now.problem || old.behind || now.behind || before === now.seq ? unknown : old.state || {};
 		put(treeTitle, 'State after move ' + number(now.seq - (now.behind || 0)), now.behind && el('small', {}, 'the newest one that is stored: others need the types of the game'),
 			base > 0 && el('small', {}, 'compared with move ' + number(before)), absent && el('small', { class: 'bad' }, absent));
+		picture.show(now);
 		put(tree, now.problem ? el('p', { class: 'problem' }, now.problem) : state(now.state || {}, was));
 		tree.scrollTop = scroll;
+		reveal(tree);
 		offerViews(now.viewers || []);
 		if (!as) finder.suggest(now.state);
 		const r = now.record, list = was === unknown ? [] : changes(was, now.state);
 		put(event,
 			r && el('h2', {}, eventName(r), r.actor && el('small', {}, r.actor)),
-			r?.data && Object.keys(r.data).length > 0 && r.event[0] !== '_' && el('div', { class: 'data' }, state(r.data, unknown, 'event')),
+			r?.data && Object.keys(r.data).length > 0 && r.event[0] !== '_' && el('div', { class: 'data', tabIndex: 0 }, state(r.data, unknown, 'event')),
 			game.marks.filter(m => m.marked === now.seq || m.seq === now.seq).map(m => el('p', { class: 'problem' }, 'Marked' + (m.seq === now.seq ? ' move ' + number(m.marked) : '') + ': ' + m.error)),
 			game.reasons[now.seq] && el('p', { class: 'note' }, 'Snapshot: ' + game.reasons[now.seq]),
 			!now.problem && el('h3', {}, base > 0 ? 'Different from move ' + number(before) : 'What it changed'),

@@ -1,5 +1,5 @@
 // The list of a game's records. Only the rows that can be seen are elements, so that it may have any length.
-import { el, put, number, span, colour, soon } from './dom.js';
+import { el, number, span, colour, soon } from './dom.js';
 
 const height = 26;
 
@@ -29,6 +29,7 @@ export class Moves {
 			select.hidden = !!game.states;
 		}
 		this.reveal ||= at !== this.at || game !== this.game || !game.match !== !this.list;
+		if (game !== this.game) this.drawn = new Map(); // rows, by position and index
 		this.game = game; this.at = at;
 		this.list = game.match ? [...game.match.keys()].filter(i => game.match[i]) : null;
 		const n = this.list ? this.list.length : game.seq.length;
@@ -47,14 +48,30 @@ export class Moves {
 			this.reveal = false;
 		}
 		const first = Math.max(0, Math.floor(this.scroll.scrollTop / height) - 2), n = this.list ? this.list.length : g.seq.length;
-		const last = Math.min(n, first + Math.ceil(seen / height) + 5), rows = [];
+		const last = Math.min(n, first + Math.ceil(seen / height) + 5), rows = new Map();
 		for (let r = first; r < last; r++) {
-			const i = this.list ? this.list[r] : r, problem = g.problems.get(g.seq[i]);
-			rows.push(el('div', { class: (i === this.at ? 'row now' : 'row') + (problem ? ' bad' : ''), 'data-i': i, style: { top: r * height + 'px' } },
-				el('span', { class: 'n' }, number(g.seq[i])), el('i', { style: { background: problem ? 'var(--bad)' : colour(g.phase[i]) } }),
-				el('span', { class: 'event' }, problem || g.events[g.event[i]]), el('span', { class: 'actor' }, problem ? '' : g.actors[g.actor[i]]),
-				el('span', { class: 'n took' }, i && !problem ? '+' + span(Math.max(0, g.time[i] - g.time[i - 1]) / 1e6) : '')));
+			const i = this.list ? this.list[r] : r, key = r + ' ' + i, row = this.drawn.get(key) ?? this.row(r, i);
+			row.classList.toggle('now', i === this.at);
+			rows.set(key, row);
 		}
-		put(this.rows, rows);
+		// Rows that stay are left in place, so that the browser does not lay them out again.
+		const kept = new Set(rows.values());
+		for (const row of [...this.rows.children]) if (!kept.has(row)) row.remove();
+		let next = this.rows.firstChild;
+		for (const row of kept) row === next ? (next = next.nextSibling) : this.rows.insertBefore(row, next);
+		this.drawn = rows;
+	}
+
+	/**
+	 * Returns the element of a record.
+	 * @param {number} r Its position in the list.
+	 * @param {number} i Its index in the game.
+	 */
+	row(r, i) {
+		const g = this.game, problem = g.problems.get(g.seq[i]), event = problem || g.events[g.event[i]], actor = problem ? '' : g.actors[g.actor[i]];
+		return el('div', { class: problem ? 'row bad' : 'row', 'data-i': i, style: { top: r * height + 'px' } },
+			el('span', { class: 'n' }, number(g.seq[i])), el('i', { style: { background: problem ? 'var(--bad)' : colour(g.phase[i]) } }),
+			el('span', { class: 'move' }, el('span', { class: 'event', title: event }, event), el('span', { class: 'actor', title: actor }, actor)),
+			el('span', { class: 'n took' }, i && !problem ? '+' + span(Math.max(0, g.time[i] - g.time[i - 1]) / 1e6) : ''));
 	}
 }

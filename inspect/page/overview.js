@@ -23,6 +23,8 @@ export function overview(main, _, { name, condition, about }) {
 
 	const show = o => {
 		condition(o);
+		readOnly = o.read_only;
+		draw();
 		put(kinds, o.kinds.length ? o.kinds.map(kind) : el('p', { class: 'none' }, 'There is no machine yet.'));
 		put(health, el('h2', {}, el('i', { class: 'health ' + o.health.status }), { good: 'All is well', degraded: 'Needs a look soon', failing: 'Failing' }[o.health.status]),
 			o.health.reasons.map(r => el('p', {}, r.text)));
@@ -30,18 +32,20 @@ export function overview(main, _, { name, condition, about }) {
 	};
 	const draw = () => {
 		const last = samples.at(-1);
-		if (!last) return;
+		const why = readOnly ? 'Nothing to plot: the database is open read-only, and no running server is attached.' : samples.length < 2 ? 'Collecting the first samples …' : '';
+		for (const f of [writes, latency]) f.explain(why);
+		if (!last || readOnly) return;
 		writes.show([samples.map(s => s.writes)], [number(last.writes)], number);
 		latency.show([samples.map(s => s.p99), samples.map(s => s.p50)], [last.writes ? span(last.p50 / 1000) : '–', last.writes ? span(last.p99 / 1000) : '–'], v => span(v / 1000));
 	};
-	let known = {};
+	let known = {}, readOnly = false;
 	const places = k => known[k] || [];
 	const remember = o => { known = Object.fromEntries(o.kinds.map(k => [k.name, k.phases.map(p => p.name)])); };
 	draw();
 	return { end: listen(() => address('live'), {
 		overview: o => { remember(o); renew(() => show(o)); },
 		latest: list => renew(() => put(latest, list.map(m => row(m, places(m.kind))))),
-		sample: s => { samples = samples.slice(-179).concat(s); draw(); },
+		sample: s => { if (s.time !== samples.at(-1)?.time) samples = samples.slice(-179).concat(s); draw(); },
 	}) };
 }
 
@@ -55,9 +59,11 @@ function renew(draw) {
 
 // figure is a plot with the newest values above it.
 function figure(title, ...names) {
-	const p = plot(title, names.length ? 0.1 : undefined), values = el('div', { class: 'values' });
+	const p = plot(title, names.length ? 0.1 : undefined), values = el('div', { class: 'values' }), reason = el('p', { class: 'reason' });
 	return {
-		element: el('div', { class: names.length ? 'figure two' : 'figure' }, el('h2', {}, title), values, p.element),
+		element: el('div', { class: names.length ? 'figure two' : 'figure' }, el('h2', {}, title), values, p.element, reason),
+		/** @param {string} why there is no data, or '' if there is */
+		explain(why) { put(reason, why || null); },
 		show(series, now, write) {
 			put(values, now.map((v, i) => el('span', { class: names[i] ? 'value ' + names[i] : 'value' }, v, names[i] && el('small', {}, names[i]))));
 			p.draw(series, write);

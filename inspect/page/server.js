@@ -1,7 +1,8 @@
 // What the page asks the server, and whether the server answers.
 
-const pause = () => new Promise(done => setTimeout(done, 1000));
-const patience = 5000; // each stream has a message a second
+/** @param {number} [ms] */
+const pause = (ms = 1000) => new Promise(done => setTimeout(done, ms));
+const patience = 5000; // milliseconds after which an unanswered poll is reported
 
 let silent = 0, tell = () => {};
 
@@ -54,7 +55,7 @@ export const recordAt = async (kind, id, at) => (at && !/^\d+$/.test(at) ? (awai
 
 function answer(r, text) {
 	let a;
-	try { a = read(text); } catch { a = { error: text.trim() }; }
+	try { a = read(text); } catch { a = { error: r.headers.get('Content-Type')?.startsWith('text/html') ? `${r.status} ${r.statusText}` : text.trim() }; } // such as a proxy's error page
 	if (!r.ok) throw new Error(a.error || r.statusText);
 	return a;
 }
@@ -65,20 +66,26 @@ function read(text) {
 	return JSON.parse(text, /\d{17}|9\d{15}/.test(text) ? exact : undefined);
 }
 
-// listen hears a stream while the page can be seen: a browser has few connections for one server. to returns its address, which counts anew each time it is
-// opened, also after the server was away. It returns how to end it.
-export function listen(to, events) {
+/**
+ * listen polls an address while the page is visible, and calls a function for each event in the
+ * answers. It uses no stream, because a browser has only six connections to a server for all of its
+ * windows, and because proxies and middleware often buffer streams.
+ * @param {() => string} to returns the address, before each poll
+ * @param {Record<string, (data: any) => void>} events by name
+ * @param {number} [every] milliseconds between polls; up to five times as many while nothing happens
+ * @returns {() => void} a function that stops polling
+ */
+export function listen(to, events, every = 1000) {
 	let request;
 	const open = async () => {
 		request?.abort();
 		if (document.hidden) return;
 		const { signal } = (request = new AbortController());
-		for (; !signal.aborted; await pause()) {
-			try {
-				await hear(to(), events, signal);
-			} catch (e) {
-				if (!signal.aborted) lost(e instanceof TypeError ? '' : e.message); // fetch has a TypeError for a server that it does not reach
-			}
+		for (let quiet = 0; !signal.aborted;) {
+			const start = Date.now(), news = await poll(to(), signal);
+			for (const [name, data] of news ?? []) queueMicrotask(() => signal.aborted || events[name]?.(data)); // An exception must not end the loop.
+			quiet = news?.length ? 0 : Math.min(quiet + 1, 4);
+			await pause(news ? Math.max(every * (1 + quiet), Math.min(4 * (Date.now() - start), 2000)) : 1000); // A busy server is asked less often.
 		}
 	};
 	document.addEventListener('visibilitychange', open);
@@ -86,27 +93,22 @@ export function listen(to, events) {
 	return () => { document.removeEventListener('visibilitychange', open); request?.abort(); };
 }
 
-// hear calls the functions of the events in a stream until it ends.
-async function hear(to, events, signal) {
-	let silence;
-	const wait = () => { clearTimeout(silence); silence = setTimeout(() => lost('', Date.now() - patience), patience); };
-	wait();
+/**
+ * poll returns the current events of an address, or undefined after it has reported a failure.
+ * @param {string} to
+ * @param {AbortSignal} signal
+ * @returns {Promise<[string, any][] | undefined>}
+ */
+async function poll(to, signal) {
+	const silence = setTimeout(() => lost('', Date.now() - patience), patience);
 	try {
-		const r = await fetch(to, { signal });
-		if (!r.ok) answer(r, await r.text());
-		const parts = r.body.pipeThrough(new TextDecoderStream()).getReader();
-		for (let text = ''; ;) {
-			const { done, value } = await parts.read();
-			if (done) return;
-			wait();
-			found();
-			const messages = (text + value).split('\n\n');
-			text = messages.pop();
-			for (const m of messages) {
-				const [, name, data] = m.match(/^event: (.*)\ndata: (.*)$/s) ?? []; // the first block only sets retry
-				queueMicrotask(() => signal.aborted || events[name]?.(JSON.parse(data))); // an error of the page is none of the stream
-			}
-		}
+		const r = await fetch(to + (to.includes('?') ? '&' : '?') + 'poll', { signal });
+		const news = answer(r, await r.text());
+		if (news.error !== undefined) throw new Error('unexpected answer; reload the page'); // such as a login form
+		found();
+		return Object.entries(news);
+	} catch (e) {
+		if (!signal.aborted) lost(e instanceof TypeError ? '' : e.message); // fetch throws a TypeError if the server is unreachable
 	} finally {
 		clearTimeout(silence);
 	}

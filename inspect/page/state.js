@@ -1,128 +1,218 @@
-// Documents: a state with what has changed in it lit, and the changes by themselves.
-import { el, number } from './dom.js';
+// Draws a state or an event, and highlights what has changed in it.
+import { el, put, number, count } from './dom.js';
+import { child, entries, entry, isMap, isScalar, uniqueField, unknown } from './diff.js';
+import { boardOf, maxSide } from './board.js';
+import { excerpt, link, redrawable } from './excerpt.js';
+import { grid } from './grid.js';
+import { isPoint, maxText, text } from './text.js';
 
-// unknown is the earlier value where nothing is compared; undefined is one that was not there.
-export const unknown = Symbol('unknown');
+export { changes, changeList } from './changes.js';
+export { text, unknown };
 
-const isScalar = v => v === null || typeof v !== 'object';
-const isList = v => Array.isArray(v) && v.every(isScalar);
-const isEmpty = v => typeof v === 'object' && v !== null && !Object.keys(v).length;
-const isLeaf = v => isScalar(v) || isList(v) || isEmpty(v);
-const isMap = v => v !== null && typeof v === 'object' && !Array.isArray(v);
-const same = (a, b) => a === b || JSON.stringify(a) === JSON.stringify(b);
-const child = (old, key) => (old === unknown ? unknown : old !== null && typeof old === 'object' && Object.hasOwn(old, key) ? old[key] : undefined); // a player may be called "constructor"
-const mostShown = 200; // elements of a list, rows of a table
+/** @typedef {import('./diff.js').Entry} Entry */
+/** @typedef {(string|number)[]} Path */
 
-const closed = new Set(); // sections that the user has closed, by path
+/** @type {Record<string, import('./excerpt.js').Limits>} */
+const limits = {
+	values: { all: 120, head: 20, changed: 40, context: 3 }, // in a line of their own
+	cell: { all: 16, head: 4, changed: 12, context: 1 }, // in a table cell
+	rows: { all: 40, head: 3, changed: 12, context: 1 },
+};
 
-// state returns the element of a document. old is what it was before, or unknown.
-export function state(doc, old, path = '') {
-	const names = Object.keys(doc || {}), flat = names.filter(k => isLeaf(doc[k])), deep = names.filter(k => !isLeaf(doc[k]));
-	const gone = isMap(old) ? Object.keys(old).filter(k => !names.includes(k) && isLeaf(old[k])) : [];
-	return [
-		(flat.length > 0 || gone.length > 0) && el('dl', { class: 'pairs' },
-			flat.map(k => el('div', { class: weight(doc[k]) }, el('dt', {}, k), el('dd', {}, leaf(doc[k], child(old, k))))),
-			gone.map(k => el('div', {}, el('dt', {}, k), el('dd', {}, el('del', {}, text(old[k])))))),
-		deep.map(k => section(k, doc[k], child(old, k), path + '/' + k)),
-	];
+// Once about this many values are drawn, further unchanged sections start closed. Changed sections
+// do so at four times as many.
+const maxValues = 1500;
+let drawn = 0;
+
+/**
+ * Whether a section is open, by path, where the user has chosen.
+ * @type {Map<string, boolean>}
+ */
+const opened = new Map();
+
+/**
+ * The paths of the boards that the user has switched to lists.
+ * @type {Set<string>}
+ */
+const listed = new Set();
+
+/**
+ * The scroll position at which reveal last saw a change in each pane.
+ * @type {WeakMap<HTMLElement, number>}
+ */
+const revealedAt = new WeakMap();
+
+const isAtom = v => isScalar(v) || isPoint(v);
+const isPair = v => Array.isArray(v) && v.length === 2 && v.every(Number.isFinite);
+const isList = v => Array.isArray(v) && (v.every(isAtom) || (v.length > 10 && v.every(isPair)));
+const isEmpty = v => !isScalar(v) && !Object.keys(v).length;
+const isGap = part => part instanceof Element;
+
+/** Returns the value to draw for an entry, which is the old one if it was removed. @param {Entry} e */
+const valueOf = e => (e.is === undefined ? e.was : e.is);
+
+/**
+ * Reports whether an entry is drawn on one line and not as a section.
+ * @param {Entry} e
+ * @param {Path} path The path of its parent.
+ */
+function isLeaf(e, path) {
+	return e.is === undefined || isAtom(e.is) || isEmpty(e.is) || (isList(e.is) && !boardOf([...path, e.key], e.was, e.is));
 }
 
-// weight says how wide the field of a value is: long ones take a line.
-const weight = v => { const n = Array.isArray(v) ? v.join(' ').length : String(v).length; return n > 46 ? 'long' : n > 13 ? 'wide' : undefined; };
-
-function section(name, v, old, path) {
-	const entries = Array.isArray(v) ? v.map((e, i) => [String(i), e]) : Object.entries(v);
-	const body = sheet(entries, old) || (Array.isArray(v)
-		? entries.slice(0, mostShown).map(([i, e]) => (isLeaf(e) ? el('dl', { class: 'pairs' }, el('div', {}, el('dt', {}, i), el('dd', {}, leaf(e, child(old, i))))) : section(i, e, child(old, i), path + '/' + i)))
-		: state(v, old, path));
-	return el('details', { open: !closed.has(path), ontoggle: e => (e.target.open ? closed.delete(path) : closed.add(path)) },
-		el('summary', { class: old !== unknown && !same(v, old) && 'touched' }, name, el('small', {}, number(entries.length))), el('div', { class: 'inner' }, body));
+/**
+ * Returns the elements of a document.
+ * @param {object} doc
+ * @param {any} old The document to compare it with, or unknown.
+ * @param {string} [root] Separates what the user has opened in this document from other documents.
+ */
+export function state(doc, old, root) {
+	const path = root ? [root] : [], e = entry(root ?? 'State', old, doc ?? {});
+	drawn = 0;
+	if (boardOf(path, old, e.is) || Object.keys(e.is).length > limits.rows.all) return section(e, path);
+	return members(entries(old, e.is), path, true);
 }
 
-// sheet returns a table of things that have the same flat fields, nothing if they have not: a few are columns beside each other, as players at a table,
-// many are rows.
-function sheet(entries, old) {
-	const first = entries[0]?.[1];
-	if (!isMap(first)) return null;
-	const fields = Object.keys(first);
-	if (fields.length > 16 || !entries.every(([, e]) => isMap(e) && Object.keys(e).length === fields.length && fields.every(f => Object.hasOwn(e, f) && isLeaf(e[f])))) return null;
-	const title = fields.find(f => /^(name|title|id)$/i.test(f) && entries.every(([, e]) => e[f] && isScalar(e[f])));
-	const rest = fields.filter(f => f !== title);
-	const head = ([key, e], scope = 'col') => {
-		const was = child(old, key);
-		return el('th', { scope, class: was === undefined && 'lit' }, title ? leaf(e[title], was === undefined ? unknown : child(was, title)) : key);
+/**
+ * Scrolls the changed part of a board or of a long list into view. It scrolls only within a pane,
+ * never the page, and not if the user has scrolled away to look at something else.
+ * @param {HTMLElement} pane
+ */
+export function reveal(pane) {
+	const margin = 30;
+	const distance = (from, to, start, end) => (to > end ? Math.min(to - end + margin, from - start) : from < start ? from - start - margin : 0);
+	for (const board of pane.querySelectorAll('.board')) {
+		const cell = board.querySelector('.changed')?.getBoundingClientRect(), box = board.getBoundingClientRect();
+		if (cell) board.scrollLeft += distance(cell.left, cell.right, box.left, box.right);
+	}
+	const box = pane.getBoundingClientRect();
+	const distances = [...pane.querySelectorAll('.board .changed, .abridged :is(ins, del)')].filter(e => e.checkVisibility())
+		.map(e => e.getBoundingClientRect()).map(r => distance(r.top, r.bottom, box.top, box.bottom));
+	if (!distances.includes(0)) {
+		const untouched = Math.abs(pane.scrollTop - Math.min(revealedAt.get(pane) ?? 0, pane.scrollHeight - pane.clientHeight)) < 2;
+		if (!untouched) return;
+		pane.scrollTop += distances[0] ?? 0;
+	}
+	revealedAt.set(pane, pane.scrollTop);
+}
+
+/**
+ * Returns a list or map under a heading that opens and closes it. A closed section is not drawn.
+ * @param {Entry} e
+ * @param {Path} path
+ * @param {boolean} [fixed] The list is part of a board.
+ */
+function section(e, path, fixed) {
+	const id = JSON.stringify(path), inner = el('div', { class: 'inner' }), board = boardOf(path, e.was, e.is);
+	const fill = () => redrawable(inner, refill => {
+		const asGrid = board && !listed.has(id), redraw = () => { drawn = 0; refill(); };
+		if (asGrid) drawn += Math.min(maxSide ** 2, board.rows.length * board.columns.length);
+		return [
+			asGrid ? grid(board, path, e.was, e.is) : isList(e.is) ? leaf(e, path, limits.values, !!board) : collection(e, path, fixed || !!board, redraw),
+			board && el('p', {}, link(asGrid ? 'Show as list' : 'Show as grid', () => { asGrid ? listed.add(id) : listed.delete(id); redraw(); })),
+		];
+	});
+	const open = opened.get(id) ?? drawn < (e.changed ? 4 : 1) * maxValues;
+	if (open) fill();
+	const toggle = () => {
+		opened.set(id, !details.open); // the click comes before the change
+		if (!inner.hasChildNodes()) { drawn = 0; fill(); }
 	};
-	const cell = ([key, e], f) => el('td', { class: typeof e[f] === 'number' && 'n' }, leaf(e[f], child(child(old, key), f)));
-	if (entries.length <= 6) {
-		return el('table', { class: 'sheet' }, el('thead', {}, el('tr', {}, el('td', {}), entries.map(e => head(e)))),
-			el('tbody', {}, rest.map(f => el('tr', {}, el('th', { scope: 'row' }, f), entries.map(e => cell(e, f))))));
-	}
-	return [el('table', { class: 'sheet rows' }, el('thead', {}, el('tr', {}, el('td', {}), rest.map(f => el('th', { scope: 'col' }, f)))),
-		el('tbody', {}, entries.slice(0, mostShown).map(e => el('tr', {}, head(e, 'row'), rest.map(f => cell(e, f)))))),
-	entries.length > mostShown && el('p', { class: 'none' }, number(entries.length - mostShown) + ' more')];
+	const size = board && Array.isArray(e.is) ? `${number(board.rows.length)} × ${number(board.columns.length)}`
+		: typeof e.key !== 'number' ? number(Object.keys(e.is).length) : Array.isArray(e.is) && count(e.is.length, 'element');
+	const details = el('details', { open }, el('summary', { class: e.changed && 'touched', onclick: toggle }, String(e.key), el('small', {}, size)), inner);
+	return details;
 }
 
-export function text(v) {
-	if (v === null || v === undefined) return '–';
-	if (v === '') return '“”';
-	if (Array.isArray(v)) return v.length ? v.map(text).join(' ') : 'empty';
-	if (typeof v === 'object') return Object.entries(v).map(([k, e]) => k + ' ' + text(e)).join(', ') || 'empty';
-	const s = String(v);
-	return s.length > 600 ? s.slice(0, 600) + ' …' : s;
+/**
+ * Returns the members of a list or map, or an excerpt of them.
+ * @param {Entry} e
+ * @param {Path} path
+ * @param {boolean} fixed
+ * @param {() => void} redraw
+ */
+function collection({ was, is }, path, fixed, redraw) {
+	const all = entries(was, is, fixed), parts = excerpt(all, path, limits.rows, redraw), abridged = parts !== all;
+	return el('div', { class: abridged && 'abridged' }, sheet(parts, is, path) ?? members(parts, path, isMap(is) && !abridged, fixed));
 }
 
-// leaf returns the element of a value without fields.
-function leaf(v, old) {
-	const lit = old !== unknown && !same(v, old);
-	if (isList(v) || (lit && v === null && isList(old))) {
-		const before = old === unknown ? v : isList(old) ? old : [];
-		const parts = lit ? align(before || [], v || []) : v.map(e => [' ', e]);
-		if (!parts.length) return el('span', { class: 'null' }, text(v));
-		return el('span', { class: 'list' }, parts.slice(0, mostShown).map(([sign, e]) => el(sign === '+' ? 'ins' : sign === '-' ? 'del' : 'span', {}, text(e))),
-			parts.length > mostShown && el('small', {}, number(parts.length - mostShown) + ' more'));
-	}
-	if (lit) return el('ins', { title: old === undefined ? 'new' : 'was ' + text(old) }, text(v));
-	return el('span', { class: v === null || v === '' || isEmpty(v) ? 'null' : typeof v }, text(v));
-}
-
-// align returns the elements of two lists in one: those of both, those only in b (+) and only in a (-).
-function align(a, b) {
-	let from = 0, end = 0;
-	while (from < a.length && from < b.length && a[from] === b[from]) from++;
-	while (end < a.length - from && end < b.length - from && a[a.length - 1 - end] === b[b.length - 1 - end]) end++;
-	const x = a.slice(from, a.length - end), y = b.slice(from, b.length - end), out = a.slice(0, from).map(e => [' ', e]);
-	if (x.length * y.length > 40000) out.push(...x.map(e => ['-', e]), ...y.map(e => ['+', e]));
-	else {
-		const l = Array.from({ length: x.length + 1 }, () => new Uint16Array(y.length + 1));
-		for (let i = x.length - 1; i >= 0; i--) for (let j = y.length - 1; j >= 0; j--) l[i][j] = x[i] === y[j] ? l[i + 1][j + 1] + 1 : Math.max(l[i + 1][j], l[i][j + 1]);
-		for (let i = 0, j = 0; i < x.length || j < y.length;) {
-			if (i < x.length && j < y.length && x[i] === y[j]) { out.push([' ', x[i]]); i++; j++; }
-			else if (i < x.length && (j === y.length || l[i + 1][j] >= l[i][j + 1])) out.push(['-', x[i++]]);
-			else out.push(['+', y[j++]]);
+/**
+ * Returns entries as pairs of name and value, and as sections.
+ * @param {(Entry|HTMLElement)[]} parts
+ * @param {Path} path
+ * @param {boolean} leavesFirst Put the pairs before the sections instead of keeping the order.
+ * @param {boolean} [fixed]
+ */
+function members(parts, path, leavesFirst, fixed) {
+	const out = [];
+	let pairs;
+	for (const part of parts) {
+		if (isGap(part) || !isLeaf(part, path)) {
+			out.push(isGap(part) ? el('p', {}, part) : section(part, [...path, part.key], fixed));
+			if (!leavesFirst) pairs = null;
+			continue;
 		}
-	}
-	return out.concat(a.slice(a.length - end).map(e => [' ', e]));
-}
-
-// changes lists what is different: the path of each value, and how it has changed.
-export function changes(old, now, path = [], out = []) {
-	if (same(old, now)) return out;
-	if (isScalar(old ?? null) && isScalar(now ?? null)) out.push([path, [el('span', {}, text(old)), ' → ', el('ins', {}, text(now))]]);
-	else if (isList(old || []) && isList(now || [])) out.push([path, align(old || [], now || []).filter(([s]) => s !== ' ').slice(0, 40).map(([s, e]) => el(s === '+' ? 'ins' : 'del', {}, text(e)))]);
-	else if (old === undefined || old === null) {
-		if (path.length && (!Array.isArray(now) || !now.some(isMap))) out.push([path, el('ins', {}, text(now))]);
-		else for (const [k, e] of Object.entries(now)) changes(undefined, e, path.concat(k), out);
-	} else if (now === undefined || now === null || isScalar(now) || isScalar(old)) out.push([path, isScalar(now ?? null) && now !== undefined && now !== null ? el('ins', {}, text(now)) : el('em', {}, 'cleared')]);
-	else for (const k of new Set([...Object.keys(old), ...Object.keys(now)])) {
-		const was = child(old, k), is = child(now, k), e = is ?? was, name = isMap(e) && Array.isArray(now) && (e.Name || e.name);
-		changes(was, is, path.concat(typeof name === 'string' && name ? name : k), out);
+		if (!pairs) out[leavesFirst ? 'unshift' : 'push'](pairs = el('dl', { class: 'pairs' }));
+		const length = text(valueOf(part)).length + Math.max(0, String(part.key).length - 10), row = typeof part.key === 'number' && Array.isArray(part.is);
+		pairs.append(el('div', { class: row || length > 46 ? 'long' : length > 13 && 'wide' },
+			el('dt', {}, String(part.key)), el('dd', {}, leaf(part, [...path, part.key], limits.values, fixed))));
 	}
 	return out;
 }
 
-// changeList returns the element of the first changes.
-export function changeList(list, most) {
-	return el('ul', { class: 'changes' }, list.slice(0, most).map(([path, what]) =>
-		el('li', {}, el('span', { class: 'path' }, path.slice(0, -1).map(p => p + ' › '), el('b', {}, path.at(-1))), el('span', { class: 'what' }, what))),
-	list.length > most && el('li', {}, number(list.length - most) + ' more'));
+/**
+ * Returns a table of entries that have the same flat fields, or null if they do not. A few entries
+ * become columns, like players at a table, and many become rows.
+ * @param {(Entry|HTMLElement)[]} parts
+ * @param {object} container The list or map that the entries belong to.
+ * @param {Path} path
+ */
+function sheet(parts, container, path) {
+	const shown = parts.filter(p => !isGap(p)), first = shown[0] && valueOf(shown[0]);
+	if (!isMap(first)) return null;
+	const fields = Object.keys(first), field = (e, f) => entry(f, child(e.was, f), child(e.is, f));
+	const fits = e => isMap(valueOf(e)) && Object.keys(valueOf(e)).length === fields.length
+		&& fields.every(f => Object.hasOwn(valueOf(e), f) && isLeaf(field(e, f), [...path, e.key]));
+	if (!fields.length || fields.length > 16 || !shown.every(fits) || shown.some(e => boardOf([...path, e.key], e.was, e.is))) return null;
+
+	const title = uniqueField(/^(name|title|id)$/i, Object.values(container)), rest = fields.filter(f => f !== title);
+	const value = (e, f) => leaf(field(e, f), [...path, e.key, f], limits.cell);
+	const head = (e, scope) => el('th', { scope }, title ? [el('small', {}, String(e.key)), ' ', value(e, title)] : String(e.key));
+	const cell = (e, f) => el('td', {}, value(e, f));
+	if (parts.length <= 6 && parts.length === shown.length) {
+		return el('table', { class: 'sheet' }, el('thead', {}, el('tr', {}, el('td', {}), shown.map(e => head(e, 'col')))),
+			el('tbody', {}, rest.map(f => el('tr', {}, el('th', { scope: 'row' }, f), shown.map(e => cell(e, f))))));
+	}
+	return el('table', { class: 'sheet rows' }, el('thead', {}, el('tr', {}, el('td', {}), rest.map(f => el('th', { scope: 'col' }, f)))),
+		el('tbody', {}, parts.map(p => el('tr', {}, isGap(p) ? el('td', { colSpan: rest.length + 1 }, p) : [head(p, 'row'), rest.map(f => cell(p, f))]))));
+}
+
+/**
+ * Returns the element of a value that is drawn on one line.
+ * @param {Entry} e
+ * @param {Path} path
+ * @param {import('./excerpt.js').Limits} limit
+ * @param {boolean} [fixed]
+ */
+function leaf(e, path, limit, fixed) {
+	const list = e.is === null && isList(e.was) ? [] : e.is;
+	const all = Array.isArray(list) && (list.length || isList(e.was)) ? entries(e.was, list, fixed) : [];
+	if (!all.length) return atom(e);
+	return redrawable(el('span', { class: all.length > limit.all ? 'list abridged' : 'list' }),
+		redraw => excerpt(all, path, limit, redraw).map(p => (isGap(p) ? p : atom(p, `${path.at(-1)} › ${p.key}`))));
+}
+
+/**
+ * Returns the element of a single value.
+ * @param {Entry} e
+ * @param {string} [position] Where the value is in its list.
+ */
+function atom(e, position) {
+	drawn++;
+	const v = valueOf(e), change = e.changed && (e.is === undefined ? 'removed' : e.was === undefined ? 'new' : 'was ' + text(e.was));
+	const element = el(!change ? 'span' : e.is === undefined ? 'del' : 'ins',
+		{ class: !change && (v === null || v === '' || isEmpty(v)) && 'null', title: [position, change].filter(Boolean).join(': ') || null },
+		position && isPair(v) ? `(${v.join(', ')})` : text(v));
+	if (typeof v === 'string' && v.length > maxText) element.append(' ', link('Show all', () => put(element, v)));
+	return element;
 }

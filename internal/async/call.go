@@ -2,8 +2,8 @@ package async
 
 import "fmt"
 
-// Call runs fn in a goroutine of its own and returns the channel for its result, which also comes when fn panics or ends the
-// goroutine. method is what the error of these names.
+// Call runs fn in a new goroutine and returns a channel that receives its result. If fn panics or
+// calls runtime.Goexit, the result is an error that names method.
 func Call(method string, fn func() error) <-chan error {
 	result := make(chan error, 1)
 	go func() {

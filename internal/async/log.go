@@ -8,14 +8,15 @@ import (
 	"time"
 )
 
-// maxLines is how many lines wait for the handler; further ones are dropped. The
-// library logs what an operator should know, so many lines in a short time say little
-// more than the first ones.
+// maxLines is the maximum number of lines that may be queued for the handler; further lines are
+// dropped. The library logs only what an operator needs to know, so a burst of lines adds little to
+// its first ones.
 const maxLines = 1024
 
-// NewLog returns a logger whose lines go through a queue to the handler of l. Where l is nil, warnings and errors go to that of slog.Default.
+// NewLog returns a logger that passes its lines through a queue to the handler of l. If l is nil,
+// warnings and errors go to the handler of slog.Default.
 func NewLog(l *slog.Logger) (*Queue, *slog.Logger) {
-	h := &handler{to: func() slog.Handler { return slog.Default().Handler() }, least: slog.LevelWarn} // the program may set another default later
+	h := &handler{to: func() slog.Handler { return slog.Default().Handler() }, least: slog.LevelWarn} // the application may change the default later
 	if l != nil {
 		h.to, h.least = l.Handler, math.MinInt
 	}
@@ -29,12 +30,12 @@ func NewLog(l *slog.Logger) (*Queue, *slog.Logger) {
 
 func pass(to slog.Handler, r slog.Record) {
 	if ctx := context.Background(); to.Enabled(ctx, r.Level) {
-		_ = to.Handle(ctx, r) // there is nowhere to report it to, and slog ignores it too
+		_ = to.Handle(ctx, r) // nowhere to report it; slog ignores it too
 	}
 }
 
-// handler is a slog.Handler that adds its lines to the queue. What it adds to the
-// program's handler is applied there, not by the caller.
+// handler is a slog.Handler that queues its lines. Attributes and groups are applied to the
+// application's handler on the queue's goroutine, not on the caller's.
 type handler struct {
 	queue *Queue
 	to    func() slog.Handler

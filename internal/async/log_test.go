@@ -42,8 +42,9 @@ func newRecorder(before func(string)) *recorder {
 	return &recorder{Handler: slog.NewTextHandler(&bytes.Buffer{}, nil), before: before}
 }
 
-// TestQueue_BadHandler logs from many goroutines through a handler that panics, ends its goroutine or works, at random. The
-// lines that it takes keep their order, the others are counted, and the handler is told how many they are.
+// TestQueue_BadHandler logs from many goroutines through a handler that panics, ends its goroutine
+// or works, at random. The lines that it takes keep their order, the others are counted, and the
+// handler is told how many they are.
 func TestQueue_BadHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := long.Seed(t)
@@ -93,8 +94,8 @@ func TestQueue_BadHandler(t *testing.T) {
 	})
 }
 
-// TestQueue_BlockedHandler: nobody waits for a handler that blocks, Flush not longer than its limit. Lines beyond maxLines are
-// dropped, and the handler is told so when it goes on.
+// TestQueue_BlockedHandler: nobody waits for a handler that blocks, Flush not longer than its
+// limit. Lines beyond maxLines are dropped, and the handler is told so when it goes on.
 func TestQueue_BlockedHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
@@ -134,7 +135,8 @@ func TestQueue_With(t *testing.T) {
 	require.Equal(t, want.String(), got.String())
 }
 
-// TestLog_Default: without a logger, warnings and errors go to the program's default, also if that is set later.
+// TestLog_Default: without a logger, warnings and errors go to the program's default, also if that
+// is set later.
 func TestLog_Default(t *testing.T) {
 	var got bytes.Buffer
 	defer slog.SetDefault(slog.Default())

@@ -1,8 +1,8 @@
-// Package async calls functions of the program without waiting for them.
+// Package async calls application functions without waiting for them.
 //
-// Log handlers and hooks are foreign code that the library calls from everywhere, also with
-// locks held and from the goroutine that commits. So they run in a goroutine of their own: they
-// may block, panic or call the library, and nothing of the library waits or ends.
+// Log handlers and hooks are application code that the library calls from many places, including
+// with locks held and from the goroutine that commits. They therefore run in a separate goroutine,
+// where they can block, panic or call the library without stalling or crashing it.
 package async
 
 import (
@@ -13,33 +13,34 @@ import (
 	"time"
 )
 
-// Queue makes calls in their order, one after the other. Its goroutine runs only while there are
-// calls. All methods may be called from several goroutines.
+// Queue runs calls one at a time, in order. Its goroutine exists only while there are calls to run.
+// A Queue is safe for concurrent use.
 type Queue struct {
-	most int                         // calls that wait; further ones are dropped
-	tell func(dropped, failed int64) // is called in the goroutine when calls were lost; may panic
+	most int                         // maximum number of queued calls; further ones are dropped
+	tell func(dropped, failed int64) // called on the queue's goroutine after calls were lost; may panic
 
 	mu      sync.Mutex
 	calls   []func()
 	running bool
-	idle    chan struct{} // closed when the goroutine ends; nil while nobody waits for that
+	idle    chan struct{} // closed when the goroutine exits; nil unless Flush has waited
 	lost    counts
 	told    counts // the part of lost that was reported
 }
 
-// counts are numbers of calls that were lost.
+// counts holds the numbers of lost calls.
 type counts struct {
-	dropped int64 // too many were waiting
-	failed  int64 // the function panicked, or ended its goroutine
+	dropped int64 // the queue was full
+	failed  int64 // the function panicked or called runtime.Goexit
 }
 
-// NewQueue returns a queue for at most so many calls. tell is called with the numbers of those that were lost since its last call.
+// NewQueue returns a queue that holds up to most calls. tell receives the numbers of calls lost
+// since it was last called.
 func NewQueue(most int, tell func(dropped, failed int64)) *Queue {
 	return &Queue{most: most, tell: tell}
 }
 
-// Lost returns how many calls were lost so far because too many were waiting, and because they
-// panicked or ended their goroutine.
+// Lost returns the total numbers of calls that were dropped because the queue was full, and that
+// failed by panicking or calling runtime.Goexit.
 func (q *Queue) Lost() (dropped, failed int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -49,8 +50,8 @@ func (q *Queue) Lost() (dropped, failed int64) {
 // flushWait is how long Flush waits.
 const flushWait = time.Second
 
-// Flush waits until all calls are made, for a second at most, or until ctx ends. In a call of the queue it
-// does not wait.
+// Flush waits until all queued calls have run, ctx is done, or a second has passed. If it is called
+// from inside a queued call, it returns immediately.
 func (q *Queue) Flush(ctx context.Context) {
 	q.mu.Lock()
 	if !q.running || inCall() {
@@ -70,14 +71,14 @@ func (q *Queue) Flush(ctx context.Context) {
 	}
 }
 
-// Waiting returns how many calls wait.
+// Waiting returns the number of queued calls.
 func (q *Queue) Waiting() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.calls)
 }
 
-// Add makes a call later, or drops it if too many are waiting, unless it must not be lost.
+// Add queues a call. If the queue is full, the call is dropped, unless must is set.
 func (q *Queue) Add(call func(), must bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -92,7 +93,7 @@ func (q *Queue) Add(call func(), must bool) {
 	}
 }
 
-// inCall reports whether the goroutine is that of a queue.
+// inCall reports whether the caller is running on a queue's goroutine.
 func inCall() bool {
 	var pcs [64]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
@@ -107,7 +108,7 @@ func inCall() bool {
 	}
 }
 
-// run makes calls until there are none.
+// run runs calls until the queue is empty.
 func (q *Queue) run() {
 	ended := false
 	defer func() {
@@ -127,7 +128,7 @@ func (q *Queue) run() {
 	}
 }
 
-// next takes the first call. If there is none, the goroutine has to end.
+// next dequeues the first call. If there is none, the goroutine must exit.
 func (q *Queue) next() (call func(), ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -145,11 +146,11 @@ func (q *Queue) next() (call func(), ok bool) {
 	return call, true
 }
 
-// make makes a call and reports whether it returned.
+// make runs a call and reports whether it returned normally.
 func (q *Queue) make(call func()) (returned bool) {
 	defer func() {
 		if !returned {
-			_ = recover() // its text may panic again, so it is only counted
+			_ = recover() // only counted, because formatting the value could panic again
 			q.mu.Lock()
 			q.lost.failed++
 			q.mu.Unlock()

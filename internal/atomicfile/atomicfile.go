@@ -14,8 +14,8 @@ import (
 // Sync is SyncFile. Tests replace it.
 var Sync = SyncFile
 
-// SyncFile makes a file durable, or the names in a directory. Windows has no sync of a directory: there it does nothing for one, and the
-// file system's own log keeps the names.
+// SyncFile syncs a file, or the entries of a directory. Windows cannot sync a directory, so there
+// SyncFile does nothing for one and relies on the file system's own journal.
 func SyncFile(f *os.File) error {
 	err := f.Sync()
 	if err != nil && runtime.GOOS == "windows" {
@@ -26,12 +26,12 @@ func SyncFile(f *os.File) error {
 	return err
 }
 
-// Unfinished begins the name of a file that is being written. The name that it will have follows.
+// Unfinished is the prefix of a file's name while it is being written. The final name follows it.
 const Unfinished = ".new-"
 
-// Write makes the file path with what fill writes, and replaces one that is there. It writes under another name, syncs and
-// renames, and syncs the directory. Directories that are missing are made. The file is durable when Write returns nil; after an
-// error it is as it was, or complete.
+// Write creates or replaces the file at path with the data that fill writes. It writes to a
+// temporary name, syncs, renames, and syncs the directory. Missing directories are created. The
+// file is durable when Write returns nil. After an error, it is either unchanged or complete.
 func Write(path string, fill func(w io.Writer) error) error {
 	parent, base := filepath.Split(path)
 	parent = filepath.Clean(parent)
@@ -55,29 +55,32 @@ func Write(path string, fill func(w io.Writer) error) error {
 	return SyncDir(parent)
 }
 
-// Rename renames a file that is durable, unless there is one with the new name: then the error matches fs.ErrExist. The caller removes the old name,
-// which may still be there, and calls SyncDir. The file belongs to the owner of the directory.
+// Rename gives a synced file a new name, and fails with fs.ErrExist if that name is taken. The old
+// name may remain, so the caller must remove it and then call SyncDir. The file is given to the
+// directory's owner; see Belong.
 func Rename(from, to string) error {
 	Belong(from, filepath.Dir(to))
 	err := os.Link(from, to)
 	if err == nil || errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) { // the file system has no links
+	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) { // the file system does not support links
 		return errors.Join(err, fs.ErrExist)
 	}
 	return os.Rename(from, to)
 }
 
-// Remove removes the file path, and what a crash has left of a Write to it. No Write to it may run. The removal is durable when Remove
-// returns nil, also if there was no such file.
+// Remove removes the file at path, and any temporary file that a crashed Write left for it. It must
+// not run concurrently with a Write to path. The removal is durable when Remove returns nil, even
+// if the file did not exist.
 func Remove(path string) error {
 	parent, base := filepath.Split(path)
 	return RemoveAll(parent, func(name string) bool { return name == base })
 }
 
-// RemoveAll removes the files in a directory whose names match, and what a crash has left of a Write to one of them. No
-// Write to one of them may run. The removal is durable when RemoveAll returns nil, also if there was no such file.
+// RemoveAll removes the matching files in a directory, and any temporary files that a crashed Write
+// left for them. It must not run concurrently with a Write to one of them. The removal is durable
+// when RemoveAll returns nil, even if no file matched.
 func RemoveAll(parent string, match func(name string) bool) error {
 	parent = filepath.Clean(parent)
 	entries, err := os.ReadDir(parent)
@@ -98,10 +101,10 @@ func RemoveAll(parent string, match func(name string) bool) error {
 			}
 		}
 	}
-	return SyncDir(parent) // also if nothing was removed: a removal before a crash may not be durable yet
+	return SyncDir(parent) // even if nothing was removed: a removal before a crash may not be durable yet
 }
 
-// makeDirs makes a directory and those above it, each synced into its parent.
+// makeDirs creates a directory and its missing parents, and syncs the parent of each.
 func makeDirs(path string) error {
 	if _, err := os.Stat(path); err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -118,7 +121,7 @@ func makeDirs(path string) error {
 	return SyncDir(parent)
 }
 
-// SyncDir makes the names in a directory durable.
+// SyncDir makes the entries of a directory durable.
 func SyncDir(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -21,8 +21,9 @@ func names(t *testing.T, dir string) (out []string) {
 	return out
 }
 
-// TestWrite lets each sync, and the writing itself, fail in turn: the file is as it was, or complete, and nothing else is left. A Write that
-// a crash has interrupted leaves a file that Remove removes, and one of another name stays.
+// TestWrite lets each sync, and the writing itself, fail in turn: the file is as it was, or
+// complete, and nothing else is left. A Write that a crash has interrupted leaves a file that
+// Remove removes, and one of another name stays.
 func TestWrite(t *testing.T) {
 	defer func() { Sync = (*os.File).Sync }()
 	dir := filepath.Join(t.TempDir(), "a", "b")

@@ -9,7 +9,8 @@ import (
 
 func hold(*os.File) bool { return true }
 
-// left reports whether no process holds a file: Windows removes none that another process has open.
+// left reports whether a file is abandoned. It relies on Windows refusing to remove a file that
+// another process has open.
 func left(f *os.File) bool {
 	return runtime.GOOS == "windows" && f.Close() == nil && os.Remove(f.Name()) == nil
 }

@@ -16,8 +16,10 @@ func flock(f *os.File) error {
 	}
 }
 
-// hold locks a file, and reports false if another process has it. Where the file system has no locks, left never reports true.
+// hold locks a file, and returns false if another process holds the lock. On a file system without
+// locks it returns true, and left never does.
 func hold(f *os.File) bool { return !errors.Is(flock(f), syscall.EWOULDBLOCK) }
 
-// left reports whether no process holds a file. Then the caller does.
+// left reports whether a file is abandoned, that is, not locked by any process. If so, the caller
+// now holds the lock.
 func left(f *os.File) bool { return flock(f) == nil }

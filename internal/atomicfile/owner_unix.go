@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// OtherOwner returns the user and the group that own want. other is false if they own have, too, or if the system does not say.
+// OtherOwner returns the user and group that own want. other is false if they also own have, or if
+// the system does not report owners.
 func OtherOwner(have, want os.FileInfo) (uid, gid int, other bool) {
 	h, ok1 := have.Sys().(*syscall.Stat_t)
 	w, ok2 := want.Sys().(*syscall.Stat_t)

@@ -5,19 +5,20 @@ import (
 	"path/filepath"
 )
 
-// Abs returns a path that leads to the same place after the process has changed its directory. It is called when a path is given. An empty path stays empty.
+// Abs returns a path that stays valid if the process changes its working directory. Call it as soon
+// as a path is received. An empty path stays empty.
 func Abs(path string) string {
 	if path == "" {
 		return ""
 	}
-	if abs, err := filepath.Abs(path); err == nil { // without a working directory the path is all there is
+	if abs, err := filepath.Abs(path); err == nil { // fails only without a working directory
 		return abs
 	}
 	return path
 }
 
-// Belong gives a new file or directory the owner of what it belongs to, if this process may do that: what root makes in the directory of another user is
-// for that user.
+// Belong gives the new file or directory at path the same owner as to, if the process runs as root.
+// That way, whatever root creates in another user's directory remains usable by that user.
 func Belong(path, to string) {
 	if os.Geteuid() != 0 {
 		return
@@ -28,7 +29,7 @@ func Belong(path, to string) {
 	}
 	if want, err := os.Stat(to); err == nil {
 		if uid, gid, other := OtherOwner(have, want); other {
-			_ = os.Lchown(path, uid, gid) // where root may not do that, the file stays as it is
+			_ = os.Lchown(path, uid, gid) // best effort: even root may lack the permission
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Store keeps values under names, each in a file below the directory Dir. Package begins the errors of a bad name. Its methods may be called
-// from several goroutines, for one name from one at a time.
+// Store keeps named values as files under the directory Dir. Package is the prefix of the error for
+// an invalid name. Its methods may be called concurrently, but not for the same name.
 type Store struct{ Dir, Package string }
 
 // Path returns the path of a value's file.

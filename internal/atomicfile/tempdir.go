@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TempDir is a directory for a large file that is not complete yet. The process holds it until Remove.
+// TempDir is a temporary directory for a large file that is still being written. The process holds
+// a lock on it until Remove.
 type TempDir struct {
 	Path string
 	lock *os.File
@@ -19,12 +20,13 @@ const (
 	tempPrefix = ".savepoint-backup-"
 	lockName   = "lock"
 
-	// Releases up to 0.1 had nothing that says whether a process holds what they made. Then it counts as left after a day.
+	// Releases up to 0.1 did not lock their temporary files. These count as abandoned after a day.
 	oldPrefix = ".savepoint-restore-"
 	oldAge    = 24 * time.Hour
 )
 
-// NewTempDir makes a directory in parent, on the same disk. Before, it removes those there that no process holds any more.
+// NewTempDir creates a temporary directory in parent, so that it is on the same disk. It first
+// removes any abandoned ones there.
 func NewTempDir(parent string) (*TempDir, error) {
 	RemoveTemp(parent)
 	for try := 1; ; try++ {
@@ -35,7 +37,7 @@ func NewTempDir(parent string) (*TempDir, error) {
 	}
 }
 
-// errTaken means that another process has removed the directory before it was held.
+// errTaken means that another process removed the directory before it was locked.
 var errTaken = errors.New("the new directory was removed")
 
 func newTempDir(parent string) (*TempDir, error) {
@@ -60,15 +62,15 @@ func newTempDir(parent string) (*TempDir, error) {
 	return d, nil
 }
 
-// Remove removes the directory with all that is in it.
+// Remove removes the directory and its contents.
 func (d *TempDir) Remove() error { return errors.Join(d.lock.Close(), os.RemoveAll(d.Path)) }
 
-// RemoveTemp removes the temporary directories in parent that no process holds: those of processes that were killed. What cannot be removed
-// stays until the next call.
+// RemoveTemp removes the temporary directories in parent that no process has locked, which killed
+// processes leave behind. Anything that cannot be removed is left for the next call.
 func RemoveTemp(parent string) {
 	entries, err := os.ReadDir(parent)
 	if err != nil {
-		return // who writes there gets the error
+		return // a later write to parent reports the error
 	}
 	for _, e := range entries {
 		path := filepath.Join(parent, e.Name())

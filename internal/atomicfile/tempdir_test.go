@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTempDir: a directory that a process holds stays, and one that a killed process has left goes with the next one. Without a lock file it is one
-// of an older release, which stays for a day.
+// TestTempDir: a directory that a process holds stays, and one that a killed process has left goes
+// with the next one. Without a lock file it is one of an older release, which stays for a day.
 func TestTempDir(t *testing.T) {
 	parent := t.TempDir()
 	held, err := NewTempDir(parent)

@@ -1,10 +1,10 @@
-// Package callback calls the program's functions while locks are held, and finds
-// calls of the library that are made inside of them.
+// Package callback runs application functions while locks are held, and detects calls back into the
+// library from inside those functions.
 //
-// Such a nested call waits for ever if it needs a lock that its own callback holds.
-// To find this costs nothing until a call has waited for a while: then it reads the
-// stack of its own goroutine. Functions of the program that run under a lock are
-// called through [Marks.Run], which leaves frames of its own on the stack.
+// Such a nested call would deadlock if it needed a lock that its own callback holds. Detection
+// costs nothing until a call has been blocked for a while; the call then inspects its own
+// goroutine's stack. Application functions that run under a lock are called through [Marks.Run],
+// which leaves recognizable frames on the stack.
 package callback
 
 import (
@@ -21,30 +21,32 @@ import (
 	"time"
 )
 
-// ErrNested is the error of a nested call that would wait for its own callback.
+// ErrNested is returned by a nested call that would wait for its own callback.
 var ErrNested = errors.New("savepoint: nested call")
 
-// patience is how long a call waits before it looks whether it is nested.
+// patience is how long a call waits before it checks whether it is nested.
 const patience = 10 * time.Millisecond
 
-// numbers are the numbers in use.
+// numbers tracks which database numbers are in use.
 var numbers struct {
 	mu   sync.Mutex
 	used []bool
 }
 
-// Marks marks the callbacks of one database on the stacks of the goroutines that
-// run them. All methods may be called from several goroutines.
+// Marks marks the callbacks of one database on the stacks of the goroutines that run them. It is
+// safe for concurrent use.
 type Marks struct {
-	number     int // of the database among those that are open: the least that was free
+	number     int // identifies the database among the open ones; the lowest free number
 	maxWaiting int
 	waits      waits
-	alone      atomic.Int32 // callbacks that RunAlone runs
-	turns      sync.Pool    // of *turn; not shared, because testing/synctest allows no timer and no channel in two bubbles
+	alone      atomic.Int32 // number of callbacks currently running in RunAlone
+	// turns holds *turn values. It is per database, because testing/synctest does not allow a timer
+	// or a channel to be used in two bubbles.
+	turns sync.Pool
 }
 
-// NewMarks returns the marks of a database. At most maxWaiting calls wait for one of
-// its locks.
+// NewMarks returns the Marks for a database. At most maxWaiting calls may wait for any one of its
+// locks.
 func NewMarks(maxWaiting int) *Marks {
 	m := &Marks{maxWaiting: maxWaiting}
 	m.turns.New = newTurn
@@ -57,18 +59,19 @@ func NewMarks(maxWaiting int) *Marks {
 	return m
 }
 
-// End frees the number of the database. It is called once, after its last callback.
+// End releases the database's number. Call it once, after the last callback has returned.
 func (m *Marks) End() {
 	numbers.mu.Lock()
 	defer numbers.mu.Unlock()
 	numbers.used[m.number] = false
 }
 
-// Run calls fn, which calls functions of the program while it holds a lock.
+// Run calls fn, which calls application functions while holding a lock.
 func (m *Marks) Run(fn func() error) error { return marked(m.number, fn) }
 
-// marked calls fn below frames that spell number, one or two for each binary digit. So the stack
-// shows which database has called, and a call of another database is not taken for a nested one.
+// marked calls fn under a chain of stack frames that encodes number, with one or two frames per
+// binary digit. The stack therefore shows which database ran the callback, and a call to a
+// different database is not mistaken for a nested call.
 //
 //go:noinline
 func marked(number int, fn func() error) error {
@@ -84,7 +87,8 @@ func marked(number int, fn func() error) error {
 //go:noinline
 func even(number int, fn func() error) error { return marked(number, fn) }
 
-// spelled returns the number in the frames of marked with which a stack begins, and how many they are.
+// spelled decodes the number from the frames of marked at the start of stack. It also returns how
+// many frames those are.
 func spelled(stack []string) (number, frames int) {
 	for frames = 1; frames < len(stack); frames++ {
 		switch stack[frames] {
@@ -100,7 +104,8 @@ func spelled(stack []string) (number, frames int) {
 	return number, len(stack)
 }
 
-// RunAlone is Run for a callback that no write can end before: one that needs a write in it would wait for ever.
+// RunAlone is like Run, for a callback during which no write can complete. A call inside it that
+// needs a write would deadlock.
 func (m *Marks) RunAlone(fn func() error) error {
 	m.alone.Add(1)
 	defer m.alone.Add(-1)
@@ -110,8 +115,8 @@ func (m *Marks) RunAlone(fn func() error) error {
 //go:noinline
 func alone(fn func() error) error { return fn() }
 
-// CheckAlone returns an error that matches ErrNested if the calling goroutine is inside of a callback that
-// RunAlone runs, otherwise nil. It costs nothing while there is none.
+// CheckAlone returns an error that matches ErrNested if the calling goroutine is inside a RunAlone
+// callback. It costs almost nothing while no such callback is running.
 func (m *Marks) CheckAlone() error {
 	if m.alone.Load() == 0 {
 		return nil
@@ -123,12 +128,13 @@ func (m *Marks) CheckAlone() error {
 	return findNested(names, m.number, 0)
 }
 
-// Check returns an error that matches ErrNested if the calling goroutine is inside of a
-// callback of the database, otherwise nil.
+// Check returns an error that matches ErrNested if the calling goroutine is inside a callback of
+// the database.
 func (m *Marks) Check() error { return findNested(stack(), m.number, 0) }
 
-// Await calls wait, which waits until ctx ends at most. If that takes longer than
-// patience, Await returns ErrNested in a callback; elsewhere it calls wait again.
+// Await calls wait, which must return when its context is done. If wait takes longer than patience,
+// Await interrupts it and checks the stack. Inside a callback it then returns ErrNested; otherwise
+// it calls wait again.
 func (m *Marks) Await(ctx context.Context, wait func(context.Context) error) error {
 	short, cancel := context.WithTimeoutCause(ctx, patience, errImpatient)
 	err := wait(short)
@@ -162,25 +168,25 @@ func stack() (names []string) {
 	return names
 }
 
-// here is the import path of this package, and module that of the library's root.
+// here is the import path of this package, and module is the import path of the root package.
 var (
 	here   = reflect.TypeFor[Marks]().PkgPath()
 	module = strings.TrimSuffix(here, "/internal/callback")
 )
 
-// inlined is the name of an iterator of the library that the compiler has put into the
-// function which ranges over it: "main.play.(*Store[...]).Events.1".
+// inlined matches the name of a library iterator that the compiler has inlined into the function
+// that ranges over it, such as "main.play.(*Store[...]).Events.1".
 var inlined = regexp.MustCompile(`^.+\.(\(\*(?:Store\[\.\.\.\]|View\[\.\.\.\]|DB)\)\.\w+)\.\d+$`)
 
-// findNested looks in a stack for a callback of the database with a number. The
-// innermost own ones are left out.
+// findNested returns an error if stack contains a callback of the database with the given number.
+// It ignores the innermost own callbacks, which belong to the caller itself.
 func findNested(stack []string, number, own int) error {
-	call := ""     // the method that the program has called last
-	function := "" // of the program, which has called it: the one that the library runs
-	found := false // function is the one
+	call := ""     // the library method that the application called last
+	function := "" // the application's callback, which made that call
+	found := false // function is final
 	for i := 0; i < len(stack); i++ {
 		name := inlined.ReplaceAllString(stack[i], module+".$1")
-		if method, ok := strings.CutPrefix(name, module+"/view."); ok { // it calls the root for the program
+		if method, ok := strings.CutPrefix(name, module+"/view."); ok { // view calls the root for the application
 			name = module + "." + method
 		}
 		switch {
@@ -206,7 +212,7 @@ func findNested(stack []string, number, own int) error {
 	return nil
 }
 
-// outermost returns the method through which the program has entered the library.
+// outermost returns the method through which the application entered the library.
 func outermost(stack []string) (call string) {
 	for _, name := range stack {
 		if strings.HasPrefix(name, module+".") {
@@ -218,8 +224,8 @@ func outermost(stack []string) (call string) {
 	return call
 }
 
-// isBetween reports whether a function is neither of the program nor of the library's
-// root: it is of another package of the library, the runtime, or what encodes states.
+// isBetween reports whether a function belongs to neither the application nor the root package, but
+// to another package of the library, the runtime, or the code that encodes states.
 func isBetween(name string) bool {
 	for _, prefix := range []string{module + "/internal/", module + "/engine", "runtime.", "reflect.", "github.com/vmihailenco/"} {
 		if strings.HasPrefix(name, prefix) {
@@ -229,8 +235,8 @@ func isBetween(name string) bool {
 	return false
 }
 
-// method shortens the name of a function of the root: "Store.Load" for
-// "github.com/liap-tui/savepoint.(*Store[...]).Load.func1".
+// method shortens the name of a function in the root package. For example,
+// "github.com/liap-tui/savepoint.(*Store[...]).Load.func1" becomes "Store.Load".
 func method(name string) string {
 	name = strings.NewReplacer("(*", "", ")", "", "[...]", "").Replace(strings.TrimPrefix(name, module+"."))
 	parts := strings.SplitN(name, ".", 3)

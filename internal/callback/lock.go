@@ -10,28 +10,28 @@ import (
 	"time"
 )
 
-// ErrBusy is the error of a call that would be one too many to wait for a lock.
+// ErrBusy is returned when too many calls are already waiting for a lock.
 var ErrBusy = errors.New("savepoint: busy")
 
-// Lock is a lock that may be held while a function of the program runs. Calls that wait
-// for it get it in the order in which they came. The zero Lock is free.
+// Lock is a lock that may be held while an application function runs. Waiting calls acquire it in
+// FIFO order. The zero Lock is unlocked.
 type Lock struct {
 	state  atomic.Uint32          // lockFree, lockHeld or lockWanted
-	stuck  atomic.Bool            // a wait for it took longer than maxHold, and none has succeeded since
-	holder atomic.Pointer[Waiter] // that holds it, if one from NewWaiter does
+	stuck  atomic.Bool            // a wait exceeded maxHold, and none has succeeded since
+	holder atomic.Pointer[Waiter] // the holder, if it came from NewWaiter
 
 	mu      sync.Mutex
-	waiting []*turn // those who wait, the next one first; guarded by mu
+	waiting []*turn // waiting calls in FIFO order; guarded by mu
 }
 
-// The states of a Lock. It leaves lockWanted only while its mu is held.
+// The states of a Lock. The state changes from lockWanted only while mu is held.
 const (
 	lockFree   = iota
-	lockHeld   // and nobody waits
-	lockWanted // held, and calls may wait for it: Release hands it over
+	lockHeld   // held, with no waiters
+	lockWanted // held, possibly with waiters; Release hands it over
 )
 
-// turn is what a call needs while it waits for a lock.
+// turn holds what a call needs while it waits for a lock.
 type turn struct {
 	came  chan struct{} // receives a value when the call has the lock
 	timer *time.Timer
@@ -39,9 +39,12 @@ type turn struct {
 
 func newTurn() any { return &turn{make(chan struct{}, 1), time.NewTimer(patience)} }
 
-// Acquire takes the lock. It returns the cause of ctx when that ends first; ErrNested if
-// the lock is not free soon and the caller is in a callback; ErrBusy if too many calls
-// wait already; ErrGaveWay if who holds other locks and has to release them first.
+// Acquire takes the lock. It fails with:
+//
+//   - the cause of ctx, if ctx is done first;
+//   - ErrNested, if the lock does not become free soon and the caller is inside a callback;
+//   - ErrBusy, if too many calls are already waiting;
+//   - ErrGaveWay, if who holds other locks and must release them first.
 func (l *Lock) Acquire(ctx context.Context, m *Marks, who *Waiter) error {
 	if l.TryAcquire() {
 		return nil
@@ -55,14 +58,14 @@ func (l *Lock) Acquire(ctx context.Context, m *Marks, who *Waiter) error {
 	if err != nil && l.leave(t) {
 		return err
 	}
-	if err != nil { // the lock came at the same time
+	if err != nil { // the lock was handed over just as the wait failed
 		<-t.came
 	}
 	l.stuck.Store(false)
 	return nil
 }
 
-// enqueue takes the lock if it is free meanwhile, otherwise it lets t wait for it.
+// enqueue takes the lock if it has become free, and otherwise adds t to the waiters.
 func (l *Lock) enqueue(t *turn, m *Marks, who *Waiter) (acquired bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,7 +81,7 @@ func (l *Lock) enqueue(t *turn, m *Marks, who *Waiter) (acquired bool, err error
 	return false, nil
 }
 
-// await waits until t has the lock, or returns the reason to wait no longer.
+// await waits until t has the lock, or returns the reason for giving up.
 func (l *Lock) await(ctx context.Context, t *turn, m *Marks, who *Waiter) error {
 	if who.holds > 0 {
 		bounded, end := who.wait(ctx, m, l)
@@ -103,7 +106,7 @@ func (l *Lock) await(ctx context.Context, t *turn, m *Marks, who *Waiter) error 
 	}
 }
 
-// leave ends the wait of t. It returns false if t has the lock already.
+// leave removes t from the waiters. It returns false if t already has the lock.
 func (l *Lock) leave(t *turn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,7 +128,7 @@ func (l *Lock) Release() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.waiting) == 0 { // those who waited have left
+	if len(l.waiting) == 0 { // all waiters have given up
 		l.waiting = nil
 		l.state.Store(lockFree)
 		return

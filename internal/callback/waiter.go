@@ -8,43 +8,43 @@ import (
 	"time"
 )
 
-// ErrGaveWay is the error of a wait that would have held up other calls. The caller
-// releases all its locks, waits for the one that it did not get, and starts again.
+// ErrGaveWay is returned from a wait that would have blocked other calls. The caller must release
+// all its locks, wait for the one that it did not get, and start over.
 var ErrGaveWay = fmt.Errorf("%w: this call holds up others: return the error, and the callback runs again", ErrBusy)
 
-// errTooLong is the ErrGaveWay of a wait that took too long.
+// errTooLong is the ErrGaveWay for a wait that timed out.
 var errTooLong = fmt.Errorf("%w", ErrGaveWay)
 
-// maxHold is how long a wait for a lock may take while the waiter holds others. Where it
-// took longer, later waits of the same waiter for the same lock may take longer, too.
+// maxHold is how long a waiter may wait for a lock while it holds others. After a timeout, the same
+// waiter may wait longer for that lock the next time.
 const maxHold = time.Second
 
-// Waiter is the caller of [Lock.Acquire]: [Call], [Library], or one from
-// [Marks.NewWaiter], which may wait for a lock while it holds others.
+// Waiter identifies the caller of [Lock.Acquire]. It is [Call], [Library], or a result of
+// [Marks.NewWaiter], which may wait for a lock while holding others.
 //
-// A waiter waits for one lock at a time and a lock has one holder. So those who wait for
-// each other are found by following the chain from a lock to its holder and to the lock
-// that this one waits for. If a new wait closes that chain, the youngest waiter in it
-// gives way. The oldest of all never does, so each waiter gets its locks in the end.
+// A waiter waits for one lock at a time, and a lock has one holder. A deadlock can therefore be
+// found by following the chain from a lock to its holder, then to the lock that the holder is
+// waiting for, and so on. If a new wait closes a cycle, the youngest waiter in the cycle gives way.
+// The oldest waiter never does, so every waiter eventually gets its locks.
 type Waiter struct {
-	unlimited bool // it waits however many others do
-	own       int  // how many callbacks around Acquire are its own
+	unlimited bool // exempt from the limit on waiting calls
+	own       int  // number of callbacks around Acquire that are its own
 
-	number uint64                  // the youngest waiter has the highest
-	holds  int                     // locks, see Hold
-	limits map[*Lock]time.Duration // of the next wait for a lock, where an earlier one took too long
+	number uint64                  // higher for younger waiters
+	holds  int                     // number of locks held; see Hold
+	limits map[*Lock]time.Duration // the next timeout for each lock that has timed out before
 
-	wants   *Lock                   // guarded by waits.mu; nil if it does not wait or gives way
-	giveWay context.CancelCauseFunc // ends the wait; guarded by waits.mu
+	wants   *Lock                   // guarded by waits.mu; nil unless it is waiting
+	giveWay context.CancelCauseFunc // cancels the wait; guarded by waits.mu
 }
 
 // The waiters that hold no other lock.
 var (
-	Call    = &Waiter{}                // a call of the program
+	Call    = &Waiter{}                // a call from the application
 	Library = &Waiter{unlimited: true} // the library itself
 )
 
-// waits are the waits of one database's waiters that hold locks.
+// waits synchronizes the waiters of one database that wait while holding locks.
 type waits struct {
 	mu     sync.Mutex
 	newest atomic.Uint64 // number of the youngest waiter
@@ -56,20 +56,20 @@ func (m *Marks) NewWaiter() *Waiter {
 	return &Waiter{own: 1, number: m.waits.newest.Add(1), limits: map[*Lock]time.Duration{}}
 }
 
-// Hold notes that w holds l, until Drop. It keeps l while it waits for other locks.
+// Hold records that w holds l, until Drop is called. w keeps l while it waits for other locks.
 func (w *Waiter) Hold(l *Lock) {
 	l.holder.Store(w)
 	w.holds++
 }
 
-// Drop notes that w is about to release l.
+// Drop records that w is about to release l.
 func (w *Waiter) Drop(l *Lock) {
 	l.holder.Store(nil)
 	w.holds--
 }
 
-// wait notes that w waits for l while it holds other locks. The context that it returns
-// ends with ErrGaveWay when w has to give way. The caller calls end after the wait.
+// wait records that w is waiting for l while holding other locks. The returned context is canceled
+// with ErrGaveWay when w has to give way. The caller must call end after the wait.
 func (w *Waiter) wait(ctx context.Context, m *Marks, l *Lock) (bounded context.Context, end func()) {
 	limit, again := w.limits[l]
 	if !again && !l.stuck.Load() {
@@ -97,8 +97,8 @@ func (w *Waiter) wait(ctx context.Context, m *Marks, l *Lock) (bounded context.C
 	}
 }
 
-// deadlock returns the youngest of the waiters that wait for each other since w waits, or
-// nil if there are none. The lock of waits is held.
+// deadlock returns the youngest waiter in the cycle that w's wait has closed, or nil if there is no
+// cycle. The caller must hold waits.mu.
 func (w *Waiter) deadlock() *Waiter {
 	youngest := w
 	for next := w.wants.holder.Load(); next != w; next = next.wants.holder.Load() {

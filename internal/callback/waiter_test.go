@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestWaiter_YoungestOfACircleGivesWay lets each of some waiters hold one lock and wait for that of another, in random order:
-// of those that wait in a circle the youngest gives way, and nobody else does.
+// TestWaiter_YoungestOfACircleGivesWay lets each of some waiters hold one lock and wait for that of
+// another, in random order: of those that wait in a circle the youngest gives way, and nobody else
+// does.
 func TestWaiter_YoungestOfACircleGivesWay(t *testing.T) {
 	for seed := range uint64(500) {
 		synctest.Test(t, func(t *testing.T) {
@@ -55,8 +56,9 @@ func TestWaiter_YoungestOfACircleGivesWay(t *testing.T) {
 	}
 }
 
-// TestWaiter_LimitOfAWait: a waiter that holds a lock gives way after maxHold where another lock does not become free, the
-// next one at once. One that has given way before is more patient, and one that holds nothing waits as long as it takes.
+// TestWaiter_LimitOfAWait: a waiter that holds a lock gives way after maxHold where another lock
+// does not become free, the next one at once. One that has given way before is more patient, and
+// one that holds nothing waits as long as it takes.
 func TestWaiter_LimitOfAWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMarks(10)

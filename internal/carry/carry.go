@@ -1,5 +1,7 @@
-// Package carry puts what another database has of a machine into a database as it is: the import of the command line. The root package sets the
-// functions.
+// Package carry gives other packages of this module access to unexported operations of the root
+// package, through function variables that are set at initialization. The import command uses it to
+// copy a machine's records verbatim from another database, and package keep uses it to register its
+// kinds.
 package carry
 
 import (
@@ -8,26 +10,30 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Record is one record of a machine with all that is stored with it, or a snapshot.
+// Record is either one record of a machine, with all of its metadata, or a snapshot.
 type Record struct {
-	// After is the latest record that the machine must have, 0 if it must not exist. The record becomes number Seq. Those in between
-	// are missing: then the record holds a whole state, or AfterGap is set.
+	// After is the seq that the machine must be at, or 0 if the machine must not exist. The record
+	// is stored as number Seq. Any records in between are missing; in that case the record must
+	// hold a full state, or AfterGap must be set.
 	After, Seq uint64
-	// Envelope is stored but for From, To, State and Salt, which follow from the state. A From or To that is another one refuses the record. Payload may be in another encoding than that of the kind. Version 0 is
-	// that of the kind. Seed is set to what Apply has drawn from, if it was nil.
+	// Envelope is stored as given, except for From, To, State and Salt, which are derived from the
+	// state. The record is rejected if From or To differs from the derived value. Payload may use a
+	// different encoding than the kind does. A Version of 0 means the kind's version. A nil Seed is
+	// set to the seed that Apply drew from.
 	record.Envelope
-	// Unsummed means that KeySum is not known: it becomes that of an Append.
+	// Unsummed means that KeySum is unknown. It is then computed as for an Append.
 	Unsummed bool
-	// First is the encoded state before record 1, nil for what New returns.
+	// First is the encoded state before record 1, or nil for the state that New returns.
 	First []byte
-	// Snapshot is not nil where no record is meant. The snapshot at After becomes it, if Seq is After; its State is nil for that of the machine.
-	// Otherwise the log of the machine begins with it, at Seq.
+	// Snapshot is set if the Record represents a snapshot. If Seq equals After, it becomes the
+	// snapshot at After, and a nil State means the machine's current state. Otherwise the machine's
+	// log starts with this snapshot, at Seq.
 	Snapshot *record.Snapshot
 	// Initial is the snapshot from before record 1, if the machine still has it although its log
 	// begins later, with Snapshot. Only its Version, Phase and State are set.
 	Initial *record.Snapshot
-	// History means that a savepoint database has accepted the record before. Check is not called
-	// for it, and it may be of a version of the kind that the program cannot read.
+	// History means that a savepoint database has already accepted the record. Check is not called
+	// for it, and it may belong to a version of the kind that the application cannot read.
 	History bool
 	// AfterGap means that earlier records are missing, so that the state before this one is not
 	// known. An event is stored without being applied, and a Snapshot supplies the state again.
@@ -35,20 +41,23 @@ type Record struct {
 	// Prunable means that a Snapshot at which the log begins is not pinned, because the kind is
 	// usually under SnapshotOnly.
 	Prunable bool
-	// Unknown is not nil while the program cannot compute the machine's state, and says why. The
-	// caller passes the value that Put left in the machine's previous Record, and Put updates it.
+	// Unknown is non-nil while the application cannot compute the machine's state, and gives the
+	// reason. The caller passes the value that Put left in the machine's previous Record, and Put
+	// updates it.
 	Unknown error
 }
 
-// The functions take a *savepoint.DB, and the name of a registered kind.
+// In these functions, db is a *savepoint.DB and kind is the name of a registered kind.
 var (
-	// Put adds a record to a machine, and returns an error if it is refused. The result is a *savepoint.Ack.
+	// Put adds a record to a machine, or returns an error if the record is rejected. The result is
+	// a *savepoint.Ack.
 	Put func(ctx context.Context, db any, kind, id string, r *Record) (any, error)
-	// Stage makes any number of writes atomic. It copies the file of db, opens the copy with options,
-	// a *savepoint.Options, and calls fn with it. If fn reports a change and no error, the copy
-	// replaces the file and db is closed. After an error or a crash the file is as it was; after an
-	// error, a file that db has just created and that is still empty is removed.
+	// Stage makes any number of writes atomic. It copies the file of db, opens the copy with
+	// options, a *savepoint.Options, and calls fn with it. If fn reports a change and no error, the
+	// copy replaces the file and db is closed. After an error or a crash the file is as it was;
+	// after an error, a file that db has just created and that is still empty is removed.
 	Stage func(ctx context.Context, db, options any, fn func(staged any) (changed bool, err error)) error
-	// Records calls fn with the records of a machine from a number on, until it returns false. Those that cannot be read are left out. The payload is lent.
+	// Records calls fn for each record of a machine, starting at seq from, until fn returns false.
+	// Unreadable records are skipped. The payload is valid only during the call.
 	Records func(ctx context.Context, db any, kind, id string, from uint64, fn func(seq uint64, e *record.Envelope) bool) error
 )

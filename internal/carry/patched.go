@@ -3,6 +3,7 @@ package carry
 import (
 	"context"
 	"log/slog"
+	"reflect"
 )
 
 // Patched is what the root package must know about a kind of package keep, whose states are
@@ -11,15 +12,19 @@ type Patched struct {
 	// Untyped means that the kind is registered without the application's types, by the command.
 	// Then the other fields are zero.
 	Untyped bool
+	// Type is *T, for the game type T.
+	Type reflect.Type
+	// Game decodes a *keep.Document into a new value of Type, without calling Attach.
+	Game func(document any) (any, error)
 	// Shape describes the game type.
 	Shape string
 	// Losses compares a stored Shape with the type that reads it. That is the input of the
 	// migration between two packed versions or, if they are 0, the game type.
 	Losses func(stored string, from, to uint64) ([]Loss, error)
-	// AcceptLoss lets the Loss with a name happen.
+	// AcceptLoss permits the named Loss.
 	AcceptLoss func(name string)
-	// Normalize returns the result of migrations as the game type encodes it, or an error if it does
-	// not fit that type.
+	// Normalize returns the result of migrations as the game type encodes it, or an error if it
+	// does not fit that type.
 	Normalize func(doc []byte) ([]byte, error)
 }
 
@@ -45,14 +50,15 @@ var (
 	Errorf func(format string, args ...any) error
 	// FailedAck returns a *savepoint.Ack that has failed with err.
 	FailedAck func(err error) any
-	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor in a
-	// final phase. Its errors are the same as for Store.List.
+	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor
+	// in a final phase. Its errors are the same as for Store.List.
 	InPlay func(ctx context.Context, db any, kind string) any
-	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed deadline.
+	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed
+	// deadline.
 	RunTimers func(ctx context.Context, db any, kind string, expire func(ctx context.Context, id string) error) error
 	// LogStart returns the encoded state at which the log of a game starts, even if the game was
-	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does for
-	// a kind without a log.
+	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does
+	// for a kind without a log.
 	LogStart func(ctx context.Context, db any, kind, id string) (state []byte, base, latest uint64, err error)
 	// Options returns the *savepoint.Options with their defaults, which must not be modified.
 	Options func(db any) any

@@ -2,48 +2,60 @@ package carry
 
 import (
 	"context"
+	"reflect"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Stored is what a database has of the value that a loop over DB.States or DB.Events is at. A document tells less: not the order of fields, for example.
+// Stored is the stored form of the current value in a loop over DB.States or DB.Events. It
+// preserves details that a document loses, such as the order of fields.
 type Stored struct {
-	State  []byte          // encoded, as the newest version of the kind has it
-	Typed  any             // the same as a *S, which is lent; nil if the kind is not registered
+	State  []byte          // the encoded state, in the latest version of the kind
+	Typed  any             // the same state as a borrowed *S; nil if the kind is not registered
 	Record record.Envelope // as it was stored
+
+	// Copy returns the state as a new value of Type, which is *S, or the *T of a kind of package
+	// keep. Both are nil if the kind is not registered.
+	Copy func() (any, error)
+	Type reflect.Type
 }
 
 type storedKey struct{}
 
-// With returns a context for such a loop, which then sets *s before its body runs.
+// With returns a context that makes a loop over DB.States or DB.Events fill in *s before each
+// iteration.
 func With(ctx context.Context, s *Stored) context.Context {
 	return context.WithValue(ctx, storedKey{}, s)
 }
 
-// Asked returns what With was given, nil if nobody asks.
+// Asked returns the Stored that was passed to With, or nil if there is none.
 func Asked(ctx context.Context) *Stored {
 	s, _ := ctx.Value(storedKey{}).(*Stored)
 	return s
 }
 
-// The functions take a *savepoint.DB. The root package sets them.
+// The root package sets these functions. db is a *savepoint.DB.
 var (
-	// Head returns the savepoint.Head of a machine, the zero one if there is none, and after which record its log begins.
+	// Head returns a machine's savepoint.Head and the seq after which its log begins. The head is
+	// zero if the machine does not exist.
 	Head func(ctx context.Context, db any, kind, id string) (head any, base uint64, err error)
-	// DurableHead is Head for who asks often: it does not take the machine's lock, nor wait for its writes.
+	// DurableHead is like Head, but suits frequent callers: it neither takes the machine's lock nor
+	// waits for its writes.
 	DurableHead func(ctx context.Context, db any, kind, id string) (head any, base uint64, err error)
-	// Engine returns where the machines are, decrypted, for what copies them as they are stored.
+	// Engine returns a decrypted view of the database's engine, for code that copies machines in
+	// their stored form.
 	Engine func(db any) engine.Engine
-	// Store returns the *savepoint.Store[S] of a kind, nil if it is not registered.
+	// Store returns the *savepoint.Store[S] of a kind, or nil if the kind is not registered.
 	Store func(db any, kind string) any
 )
 
 // View returns the kind of a *view.View and a function that applies it. Package view sets it.
 var View func(v any) (kind string, see See)
 
-// See returns what a viewer may see of an encoded state of a machine.
+// See returns the part of a machine's encoded state that a viewer is allowed to see.
 type See func(id string, encoded []byte, viewer string) (any, error)
 
-// Errors are the errors of the root package that a client of the admin socket can tell apart. Their order is part of the protocol.
+// Errors lists the root package's errors that a client of the admin socket can distinguish. Their
+// order is part of the protocol.
 var Errors []error

@@ -1,5 +1,6 @@
-// Package claim says which database owns what lies outside of a database's file: keys of machines, archived records and mirrored
-// snapshots. A copy of a file reads all that the original has there, and both of them may live on.
+// Package claim tracks which database owns the data that is kept outside a database file: machine
+// keys, archived records and mirrored snapshots. A copy of a file can read all of the original's
+// external data, and both files may remain in use.
 package claim
 
 import (
@@ -9,19 +10,20 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/origin"
 )
 
-// Place is where the file of a database is. It is zero for a database that is in no file.
+// Place is the location of a database file. It is zero for a database without a file.
 type Place struct {
 	Host, Path   string
-	Number, Born uint64 // of the file, see package origin
+	Number, Born uint64 // the file's identity; see package origin
 }
 
-// PlaceOf returns the place of the file at a path.
+// PlaceOf returns the Place of the file at path.
 func PlaceOf(path string) Place {
 	if abs, err := filepath.Abs(path); err == nil {
 		path = abs
@@ -29,29 +31,31 @@ func PlaceOf(path string) Place {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
-	host, _ := os.Hostname() // without a name it is another host
+	host, _ := os.Hostname() // if the name is unknown, this counts as a different host
 	id := origin.At(path)
 	return Place{strings.ToValidUTF8(host, "?"), strings.ToValidUTF8(path, "?"), id.Number, id.Born}
 }
 
-// Taken reports whether there is, or may be, a file at a path.
+// Taken reports whether a file exists, or may exist, at path.
 func Taken(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// Claim is what a database notes in itself about what it has outside.
+// Claim is the record of ownership that a database stores in one of its notes.
 type Claim struct {
-	Tag   [4]byte // what the database makes outside carries it
+	Tag   [4]byte // marks the external data that the database creates
 	Place Place
-	// Untagged says that the database had machines before it had a tag: what has none may be its own.
+	// Untagged means that the database had machines before it had a tag, so untagged data may
+	// belong to it.
 	Untagged bool
-	// Older are the tags of the databases that this one is a copy of, and which may be in use. Other says in words which one the last of them is.
+	// Older holds the tags of the databases that this one was copied from, which may still be in
+	// use. Other describes the last of them, for messages.
 	Older [][4]byte
 	Other string
 }
 
-// Parse reads a claim; nil is that of a database that has none yet.
+// Parse decodes a claim. A nil b yields the zero Claim, for a database that has none yet.
 func Parse(b []byte) (c Claim, err error) {
 	if b != nil {
 		err = codec.Unmarshal(b, &c)
@@ -59,14 +63,15 @@ func Parse(b []byte) (c Claim, err error) {
 	return c, err
 }
 
-// Bytes returns a claim for Parse.
+// Bytes encodes the claim for Parse.
 func (c *Claim) Bytes() ([]byte, error) { return codec.Marshal(*c) }
 
-// MoveTo makes the claim that of the database as it is opened now, and reports whether it has changed. taken reports whether there is a
-// file at a path.
+// MoveTo updates the claim for the place at which the database is now open, and reports whether it
+// changed. taken reports whether a file exists at a path.
 //
-// A file that lies where the noted one was has taken its place, as a restored backup does. Any other copy shares what it finds with the
-// noted file, which may be in use: it gets a tag of its own. So does a file that was renamed, if there is another one in its place.
+// A file at the recorded location has replaced the original, as a restored backup does, and keeps
+// the tag. Any other copy shares the existing external data with the original, which may still be
+// in use, so it gets a new tag. So does a renamed file, if another file has taken its old name.
 func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
 	was := c.Place
 	if c.Tag == ([4]byte{}) {
@@ -89,6 +94,18 @@ func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
 		c.Other = fmt.Sprintf("%s on %s", was.Path, was.Host)
 	}
 	return true
+}
+
+// Inherit makes the file at now the successor of the database with the given tag, which is no
+// longer in use, and reports whether the claim changed. If the file has been treated as a copy in
+// the meantime, the data that it created under its own tag may be shared with further copies.
+func (c *Claim) Inherit(tag [4]byte, now Place) (changed bool) {
+	changed, c.Place = c.Place != now || c.Tag != tag, now
+	if c.Tag != tag {
+		c.Older = append(slices.DeleteFunc(c.Older, func(older [4]byte) bool { return older == tag }), c.Tag)
+		c.Tag, c.Other = tag, "the copy that was written to without its backup"
+	}
+	return changed
 }
 
 func (c *Claim) renew(now Place) {

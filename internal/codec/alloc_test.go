@@ -11,7 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Appending an event of plain fields, by value or by pointer, allocates nothing: each Append of a program does it.
+// Appending an event of plain fields, by value or by pointer, allocates nothing: each Append of a
+// program does it.
 func TestAppend_AllocatesNothing(t *testing.T) {
 	type event struct {
 		Seat  int

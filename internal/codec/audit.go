@@ -8,8 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// An Auditor finds the parts of a value that would not come back from its encoding. It covers what
-// Problems cannot tell from the type: the results of encoding methods, and what interfaces hold.
+// An Auditor finds the parts of a value that would not survive a round trip through the encoding.
+// It covers what Problems cannot tell from the type: the results of encoding methods, and the
+// contents of interfaces.
 type Auditor struct {
 	plan       *auditPlan
 	selfCoded  reflect.Type // one of the types with untrusted encoding methods; nil if there is none
@@ -20,7 +21,7 @@ type Auditor struct {
 	registered atomic.Int64
 }
 
-// AuditorOf returns the Auditor for values of type t, or nil if all of them come back intact.
+// AuditorOf returns the Auditor for values of type t, or nil if all of them survive a round trip.
 func AuditorOf(t reflect.Type) *Auditor {
 	p := auditPlanOf(t)
 	if base := indirect(t); planOf(base).marshalMsg && !trusted(base) {
@@ -96,7 +97,7 @@ func methodsOf(t reflect.Type, whole bool) (encode, decode string) {
 	return methodNames[m].encode, methodNames[m].decode
 }
 
-// A Fault is the way in which a value fails to come back.
+// A Fault is the way in which a value fails to survive a round trip.
 type Fault uint8
 
 // The faults, from the worst to the mildest.
@@ -107,7 +108,7 @@ const (
 	Converted                // in an any, a number, string, slice or map becomes its document type
 )
 
-// A Finding describes one value that does not come back.
+// A Finding describes one value that does not survive a round trip.
 type Finding struct {
 	Fault Fault
 	Type  reflect.Type

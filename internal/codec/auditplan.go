@@ -109,8 +109,8 @@ func omitsAll(t reflect.Type) bool {
 	return ok && parseTag(f, []string{"msgpack"}).has("omitempty")
 }
 
-// reaches returns a type with untrusted methods that the plan leads to, or nil, and whether it
-// leads to an interface.
+// reaches returns a type with untrusted methods that is reachable from the plan, or nil, and
+// reports whether an interface is reachable.
 func (p *auditPlan) reaches(seen map[*auditPlan]bool) (selfCoded reflect.Type, interfaces bool) {
 	switch {
 	case p == nil || seen[p]:
@@ -143,7 +143,8 @@ func indirect(t reflect.Type) reflect.Type {
 // KeepPackage is the import path of package keep, which checks its own values.
 const KeepPackage = "github.com/liap-tui/savepoint/keep"
 
-// trusted reports whether every value of t is known to encode to fixed bytes and to come back.
+// trusted reports whether every value of t is known to encode deterministically and to survive a
+// round trip.
 func trusted(t reflect.Type) bool {
 	switch qualifiedName(t) {
 	case "time.Time", "math/big.Int", "math/big.Rat", "net/netip.Addr", "net/netip.AddrPort",

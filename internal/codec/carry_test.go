@@ -10,8 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestDocument_CarriesWhatIsAccepted makes random types in which Problems finds nothing, and values of them. Each value has a document, and
-// from the encoded document the same value comes back: a migration that changes nothing loses nothing.
+// TestDocument_CarriesWhatIsAccepted makes random types in which Problems finds nothing, and values
+// of them. Each value has a document, and from the encoded document the same value comes back: a
+// migration that changes nothing loses nothing.
 func TestDocument_CarriesWhatIsAccepted(t *testing.T) {
 	codec.UseTypes(t, effects)
 	for seed := range uint64(long.N(t, 500, 50_000)) {

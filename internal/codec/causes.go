@@ -107,7 +107,8 @@ func knownCause(t reflect.Type) (why cause, ok bool) {
 	return why, false
 }
 
-// isProtobufMessage reports whether t is a generated message, and not just a struct that embeds one.
+// isProtobufMessage reports whether t is a generated message, and not just a struct that embeds
+// one.
 func isProtobufMessage(t reflect.Type) bool {
 	if _, ok := reflect.PointerTo(t).MethodByName("ProtoReflect"); !ok || t.Kind() != reflect.Struct {
 		return false

@@ -1,17 +1,20 @@
-// Package codec turns Go values into msgpack bytes and back, and is the only package that knows msgpack.
+// Package codec converts Go values to msgpack and back. It is the only package that depends on the
+// details of msgpack.
 //
-// Three promises hold for every function of this package:
+// Every function in this package gives three guarantees:
 //
-//  1. No byte is decoded before Scan has accepted it, and Marshal returns nothing that Scan, or Unmarshal into an any,
-//     would refuse: whatever was written can be read.
-//  2. A result shares no memory with its input.
-//  3. A panic in a method of the caller's types (MarshalMsg, EncodeMsgpack, UnmarshalMsg, ...) is an error, not a crash.
+//   - No input is decoded before Scan has accepted it, and Marshal returns nothing that Scan, or
+//     Unmarshal into an any, would reject. Whatever was written can be read.
+//   - A result shares no memory with its input.
+//   - A panic in a method of the caller's types (MarshalMsg, EncodeMsgpack, UnmarshalMsg, ...) is
+//     returned as an error.
 //
-// Values without a Go type of their own are documents: nil, bool, int64, uint64 (only above the largest int64), float64,
-// string, []byte, time.Time in UTC, []any, map[string]any, map[int64]any and map[uint64]any (only if a key is above the largest
-// int64), and nothing else.
+// A value that has no Go type of its own is represented as a document. A document is one of nil,
+// bool, int64, uint64 (only above the largest int64), float64, string, []byte, time.Time in UTC,
+// []any, map[string]any, map[int64]any and map[uint64]any (only if a key is above the largest
+// int64).
 //
-// All functions may be called by any number of goroutines at once.
+// All functions are safe for concurrent use.
 package codec
 
 import (
@@ -20,10 +23,14 @@ import (
 	"strings"
 )
 
-// Marshal returns the msgpack encoding of v, which the caller owns. Equal values have equal bytes: the keys of all maps are
-// in order. A type (or pointer to it) with MarshalMsg encodes itself; other structs become maps by field name, and integers
-// take as few bytes as possible. Errors are: values that Scan would refuse, extensions that are not times, in a type with an
-// any a map that is not a document, channels, funcs and complex numbers. Unexported fields are left out (see Problems).
+// Marshal returns the msgpack encoding of v in a new slice. Map keys are sorted, so equal values
+// have equal encodings. A type that has MarshalMsg, or whose pointer has it, encodes itself. Other
+// structs become maps keyed by field name, and integers use as few bytes as possible. Unexported
+// fields are omitted (see Problems).
+//
+// Marshal fails for values that Scan would reject, extensions other than times, channels, funcs and
+// complex numbers. In a type that contains an any, it also fails for a map that is not a valid
+// document.
 func Marshal(v any) ([]byte, error) {
 	s := scratches.Get().(*scratch)
 	b, err := appendValue(s.out[:0], v, s)
@@ -36,8 +43,8 @@ func Marshal(v any) ([]byte, error) {
 	return out, nil
 }
 
-// Append appends what Marshal(v) returns to dst and returns the extended slice. After an error it returns dst as it was;
-// the bytes between len(dst) and cap(dst) may have changed.
+// Append appends Marshal(v) to dst and returns the extended slice. On error it returns dst
+// unchanged, although the bytes between len(dst) and cap(dst) may have been overwritten.
 func Append(dst []byte, v any) ([]byte, error) {
 	b, err := appendValue(dst, v, nil)
 	if err != nil {
@@ -46,26 +53,29 @@ func Append(dst []byte, v any) ([]byte, error) {
 	return b, nil
 }
 
-// Unmarshal decodes b, which is exactly one msgpack value, into *v. It scans b first. *v is set to its zero value before
-// decoding, so that the result depends on b alone, and it shares no memory with b; after an error it is undefined.
-// A type with UnmarshalMsg decodes itself. Values inside fields of type any are documents or values of
-// registered types, and every time.Time is in UTC.
+// Unmarshal scans b, which must be exactly one msgpack value, and decodes it into *v. *v is zeroed
+// first, so the result depends only on b, with which it shares no memory. After an error, *v is
+// undefined. A type with UnmarshalMsg decodes itself. Fields of type any receive documents or
+// values of registered types, and every time.Time is in UTC.
 //
-// Nothing that is stored is left out or changed: a field that the struct does not have, a number that the type cannot hold
-// exactly and a value of another kind are a [*ShapeError], which errors.As finds. A field that is not stored keeps its zero
-// value, and nil is the zero value of every type. Numbers may change their type where their value fits: 3.0 can be read
-// into an int. Types that decode themselves keep their own rules.
+// Stored data is never dropped or altered. A field that the struct lacks, a number that the type
+// cannot hold exactly, and a value of a different kind each cause an error that wraps a
+// [*ShapeError]. A field that is not stored keeps its zero value, and nil decodes as the zero value
+// of any type. A number can be decoded into any numeric type that holds its value, so 3.0 can be
+// read into an int. Types that decode themselves follow their own rules.
 func Unmarshal(b []byte, v any) error {
 	var d Decoder
 	return d.Unmarshal(b, v)
 }
 
-// A Decoder decodes many values, one after another, for one goroutine. The zero Decoder does what Unmarshal does.
+// A Decoder decodes a sequence of values. The zero Decoder behaves like Unmarshal. A Decoder is not
+// safe for concurrent use.
 type Decoder struct {
-	// Drop reports whether a stored field that its struct does not have may be left out. The path has the names under
-	// which the fields are stored, without the elements of slices and maps between them: `Players.Gold`. In a type that
-	// contains itself it is the shortest path to the field, as CompareShapes has it. Drop is called for such fields only. A
-	// struct that is stored as an array has no names: an element too many is always an error.
+	// Drop reports whether a stored field that the struct lacks may be skipped. It is called only
+	// for such fields. The path consists of the stored field names, without slice indexes or map
+	// keys: `Players.Gold`. In a recursive type it is the shortest path to the field, as in
+	// CompareShapes. A struct that is stored as an array has no field names, so an extra element is
+	// always an error.
 	//
 	// Inside a value of a registered type the path starts again with the type's name:
 	// `(fireball).Damage`. If Drop allows `(fireball)` and an interface with methods cannot hold
@@ -73,10 +83,10 @@ type Decoder struct {
 	Drop func(path string) bool
 
 	typ  reflect.Type // the type decoded last
-	plan *plan        // of typ
+	plan *plan        // the plan for typ
 }
 
-// Unmarshal is the function Unmarshal, except for fields that d.Drop allows to drop.
+// Unmarshal is like the function Unmarshal, but skips the fields that d.Drop allows.
 func (d *Decoder) Unmarshal(b []byte, v any) error {
 	rv := reflect.ValueOf(v)
 	if rv.Kind() != reflect.Pointer || rv.IsNil() {
@@ -137,7 +147,7 @@ func appendValue(dst []byte, v any, s *scratch) (b []byte, err error) {
 		if err = w.err; err != nil && w.path != "" {
 			err = fmt.Errorf("%s: %w", strings.TrimPrefix(w.path, "."), err)
 		}
-		if err == nil && len(b)-len(dst) > maxElements { // each element has a byte at least
+		if err == nil && len(b)-len(dst) > maxElements { // each element takes at least one byte
 			if _, err = scan(b[len(dst):], maxDepth, maxElements, false); err != nil {
 				err = fmt.Errorf("%w: %s", err, shrink)
 			}
@@ -162,7 +172,7 @@ func marshalMsg(dst []byte, p *plan, v any) ([]byte, error) {
 		c.Elem().Set(rv)
 		rv = c
 	}
-	// Not into dst: a method that does not append would overwrite its bytes.
+	// Do not pass dst: a method that does not append would overwrite it.
 	b, err := rv.Interface().(msgMarshaler).MarshalMsg(nil)
 	if err == nil {
 		_, err = scan(b, maxDepth, maxElements, false)
@@ -176,7 +186,7 @@ func unmarshalMsg(b []byte, to msgUnmarshaler, p *plan, v reflect.Value) (err er
 			err = panicError(x)
 		}
 	}()
-	// A copy, because such a method may keep parts of its argument.
+	// Pass a copy, because the method may retain parts of its argument.
 	rest, err := to.UnmarshalMsg(append(make([]byte, 0, len(b)), b...))
 	if err != nil {
 		return err
@@ -190,7 +200,7 @@ func unmarshalMsg(b []byte, to msgUnmarshaler, p *plan, v reflect.Value) (err er
 	return nil
 }
 
-// panicError returns the error for what a method of the caller's types, or the library, panicked with.
+// panicError converts a panic in the caller's methods or in package msgpack to an error.
 func panicError(p any) error {
 	if err, ok := p.(error); ok {
 		return fmt.Errorf("panic: %w", err)

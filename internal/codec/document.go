@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// Document decodes b, which must be exactly one msgpack value, into a document. It scans b first, and the document shares
-// no memory with it. The keys of a map must be all strings or all int64, and no key may occur twice; other maps are an
-// error. An empty map becomes an empty map[string]any.
+// Document decodes b, which must be exactly one msgpack value, into a document. It scans b first,
+// and the document shares no memory with it. The keys of a map must be all strings or all int64,
+// and no key may occur twice; other maps are an error. An empty map becomes an empty
+// map[string]any.
 func Document(b []byte) (any, error) {
 	if _, err := scan(b, maxDepth, maxElements, false); err != nil {
 		return nil, fmt.Errorf("document: %w", err)
@@ -22,16 +23,17 @@ func Document(b []byte) (any, error) {
 	return v, nil
 }
 
-// Fields are a map of a document with its keys in the order in which they were written: that of a struct is the one in which the type declares them.
+// Fields represents a map in a document with its keys in encoding order. For a struct, that is the
+// order of declaration.
 type Fields []Field
 
-// A Field is a key of Fields, and its value.
+// A Field is one key and value in Fields.
 type Field struct {
 	Name  string
 	Value any
 }
 
-// Ordered is Document with Fields in place of each map[string]any.
+// Ordered is like Document, but returns Fields in place of each map[string]any.
 func Ordered(b []byte) (any, error) {
 	if _, err := scan(b, maxDepth, maxElements, false); err != nil {
 		return nil, fmt.Errorf("document: %w", err)
@@ -41,13 +43,13 @@ func Ordered(b []byte) (any, error) {
 	return p.value()
 }
 
-// A parser reads documents from bytes. It checks every length itself, because the typed decoder may call it at an offset
-// that scan took for the middle of a value.
+// A parser decodes documents. It checks every length itself, because the typed decoder may call it
+// at an offset that scan considered to be in the middle of a value.
 type parser struct {
 	b     []byte
 	i     int
 	depth int
-	texts string // a copy of b whose substrings the document's strings are, or empty
+	texts string // if not empty, a copy of b that the document's strings are sliced from
 
 	ordered bool // maps become Fields
 
@@ -59,8 +61,9 @@ type parser struct {
 	drop   func(path string) bool
 }
 
-// shared is the largest input whose strings become substrings of one copy of the input. That halves the allocations, at
-// the price that a string which outlives its document keeps the whole copy in memory.
+// shared is the largest input whose strings are sliced from a single copy of the input. That halves
+// the number of allocations, but a string that outlives its document keeps the entire copy in
+// memory.
 const shared = 4 << 10
 
 func newParser(b []byte) parser {
@@ -105,7 +108,7 @@ func (p *parser) value() (any, error) {
 		return nil, err
 	}
 	switch l.class {
-	case fixed: // strings in one byte are read above
+	case fixed: // fixstr is handled above
 		return fixedNumber(c, body), nil
 	case fixedExt:
 		return p.extension(int8(body[0]), body[1:])
@@ -150,7 +153,7 @@ func (p *parser) take(n int) ([]byte, error) {
 	return p.b[p.i-n : p.i : p.i], nil
 }
 
-// fixedNumber returns the number of fixed size with the first byte c, which is 0xca to 0xd3.
+// fixedNumber decodes a fixed-size number whose first byte c is in the range 0xca to 0xd3.
 func fixedNumber(c byte, body []byte) any {
 	switch c {
 	case 0xca:
@@ -284,7 +287,7 @@ func (p *parser) mapping(n, start int) (any, error) {
 	return m.document(), nil
 }
 
-// fields reads n fields with their order.
+// fields reads n fields, preserving their order.
 func (p *parser) fields(n int) (any, error) {
 	fields := make(Fields, n)
 	for i := range fields {
@@ -347,14 +350,15 @@ func kindName(v any) string {
 	return fmt.Sprintf("of type %T", v)
 }
 
-// numbered is a map of a document whose keys are integers, while it is made. It is a map[int64]any, or, once a key is above the
-// largest int64, a map[uint64]any.
+// numbered builds a document map with integer keys. It is a map[int64]any until a key exceeds the
+// largest int64, and a map[uint64]any from then on.
 type numbered struct {
 	small map[int64]any
 	large map[uint64]any
 }
 
-// set adds an entry. It returns false if k is no integer, or if no integer type holds all keys.
+// set adds an entry. It returns false if k is not an integer, or if no integer type can hold all
+// the keys.
 func (m *numbered) set(k, v any) bool {
 	switch k := k.(type) {
 	case int64:
@@ -388,7 +392,8 @@ func (m *numbered) document() any {
 	return m.small
 }
 
-// isLarge reports whether a map that is not nil is one of a document: one key at least is above the largest int64.
+// isLarge reports whether m is valid in a document, which requires at least one key above the
+// largest int64.
 func isLarge(m map[uint64]any) bool {
 	for k := range m {
 		if k > math.MaxInt64 {
@@ -405,13 +410,14 @@ func (p *parser) extension(kind int8, body []byte) (any, error) {
 	return nil, fmt.Errorf("byte %d: a document cannot hold an extension of type %d with %d bytes", p.i-len(body), kind, len(body))
 }
 
-// The extension types of times: msgpack's own, and that of tinylib/msgp.
+// The extension types for times: the one in the msgpack specification, and the one that
+// tinylib/msgp uses.
 const (
 	timeExtension     = -1
 	timeExtensionMsgp = 5
 )
 
-// timeOf returns the time that an extension holds; ok is false for one that holds no time.
+// timeOf returns the time in an extension; ok is false if the extension is not a time.
 func timeOf(kind int8, body []byte) (t time.Time, ok bool) {
 	switch {
 	case kind == timeExtension && len(body) == 4:
@@ -427,8 +433,9 @@ func timeOf(kind int8, body []byte) (t time.Time, ok bool) {
 	return t, false
 }
 
-// checkKeys returns an error if the value at b[i] holds a map whose keys no document can have, because what Marshal writes
-// for an any must decode into a document. b has been scanned. end is the index after the value.
+// checkKeys returns an error if the value at b[i] contains a map whose keys are not valid in a
+// document. Whatever Marshal writes for an any must decode into a document. b must have been
+// scanned. end is the index after the value.
 func checkKeys(b []byte, i int) (end int, err error) {
 	c := b[i]
 	i++
@@ -476,7 +483,7 @@ func checkKeys(b []byte, i int) (end int, err error) {
 	return i, nil
 }
 
-// A keyKind is what kind of key a value is, a bit for each.
+// A keyKind is a bit set of the kinds of map keys.
 type keyKind uint8
 
 const (

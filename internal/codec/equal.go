@@ -12,10 +12,11 @@ import (
 	"time"
 )
 
-// Equal reports whether two documents are equal. Times are compared by instant, int64 and uint64 by value, NaN equals
-// NaN, 0.0 equals -0.0, an empty map[string]any equals an empty map[int64]any. An integer never equals a float (1 is not
-// 1.0), a string never equals bytes, nil equals only nil. Values that are not documents are normalised first; a value for
-// which that fails equals nothing.
+// Equal reports whether two documents are equal. Times are compared by instant, and int64 and
+// uint64 by value. NaN equals NaN, 0.0 equals -0.0, and an empty map[string]any equals an empty
+// map[int64]any. An integer never equals a float (1 is not 1.0), a string never equals bytes, and
+// nil equals only nil. Values that are not documents are normalized first; a value that cannot be
+// normalized equals nothing.
 func Equal(a, b any) bool {
 	switch a := a.(type) {
 	case nil:
@@ -95,9 +96,9 @@ func Equal(a, b any) bool {
 	return errA == nil && errB == nil && Equal(a, b)
 }
 
-// Diff returns up to limit lines, each with the path of a difference between two documents and both values, in a stable
-// order: `players[2].score: 5 != 7`. It returns nil if Equal(a, b), or if limit is below 1. Values that are not documents
-// are normalised first.
+// Diff returns up to limit lines in a stable order, each with the path of a difference between two
+// documents and both values: `players[2].score: 5 != 7`. It returns nil if Equal(a, b), or if limit
+// is below 1. Values that are not documents are normalized first.
 func Diff(a, b any, limit int) []string {
 	d := differ{limit: limit}
 	d.compare("", a, b)
@@ -117,7 +118,7 @@ func equalMaps[K comparable](a, b map[K]any) bool {
 	return true
 }
 
-// isNormal reports whether v is of a type that documents have, regardless of its elements.
+// isNormal reports whether v has one of the document types, regardless of its elements.
 func isNormal(v any) bool {
 	switch v := v.(type) {
 	case nil, bool, int64, uint64, float64, string, time.Time:
@@ -242,7 +243,7 @@ func fieldPath(path, key string) string {
 	return path + "." + key
 }
 
-// brief returns a text of about 80 bytes at most for a value.
+// brief formats a value in at most about 80 bytes.
 func brief(v any) string {
 	switch v := v.(type) {
 	case absent:

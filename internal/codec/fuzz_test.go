@@ -25,16 +25,17 @@ func seeds(f *testing.F) {
 	}
 }
 
-// allocated is how many bytes were ever allocated, to some 100 KiB. Unlike runtime.ReadMemStats it stops nothing.
+// allocated is how many bytes were ever allocated, to some 100 KiB. Unlike runtime.ReadMemStats it
+// stops nothing.
 func allocated() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-// Guarantees: (1) Scan never panics, (2) it and what follows allocate at most 16 MiB for up to 64 KiB, (3) what Scan
-// accepts Document decodes or refuses without a panic, and what Document decodes comes back from Marshal, (4) what Scan
-// refuses no door takes.
+// Guarantees: (1) Scan never panics, (2) it and what follows allocate at most 16 MiB for up to 64
+// KiB, (3) what Scan accepts Document decodes or refuses without a panic, and what Document decodes
+// comes back from Marshal, (4) what Scan refuses no door takes.
 func FuzzScan(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -76,8 +77,8 @@ func FuzzScan(f *testing.F) {
 	})
 }
 
-// Guarantees: Unmarshal into typed values of many kinds (1) never panics, (2) allocates at most 64 MiB for up to 16 KiB,
-// (3) returns values that are unchanged after Marshal and Unmarshal.
+// Guarantees: Unmarshal into typed values of many kinds (1) never panics, (2) allocates at most 64
+// MiB for up to 16 KiB, (3) returns values that are unchanged after Marshal and Unmarshal.
 func FuzzUnmarshal(f *testing.F) {
 	type mixed struct {
 		A, Time any
@@ -124,8 +125,8 @@ func FuzzUnmarshal(f *testing.F) {
 	})
 }
 
-// Guarantee: Normalize, then Marshal, then Document returns an equal document, and so does Marshal, then Document; also
-// for a struct with a field of type any.
+// Guarantee: Normalize, then Marshal, then Document returns an equal document, and so does Marshal,
+// then Document; also for a struct with a field of type any.
 func FuzzRoundTrip(f *testing.F) {
 	for i := range 20 {
 		r := rand.New(rand.NewPCG(uint64(i), 0))

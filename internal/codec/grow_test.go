@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// named are types that reflect.StructOf cannot make: with names, methods, embedded structs, or that contain themselves.
+// named are types that reflect.StructOf cannot make: with names, methods, embedded structs, or that
+// contain themselves.
 var named = []reflect.Type{
 	reflect.TypeFor[suit](), reflect.TypeFor[time.Duration](), reflect.TypeFor[stringName](), reflect.TypeFor[node](), reflect.TypeFor[*node](), reflect.TypeFor[tree](), reflect.TypeFor[loop](),
 	reflect.TypeFor[arrayed](), reflect.TypeFor[point](), reflect.TypeFor[nested](), reflect.TypeFor[beforeEmbed](), reflect.TypeFor[embedsScalar2](), reflect.TypeFor[keeper](), reflect.TypeFor[cardGame](),
@@ -75,8 +76,8 @@ var scalars = []reflect.Type{
 	reflect.TypeFor[float32](), reflect.TypeFor[float64](), reflect.TypeFor[string](), reflect.TypeFor[[]byte](), reflect.TypeFor[time.Time](), reflect.TypeFor[any](),
 }
 
-// typ makes a type without Problems from bytes. The order of its choices is stable, so that bytes that differ little make
-// types that differ little.
+// typ makes a type without Problems from bytes. The order of its choices is stable, so that bytes
+// that differ little make types that differ little.
 func (g *grower) typ(depth int) reflect.Type {
 	kind := g.byte()
 	if depth > 3 {
@@ -132,7 +133,8 @@ func (g *grower) structure(depth int) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// fill sets v, of any type without Problems, to a value made from bytes. Maps and slices are small, and most are not nil.
+// fill sets v, of any type without Problems, to a value made from bytes. Maps and slices are small,
+// and most are not nil.
 func (g *grower) fill(v reflect.Value, depth int) {
 	switch {
 	case v.Type() == reflect.TypeFor[time.Time]():

@@ -10,12 +10,12 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// A libraryWriter is the library's encoder with what it writes to.
+// A libraryWriter is a msgpack.Encoder together with its output.
 type libraryWriter struct {
 	enc   *msgpack.Encoder
 	b     []byte
 	start int // index in b at which the value starts
-	depth int // how many containers in one another the value may have
+	depth int // maximum nesting depth of the value
 	check int // length of b at which the nesting is checked next
 }
 
@@ -23,7 +23,7 @@ var libraryWriters = sync.Pool{New: func() any { return &libraryWriter{enc: msgp
 
 const firstCheck = 16 << 10 // number of encoded bytes after which the nesting is checked for the first time
 
-// library appends the value at x with the library's encoder.
+// library appends the value at x, using package msgpack's encoder.
 func (w *writer) library(b []byte, p *plan, x slot) []byte {
 	e := libraryWriters.Get().(*libraryWriter)
 	e.b, e.start, e.depth, e.check = b, len(b), maxDepth-w.depth, len(b)+firstCheck
@@ -44,7 +44,7 @@ func (w *writer) library(b []byte, p *plan, x slot) []byte {
 			err = &severalError{p.typ, n}
 		}
 	}
-	if err != nil { // e is not used again: an error may leave the library's encoder in any state
+	if err != nil { // discard e: an error may leave the encoder in any state
 		if w.err == nil {
 			w.err = fmt.Errorf("%v: %w", p.typ, err)
 		}
@@ -56,7 +56,8 @@ func (w *writer) library(b []byte, p *plan, x slot) []byte {
 	return b
 }
 
-// severalError is the error of a type whose method writes more than one value: a reader would take the second for what follows.
+// severalError reports an encoding method that writes more than one value. A decoder would mistake
+// the second value for whatever comes next.
 type severalError struct {
 	typ    reflect.Type
 	values int
@@ -67,7 +68,7 @@ func (e *severalError) Error() string {
 	return fmt.Sprintf("%s has written %d values: write one, such as an array (EncodeArrayLen) of them", methodNames[m].encode, e.values)
 }
 
-// countValues returns how many values b consists of, 0 if they are not whole.
+// countValues returns the number of values in b, or 0 if one of them is malformed.
 func countValues(b []byte) (n int) {
 	for ; len(b) > 0; n++ {
 		_, err := scan(b, maxDepth, maxElements, false)
@@ -83,7 +84,7 @@ func countValues(b []byte) (n int) {
 	return n
 }
 
-// Write implements io.Writer for the library.
+// Write implements io.Writer for the encoder.
 func (e *libraryWriter) Write(p []byte) (int, error) {
 	e.b = append(e.b, p...)
 	if len(e.b) >= e.check {
@@ -92,7 +93,7 @@ func (e *libraryWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// WriteByte implements io.ByteWriter for the library.
+// WriteByte implements io.ByteWriter for the encoder.
 func (e *libraryWriter) WriteByte(c byte) error {
 	e.b = append(e.b, c)
 	if len(e.b) >= e.check {
@@ -101,16 +102,17 @@ func (e *libraryWriter) WriteByte(c byte) error {
 	return nil
 }
 
-// nesting returns an error if the bytes written so far are nested too deep: a value that contains itself would exhaust
-// the stack, from which no program recovers. The lengths at which it is called double, so that all calls together cost
-// about one more scan.
+// nesting returns an error if the bytes written so far are nested too deeply. A cyclic value would
+// otherwise overflow the stack, which is fatal. nesting is called each time the output doubles, so
+// all calls together cost about one extra scan.
 func (e *libraryWriter) nesting() error {
 	e.check = e.start + 2*(len(e.b)-e.start)
 	_, err := scan(e.b[e.start:], e.depth, maxElements, true)
 	return err
 }
 
-// A libraryReader is the library's decoder with what it reads from: a value of a type that decodes itself.
+// A libraryReader is a msgpack.Decoder together with its input, the encoding of a type that decodes
+// itself.
 type libraryReader struct {
 	dec  *msgpack.Decoder
 	maps func(*msgpack.Decoder) (any, error)
@@ -120,7 +122,8 @@ type libraryReader struct {
 
 var libraryReaders sync.Pool // of *libraryReader
 
-// library reads the value at b[i] with the library's decoder, which sees no other byte.
+// library decodes the value at b[i] with package msgpack's decoder, which sees only that value's
+// bytes.
 func (r *reader) library(p *plan, i int, x slot) (next int, failed *ShapeError) {
 	d, ok := libraryReaders.Get().(*libraryReader)
 	if !ok {
@@ -129,11 +132,11 @@ func (r *reader) library(p *plan, i int, x slot) (next int, failed *ShapeError) 
 	}
 	next = skip(r.b, i)
 	err := d.read(r, p, r.b[i:next], x)
-	if err != nil { // d is not used again: the library's decoder may keep recording what it reads
+	if err != nil { // discard d: the decoder may keep recording its input
 		return i, &ShapeError{Why: err.Error(), Err: err}
 	}
 	d.b = nil
-	if next-i <= spareLimit { // the library's buffer is as large as the longest string so far
+	if next-i <= spareLimit { // the decoder's buffer is as large as the longest string so far
 		libraryReaders.Put(d)
 	}
 	return next, nil
@@ -163,7 +166,8 @@ func (d *libraryReader) read(r *reader, p *plan, b []byte, x slot) (err error) {
 	return nil
 }
 
-// mapping decodes a map inside an any. The library's own decoder of such maps supports string keys only.
+// mapping decodes a map inside an any. Package msgpack's own decoder for such maps supports only
+// string keys.
 func (d *libraryReader) mapping(*msgpack.Decoder) (any, error) {
 	p := parser{b: d.b, i: d.i}
 	v, err := p.value()
@@ -171,7 +175,7 @@ func (d *libraryReader) mapping(*msgpack.Decoder) (any, error) {
 	return v, err
 }
 
-// Read implements io.Reader for the library.
+// Read implements io.Reader for the decoder.
 func (d *libraryReader) Read(p []byte) (int, error) {
 	n := copy(p, d.b[d.i:])
 	d.i += n
@@ -181,7 +185,7 @@ func (d *libraryReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// ReadByte implements io.ByteScanner for the library.
+// ReadByte implements io.ByteScanner for the decoder.
 func (d *libraryReader) ReadByte() (byte, error) {
 	if d.i >= len(d.b) {
 		return 0, io.EOF
@@ -190,7 +194,7 @@ func (d *libraryReader) ReadByte() (byte, error) {
 	return d.b[d.i-1], nil
 }
 
-// UnreadByte implements io.ByteScanner for the library.
+// UnreadByte implements io.ByteScanner for the decoder.
 func (d *libraryReader) UnreadByte() error {
 	if d.i == 0 {
 		return errors.New("no byte was read")
@@ -199,8 +203,8 @@ func (d *libraryReader) UnreadByte() error {
 	return nil
 }
 
-// A method is a pair of methods by which the library encodes and decodes a type. The constants are in the order in which
-// the library looks for them.
+// A method is a pair of methods that package msgpack uses to encode and decode a type. The
+// constants are in that package's order of preference.
 type method int
 
 const (
@@ -227,8 +231,9 @@ type (
 	textUnmarshaler   interface{ UnmarshalText([]byte) error }
 )
 
-// encodedBy returns how the library encodes a t, and whether it needs the method of a pointer for that. For a time.Time
-// the result, byBinary, is wrong, since the library encodes it as an extension: callers test for a time first.
+// encodedBy returns how package msgpack encodes a t, and whether the method has a pointer receiver.
+// For time.Time it wrongly returns byBinary, although times are encoded as an extension, so callers
+// check for a time first.
 func encodedBy(t reflect.Type) (m method, ptr bool) {
 	if AdapterOf(t) != nil {
 		return byAdapter, true
@@ -252,7 +257,7 @@ func encodedBy(t reflect.Type) (m method, ptr bool) {
 	return byShape, false
 }
 
-// decodedBy returns how the library decodes a t.
+// decodedBy returns how package msgpack decodes a t.
 func decodedBy(t reflect.Type) method {
 	if AdapterOf(t) != nil {
 		return byAdapter

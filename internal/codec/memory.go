@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// MemoryOf estimates how many bytes of memory a value takes: what v points to, and the slices, maps, strings and pointers in it.
-// What several values share counts for each. Fields that are not exported count only with their own size.
+// MemoryOf estimates the memory in bytes used by the value that v points to, including the slices,
+// maps, strings and pointers in it. Shared memory is counted once per reference. Unexported fields
+// count only with their own size.
 func MemoryOf(v any) int64 {
 	p := reflect.ValueOf(v)
 	t := p.Type().Elem()
 	return Allocated(int64(t.Size())) + memoryPlanOf(t).of(target(p))
 }
 
-// Allocated returns about how many bytes the allocator of Go uses for n bytes.
+// Allocated estimates how many bytes Go's allocator uses for an object of n bytes.
 func Allocated(n int64) int64 {
 	switch {
 	case n <= 32:
@@ -27,7 +28,7 @@ func Allocated(n int64) int64 {
 	return (n + step - 1) &^ (step - 1)
 }
 
-// allocatedText is Allocated for a string: several short ones share 16 bytes.
+// allocatedText is like Allocated, for a string. Several short strings share a 16-byte block.
 func allocatedText(n int) int64 {
 	if n < 16 {
 		return int64(n)
@@ -35,8 +36,8 @@ func allocatedText(n int) int64 {
 	return Allocated(int64(n))
 }
 
-// allocatedMap returns about how many bytes a map of n pairs has, where each pair takes some bytes: a power of two of places,
-// of which at most seven eighths are used.
+// allocatedMap estimates the size of a map with n entries of pair bytes each. The number of slots
+// is a power of two, and at most seven eighths of them are used.
 func allocatedMap(n int, pair uintptr) int64 {
 	const header = 48
 	places := 8
@@ -49,17 +50,19 @@ func allocatedMap(n int, pair uintptr) int64 {
 	return header + Allocated(int64(places)*int64(pair+1))
 }
 
-// measured is how many elements of a slice or map MemoryOf looks at. The others count as much as these on average.
+// measured is the number of elements of a slice or map that MemoryOf samples. It extrapolates from
+// their average to the rest.
 const measured = 16
 
-// A memoryPlan is how the memory is measured that a value of a type leads to. It is nil for a type that leads to none.
+// A memoryPlan describes how to measure the memory that a value of one type refers to. It is nil
+// for a type that refers to none.
 type memoryPlan struct {
 	kind   reflect.Kind
 	typ    reflect.Type
-	size   uintptr     // of what a pointer leads to, of an element or of a pair
+	size   uintptr     // size of a pointer's target, of an element, or of a map entry
 	elem   *memoryPlan // of a pointer, slice, array or map
 	key    *memoryPlan // of a map
-	pairs  *plan       // of a map: it has memory for a key and a value
+	pairs  *plan       // of a map: provides scratch space for a key and a value
 	fields []memoryPart
 }
 
@@ -79,7 +82,8 @@ func memoryPlanOf(t reflect.Type) *memoryPlan {
 	return p
 }
 
-// A memoryPlanner makes the plans of a type and of what it holds. That of a type that contains itself is a ring.
+// A memoryPlanner builds the plans of a type and of the types that it contains. The plan of a
+// recursive type is cyclic.
 type memoryPlanner map[reflect.Type]*memoryPlan
 
 func (all memoryPlanner) of(t reflect.Type) *memoryPlan {
@@ -106,7 +110,7 @@ func (all memoryPlanner) of(t reflect.Type) *memoryPlan {
 	return p
 }
 
-// of returns the memory that the value at x leads to, which is of p's type.
+// of returns the size of the memory that the value at x refers to. The value has p's type.
 func (p *memoryPlan) of(x slot) (size int64) {
 	if p == nil {
 		return 0
@@ -143,7 +147,7 @@ func (p *memoryPlan) of(x slot) (size int64) {
 	return size
 }
 
-// elements returns the memory that the n elements of the array at x lead to.
+// elements returns the size of the memory that the n elements of the array at x refer to.
 func (p *memoryPlan) elements(x slot, n int) (size int64) {
 	if p.elem == nil || n == 0 {
 		return 0
@@ -172,7 +176,8 @@ func (p *memoryPlan) mapping(x slot) int64 {
 	return allocatedMap(n, p.size) + size*int64(n)/int64(max(1, looked))
 }
 
-// memoryOfAny returns the memory that an any leads to. An unregistered type counts as a number.
+// memoryOfAny returns the size of the memory that an any refers to. A value of an unregistered type
+// counts as a number.
 func memoryOfAny(v any) int64 {
 	switch v := v.(type) {
 	case nil, bool:

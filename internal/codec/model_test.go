@@ -21,8 +21,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// model reads b into v by the rules of Unmarshal, one after the other and as simply as possible: every value is cut out by
-// the library, numbers are compared as big ones. It returns the path at which it fails.
+// model reads b into v by the rules of Unmarshal, one after the other and as simply as possible:
+// every value is cut out by the library, numbers are compared as big ones. It returns the path at
+// which it fails.
 func model(b []byte, v reflect.Value) (path string, ok bool) {
 	dec := msgpack.NewDecoder(bytes.NewReader(b))
 	c := b[0]
@@ -245,8 +246,9 @@ func modelStruct(dec *msgpack.Decoder, v reflect.Value, isMap, isArray bool) (st
 	return "", true
 }
 
-// modelFields returns the fields of a struct with their names, the written one first. Embedded structs are spread if none
-// of their names is taken; the types of the tests embed no more than that.
+// modelFields returns the fields of a struct with their names, the written one first. Embedded
+// structs are spread if none of their names is taken; the types of the tests embed no more than
+// that.
 func modelFields(v reflect.Value) (fields []reflect.Value, names [][]string, tuple bool) {
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
@@ -285,8 +287,8 @@ func modelFields(v reflect.Value) (fields []reflect.Value, names [][]string, tup
 
 var pairs sync.Map // [2]uint64 -> [2]reflect.Type
 
-// twoTypes returns one of 4,096 types, and the same or one that differs little, all without problems. There are few, because
-// the runtime never forgets a type.
+// twoTypes returns one of 4,096 types, and the same or one that differs little, all without
+// problems. There are few, because the runtime never forgets a type.
 func twoTypes(t *testing.T, shape uint16, change uint8) (old, new reflect.Type) {
 	key := [2]uint64{uint64(shape % 4096), uint64(change % 4)}
 	if p, ok := pairs.Load(key); ok {
@@ -317,9 +319,10 @@ func makeTwoTypes(shape uint16, change uint8) (old, new reflect.Type) {
 	return old, (&grower{b: b}).typ(0)
 }
 
-// checkCodec makes a value from bytes and encodes and decodes it. Guarantees: (1) the bytes are the library's, but for the
-// order of keys in maps, (2) they come back from what they decode to, (3) Unmarshal into the same type, or one that differs,
-// also from changed bytes, does what the model does: the same value, or an error at the same path.
+// checkCodec makes a value from bytes and encodes and decodes it. Guarantees: (1) the bytes are the
+// library's, but for the order of keys in maps, (2) they come back from what they decode to, (3)
+// Unmarshal into the same type, or one that differs, also from changed bytes, does what the model
+// does: the same value, or an error at the same path.
 func checkCodec(t *testing.T, shape uint16, change uint8, damage uint32, in []byte) {
 	old, now := twoTypes(t, shape, change)
 	v := reflect.New(old)
@@ -391,8 +394,8 @@ func samePath(got, model string) bool {
 	return len(parts) > 1 || got == ""
 }
 
-// library returns what the library alone makes of v. It is nil if a value in a map needs an address, which the library does
-// not give it.
+// library returns what the library alone makes of v. It is nil if a value in a map needs an
+// address, which the library does not give it.
 func library(t *testing.T, v any) (b []byte) {
 	defer func() {
 		if p := recover(); p != nil {

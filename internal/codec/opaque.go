@@ -27,7 +27,8 @@ var exactTypes = map[string]bool{
 	"uuid.UUID": true, "ulid.ULID": true, "xid.ID": true,
 }
 
-// OpaqueOf returns the Opaque for t, which is not a pointer type, or nil if t does not encode itself.
+// OpaqueOf returns the Opaque for t, which is not a pointer type, or nil if t does not encode
+// itself.
 func OpaqueOf(t reflect.Type) *Opaque {
 	ptr := reflect.PointerTo(t)
 	has := func(m method) bool { return ptr.Implements(encodings[m].encode) && ptr.Implements(encodings[m].decode) }

@@ -36,7 +36,8 @@ func (l *lazy) DecodeMsgpack(d *msgpack.Decoder) (err error) {
 	return err
 }
 
-// A method that does not read its whole value is an error at its field, and the field after it is not touched.
+// A method that does not read its whole value is an error at its field, and the field after it is
+// not touched.
 func TestOwn_ReadsItsWholeValue(t *testing.T) {
 	type holder struct {
 		L lazy

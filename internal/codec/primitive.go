@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// readInt reads an integer that fits into an int64, also one that is stored as a float, or nil, which is 0. b has been
-// scanned.
+// readInt reads an integer that fits in an int64, even if it is stored as a float. It reads nil as
+// 0. b must have been scanned.
 func readInt(b []byte, i int) (n int64, next int, ok bool) {
 	switch c := b[i]; {
 	case c < 0x80 || c >= 0xe0:
@@ -30,7 +30,7 @@ func readInt(b []byte, i int) (n int64, next int, ok bool) {
 	return 0, i, false
 }
 
-// readUint is readInt for a uint64.
+// readUint is like readInt, for a uint64.
 func readUint(b []byte, i int) (n uint64, next int, ok bool) {
 	switch c := b[i]; {
 	case c < 0x80:
@@ -49,7 +49,8 @@ func readUint(b []byte, i int) (n uint64, next int, ok bool) {
 	return uint64(s), next, ok && s >= 0
 }
 
-// readFloat reads a number that a float with the given number of bits of precision holds exactly, or nil, which is 0.
+// readFloat reads a number that a float with the given bits of precision can hold exactly. It reads
+// nil as 0.
 func readFloat(b []byte, i, precision int) (f float64, next int, ok bool) {
 	if c := b[i]; c == 0xca || c == 0xcb {
 		f, next = readFloatBits(b, i)
@@ -94,7 +95,8 @@ func readBits(b []byte, i, width int) (n uint64, next int) {
 	return n, i + width
 }
 
-// readTime reads a time. What the scan of b has found to be an extension that is no time has been refused.
+// readTime reads a time. The caller must already have rejected any other extension that the scan of
+// b found.
 func readTime(b []byte, i int) (t time.Time, next int, ok bool) {
 	switch b[i] {
 	case 0xd6:
@@ -129,7 +131,8 @@ func readCounted(b []byte, i int) (body []byte, next int, ok bool) {
 	return b[from:next], next, true
 }
 
-// readCount returns how many elements an array, or pairs a map, has. The other results are as if neither of class were there.
+// readCount returns the number of elements of an array or entries of a map, as selected by class.
+// If ok is false, the other results are meaningless.
 func readCount(b []byte, i int, class uint8) (n, next int, ok bool) {
 	c, short := b[i], uint8(mapping)
 	if c >= 0x90 {
@@ -246,7 +249,8 @@ func appendBytes(b, v []byte) []byte {
 	return append(b, v...)
 }
 
-// appendCount appends the start of a container of n elements or pairs: of a map if short is 0x80, of an array if it is 0x90.
+// appendCount appends the header of a container with n elements or entries: a map if short is 0x80,
+// or an array if it is 0x90.
 func appendCount(b []byte, n int, short byte) []byte {
 	long := byte(0xde)
 	if short == 0x90 {

@@ -49,7 +49,8 @@ func Describe(problems []Problem) (lines []string) {
 // found by encoding their zero value.
 func Examine(t reflect.Type) []Problem { return examine(t, true) }
 
-// examine is Examine. MarshalMsg is used only for a state or an event as a whole (root).
+// examine implements Examine. root means that t is a state or an event itself, the only place where
+// MarshalMsg is used.
 func examine(t reflect.Type, root bool) []Problem {
 	if t == nil {
 		return nil
@@ -132,7 +133,7 @@ func (c *checker) reportEdit(path string, detail any, why cause) {
 	c.report(path, detail, why)
 }
 
-// enter notes whether the program can edit the declaration of t, which is at path.
+// enter records whether the application can edit the declaration of t, which is at path.
 func (c *checker) enter(t reflect.Type, path string) {
 	if t.Kind() == reflect.Pointer && t.Name() == "" {
 		t = t.Elem()
@@ -353,7 +354,8 @@ func (c *checker) keyMethods(k *keyPlan, path string) {
 	}
 }
 
-// inherited reports a struct whose encoding method is promoted from an embedded field: it writes only that field.
+// inherited reports a struct whose encoding method is promoted from an embedded field: it writes
+// only that field.
 func (c *checker) inherited(t reflect.Type, path, name string, iface reflect.Type) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -375,9 +377,10 @@ func (c *checker) inherited(t reflect.Type, path, name string, iface reflect.Typ
 	}
 }
 
-// try reports a type that writes several values for its zero value. Any other error may be due to that value.
+// try reports a type that writes several values for its zero value. Other errors are ignored,
+// because they may be specific to the zero value.
 func (c *checker) try(t reflect.Type, path string, m method) {
-	if m != byCodec && m != byMsgpack { // the library writes what the others return as one value
+	if m != byCodec && m != byMsgpack { // msgpack writes the other methods' results as one value
 		return
 	}
 	if t.Kind() == reflect.Pointer {
@@ -392,8 +395,8 @@ func (c *checker) try(t reflect.Type, path string, m method) {
 	}
 }
 
-// ownMethod reports whether the method is declared for t itself. Code that the compiler generates for a promoted method
-// is in no file.
+// ownMethod reports whether the method is declared on t itself. The wrapper that the compiler
+// generates for a promoted method has no source file.
 func ownMethod(t reflect.Type, name string) bool {
 	for _, t := range []reflect.Type{t, reflect.PointerTo(t)} {
 		if m, ok := methodOf(t, name); ok {
@@ -406,8 +409,8 @@ func ownMethod(t reflect.Type, name string) bool {
 	return false
 }
 
-// methodOf returns a method by its name. The names are constants, because for a variable name the linker would keep every
-// exported method of the program.
+// methodOf returns a method by its name. The names are constants, because for a variable name the
+// linker would keep every exported method of the program.
 func methodOf(t reflect.Type, name string) (reflect.Method, bool) {
 	switch name {
 	case "MarshalMsg":

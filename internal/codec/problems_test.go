@@ -143,7 +143,8 @@ type twoRaw struct{ b []byte }
 func (p twoRaw) MarshalMsgpack() ([]byte, error)  { return p.b, nil }
 func (p *twoRaw) UnmarshalMsgpack(b []byte) error { p.b = b; return nil }
 
-// TestProblems_TwoValues: a type that writes several values is refused before anything is written with it.
+// TestProblems_TwoValues: a type that writes several values is refused before anything is written
+// with it.
 func TestProblems_TwoValues(t *testing.T) {
 	const text = " (EncodeMsgpack writes 2 values): an encoding method must write exactly one value; write an array: call EncodeArrayLen before the values"
 	assert.Equal(t, []string{"twoValues" + text}, problemsOf[twoValues]())
@@ -233,7 +234,8 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-// Problems is right about what the library does with a type: a value with all fields set is not restored.
+// Problems is right about what the library does with a type: a value with all fields set is not
+// restored.
 func TestProblems_AreReal(t *testing.T) {
 	n := 1
 	pn := (*int)(nil)

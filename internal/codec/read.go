@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// A ShapeError says that a value is sound, but does not fit the type into which it is decoded: the type has changed since
-// the value was written, or the value was made for another type. It is never a sign of damage.
+// A ShapeError means that a value is well formed but does not fit the type that it is decoded into.
+// Either the type has changed since the value was written, or the value was written for a different
+// type. It never indicates corruption.
 type ShapeError struct {
-	// Path is where the value does not fit, from the decoded value: `Players[2].Gold`, `Hands[3][0]`, `Scores["ann"]`.
-	// Fields have the names under which they are stored. It is empty for the decoded value itself.
+	// Path locates the mismatch within the decoded value, using stored field names:
+	// `Players[2].Gold`, `Hands[3][0]`, `Scores["ann"]`. It is empty for the decoded value itself.
 	Path string
-	// Why is what does not fit: "1000 does not fit int8".
+	// Why describes the mismatch, as in "1000 does not fit int8".
 	Why string
 	// Err is the error of a type that decodes itself, or nil.
 	Err error
@@ -30,14 +31,14 @@ func (e *ShapeError) Error() string {
 // Unwrap returns Err.
 func (e *ShapeError) Unwrap() error { return e.Err }
 
-// A reader reads one value, which has been scanned, into memory that is zero. What a type cannot hold is a ShapeError; nil
-// is the zero value of every type.
+// A reader decodes one value, which has been scanned, into zeroed memory. A value that its type
+// cannot hold is a ShapeError, and nil decodes as the zero value of any type.
 type reader struct {
 	b     []byte
 	exts  extensions
 	drop  func(path string) bool
 	typed bool        // an any may hold registered types
-	open  []openField // that are being read, from the outermost; only with drop
+	open  []openField // the fields being read, outermost first; tracked only if drop is set
 }
 
 type openField struct {
@@ -45,7 +46,8 @@ type openField struct {
 	name string
 }
 
-// read reads the value at b[i] into x, which is of the type of p. It returns the index after the value.
+// read reads the value at b[i] into x, which is of the type of p. It returns the index after the
+// value.
 func (r *reader) read(p *plan, i int, x slot) (next int, err *ShapeError) {
 	b := r.b
 	var ok bool
@@ -112,7 +114,7 @@ func (r *reader) read(p *plan, i int, x slot) (next int, err *ShapeError) {
 	return i, misfit(b, i, p.typ)
 }
 
-// value returns the value at x, which is of p's type, for reflection.
+// value returns a reflect.Value for the value at x, which has p's type.
 func (p *plan) value(x slot) reflect.Value { return x.value(p.typ) }
 
 func (r *reader) integer(op op, i int, x slot) (next int, ok bool) {
@@ -162,7 +164,7 @@ func (r *reader) float32(i int, x slot) (ok bool, next int) {
 	return ok && (float64(float32(f)) == f || f != f), next
 }
 
-// document reads what an any or a map[string]any holds.
+// document reads the contents of an any or a map[string]any.
 func (r *reader) document(p *plan, i int, x slot) (int, *ShapeError) {
 	end := skip(r.b, i)
 	in := parser{b: r.b[i:end]}
@@ -228,9 +230,10 @@ func (r *reader) list(p *plan, i int, x slot) (int, *ShapeError) {
 	return i, nil
 }
 
-// strings reads n strings into the slice whose elements are at x, or nothing if there is something else among them. Short
-// ones become substrings of one string: it takes less memory than as many small ones, and elements of a slice mostly live
-// as long as one another. It returns the index after the strings.
+// strings is a fast path that reads n short strings into the slice whose elements are at x. They
+// become substrings of one string, which uses less memory than many small ones, and the elements of
+// a slice usually have the same lifetime. It returns the index after the strings, or 0, without
+// reading anything, if the fast path does not apply.
 func (r *reader) strings(i int, x slot, n int) int {
 	end := i
 	for range n {
@@ -293,7 +296,7 @@ func (r *reader) mapping(p *plan, i int, x slot) (int, *ShapeError) {
 	return i, nil
 }
 
-// keyText returns a map's key as paths have it.
+// keyText formats a map key for use in a path.
 func keyText(b []byte, i int) string {
 	p := parser{b: b, i: i}
 	v, err := p.value()
@@ -303,7 +306,8 @@ func keyText(b []byte, i int) string {
 	return brief(v)
 }
 
-// structure reads a struct. Its fields are mostly in the order of the plan, and then no name is looked up.
+// structure reads a struct. The stored fields are usually in the plan's order, in which case no
+// name lookup is needed.
 func (r *reader) structure(p *plan, i int, x slot) (int, *ShapeError) {
 	n, next, ok := readCount(r.b, i, mapping)
 	if !ok {
@@ -372,7 +376,7 @@ func (r *reader) field(p *plan, f *part, i int, x slot) (int, *ShapeError) {
 	return next, nil
 }
 
-// drops reports whether the caller lets go of a field that the struct p does not have.
+// drops reports whether the caller allows dropping a stored field that the struct p lacks.
 func (r *reader) drops(p *plan, name string) bool {
 	if r.drop == nil {
 		return false
@@ -410,13 +414,13 @@ func (r *reader) tuple(p *plan, i int, x slot) (int, *ShapeError) {
 	return i, nil
 }
 
-// under puts what contains the value, a field or an element, before the path.
+// under prepends the enclosing field or element to the path.
 func (e *ShapeError) under(format string, args ...any) *ShapeError {
 	e.Path = fmt.Sprintf(format, args...) + e.Path
 	return e
 }
 
-// done finishes the path and returns e as an error of decoding a t.
+// done finishes the path and wraps e in an error about decoding a t.
 func (e *ShapeError) done(t reflect.Type) error {
 	e.Path = strings.TrimPrefix(e.Path, ".")
 	return fmt.Errorf("decode %v: %w", t, e)
@@ -442,7 +446,7 @@ func misfit(b []byte, i int, t reflect.Type) *ShapeError {
 	return &ShapeError{Why: fmt.Sprintf("%s is stored, and the type is %v", noun(v), t)}
 }
 
-// noun says what kind of value a document is.
+// noun describes the type of a document, for messages.
 func noun(v any) string {
 	switch v.(type) {
 	case bool:

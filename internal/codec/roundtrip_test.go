@@ -146,7 +146,8 @@ func TestMarshal_Deterministic(t *testing.T) {
 	}
 }
 
-// The keys of all maps are in order, also of those that documents do not have: numbers by size, others by their bytes.
+// The keys of all maps are in order, also of those that documents do not have: numbers by size,
+// others by their bytes.
 func TestMarshal_KeysInOrder(t *testing.T) {
 	type in struct{ B, A int }
 	keys := func(v any) (list []any) {
@@ -171,7 +172,8 @@ func TestMarshal_KeysInOrder(t *testing.T) {
 	assert.Equal(t, []any{`{"A":1,"B":2}`, `{"A":2,"B":1}`}, keys(map[in]int{{2, 1}: 1, {1, 2}: 2}))
 }
 
-// A type that encodes itself has no exported fields, and is stored nevertheless where omitempty asks whether it is empty.
+// A type that encodes itself has no exported fields, and is stored nevertheless where omitempty
+// asks whether it is empty.
 func TestMarshal_OmitEmptyKeepsOwnTypes(t *testing.T) {
 	type holder struct {
 		Addr netip.Addr `msgpack:",omitempty"`
@@ -266,7 +268,8 @@ func (g generated) MarshalMsg(b []byte) ([]byte, error) {
 	return append(b, g.Text...), nil
 }
 
-// generated has the methods that tinylib/msgp writes, in a form that cannot be mistaken for the library's own.
+// generated has the methods that tinylib/msgp writes, in a form that cannot be mistaken for the
+// library's own.
 type generated struct {
 	Text string
 	kept []byte
@@ -540,8 +543,8 @@ func TestUnmarshal_TimesInUTC(t *testing.T) {
 	assert.Equal(t, utc, tm)
 }
 
-// A field that was a time and is a map now must be an error, whatever the time: the library takes the body of an
-// extension for a map, and 0xdf at its beginning for a map of billions.
+// A field that was a time and is a map now must be an error, whatever the time: the library takes
+// the body of an extension for a map, and 0xdf at its beginning for a map of billions.
 func TestUnmarshal_TimeIntoMap(t *testing.T) {
 	type before struct {
 		F time.Time
@@ -581,8 +584,9 @@ func TestUnmarshal_TimeIntoMap(t *testing.T) {
 	}
 }
 
-// A time that the library would take for an empty map, or for nil, and whose rest it would take for the name and length of
-// another field: the bytes add up, and the result would be wrong without an error.
+// A time that the library would take for an empty map, or for nil, and whose rest it would take for
+// the name and length of another field: the bytes add up, and the result would be wrong without an
+// error.
 func TestUnmarshal_TimeTakenForEmptyMap(t *testing.T) {
 	for _, first := range []byte{0x80, 0xc0} {
 		b := []byte{0x82, 0xa1, 'F', 0xd6, 0xff, first, 0xa1, 'X', 0xd9, 0xa1, 'G', 0xd9, 158}
@@ -664,7 +668,8 @@ func TestDocument_TimeOfMsgp(t *testing.T) {
 	assert.Equal(t, time.Unix(9, 7).UTC(), got)
 }
 
-// Guarantees: (1) concurrent calls do not see each other's buffers, (2) plans of types are made safely (run with -race).
+// Guarantees: (1) concurrent calls do not see each other's buffers, (2) plans of types are made
+// safely (run with -race).
 func TestConcurrent(t *testing.T) {
 	var wg sync.WaitGroup
 	for g := range 8 {

@@ -8,17 +8,17 @@ import (
 
 // Limits bounds what Scan accepts. A zero field means the default.
 type Limits struct {
-	// Depth is the largest number of maps and arrays that may be open at once; default 64.
+	// Depth is the maximum nesting depth of maps and arrays. The default is 64.
 	Depth int
-	// Elements is the largest number of elements of all maps and arrays together, where a map's key and value count as two;
-	// default 4,000,000.
+	// Elements is the maximum total number of elements in all maps and arrays, where a map entry
+	// counts as two. The default is 4,000,000.
 	Elements int
 }
 
-// Scan returns an error unless b is exactly one msgpack value within lim: every claimed length fits into the bytes that
-// are left, nothing follows the value, and no value starts with the unused byte 0xc1. It does not recurse, and it
-// allocates nothing for the lengths that b claims; only a lim.Depth over 64 costs memory, 8 bytes for each further level
-// that b has.
+// Scan returns an error unless b is exactly one msgpack value within lim: every declared length
+// fits in the remaining bytes, nothing follows the value, and no value starts with the unused byte
+// 0xc1. Scan does not recurse, and does not allocate based on the lengths that b declares. It
+// allocates only if lim.Depth exceeds 64, and then 8 bytes for each further level in b.
 func Scan(b []byte, lim Limits) error {
 	if lim.Depth <= 0 {
 		lim.Depth = maxDepth
@@ -36,21 +36,22 @@ const (
 	maxElements = 4_000_000
 )
 
-// The classes of first bytes: what follows the first byte of a value.
+// The class of a value's first byte determines what follows it.
 const (
 	whole     = iota // nothing
 	fixed            // width bytes of body
 	fixedExt         // width bytes, of which the first is the extension's type
-	counted          // a length of width bytes, then as many bytes
-	extension        // a length of width bytes, a type, then as many bytes
-	array            // a count of width bytes, then as many values
-	mapping          // a count of width bytes, then twice as many values
+	counted          // a length of width bytes, then that many bytes
+	extension        // a length of width bytes, a type, then that many bytes
+	array            // a count of width bytes, then that many values
+	mapping          // a count of width bytes, then twice that many values
 	unknown          // 0xc1, which starts no value
 )
 
 type lead struct{ class, width uint8 }
 
-// leads has the class and width of each first byte from 0xa0 to 0xdf. Others are numbers and containers in one byte.
+// leads holds the class and width of each first byte from 0xa0 to 0xdf. The other bytes are
+// one-byte numbers and container headers.
 var leads = func() (t [256]lead) {
 	t[0xc1] = lead{unknown, 0}
 	t[0xc4], t[0xc5], t[0xc6] = lead{counted, 1}, lead{counted, 2}, lead{counted, 4}
@@ -68,22 +69,24 @@ var leads = func() (t [256]lead) {
 	return t
 }()
 
-// trailingError is the error of bytes that are more than one value.
+// trailingError reports extra bytes after a value.
 type trailingError struct{ at, more int }
 
 func (e *trailingError) Error() string {
 	return fmt.Sprintf("byte %d: %d bytes follow the value", e.at, e.more)
 }
 
-// scan is Scan with the limits set. With partial, b may end early: the bytes that are there must be within the limits.
+// scan implements Scan for explicit limits. If partial is set, b may be truncated, and only the
+// bytes that are present must be within the limits.
 //
-// pending is the number of values that all open containers claim and that are not yet seen. Each value occupies at least
-// one byte, so pending must never exceed the number of bytes left: nested containers cannot claim the same bytes twice.
+// pending is the number of values that all open containers have declared and that have not been
+// seen yet. Each value takes at least one byte, so pending must never exceed the number of bytes
+// left. This stops nested containers from claiming the same bytes twice.
 func scan(b []byte, depth, elements int, partial bool) (exts extensions, err error) {
 	var (
 		array   [maxDepth]int
-		open    = array[:0] // number of values that each open container but the innermost still waits for
-		left    = 1         // number of values that the innermost one waits for
+		open    = array[:0] // values remaining in each open container except the innermost
+		left    = 1         // values remaining in the innermost container
 		pending = 1
 		total   = 0
 		i       = 0
@@ -153,9 +156,9 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 	}
 }
 
-// scanRest reads the rest of the value that starts with b[i-1], a byte of the table leads of any class but whole. It
-// returns the index of the next byte, and the number of values that a container claims, or -1 for any other value. With
-// short, the error is that b ends before the value does.
+// scanRest reads the rest of the value that starts with b[i-1], whose class in leads is not whole.
+// It returns the index of the next byte, and the number of values that a container declares, or -1
+// for any other value. short reports that the error is due to b ending early.
 func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool, err error) {
 	c := b[i-1]
 	l := leads[c]
@@ -190,8 +193,8 @@ func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool,
 	return i + n, -1, false, nil
 }
 
-// length reads a big-endian number of w bytes: 1, 2 or 4. Where an int has 32 bits, a number too large for any slice is
-// reduced, so that sums and products of it stay positive.
+// length reads a big-endian number of w bytes: 1, 2 or 4. On 32-bit platforms, a number too large
+// for any slice is capped, so that sums and products of it do not overflow.
 func length(b []byte, w int) int {
 	switch w {
 	case 1:
@@ -204,16 +207,17 @@ func length(b []byte, w int) int {
 
 // extensions records which extensions a scan has found.
 //
-// When the library expects a map and finds an extension, it skips the extension's header and decodes the body as the map:
-// a field whose type changed from time.Time to a map may then claim billions of entries, a fatal out of memory, for one of
-// 250 times with fractions of a second. So the library only ever reads extensions that are times, and only times whose
-// body does not start with a byte that starts a map.
+// When package msgpack expects a map and finds an extension, it skips the extension's header and
+// decodes the body as the map. A field whose type changed from time.Time to a map may then appear
+// to have billions of entries, which causes a fatal out-of-memory error for one in 250 times with
+// fractional seconds. The package is therefore only given extensions that are times, and only times
+// whose body does not start like a map.
 type extensions struct {
 	armed   bool // there is a time whose body starts like a map
 	foreign int  // index of the first extension that is not a time, plus one; 0 if all are times
 }
 
-// note records an extension: its first byte c, which is b[at], its type kind and its body.
+// note records an extension, given its first byte c, which is b[at], its type kind and its body.
 func (e *extensions) note(at int, c, kind byte, body []byte) {
 	isTime := int8(kind) == timeExtension && (c == 0xd6 || c == 0xd7 || c == 0xc7 && len(body) == 12 && body[0] < 0x80)
 	switch {
@@ -224,7 +228,8 @@ func (e *extensions) note(at int, c, kind byte, body []byte) {
 	}
 }
 
-// err returns an error if there is an extension in b that is not a time. Only types with MarshalMsg may use those.
+// err returns an error if there is an extension in b that is not a time. Only types with MarshalMsg
+// may use those.
 func (e *extensions) err(b []byte) error {
 	if e.foreign == 0 {
 		return nil
@@ -237,11 +242,12 @@ func (e *extensions) err(b []byte) error {
 	return fmt.Errorf("byte %d: an extension of type %d that is not a time; use MarshalBinary for such values", at, int8(b[kind]))
 }
 
-// likeMap reports whether the library takes c for the first byte of a map, or for nil in place of a map.
+// likeMap reports whether package msgpack would take c for the first byte of a map, or for a nil
+// map.
 func likeMap(c byte) bool { return c >= 0x80 && c < 0x90 || c == 0xc0 || c|1 == 0xdf }
 
-// defused returns a copy of b, which a scan has accepted, in which every time whose body starts like a map is in its long
-// form, whose body does not.
+// defused returns a copy of b in which every time whose body starts like a map is rewritten in its
+// long form, whose body does not. b must have been scanned.
 func defused(b []byte) []byte {
 	out := make([]byte, 0, len(b)+64)
 	last := 0
@@ -269,7 +275,7 @@ func defused(b []byte) []byte {
 			i += 1 + w + length(b[i+1:], w)
 		case extension:
 			i += 2 + w + length(b[i+1:], w)
-		default: // values without a length; of a container only its count
+		default: // values without a length, and container headers
 			i += 1 + w
 		}
 	}

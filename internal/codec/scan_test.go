@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// bombs are small inputs that make a decoder without a scan allocate gigabytes, or overflow its stack.
+// bombs are small inputs that make a decoder without a scan allocate gigabytes, or overflow its
+// stack.
 func bombs() map[string][]byte {
 	wide := append([]byte{0xdd, 0x02, 0xfa, 0xf0, 0x80}, bytes.Repeat([]byte{0xc0}, 50_000_000)...)
 	return map[string][]byte{
@@ -29,7 +30,8 @@ func bombs() map[string][]byte {
 	}
 }
 
-// A bomb is an error for every door into the package, and takes little memory. What it takes of time has a wide limit: others may use the processor.
+// A bomb is an error for every door into the package, and takes little memory. What it takes of
+// time has a wide limit: others may use the processor.
 func TestScan_Bombs(t *testing.T) {
 	for name, b := range bombs() {
 		t.Run(name, func(t *testing.T) {

@@ -9,27 +9,30 @@ import (
 	"time"
 )
 
-// A Settler brings values of one type to the form in which they come back from their encoding.
+// A Settler normalizes values of one type in place, so that they equal the result of encoding and
+// decoding them.
 type Settler struct {
 	typ   reflect.Type
 	plans atomic.Pointer[settlePlans]
 }
 
-// settlePlans are the plans of a Settler for one state of the registry.
+// settlePlans holds a Settler's plans for one version of the registry.
 type settlePlans struct {
 	table    *typeTable
 	plan     *settlePlan
 	variants map[reflect.Type]*settleVariant
 	typed    bool // interfaces may hold registered types
-	root     bool // pointers or slices in a value can lead into the value itself
+	root     bool // pointers or slices in a value can point into the value itself
 }
 
-// KeepSettled has the types of the library's own events that put nothing into a state but parts of their decoded selves, each part once and no
-// deeper than it was. They leave nothing to settle, so they need not cost a walk through the whole state. It is written by init functions only.
+// KeepSettled lists the library's own event types that cannot unsettle a state. They only insert
+// parts of their own decoded data, each part once and nested no deeper than it was, so the state
+// need not be walked after them. Only init functions write to it.
 var KeepSettled = map[reflect.Type]bool{}
 
-// SettlerOf returns the Settler of type t, in which Problems finds nothing. It is nil if there is nothing to settle: every
-// value of t is equal to what Unmarshal makes of its encoding, and no two parts of it can share memory.
+// SettlerOf returns the Settler for type t, for which Problems must report nothing. It returns nil
+// if there is nothing to settle, because every value of t survives a round trip unchanged and no
+// two parts of it can share memory.
 func SettlerOf(t reflect.Type) *Settler {
 	plans := settlePlansOf(t)
 	if plans.plan == nil {
@@ -51,20 +54,23 @@ func settlePlansOf(t reflect.Type) *settlePlans {
 	return &settlePlans{table: table, plan: all.of(t), variants: all.variants(), typed: typed, root: all.sites.rootShared()}
 }
 
-// Settle changes *v, where v is a pointer to the Settler's type, into what Unmarshal makes of its encoding, so that both also
-// stay equal when the same is done to them later:
+// Settle changes *v, where v is a pointer to the Settler's type, into the value that encoding and
+// decoding it would produce. The two then also stay equal when the same changes are applied to
+// both:
 //
 //   - Times are in UTC and have no monotonic reading.
-//   - What is in an any is a document, or a value of a registered type.
-//   - An empty slice or map is nil where omitempty leaves it out, a pointer to nil is nil, a field tagged "-" is zero.
-//   - Slices that share memory get their own.
+//   - An any holds a document or a value of a registered type.
+//   - An empty slice or map that omitempty omits is nil, a pointer to nil is nil, and a field
+//     tagged "-" is zero.
+//   - Slices that share memory are copied.
 //
-// An error has the path of what cannot be brought there: a pointer or a map that is reached twice, a value that contains
-// itself, and in an any what no document holds or what would lose a part of it. *v may be changed in part then. Types that
-// encode themselves are not examined. Settle allocates only where it changes something.
+// If part of *v cannot be settled, Settle returns an error with its path, and *v may be partly
+// changed. That happens for a pointer or map that is reachable twice, for a cyclic value, and for a
+// value in an any that no document can represent or that would lose data. Types that encode
+// themselves are not examined. Settle allocates only when it changes something.
 func (s *Settler) Settle(v any) error { return s.run(v, false, false) }
 
-// Check returns the error of Settle and changes nothing.
+// Check returns the error that Settle would return, without changing anything.
 func (s *Settler) Check(v any) error { return s.run(v, true, false) }
 
 // Unsettled is like Check, but also returns an error, with its path, for the first part of *v that
@@ -85,22 +91,23 @@ func (s *Settler) run(v any, keep, strict bool) error {
 	return err
 }
 
-// A settling is the work of one Settle. Its first walk settles what it can where it is and finds out whether something is left. Only
-// then there are two more walks: one collects the memory that the value leads to, and one repairs.
+// A settling is the state of one call to Settle. The first walk settles what it can in place and
+// detects whether anything is left. Only in that case do two more walks follow: one collects the
+// memory regions that the value refers to, and one repairs the value.
 type settling struct {
 	*settlePlans
 	spans      spans
-	collection *collection // of the second walk
-	repair     *repair     // the third walk
-	keep       bool        // nothing is changed
-	strict     bool        // what would be changed is an error
-	depth      int         // of open maps and arrays
-	changed    bool        // a value was written to that may be a copy of a map's value
+	collection *collection // set for the second walk
+	repair     *repair     // set for the third walk
+	keep       bool        // do not change anything
+	strict     bool        // a needed change is an error
+	depth      int         // number of open maps and arrays
+	changed    bool        // a value was modified that may be a copy of a map element
 }
 
 var settlings = sync.Pool{New: func() any { return new(settling) }}
 
-// errUnsettled ends a walk before the last one.
+// errUnsettled aborts any walk but the last.
 var errUnsettled = errors.New("something is left to settle")
 
 var errShared = errors.New("two parts of it share memory: " + unshare)
@@ -113,17 +120,17 @@ func (w *settling) settle(s *Settler, v reflect.Value) error {
 	w.collection = &collection{}
 	err = w.from(s, v)
 	w.collection.compare()
-	if err != nil && !w.strict { // not all memory was met
+	if err != nil && !w.strict { // the walk did not see all memory
 		w.collection.crowded = []region{{end: ^uintptr(0)}}
 	}
 	w.repair = &repair{collection: w.collection}
 	if err = w.from(s, v); err == nil && w.collection.fatal != nil {
-		err = errShared // the repair has a better one for all that is known
+		err = errShared // a fallback: the repair reports all known cases better
 	}
 	return err
 }
 
-// from begins a walk.
+// from starts a walk at the root value v.
 func (w *settling) from(s *Settler, v reflect.Value) error {
 	w.depth = 0
 	if w.root {
@@ -149,7 +156,7 @@ func (w *settling) wouldChange(format string, args ...any) error {
 	return w.fail(format, args...)
 }
 
-// wouldReplace is wouldChange for x, a value in an any.
+// wouldReplace is like wouldChange, for x, a value in an any.
 func (w *settling) wouldReplace(x any) error {
 	if !w.strict {
 		return nil
@@ -166,7 +173,7 @@ const notUTC = "is a time that is not in UTC"
 func (w *settling) walk(p *settlePlan, x slot) error {
 	switch p.op {
 	case settleTime:
-		if t := at[time.Time](x); t.Location() != time.UTC { // one in UTC has no monotonic reading
+		if t := at[time.Time](x); t.Location() != time.UTC { // a time in UTC has no monotonic reading
 			if w.keep {
 				return w.wouldChange(notUTC)
 			}
@@ -201,7 +208,7 @@ func (w *settling) walk(p *settlePlan, x slot) error {
 	return nil
 }
 
-// enter opens a map, an array or a struct, and leave ends it.
+// enter opens a map, an array or a struct, and leave closes it.
 func (w *settling) enter(below int) error {
 	if w.depth++; w.depth+below > maxDepth {
 		return w.fail("is %v", errTooDeep)
@@ -254,10 +261,10 @@ func (w *settling) plainSlice(f *settlePart, x slot) bool {
 	return size == 0 || w.spans.add(start, start+size)
 }
 
-// omit sets a field that is not stored to its zero value.
+// omit zeroes a field that is not stored.
 func (w *settling) omit(f *settlePart, x slot) error {
 	v := x.value(f.typ)
-	switch zero := v.IsZero() && !(v.CanFloat() && math.Signbit(v.Float())); { // to reflect, -0 is zero
+	switch zero := v.IsZero() && !(v.CanFloat() && math.Signbit(v.Float())); { // reflect treats -0 as zero
 	case !w.keep && (!zero || f.lost):
 		x.clear(f.typ)
 		w.changed = true
@@ -294,7 +301,8 @@ func (w *settling) pointer(p *settlePlan, x slot) error {
 	return err
 }
 
-// storedAsNil reports whether a value that a pointer leads to is stored as nil, so that the pointer comes back as nil.
+// storedAsNil reports whether v, the target of a pointer, is stored as nil, so that the pointer
+// would be decoded as nil.
 func storedAsNil(v reflect.Value) bool {
 	for range maxDepth {
 		switch v.Kind() {
@@ -342,7 +350,7 @@ func (w *settling) slice(p *settlePlan, x slot) error {
 	return err
 }
 
-// sliceRegion returns the region of a slice of n elements of a size.
+// sliceRegion returns the region of a slice with n elements of size item.
 func sliceRegion(at uintptr, n, capacity int, item uintptr) region {
 	return region{start: at, end: at + uintptr(capacity)*item, live: uintptr(n) * item, item: item, kind: reflect.Slice}
 }
@@ -409,7 +417,7 @@ func (w *settling) mapping(p *settlePlan, x slot) error {
 	return nil
 }
 
-// any returns what comes back for x, a value in an any, and whether that is another value.
+// any returns the settled form of x, a value in an any, and reports whether it differs from x.
 func (w *settling) any(x any) (settled any, changed bool, err error) {
 	if settled, changed, err = w.held(x); changed && err == nil {
 		err = w.wouldReplace(x)
@@ -450,7 +458,7 @@ func (w *settling) held(x any) (settled any, changed bool, err error) {
 		switch {
 		case len(v) > 0:
 			return x, false, settleDocument(w, v)
-		case v != nil: // its encoding has no key that shows it
+		case v != nil: // the encoding of an empty map does not show the key type
 			return map[string]any{}, true, nil
 		}
 		return nil, true, nil
@@ -466,11 +474,12 @@ func (w *settling) held(x any) (settled any, changed bool, err error) {
 	return w.convert(x)
 }
 
-// convert is any for a value that no document holds.
+// convert is like any, for a value that is not a document.
 func (w *settling) convert(x any) (any, bool, error) {
 	_, tagged := nameInAny(reflect.TypeOf(x)) // Then it becomes a map, whatever its kind.
 	if k := reflect.TypeOf(x).Kind(); tagged || k == reflect.Pointer || k == reflect.Struct || k == reflect.Slice || k == reflect.Array || k == reflect.Map {
-		// Only the repair makes a map or a list of it: before, two slices may share the place of x, and would then share the map.
+		// Only the repair walk converts x to a map or a list. Before that, two slices may share the
+		// element that holds x, and would then share the new map.
 		if w.collection == nil {
 			return nil, false, errUnsettled
 		}
@@ -495,7 +504,7 @@ func (w *settling) convert(x any) (any, bool, error) {
 	return settled, true, err
 }
 
-// bytes is any for x, which is v.
+// bytes is like any, for a byte slice. x holds v.
 func (w *settling) bytes(x any, v []byte) (any, bool, error) {
 	if v == nil {
 		return nil, true, nil
@@ -512,7 +521,7 @@ func (w *settling) bytes(x any, v []byte) (any, bool, error) {
 
 var anySize = anyType.Size()
 
-// list is any for x, which is v.
+// list is like any, for a []any. x holds v.
 func (w *settling) list(x any, v []any) (any, bool, error) {
 	if v == nil {
 		return nil, true, nil

@@ -15,8 +15,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestSettle_IsTheStoredForm makes random types and values that share slices and hold times of every kind and odd values in an
-// any. After Settle each is what comes back from its encoding, and stays equal to it when the same is done to both.
+// TestSettle_IsTheStoredForm makes random types and values that share slices and hold times of
+// every kind and odd values in an any. After Settle each is what comes back from its encoding, and
+// stays equal to it when the same is done to both.
 func TestSettle_IsTheStoredForm(t *testing.T) {
 	codec.UseTypes(t, effects)
 	none := 0
@@ -32,8 +33,8 @@ func TestSettle_IsTheStoredForm(t *testing.T) {
 	assert.Greater(t, none, 30, "types without a Settler")
 }
 
-// TestSettle_Refuses does the same with values that share pointers and maps, contain themselves, and hold in an any what cannot be
-// stored. Each is refused, or it is what comes back.
+// TestSettle_Refuses does the same with values that share pointers and maps, contain themselves,
+// and hold in an any what cannot be stored. Each is refused, or it is what comes back.
 func TestSettle_Refuses(t *testing.T) {
 	codec.UseTypes(t, effects)
 	good, refused := 0, 0
@@ -51,7 +52,8 @@ func TestSettle_Refuses(t *testing.T) {
 	assert.Greater(t, refused, 100)
 }
 
-// settled makes a value of a type, settles it, and compares it with what comes back. It returns the error of Settle.
+// settled makes a value of a type, settles it, and compares it with what comes back. It returns the
+// error of Settle.
 func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 	t.Helper()
 	make := func() reflect.Value {
@@ -98,8 +100,9 @@ func reloaded(t *testing.T, v reflect.Value) reflect.Value {
 	return back
 }
 
-// unequal returns the path of a difference between two values, empty if there is none. Unlike in a comparison of documents, nil and
-// empty differ, and so do times of different zones and numbers of different types. NaN equals NaN.
+// unequal returns the path of a difference between two values, empty if there is none. Unlike in a
+// comparison of documents, nil and empty differ, and so do times of different zones and numbers of
+// different types. NaN equals NaN.
 func unequal(a, b reflect.Value, path string) string {
 	if a.Kind() != b.Kind() || a.IsValid() && a.Type() != b.Type() {
 		return fmt.Sprintf("%s is %v, and %v comes back", path, a, b)
@@ -157,8 +160,8 @@ func unequal(a, b reflect.Value, path string) string {
 	return ""
 }
 
-// meddle changes v here and there, as later events do: it appends to slices, and writes to elements, fields and maps, in the
-// order of their keys.
+// meddle changes v here and there, as later events do: it appends to slices, and writes to
+// elements, fields and maps, in the order of their keys.
 func meddle(r *random, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:

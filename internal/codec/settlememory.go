@@ -8,27 +8,29 @@ import (
 	"strings"
 )
 
-// A region is memory that a pointer, slice or map leads to. Of a map it is the whole map.
+// A region is the memory that a pointer, slice or map refers to. A map's region stands for the
+// entire map.
 type region struct {
-	start, end uintptr // of a slice with its capacity
-	live       uintptr // the size of a slice's elements together
-	item       uintptr // the size of what a pointer leads to, or of an element
+	start, end uintptr // for a slice, up to its capacity
+	live       uintptr // total size of a slice's elements, up to its length
+	item       uintptr // size of a pointer's target, or of an element
 	kind       reflect.Kind
 }
 
-// A collection holds the regions of a value in which some share memory, and what follows from them.
+// A collection holds the regions of a value that has shared memory, and the results of comparing
+// them.
 type collection struct {
 	met     []region
-	enough  int        // the number of regions at which they are compared next
-	crowded []region   // where slices share memory: they get their own
-	fatal   *[2]region // two regions that share memory, and of which neither can be given its own
+	enough  int        // number of regions at which to compare them next
+	crowded []region   // memory shared by slices, which must be copied
+	fatal   *[2]region // two overlapping regions that copying cannot separate
 }
 
-// compareFirst is the number of regions after which they are compared before the walk goes on: in a value that contains itself
-// it would not end.
+// compareFirst is the number of regions after which they are first compared during the walk. The
+// walk of a cyclic value would otherwise never end.
 const compareFirst = 1024
 
-// add notes a region. An error ends the walk, because enough is known.
+// add records a region. It returns an error to end the walk once enough is known.
 func (c *collection) add(r region) error {
 	c.met = append(c.met, r)
 	if len(c.met) < max(c.enough, compareFirst) {
@@ -53,7 +55,7 @@ func (c *collection) compare() {
 	met := c.met
 	slices.SortFunc(met, func(a, b region) int { return cmp.Compare(a.start, b.start) })
 	c.crowded = c.crowded[:0]
-	from, end := 0, uintptr(0) // of the regions that are connected with the one before
+	from, end := 0, uintptr(0) // the current run of overlapping regions
 	for i := range met {
 		r := &met[i]
 		if r.start >= end {
@@ -74,8 +76,9 @@ func (c *collection) compare() {
 	}
 }
 
-// conflict reports whether two regions that overlap cannot be separated: a pointer or a map is reached twice, or a pointer
-// leads to an element of a slice. A slice of an array that a pointer leads to gets its own memory, as other slices do.
+// conflict reports whether two overlapping regions cannot be separated, because a pointer or a map
+// is reachable twice, or a pointer points to an element of a slice. A slice of an array that a
+// pointer points to is copied, like any other slice.
 func conflict(a, b *region) bool {
 	if a.kind == reflect.Slice && b.kind == reflect.Slice {
 		return false
@@ -100,7 +103,8 @@ func (c *collection) isCrowded(r region) bool {
 	return i < len(c.crowded) && c.crowded[i].start < r.end
 }
 
-// meet notes the memory that a pointer, slice or map leads to. own says that a slice is to get its own.
+// meet records the memory that a pointer, slice or map refers to. own means that a slice must be
+// copied.
 func (w *settling) meet(r region) (own bool, err error) {
 	if w.collection == nil {
 		if !w.spans.add(r.start, r.end) {
@@ -111,7 +115,7 @@ func (w *settling) meet(r region) (own bool, err error) {
 	return w.meetAgain(r)
 }
 
-// meetAgain is meet in a walk after the first.
+// meetAgain implements meet for the second and third walks.
 func (w *settling) meetAgain(r region) (own bool, err error) {
 	if w.repair == nil {
 		return false, w.collection.add(r)
@@ -123,17 +127,17 @@ func (w *settling) meetAgain(r region) (own bool, err error) {
 	return crowded && !w.keep, err
 }
 
-// A repair is the walk that copies shared slices, and returns an error where something is wrong. It knows where it is, so that the
-// error can say it.
+// A repair is the state of the third walk, which copies shared slices and reports errors. It tracks
+// the current path for use in those errors.
 type repair struct {
 	*collection
 	path  []step
-	count int    // of regions
-	first region // one of the two regions that share memory, once it is met
+	count int    // number of regions seen
+	first region // the first of the two fatal regions, once it has been seen
 	at    string // its path
 }
 
-// look returns an error if r and a region that was met before share memory and cannot be separated.
+// look returns an error if r and an earlier region share memory and cannot be separated.
 func (w *repair) look(r region) error {
 	if w.count++; w.count > maxElements {
 		return w.fail("has more than %d elements, or contains itself: %s, or %s", maxElements, shrink, flatten)
@@ -160,7 +164,7 @@ func (w *repair) look(r region) error {
 	return fmt.Errorf("%s points into %s: %s", inner, outer, unshare)
 }
 
-// A step of a path is the name of a field, the key of a map, or an index.
+// A step is one element of a path: a field name, a map key or an index.
 type step struct {
 	name  string
 	key   reflect.Value
@@ -205,7 +209,8 @@ func (w *repair) fail(format string, args ...any) error {
 	return fmt.Errorf("%s %s", w.where(), fmt.Sprintf(format, args...))
 }
 
-// fail returns an error about the current value. The first walk does not know where that is, but the repair will find it again.
+// fail returns an error about the current value. The earlier walks do not track the path, so they
+// return errUnsettled and let the repair walk find the problem again.
 func (w *settling) fail(format string, args ...any) error {
 	if w.repair == nil {
 		return errUnsettled
@@ -213,18 +218,18 @@ func (w *settling) fail(format string, args ...any) error {
 	return w.repair.fail(format, args...)
 }
 
-// spans finds out whether pieces of memory overlap. Few of them are kept in order; more of them as a bit for each byte, so that
-// the time for each stays the same.
+// spans detects overlaps between ranges of memory. A few ranges are kept in a list and sorted.
+// Beyond that it uses a bitmap with one bit per byte, so that the cost per range stays constant.
 type spans struct {
 	few   []span
-	table []block // found by number, the next free place if its own is taken; its length is a power of two
-	used  []int   // places in table
-	last  int     // the place found last
+	table []block // hash table by number, with linear probing; its length is a power of two
+	used  []int   // occupied indexes of table
+	last  int     // index of the most recently used block
 }
 
 type span struct{ start, end uintptr }
 
-// A block has a bit for each of 512 bytes of memory.
+// A block is the bitmap for 512 bytes of memory.
 type block struct {
 	number uintptr // the address divided by 512
 	bits   [8]uint64
@@ -235,7 +240,8 @@ const (
 	blockShift = 9
 )
 
-// add notes a piece of memory that is not empty. It returns false if that overlaps with one before, where this is known already.
+// add records a non-empty range. It returns false if the range is already known to overlap an
+// earlier one.
 func (s *spans) add(start, end uintptr) bool {
 	if len(s.few) < fewSpans {
 		s.few = append(s.few, span{start, end})
@@ -254,13 +260,13 @@ func (s *spans) addToMany(start, end uintptr) bool {
 	return s.mark(start, end) && free
 }
 
-// separate reports whether none of the pieces overlap.
+// separate reports whether none of the ranges overlap.
 func (s *spans) separate() bool {
 	if len(s.used) > 0 {
-		return true // add said so
+		return true // add has already checked
 	}
 	few := s.few
-	for i := 1; i < len(few); i++ { // they are few, and mostly in order
+	for i := 1; i < len(few); i++ { // insertion sort: they are few, and mostly in order
 		x, j := few[i], i
 		for ; j > 0 && few[j-1].start > x.start; j-- {
 			few[j] = few[j-1]
@@ -294,7 +300,7 @@ func (s *spans) mark(start, end uintptr) bool {
 	return true
 }
 
-// block returns the block of a number.
+// block returns the block with the given number, adding it if necessary.
 func (s *spans) block(number uintptr) *block {
 	if len(s.used) > 0 && s.table[s.last].number == number {
 		return &s.table[s.last]
@@ -311,7 +317,7 @@ func (s *spans) block(number uintptr) *block {
 	return &s.table[i]
 }
 
-// place returns where a block is in the table, or where it belongs.
+// place returns the index in the table at which a block is, or would be inserted.
 func (s *spans) place(number uintptr) int {
 	last := len(s.table) - 1
 	for i := int(number*0x9e3779b1>>7) & last; ; i = (i + 1) & last {
@@ -331,7 +337,7 @@ func (s *spans) grow() {
 	}
 }
 
-// reset forgets all pieces. It keeps the memory unless that is much.
+// reset forgets all ranges. It keeps the table for reuse unless that is large.
 func (s *spans) reset() {
 	if len(s.table) > 4096 {
 		*s = spans{few: s.few}

@@ -5,27 +5,28 @@ import (
 	"slices"
 )
 
-// A settlePlan is how a Settler walks through the values of a type. What cannot go wrong is left out.
+// A settlePlan describes how a Settler walks the values of one type. It omits the parts that never
+// need settling.
 type settlePlan struct {
 	op        settleOp
 	typ       reflect.Type
-	toNil     bool         // a pointer to nil comes back as nil
-	track     bool         // other values may lead to the memory that the pointer, slice or map leads to
-	checkKeys bool         // of a map: not every key can be stored
-	size      uintptr      // of what a pointer leads to, or of an element
-	elem      *settlePlan  // of a pointer, slice, array or map; nil if nothing in it can go wrong
-	parts     []settlePart // the fields of a struct that can go wrong
-	below     int          // the number of maps and arrays inside one another in what is left out
-	pairs     *plan        // of a map: it has memory for a key and a value
+	toNil     bool         // a pointer to nil is decoded as nil
+	track     bool         // the memory behind the pointer, slice or map may be shared
+	checkKeys bool         // of a map: some keys may not be storable
+	size      uintptr      // size of a pointer's target, or of an element
+	elem      *settlePlan  // of a pointer, slice, array or map; nil if the elements need no walk
+	parts     []settlePart // the fields of a struct that need a walk
+	below     int          // nesting depth of the maps and arrays in the omitted parts
+	pairs     *plan        // of a map: provides scratch space for a key and a value
 }
 
 // A settlePart is a field of a struct.
 type settlePart struct {
 	path  string
 	at    offset
-	plan  *settlePlan // nil: the field itself cannot go wrong
+	plan  *settlePlan // nil if the field's value needs no walk
 	typ   reflect.Type
-	omit  *plan // knows when omitempty leaves the field out; nil if the same comes back in any case
+	omit  *plan // tells when omitempty omits the field; nil if that makes no difference
 	slice bool  // the field is a slice, and plan is not nil
 	lost  bool  // the field is not stored
 }
@@ -45,7 +46,7 @@ const (
 	settleStruct
 )
 
-// A settlePlanner makes the plans of a type and of what it holds.
+// A settlePlanner builds the plans of a type and of the types that it contains.
 type settlePlanner struct {
 	keys  []string // of struct tags
 	made  map[reflect.Type]*settlePlan
@@ -55,7 +56,8 @@ type settlePlanner struct {
 	generated bool // the root type has MarshalMsg, which has its own rules for keys and interfaces
 }
 
-// of returns the plan of type t, or nil if no value of it can go wrong. In a type that contains itself something always can.
+// of returns the plan for type t, or nil if its values never need settling. A recursive type always
+// has a plan.
 func (all *settlePlanner) of(t reflect.Type) *settlePlan {
 	if p, ok := all.made[t]; ok {
 		if all.open[t] || p.needed() {
@@ -89,7 +91,8 @@ func (p *settlePlan) needed() bool {
 	return true
 }
 
-// nilable reports whether nil is a value of t that is stored as nil: a pointer to it comes back as nil.
+// nilable reports whether t has a nil value that is stored as nil, so that a pointer to that value
+// is decoded as nil.
 func nilable(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Slice, reflect.Map:
@@ -102,7 +105,7 @@ func nilable(t reflect.Type) bool {
 
 func (all *settlePlanner) fill(p *settlePlan) {
 	t := p.typ
-	own := opaque(t) // then a slice or a map is still one that others may lead to
+	own := opaque(t) // even then, a slice or a map may be shared
 	switch k := t.Kind(); {
 	case t == timeType:
 		p.op = settleTime
@@ -158,7 +161,7 @@ func (all *settlePlanner) structure(p *settlePlan) {
 	}
 }
 
-// lostFields returns the fields of a struct that the program has tagged as not to be stored.
+// lostFields returns the fields of a struct that are tagged "-", and so are not stored.
 func lostFields(t reflect.Type, keys []string) (lost []field) {
 	for f := range t.Fields() {
 		switch {
@@ -174,7 +177,8 @@ func lostFields(t reflect.Type, keys []string) (lost []field) {
 	return lost
 }
 
-// heightOf returns how many maps and arrays are inside one another in a value of t, which does not contain itself.
+// heightOf returns the nesting depth of the maps and arrays in an encoded value of t, which must
+// not be recursive.
 func heightOf(t reflect.Type) int {
 	if opaque(t) {
 		return 0
@@ -199,8 +203,8 @@ func heightOf(t reflect.Type) int {
 	return 0
 }
 
-// emptyIsNotZero reports whether omitempty leaves out a value of t that is not the zero value, which comes back for it. The fields of
-// a struct are looked at by themselves.
+// emptyIsNotZero reports whether omitempty can omit a non-zero value of t, which would be decoded
+// as the zero value. The fields of a struct are considered separately.
 func emptyIsNotZero(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Slice, reflect.Map, reflect.Float32, reflect.Float64: // -0 is empty
@@ -209,8 +213,8 @@ func emptyIsNotZero(t reflect.Type) bool {
 	return t != timeType && t.Implements(zeroerType)
 }
 
-// sites are the types of the pointers, slices and maps in the values of a type, and how often each occurs. From them follows
-// which of them can lead to memory that another one leads to.
+// sites counts the pointer, slice and map types that can occur in a value of the root type. The
+// counts determine which of them can share memory.
 type sites struct {
 	root  reflect.Type
 	count map[reflect.Type]int // 2 means 2 or more
@@ -230,7 +234,7 @@ func sitesOf(root reflect.Type, typed bool) sites {
 	return s
 }
 
-// add notes what a value of t holds. many says that there may be several such values.
+// add records the sites in a value of t. many means that there may be several such values.
 func (s *sites) add(t reflect.Type, many bool, open map[reflect.Type]bool) {
 	switch t.Kind() {
 	case reflect.Interface:
@@ -247,7 +251,7 @@ func (s *sites) add(t reflect.Type, many bool, open map[reflect.Type]bool) {
 		}
 	case reflect.Pointer, reflect.Slice, reflect.Map:
 		if s.count[t] == 2 {
-			return // what it holds is noted as several, too
+			return // its contents are already counted as several
 		}
 		s.count[t]++
 		if many || open[t] {
@@ -273,17 +277,19 @@ func (s *sites) add(t reflect.Type, many bool, open map[reflect.Type]bool) {
 	}
 }
 
-// opaque reports whether the library's walks end at a t: what it holds is a matter of its own methods.
+// opaque reports whether walks stop at a t, because its own methods are responsible for its
+// contents.
 func opaque(t reflect.Type) bool {
 	return t == timeType || t.Kind() != reflect.Pointer && encodesItself(t)
 }
 
-// documentTypes are the types of what a document holds by reference.
+// documentTypes lists the types that a document holds by reference.
 var documentTypes = []reflect.Type{
 	reflect.TypeFor[[]byte](), reflect.TypeFor[[]any](), reflect.TypeFor[map[string]any](), reflect.TypeFor[map[int64]any](),
 }
 
-// shared reports whether other values of the root type can lead to memory that a t leads to.
+// shared reports whether the memory that a t refers to can also be reached from elsewhere in the
+// root value.
 func (s *sites) shared(t reflect.Type) bool {
 	if s.count[t] == 2 {
 		return true
@@ -302,7 +308,7 @@ func (s *sites) shared(t reflect.Type) bool {
 	return false
 }
 
-// rootShared reports whether a pointer or a slice can lead into the memory of the root value itself.
+// rootShared reports whether a pointer or a slice can point into the root value itself.
 func (s *sites) rootShared() bool {
 	for t := range s.count {
 		if t.Kind() != reflect.Map && within(t, s.root) {
@@ -312,7 +318,8 @@ func (s *sites) rootShared() bool {
 	return false
 }
 
-// overlap reports whether values of the types t and u, which are pointers, slices or maps, can lead to the same memory.
+// overlap reports whether values of the types t and u, which are pointers, slices or maps, can
+// refer to the same memory.
 func overlap(t, u reflect.Type) bool {
 	if t.Kind() == reflect.Map || u.Kind() == reflect.Map {
 		return t.Kind() == u.Kind() && t.Key() == u.Key() && t.Elem() == u.Elem()
@@ -320,8 +327,8 @@ func overlap(t, u reflect.Type) bool {
 	return within(t, u.Elem()) || within(u, t.Elem()) || t.Kind() == reflect.Slice && u.Kind() == reflect.Slice && t.Elem() == u.Elem()
 }
 
-// within reports whether the pointer or slice type t can lead into a value of type u: a pointer to u or to a part of it, a
-// slice of an array in it.
+// within reports whether a value of the pointer or slice type t can point into a value of type u:
+// as a pointer to u or to a part of it, or as a slice of an array in it.
 func within(t, u reflect.Type) bool {
 	if t.Kind() == reflect.Pointer && alike(t.Elem(), u) {
 		return true

@@ -8,7 +8,7 @@ import (
 // A settleVariant is how a Settler walks through interface values of one registered type.
 type settleVariant struct {
 	name   string
-	plan   *settlePlan // nil if nothing in the type can go wrong
+	plan   *settlePlan // nil if the type never needs settling
 	below  int         // the nesting of the type, if plan is nil
 	err    error       // why the type cannot be stored
 	copies sync.Pool   // of pointers to the type

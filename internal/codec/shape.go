@@ -9,11 +9,17 @@ import (
 	"strings"
 )
 
-// Shape returns a text for the encoding of values of type t: field names (`Coins|Gold` for one with the alias Gold) and
-// types, sorted, without Go's names for the types. CompareShapes reads it. Two types of equal shape can read each other's bytes. A struct type that occurs again is named by its number, so
-// that a type that contains itself has a shape too. A type that encodes itself is opaque: its shape is its name, or, if it
-// has MarshalMsg, its name and fields. The text does not depend on the Go version or the order of fields; it may be hashed.
-// The shape of an interface lists the types that are registered for it at the time of the call.
+// Shape returns a string that describes how values of type t are encoded. It lists the field names
+// in sorted order (`Coins|Gold` for a field with the alias Gold) and their types, without the Go
+// names of the types. CompareShapes parses it. Two types with the same shape can decode each
+// other's encodings.
+//
+// A struct type that occurs again is referred to by number, so recursive types have shapes too. A
+// type that encodes itself is opaque: its shape is its name or, if it has MarshalMsg, its name and
+// fields. The shape of an interface lists the types that are registered for it at the time of the
+// call.
+//
+// The result does not depend on the Go version or the order of fields, so it may be hashed.
 func Shape(t reflect.Type) string {
 	if t == nil {
 		return "nil"
@@ -39,8 +45,8 @@ func Shape(t reflect.Type) string {
 	return s.String()
 }
 
-// TupleNames returns the names of the fields in a text of Shape, in their order, if it is that of a struct which is stored as an array;
-// otherwise nil.
+// TupleNames returns the field names, in order, if text is the Shape of a struct that is stored as
+// an array. Otherwise it returns nil.
 func TupleNames(text string) (names []string) {
 	s, err := parseShape(text)
 	if err != nil || s.kind != '(' {
@@ -52,10 +58,11 @@ func TupleNames(text string) (names []string) {
 	return names
 }
 
-// CompareShapes returns the changes from one text of Shape to another, in the order of the paths' fields. If none of them
-// is Gone or Retyped, whatever was written in the old shape can be read in the new one without loss, except what holds
-// types that encode themselves. So an int8 that became an int64, or a T that became a *T, is no change. Of a type that
-// contains itself, each field is compared once, under its shortest path. An error means that a text is not one of Shape.
+// CompareShapes returns the changes between two results of Shape, ordered by the fields in their
+// paths. If no change is Gone or Retyped, everything written in the old shape can be read in the
+// new one without loss, except for values of types that encode themselves. Widening an int8 to an
+// int64, or replacing a T with a *T, is therefore not a change. In a recursive type, each field is
+// compared once, under its shortest path. CompareShapes fails if an argument is not a valid shape.
 func CompareShapes(old, new string) ([]Change, error) {
 	if old == new {
 		return nil, nil
@@ -69,7 +76,7 @@ func CompareShapes(old, new string) ([]Change, error) {
 		return nil, fmt.Errorf("new shape: %w", err)
 	}
 	if strings.HasPrefix(old, "msg(") != strings.HasPrefix(new, "msg(") {
-		return []Change{{What: Retyped, From: old, To: new}}, nil // MarshalMsg came or went
+		return []Change{{What: Retyped, From: old, To: new}}, nil // MarshalMsg was added or removed
 	}
 	c := comparison{steps: 1 << 20}
 	c.compare(a, b, "")
@@ -79,15 +86,15 @@ func CompareShapes(old, new string) ([]Change, error) {
 	return c.list, nil
 }
 
-// A Change is a difference between two shapes that old values feel.
+// A Change is a difference between two shapes that affects how old values are decoded.
 type Change struct {
-	// Path is the field, with the names under which fields are stored and without the elements of slices and maps between
-	// them, as Decoder.Drop has it: `Players.Gold`. It is empty for the value itself.
-	// In a registered type it starts with the type's name, wherever the type occurs:
-	// `(fireball).Damage`, or `(fireball)` for the type as a whole.
+	// Path identifies the field as in Decoder.Drop: by stored field names, without slice indexes or
+	// map keys, as in `Players.Gold`. It is empty for the value itself. In a registered type it
+	// starts with the type's name, wherever the type occurs: `(fireball).Damage`, or `(fireball)`
+	// for the type itself.
 	Path string
 	What What
-	// From and To are the shapes of the field before and after; empty where there is none.
+	// From and To are the old and new shapes of the field, or empty if it does not exist.
 	From, To string
 }
 
@@ -95,8 +102,8 @@ type Change struct {
 type What uint8
 
 const (
-	Gone    What = iota + 1 // the field is no longer there: what is stored in it cannot be read
-	Added                   // the field is new: it is zero in old values
+	Gone    What = iota + 1 // the field was removed, so its stored values cannot be read
+	Added                   // the field is new, and is zero in old values
 	Retyped                 // the field cannot hold all values that it held before
 )
 
@@ -244,12 +251,12 @@ func fullName(t reflect.Type) string {
 	return t.PkgPath() + "." + t.Name()
 }
 
-// A comparison compares the shape of old values with that of their new type.
+// A comparison compares the shape of old values with the shape of their new type.
 type comparison struct {
 	list       []Change
 	open       [][2]*shape // structs that contain the current ones
 	interfaces [][2]*shape // that have been compared
-	steps      int         // of work that are left, because one struct may be reached on very many ways
+	steps      int         // remaining work budget, since a struct may be reachable by very many paths
 }
 
 func (c *comparison) compare(a, b *shape, path string) {
@@ -322,8 +329,8 @@ func (c *comparison) structs(a, b *shape, path string) {
 	}
 }
 
-// tuples compares structs that are stored as arrays: the place of a field is all that is known of it, so only fields at the
-// end can be new.
+// tuples compares structs that are stored as arrays. Their fields are identified only by position,
+// so new fields must come at the end.
 func (c *comparison) tuples(a, b *shape, path string) {
 	if slices.Contains(c.open, [2]*shape{a, b}) {
 		return
@@ -348,7 +355,7 @@ func (c *comparison) tuples(a, b *shape, path string) {
 	}
 }
 
-// numbers has the size in bits of each type of number, and for floats their precision.
+// numbers holds the size in bits of each integer type, and the precision of each float type.
 var numbers = map[string]struct {
 	class byte
 	bits  int
@@ -357,7 +364,7 @@ var numbers = map[string]struct {
 	"uint8": {'u', 8}, "uint16": {'u', 16}, "uint32": {'u', 32}, "uint64": {'u', 64}, "float64": {'f', 53},
 }
 
-// widens reports whether each value of the word a is one of the word b.
+// widens reports whether the primitive type b can hold every value of the primitive type a.
 func widens(a, b *shape) bool {
 	if a.name == b.name {
 		return a.name != "bytes" || b.len < 0 || a.len >= 0 && a.len <= b.len
@@ -378,21 +385,27 @@ func widens(a, b *shape) bool {
 	return false
 }
 
-// sameName reports whether two names of Go types, of which one may lack the path of its package, are of one type.
+// sameName reports whether two Go type names denote the same type. One of them may lack its import
+// path.
 func sameName(a, b string) bool {
 	return a == b || strings.HasSuffix(a, "/"+b) || strings.HasSuffix(b, "/"+a)
 }
 
-// A shape is a parsed text of Shape.
+// A shape is a parsed result of Shape.
 type shape struct {
-	// kind is 'w' for a word as int64, '*' for a pointer, '[' for a slice, ']' for an array, 'm' for a map, '{' for a struct,
-	// '(' for one that is stored as an array, 'o' for a type that encodes itself, '^' for a type that contains this place.
-	// 'k' is a map key that is stored as a string, in which 't' and 'b' are types with MarshalText and
-	// MarshalBinary. Interfaces are the words any and oneof.
+	// kind is one of:
+	//
+	//   - 'w': a word, such as int64; interfaces are the words any and oneof
+	//   - '*', '[', ']', 'm': a pointer, a slice, an array, a map
+	//   - '{', '(': a struct, and a struct that is stored as an array
+	//   - 'o': a type that encodes itself
+	//   - '^': a reference to an enclosing type
+	//   - 'k': a map key that is stored as a string
+	//   - 't', 'b': within such a key, a type with MarshalText or MarshalBinary
 	kind   byte
 	text   string
 	name   string // of a word, or of a type that encodes itself
-	len    int    // of an array or of bytes, -1 for bytes of any length; of '^' its number
+	len    int    // length of an array or of bytes (-1 for any length); for '^', its number
 	key    *shape
 	elem   *shape
 	fields []shapeField
@@ -405,7 +418,7 @@ type shapeField struct {
 	shape       *shape
 }
 
-// field returns the field that reads what is stored under a name, or nil.
+// field returns the field that a stored name is decoded into, or nil.
 func (s *shape) field(name string) *shapeField {
 	for i, f := range s.fields {
 		if f.name == name || f.alias == name {
@@ -415,7 +428,7 @@ func (s *shape) field(name string) *shapeField {
 	return nil
 }
 
-// isDocument reports whether each value of the shape is one of any.
+// isDocument reports whether an any can hold every value of the shape.
 func (s *shape) isDocument(open []*shape) bool {
 	if s == nil || slices.Contains(open, s) {
 		return true
@@ -451,12 +464,12 @@ func parseShape(text string) (*shape, error) {
 	return s, nil
 }
 
-// A shapeParser reads a text of Shape from its start.
+// A shapeParser parses a result of Shape.
 type shapeParser struct {
 	text    string
 	i       int
 	depth   int
-	structs []*shape // by their numbers in the text, which start with 1
+	structs []*shape // ordered by their numbers in the text, which start at 1
 }
 
 func (p *shapeParser) shape() (s *shape, err error) {
@@ -554,7 +567,8 @@ func (p *shapeParser) fields(s *shape, end byte) error {
 	}
 }
 
-// opaque reads the name of a type that encodes itself, and of one with MarshalMsg the fields. s.text starts at start.
+// opaque reads the name of a type that encodes itself and, if it has MarshalMsg, its fields. s.text
+// begins at start.
 func (p *shapeParser) opaque(s *shape, start int) (*shape, error) {
 	for open := 1; open > 0; p.i++ {
 		if p.i == len(p.text) {
@@ -580,7 +594,7 @@ func (p *shapeParser) opaque(s *shape, start int) (*shape, error) {
 	return s, nil
 }
 
-// take reads a text if it is next.
+// take consumes text if it comes next.
 func (p *shapeParser) take(text string) bool {
 	if !strings.HasPrefix(p.text[p.i:], text) {
 		return false

@@ -90,7 +90,8 @@ func TestShape_Changes(t *testing.T) {
 	assert.Len(t, slices.Compact(other), 6)
 }
 
-// The model of a struct's fields is the library's: the names of the shape are those that are written.
+// The model of a struct's fields is the library's: the names of the shape are those that are
+// written.
 func TestShape_NamesAreWritten(t *testing.T) {
 	for _, v := range []any{everything{}, cardGame{}, explicit{}, embedding{}, beforeEmbed{}, embedsScalar2{}, mutexed{}, ptrEmbedding{}, interned{}, inlined{},
 		struct {

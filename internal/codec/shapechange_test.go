@@ -142,8 +142,9 @@ func TestCompareShapes_Errors(t *testing.T) {
 	assert.ErrorContains(t, err, "in too many ways")
 }
 
-// checkShapes compares two types without problems: if no field is Retyped, then a value of the old type is read into the
-// new one, and what is asked to be dropped are fields that are Gone. If nothing is Gone either, nothing is asked.
+// checkShapes compares two types without problems: if no field is Retyped, then a value of the old
+// type is read into the new one, and what is asked to be dropped are fields that are Gone. If
+// nothing is Gone either, nothing is asked.
 func checkShapes(t *testing.T, old, new reflect.Type, g *grower) (kept bool) {
 	changes, err := codec.CompareShapes(codec.Shape(old), codec.Shape(new))
 	if err != nil {
@@ -194,8 +195,8 @@ func TestCompareShapes_KeepsItsWord(t *testing.T) {
 	assert.Greater(t, kept, changed/10)
 }
 
-// Guarantees: CompareShapes (1) never panics and returns in bounded time, (2) finds no change between equal texts, written
-// in two ways, (3) reports parts of the texts.
+// Guarantees: CompareShapes (1) never panics and returns in bounded time, (2) finds no change
+// between equal texts, written in two ways, (3) reports parts of the texts.
 func FuzzCompareShapes(f *testing.F) {
 	for _, typ := range named {
 		f.Add(codec.Shape(typ), codec.Shape(reflect.TypeFor[everything]()))

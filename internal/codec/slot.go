@@ -7,22 +7,22 @@ import (
 	"unsafe"
 )
 
-// This is the one file of the package that uses unsafe. slot_purego.go does the same by reflection alone, several times
-// slower, for builds with the tag purego.
+// This is the only file in the package that imports unsafe. For builds with the tag purego,
+// slot_purego.go does the same with reflection alone, and is several times slower.
 
-// A slot is where a value of a known type is in memory.
+// A slot is the location in memory of a value whose type is known.
 type slot struct{ p unsafe.Pointer }
 
 // target returns the slot of what v points to.
 func target(v reflect.Value) slot { return slot{v.UnsafePointer()} }
 
-// at returns the value at x, which is of the type T or one with T as its underlying type.
+// at returns a pointer to the value at x, whose type or underlying type is T.
 func at[T any](x slot) *T { return (*T)(x.p) }
 
-// value returns the value at x, which is of type t, for reflection. It can be set.
+// value returns a settable reflect.Value for the value at x, which has type t.
 func (x slot) value(t reflect.Type) reflect.Value { return reflect.NewAt(t, x.p).Elem() }
 
-// An offset is where a field is in its struct.
+// An offset is the location of a field within its struct.
 type offset uintptr
 
 func offsetOf(t reflect.Type, index []int) offset {
@@ -37,7 +37,7 @@ func offsetOf(t reflect.Type, index []int) offset {
 
 func (x slot) field(at offset) slot { return slot{unsafe.Add(x.p, at)} }
 
-// bytes returns the slice at x, whose elements are bytes of any name.
+// bytes returns the slice at x, whose element type may be any kind of byte.
 func (x slot) bytes() []byte { return *(*[]byte)(x.p) }
 
 // len returns the length of the slice at x, or -1 for a nil slice.
@@ -48,7 +48,8 @@ func (x slot) len() int {
 	return -1
 }
 
-// boxOf returns the slot of what v holds, for reading. It is for types that are not copied, see plan.
+// boxOf returns a read-only slot for the value in v. It is for types whose plan does not have
+// copied set.
 func boxOf(v any) slot { return slot{(*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]} }
 
 // elements returns the slot of the elements of the slice at x.
@@ -57,7 +58,7 @@ func (x slot) elements() slot { return slot{*(*unsafe.Pointer)(x.p)} }
 // element returns the slot of element i of an array at x, whose elements have the given size.
 func (x slot) element(i int, size uintptr) slot { return slot{unsafe.Add(x.p, uintptr(i)*size)} }
 
-// address returns where the pointer, slice or map at x leads; 0 for nil.
+// address returns the address that the pointer, slice or map at x refers to, or 0 for nil.
 func (x slot) address() uintptr { return uintptr(*(*unsafe.Pointer)(x.p)) }
 
 // lengths returns the length and the capacity of the slice at x.
@@ -66,7 +67,7 @@ func (x slot) lengths() (length, capacity int) {
 	return len(s), cap(s)
 }
 
-// follow returns the slot that the pointer at x leads to.
+// follow returns the slot that the pointer at x points to.
 func (x slot) follow() slot { return slot{*(*unsafe.Pointer)(x.p)} }
 
 // clear sets the value at x, which is of type t, to its zero value.

@@ -4,21 +4,21 @@ package codec
 
 import "reflect"
 
-// A slot is where a value of a known type is in memory.
+// A slot is the location in memory of a value whose type is known.
 type slot struct{ v reflect.Value }
 
 // target returns the slot of what v points to.
 func target(v reflect.Value) slot { return slot{v.Elem()} }
 
-// at returns the value at x, which is of the type T or one with T as its underlying type.
+// at returns a pointer to the value at x, whose type or underlying type is T.
 func at[T any](x slot) *T {
 	return x.v.Addr().Convert(reflect.TypeFor[*T]()).Interface().(*T)
 }
 
-// value returns the value at x, which is of type t, for reflection. It can be set.
+// value returns a settable reflect.Value for the value at x.
 func (x slot) value(reflect.Type) reflect.Value { return x.v }
 
-// An offset is where a field is in its struct.
+// An offset is the location of a field within its struct.
 type offset []int
 
 func offsetOf(_ reflect.Type, index []int) offset { return index }
@@ -30,7 +30,7 @@ func (x slot) field(at offset) slot {
 	return slot{x.v.FieldByIndex(at)}
 }
 
-// bytes returns the slice at x, whose elements are bytes of any name.
+// bytes returns the slice at x, whose element type may be any kind of byte.
 func (x slot) bytes() []byte { return x.v.Bytes() }
 
 // len returns the length of the slice at x, or -1 for a nil slice.
@@ -41,7 +41,7 @@ func (x slot) len() int {
 	return x.v.Len()
 }
 
-// boxOf returns the slot of what v holds, for reading.
+// boxOf returns a read-only slot for the value in v.
 func boxOf(v any) slot {
 	c := reflect.New(reflect.TypeOf(v)).Elem()
 	c.Set(reflect.ValueOf(v))
@@ -54,17 +54,17 @@ func (x slot) elements() slot { return x }
 // element returns the slot of element i of an array at x, whose elements have the given size.
 func (x slot) element(i int, _ uintptr) slot { return slot{x.v.Index(i)} }
 
-// address returns where the pointer, slice or map at x leads; 0 for nil.
+// address returns the address that the pointer, slice or map at x refers to, or 0 for nil.
 func (x slot) address() uintptr { return x.v.Pointer() }
 
 // lengths returns the length and the capacity of the slice at x.
 func (x slot) lengths() (length, capacity int) { return x.v.Len(), x.v.Cap() }
 
-// follow returns the slot that the pointer at x leads to.
+// follow returns the slot that the pointer at x points to.
 func (x slot) follow() slot { return slot{x.v.Elem()} }
 
-// clear sets the value at x, which is of type t, to its zero value. Reflection cannot do that to an unexported field, so it
-// keeps its value.
+// clear zeroes the value at x. Reflection cannot set an unexported field, so such a field keeps its
+// value.
 func (x slot) clear(reflect.Type) {
 	if x.v.CanSet() {
 		x.v.SetZero()

@@ -189,7 +189,8 @@ func TestStrict_Structs(t *testing.T) {
 	assert.ErrorContains(t, codec.Unmarshal([]byte{0x82, 1, 1, 0xcc, 1, 1}, &ints), "the same key is stored twice")
 }
 
-// A type's own method refuses what is stored: the error is of shape, with the path, and holds what the method returned.
+// A type's own method refuses what is stored: the error is of shape, with the path, and holds what
+// the method returned.
 func TestStrict_OwnMethods(t *testing.T) {
 	type game struct{ Hosts []netip.Addr }
 	refuses[game](t, map[string]any{"Hosts": []any{nil, []byte{1, 2}}}, "Hosts[1]", "unexpected slice size")
@@ -208,7 +209,8 @@ type spiller struct{ A int }
 func (spiller) MarshalBinary() ([]byte, error)  { return []byte("a"), nil }
 func (*spiller) UnmarshalBinary(b []byte) error { return errSpilled }
 
-// Drop is asked for each stored field that is not there, and for no other, and only what it allows is left out.
+// Drop is asked for each stored field that is not there, and for no other, and only what it allows
+// is left out.
 func TestDecoder_Drop(t *testing.T) {
 	type seat struct{ Name string }
 	type game struct {
@@ -242,7 +244,8 @@ func TestDecoder_Drop(t *testing.T) {
 	assert.Error(t, d.Unmarshal(b, new(game)))
 }
 
-// In a type that contains itself Drop gets the shortest path to a field, which is the one that CompareShapes reports.
+// In a type that contains itself Drop gets the shortest path to a field, which is the one that
+// CompareShapes reports.
 func TestDecoder_DropInARing(t *testing.T) {
 	type old struct {
 		Name string

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// sumOf encodes v with the library of the format, maps in random order and numbers in their Go size, and returns the sum.
+// sumOf encodes v with the library of the format, maps in random order and numbers in their Go
+// size, and returns the sum.
 func sumOf(t testing.TB, v any) uint64 {
 	t.Helper()
 	b, err := msgpack.Marshal(v)
@@ -69,8 +70,8 @@ func document(r *rand.Rand, depth int) any {
 	return m
 }
 
-// TestContentSum_IsEqual generates documents: two of them have the same sum exactly where they are equal, and neither the
-// order of keys nor the size of numbers changes a sum.
+// TestContentSum_IsEqual generates documents: two of them have the same sum exactly where they are
+// equal, and neither the order of keys nor the size of numbers changes a sum.
 func TestContentSum_IsEqual(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -100,7 +101,8 @@ func TestContentSum_IsEqual(t *testing.T) {
 	assert.NotZero(t, equal)
 }
 
-// TestContentSum_Fields: a struct has the sum of a map of its fields, in any order; as_array has an order.
+// TestContentSum_Fields: a struct has the sum of a map of its fields, in any order; as_array has an
+// order.
 func TestContentSum_Fields(t *testing.T) {
 	type ab struct{ A, B int }
 	type ba struct{ B, A int }
@@ -131,8 +133,8 @@ func TestContentSum_Stays(t *testing.T) {
 	}
 }
 
-// TestContentSum_EveryChangeOfAByte changes bytes of an encoded document, cuts it and adds to it: either it is refused, or it has
-// another sum, or it is an equal document.
+// TestContentSum_EveryChangeOfAByte changes bytes of an encoded document, cuts it and adds to it:
+// either it is refused, or it has another sum, or it is an equal document.
 func TestContentSum_EveryChangeOfAByte(t *testing.T) {
 	b, err := codec.Marshal(newEverything())
 	require.NoError(t, err)

@@ -131,7 +131,8 @@ func Lookup(b []byte, i int, key string) (at int, ok bool) {
 	return 0, false
 }
 
-// fixedSizes maps the first byte of a value to its size, or to 0 if that byte does not determine it.
+// fixedSizes maps the first byte of a value to its size, or to 0 if that byte does not determine
+// it.
 var fixedSizes = func() (t [256]uint8) {
 	for c := range t {
 		switch l := leads[c]; {

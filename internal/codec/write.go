@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// A writer writes one value. The keys of every map are in order: numbers by size, strings and all other keys by their
-// bytes. Where it finds an error, it sets err and returns soon; what it wrote is then of no use.
+// A writer encodes one value. Map keys are sorted: integers by value, and strings and all other
+// keys by their bytes. On an error it sets err and returns early, and its output must be discarded.
 type writer struct {
 	err   error
-	path  string // of err
+	path  string // where err occurred
 	depth int    // maps and arrays that are open
 	hops  int    // pointers and anys that are open
-	odd   bool   // a map may have keys that no document has
+	odd   bool   // a map may have keys that are not valid in a document
 
-	scratch *scratch // taken for the first map
+	scratch *scratch // taken from the pool at the first map
 }
 
 // write appends the value at x, which is of the type of p.
@@ -90,7 +90,7 @@ func (w *writer) write(b []byte, p *plan, x slot) []byte {
 	return w.library(b, p, x)
 }
 
-// under puts what contains the error, a field or an element, before its path.
+// under prepends the enclosing field or element to the error's path.
 func (w *writer) under(format string, args ...any) { w.path = fmt.Sprintf(format, args...) + w.path }
 
 // enter opens a map or an array.
@@ -102,7 +102,8 @@ func (w *writer) enter() bool {
 	return w.err == nil
 }
 
-// hop enters a pointer or an any. Without a map or an array on the way there is no end to some rings but this one.
+// hop enters a pointer or an any. Its limit stops cycles that do not pass through a map or an
+// array, which enter would not catch.
 func (w *writer) hop() bool {
 	w.hops++
 	if w.hops > 16*maxDepth && w.err == nil {
@@ -119,7 +120,7 @@ func (w *writer) pointer(b []byte, p *plan, v reflect.Value) []byte {
 	return b
 }
 
-// any appends what is in v.
+// any appends the value in v.
 func (w *writer) any(b []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -151,7 +152,7 @@ func (w *writer) any(b []byte, v any) []byte {
 	return b
 }
 
-// boxed appends what is in v, which is of the type of p.
+// boxed appends the value in v, which has p's type.
 func (w *writer) boxed(b []byte, p *plan, v any) []byte {
 	switch {
 	case p.op == opPointer:
@@ -202,7 +203,7 @@ func (w *writer) structure(b []byte, p *plan, x slot) []byte {
 	return b
 }
 
-// some appends a struct of which fields may be left out.
+// some appends a struct whose fields may be omitted.
 func (w *writer) some(b []byte, p *plan, x slot) []byte {
 	n, start := 0, len(b)
 	b = append(b, 0)
@@ -221,8 +222,9 @@ func (w *writer) some(b []byte, p *plan, x slot) []byte {
 
 type zeroer interface{ IsZero() bool }
 
-// isEmpty reports whether omitempty leaves out the value at x, by the library's rules: a struct is empty if all its fields
-// are left out. Only a type that encodes itself is not judged by its exported fields, of which it may have none.
+// isEmpty reports whether omitempty omits the value at x. It follows package msgpack, where a
+// struct is empty if all its fields are omitted. The exception is a type that encodes itself, which
+// may have no exported fields and is not judged by them.
 func (p *plan) isEmpty(x slot) bool {
 	if p.op == opText && !p.zeroer {
 		return *at[string](x) == ""
@@ -326,7 +328,7 @@ func (w *writer) mapping(b []byte, p *plan, x slot) []byte {
 	return b
 }
 
-// sort puts the entries of a map, which are all that follows b[:start], in the order of their keys.
+// sort sorts the entries of a map by key. They take up all of b[start:].
 func (w *writer) sort(b []byte, start int, entries []mapEntry) []byte {
 	order := func(e, f mapEntry) int {
 		if e.number != f.number {
@@ -355,14 +357,14 @@ func (w *writer) sort(b []byte, start int, entries []mapEntry) []byte {
 	return b
 }
 
-// A mapEntry is a key with its value, as they are in the output: the key starts at from, the bytes by which it is sorted at
-// text, the value at value.
+// A mapEntry locates a key and its value in the output. The key starts at from, the bytes that it
+// is sorted by at text, and the value at value.
 type mapEntry struct {
-	number                uint64 // of a key that is an integer
+	number                uint64 // the sort key, if the key is an integer
 	from, text, value, to int
 }
 
-// A mapPair is memory for a key and its value.
+// A mapPair is scratch space for a key and its value.
 type mapPair struct {
 	key, elem     reflect.Value
 	keyAt, elemAt slot
@@ -393,8 +395,8 @@ func (m *mapPair) release(p *plan) {
 	p.pairs.Put(m)
 }
 
-// A scratch is memory that is used again: for the output of Marshal, and for putting maps in order, also those that are in
-// one another.
+// A scratch holds reusable buffers for the output of Marshal and for sorting maps, including nested
+// ones.
 type scratch struct {
 	out     []byte
 	copy    []byte

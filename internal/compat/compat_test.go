@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// open opens the file in dir with what is beside the one in with, and closes it at the end of the test.
+// open opens the file in dir with what is beside the one in with, and closes it at the end of the
+// test.
 func open(t *testing.T, dir, with string) *compat.Games {
 	t.Helper()
 	o := compat.Options(with)
@@ -36,6 +37,22 @@ func holds(t *testing.T, g *compat.Games) string {
 	s, err := g.Holds(t.Context())
 	require.NoError(t, err)
 	return s
+}
+
+// requireBackup validates the continuous backup in dir, if there is one, and restores it.
+func requireBackup(t *testing.T, dir, want string) {
+	t.Helper()
+	o := compat.Options(dir)
+	if o.Backup.Directory == "" {
+		return
+	}
+	target, restored := backup.Dir(filepath.Join(o.Backup.Directory, compat.File)), t.TempDir()
+	found, err := backup.Check(t.Context(), target)
+	require.NoError(t, err)
+	require.Empty(t, found.Problems)
+	_, err = backup.Restore(t.Context(), target, filepath.Join(restored, compat.File), backup.Moment{}, o.Encryption)
+	require.NoError(t, err)
+	require.Equal(t, want, holds(t, open(t, restored, dir)), "restored from the continuous backup")
 }
 
 // harm damages all events and snapshots of a closed file.
@@ -60,8 +77,8 @@ func harm(t *testing.T, path string) {
 	}))
 }
 
-// TestReleases_Files: what a release has stored opens, and has everything that this release found in it. It can be saved, restored from its
-// backup, written to, closed and opened again.
+// TestReleases_Files: what a release has stored opens, and has everything that this release found
+// in it. It can be saved, restored from its backup, written to, closed and opened again.
 func TestReleases_Files(t *testing.T) {
 	t.Parallel()
 	paths, err := filepath.Glob("../../testdata/compat/*/*.zip")
@@ -80,12 +97,7 @@ func TestReleases_Files(t *testing.T) {
 			require.NoError(t, err)
 
 			o := compat.Options(dir)
-			if o.Backup.Directory != "" {
-				restored := t.TempDir()
-				_, err := backup.Restore(t.Context(), backup.Dir(filepath.Join(o.Backup.Directory, compat.File)), filepath.Join(restored, compat.File), backup.Moment{}, o.Encryption)
-				require.NoError(t, err)
-				require.Equal(t, string(want), holds(t, open(t, restored, dir)), "restored from the continuous backup")
-			}
+			requireBackup(t, dir, string(want))
 
 			g := open(t, dir, dir)
 			require.Equal(t, string(want), holds(t, g))
@@ -131,6 +143,7 @@ func TestReleases_Files(t *testing.T) {
 			require.NoError(t, g.Write(t.Context()))
 			written := holds(t, g)
 			require.NoError(t, g.DB.Close())
+			requireBackup(t, dir, written)
 			g = open(t, dir, dir)
 			require.Equal(t, written, holds(t, g), "after it was written to, and opened again")
 			require.NoError(t, g.Verify(t.Context()))
@@ -138,8 +151,9 @@ func TestReleases_Files(t *testing.T) {
 	}
 }
 
-// TestReleases_Purge: the first release gave equal names to the machines of all databases that share a directory. So Purge deletes there what is proven to be the
-// machine's own, and leaves the rest and says so, unless the program says that there is no other database.
+// TestReleases_Purge: the first release gave equal names to the machines of all databases that
+// share a directory. So Purge deletes there what is proven to be the machine's own, and leaves the
+// rest and says so, unless the program says that there is no other database.
 func TestReleases_Purge(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -1,5 +1,6 @@
-// Package compat has the databases of testdata/compat: Play writes one with all that a program can store, and Holds says what is in it. The release
-// that wrote a file has said so too, and every later one has to find the same. Command write, in the folder of that name, makes the files.
+// Package compat has the databases of testdata/compat: Play writes one with all that a program can
+// store, and Holds says what is in it. The release that wrote a file has said so too, and every
+// later one has to find the same. Command write, in the folder of that name, makes the files.
 //
 // Both are compiled with the release that writes, so they use only the API of 0.2.0.
 package compat

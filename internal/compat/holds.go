@@ -12,8 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// Holds returns, as JSON, what the database says about all that it has: each machine with its heads, records, snapshots, revisions and recoveries, its state
-// at each point; and the order of all records.
+// Holds returns, as JSON, what the database says about all that it has: each machine with its
+// heads, records, snapshots, revisions and recoveries, its state at each point; and the order of
+// all records.
 func (g *Games) Holds(ctx context.Context) (string, error) {
 	kinds := map[string]any{}
 	for _, s := range g.tables {
@@ -36,7 +37,8 @@ func (g *Games) Holds(ctx context.Context) (string, error) {
 	return string(b), errors.Join(err, err2, err3)
 }
 
-// Mirrored returns, as JSON, the newest state of each machine that has a snapshot of it, and so has it in a mirror.
+// Mirrored returns, as JSON, the newest state of each machine that has a snapshot of it, and so has
+// it in a mirror.
 func (g *Games) Mirrored(ctx context.Context) (string, error) {
 	states := map[string]any{}
 	for _, s := range g.tables {

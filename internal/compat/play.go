@@ -29,7 +29,8 @@ func (c *script) did(what string, err error) {
 
 func (c *script) wrote(_ savepoint.Head, err error) { c.did("write", err) }
 
-// Play writes to an empty database what a program can store. It returns before the database is closed, so that a caller may kill the process instead.
+// Play writes to an empty database what a program can store. It returns before the database is
+// closed, so that a caller may kill the process instead.
 func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 	c := &script{Context: ctx}
 	g := &Games{DB: db}
@@ -73,7 +74,8 @@ func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 	return c.err
 }
 
-// play writes the machines of one kind of tables: all sorts under Hybrid, some under the other strategies.
+// play writes the machines of one kind of tables: all sorts under Hybrid, some under the other
+// strategies.
 func (c *script) play(s *savepoint.Store[Table]) {
 	begin := func(id string, moves int) {
 		c.wrote(s.Append(c, id, joined{"ann"}, savepoint.By("ann"), savepoint.Because("friends"), savepoint.Tag("first", "friendly")))

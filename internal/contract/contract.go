@@ -1,6 +1,6 @@
-// Package contract finds an engine that breaks the contract in package engine. Nothing that such
-// an engine says is believed: its call fails with an error that matches engine.ErrContract and
-// names the rule.
+// Package contract detects an engine that violates the contract documented in package engine. The
+// result of such a call is discarded, and the call fails with an error that matches
+// engine.ErrContract and names the violated rule.
 package contract
 
 import (
@@ -13,28 +13,30 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Checked is an engine whose answers are checked.
+// Checked wraps an engine and validates its results.
 type Checked struct {
 	engine.Engine
-	pos uint64 // the last position that a Commit returned; the caller runs one at a time
+	pos uint64 // the last position that Commit returned; callers serialize commits
 }
 
-// New returns e with its answers checked. Its other abilities are found with As.
+// New wraps e in a Checked. Use As to reach its optional interfaces.
 func New(e engine.Engine) *Checked { return &Checked{Engine: e} }
 
 // Begin sets the last position that was assigned before the first Commit.
 func (c *Checked) Begin(pos uint64) { c.pos = pos }
 
-// Layer is an engine around another one.
+// Layer is an engine that wraps another engine.
 type Layer interface {
 	engine.Engine
 	Inner() engine.Engine
-	// Around returns an ability of the inner engine with what the layer changes. want is a pointer to a variable of its type.
+	// Around wraps ability, an optional interface of the inner engine, in the layer's behavior.
+	// want is a pointer to a variable of that interface type.
 	Around(want, ability any) any
 }
 
-// As returns the ability T of an engine, such as engine.Feeder, with its answers checked if e is
-// Checked. Of a Layer it is that of the engine inside.
+// As returns an engine's optional interface T, such as engine.Feeder. If e is a Checked, the
+// results are validated. If e is a Layer, As returns the inner engine's interface, wrapped by the
+// layer.
 func As[T any](e engine.Engine) (ability T, ok bool) {
 	if l, layered := e.(Layer); layered {
 		if ability, ok = As[T](l.Inner()); ok {
@@ -66,8 +68,8 @@ func broken(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", engine.ErrContract, fmt.Errorf(format, args...))
 }
 
-// Commit implements engine.Engine. After an answer that cannot be right it is not known what is
-// stored.
+// Commit implements engine.Engine. An invalid result leaves it unknown what was stored, so the
+// error matches engine.ErrInDoubt.
 func (c *Checked) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	clear(out)
 	err := c.Engine.Commit(ctx, steps, out)
@@ -143,14 +145,14 @@ func (c *Checked) Load(ctx context.Context, machine string, want engine.LoadRang
 	return head, err
 }
 
-// items is what one Load has delivered.
+// items tracks the items that one Load has delivered.
 type items struct {
 	want     engine.LoadRange
 	wrong    error
 	n        int
 	last     engine.Item // without Bytes
-	greatest uint64      // seq
-	pos      uint64      // the greatest
+	greatest uint64      // highest seq
+	pos      uint64      // highest position
 }
 
 func (o *items) next(it *engine.Item) error {
@@ -183,7 +185,7 @@ func (o *items) next(it *engine.Item) error {
 	return nil
 }
 
-// end checks the head that belongs to the items.
+// end checks the head against the delivered items.
 func (o *items) end(h *engine.Head) error {
 	switch {
 	case h.Number == 0 && (o.n > 0 || h.Seq != 0 || h.Pos != 0 || len(h.Bytes) > 0):
@@ -221,7 +223,7 @@ func (c *Checked) Scan(ctx context.Context, prefix, after string, limit int, fn 
 	return err
 }
 
-// headReader is an engine.HeadReader whose answers are checked.
+// headReader validates the results of an engine.HeadReader.
 type headReader struct{ engine.HeadReader }
 
 func (r headReader) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
@@ -242,7 +244,7 @@ func (r headReader) Heads(ctx context.Context, machines []string, fn func(machin
 	return err
 }
 
-// feeder is an engine.Feeder whose answers are checked.
+// feeder validates the results of an engine.Feeder.
 type feeder struct{ engine.Feeder }
 
 func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
@@ -262,7 +264,7 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 	return upTo, err
 }
 
-// querier is an engine.Querier whose answers are checked.
+// querier validates the results of an engine.Querier.
 type querier struct{ engine.Querier }
 
 func (q querier) Query(ctx context.Context, want engine.Query, fn func(engine.Record) error) error {
@@ -279,7 +281,7 @@ func (q querier) Query(ctx context.Context, want engine.Query, fn func(engine.Re
 	return err
 }
 
-// positions are those of the records that a call has delivered.
+// positions tracks the positions of the records that a call has delivered.
 type positions struct {
 	after, before uint64
 	newest        bool

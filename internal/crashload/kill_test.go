@@ -117,20 +117,20 @@ func TestPromises_HasTeeth(t *testing.T) {
 	}
 }
 
-// TestKill ends the workload with SIGKILL at random moments, on one growing
-// file, and checks after each death:
+// TestKill ends the workload with SIGKILL at random moments, on one growing file, and checks after
+// each death:
 //
-//  1. every acknowledged write is there, of every machine and strategy, with
-//     every byte, and so is every snapshot with a tag;
-//  2. a write that was not acknowledged is there as a whole or not at all, with
-//     all its machines;
+//  1. every acknowledged write is there, of every machine and strategy, with every byte, and so is
+//     every snapshot with a tag;
+//  2. a write that was not acknowledged is there as a whole or not at all, with all its machines;
 //  3. nothing is there that was never written;
-//  4. the file opens at once, for reading and for writing, keys are remembered,
-//     and every machine takes new writes, which are there after another opening.
+//  4. the file opens at once, for reading and for writing, keys are remembered, and every machine
+//     takes new writes, which are there after another opening.
 //
 // In every other life the file is vacuumed again and again.
 //
-// It does so twice in the quick sizes and for 150 seconds in full; CRASHLOAD_KILLS is the number of deaths instead of a time.
+// It does so twice in the quick sizes and for 150 seconds in full; CRASHLOAD_KILLS is the number of
+// deaths instead of a time.
 func TestKill(t *testing.T) {
 	least := long.Pick(2, 5)
 	enough := time.Duration(long.N(t, long.Pick(0, 1), 150)) * time.Second

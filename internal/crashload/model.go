@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Everything in a machine is a function of its name and a seq, except which records
-// were written together. So each record, and each state, holds the whole step that
-// it belongs to. A reader can check every byte, and that each step is complete.
+// Everything in a machine is a function of its name and a seq, except for which records were
+// written together. Every record and state therefore describes the entire step that it belongs to.
+// This lets a reader check every byte, and that each step is complete.
 
 // part describes the records Lo to Hi of one machine.
 type part struct {
@@ -26,11 +26,11 @@ type part struct {
 type game struct {
 	Machine string
 	Seq     uint64
-	Sum     uint64         // of all bodies
-	Trail   []uint64       // the sums after the last records, the newest last
-	Sizes   map[int]uint64 // of the last bodies, by seq
-	Last    []byte         // the newest body
-	Step    []part         // the step of the newest record
+	Sum     uint64         // hash of all bodies
+	Trail   []uint64       // the hashes after the latest records, oldest first
+	Sizes   map[int]uint64 // sizes of the latest bodies, by seq
+	Last    []byte         // the latest body
+	Step    []part         // the step of the latest record
 }
 
 // trail is the number of records in Trail and Sizes.
@@ -43,7 +43,7 @@ type moved struct {
 	Body []byte
 }
 
-// Check refuses a move out of turn.
+// Check rejects a move out of turn.
 func (e moved) Check(g *game, m savepoint.Meta) error { return inTurn(g, m, e.Seq) }
 
 // Apply makes the move.
@@ -62,7 +62,7 @@ type painted struct {
 // pieceSize is the length of all pieces but the last.
 const pieceSize = 2000
 
-// Check refuses a move out of turn.
+// Check rejects a move out of turn.
 func (e *painted) Check(g *game, m savepoint.Meta) error { return inTurn(g, m, e.Seq) }
 
 // Apply makes the move.
@@ -103,8 +103,8 @@ func (g *game) advance(m savepoint.Meta, body []byte, step []part) {
 
 func (g *game) phase() string { return phaseAt(g.Seq) }
 
-// differs returns the difference between g and the state of the machine after seq,
-// "" if they are equal.
+// differs describes how g differs from the expected state of the machine after seq. It returns ""
+// if they are equal.
 func (g *game) differs(machine string, seq uint64) string {
 	want := stateAt(machine, seq, nil)
 	switch {
@@ -131,7 +131,7 @@ func chain(sum uint64, body []byte) uint64 {
 	return h.Sum64()
 }
 
-// hashAt returns the random number for one use at a seq of a machine.
+// hashAt returns a deterministic pseudorandom number for a machine, a seq and a purpose.
 func hashAt(machine string, seq uint64, use string) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(machine + "|" + use))
@@ -144,13 +144,13 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// big reports whether the event at seq has several KB.
+// big reports whether the event at seq is several KB long.
 func big(machine string, seq uint64) bool { return hashAt(machine, seq, "big")%23 == 0 }
 
 // saves reports whether the record at seq is a Save.
 func saves(machine string, seq uint64) bool { return hashAt(machine, seq, "save")%11 == 0 }
 
-// keyed reports whether the write that starts at lo has a key, if it is of one
+// keyed reports whether the write that starts at lo has a key, provided that it writes to only one
 // machine.
 func keyed(machine string, lo uint64) bool { return hashAt(machine, lo, "key")%3 == 0 }
 
@@ -182,10 +182,10 @@ func bodyAt(machine string, seq uint64) []byte {
 	return b[:n]
 }
 
-// sums holds the sums after each record, by machine; the first is that of seq 0.
+// sums holds each machine's hash after each record, starting at seq 0.
 type sums map[string][]uint64
 
-// chains caches the sums for the whole process; known is its lock.
+// chains caches the hashes for the entire process; known is its lock.
 var (
 	chains = sums{}
 	known  = make(chan struct{}, 1)
@@ -262,7 +262,7 @@ func fill(m *savepoint.Machine[game], p part, step []part) error {
 	return nil
 }
 
-// kinds has the same game with each strategy.
+// kinds lists the same game under each strategy.
 var kinds = []struct {
 	name     string
 	strategy savepoint.Strategy
@@ -317,7 +317,7 @@ func open(path string, o *savepoint.Options) (*world, error) {
 	return w, nil
 }
 
-// at returns the store and the id of a machine.
+// at returns the store and the ID of a machine.
 func (w *world) at(machine string) (*savepoint.Store[game], string) {
 	kind, id, _ := strings.Cut(machine, "/")
 	return w.stores[kind], id

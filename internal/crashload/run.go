@@ -21,7 +21,7 @@ type runner struct {
 	w        *world
 	machines []*machine
 	left     *atomic.Int64 // number of writes left; nil = no limit
-	writes   atomic.Int64  // that were begun
+	writes   atomic.Int64  // number of writes started
 	answers  sync.WaitGroup
 	waiting  chan struct{} // bounds the number of writes that are not acknowledged yet
 }
@@ -32,11 +32,11 @@ type machine struct {
 	name  string
 	store *savepoint.Store[game]
 	id    string
-	seq   uint64 // the newest record issued
-	tags  uint64 // the newest tagged snapshot issued
+	seq   uint64 // seq of the latest record issued
+	tags  uint64 // number of the latest tagged snapshot issued
 }
 
-// errOnPurpose is the error with which an Update is refused.
+// errOnPurpose is the error that deliberately aborts an Update.
 var errOnPurpose = errors.New("on purpose")
 
 var ctx = context.Background()
@@ -56,10 +56,9 @@ func must(err error) {
 	}
 }
 
-// life opens the file, makes the writes and closes it.
+// life opens the file, performs the writes and closes it.
 func life(path string, machines, writers int, seed int64, left *atomic.Int64) {
-	// The cache is too small for all machines, so that they are read from the file
-	// all the time.
+	// The cache is too small for all the machines, so they are constantly reread from the file.
 	w, err := open(path, &savepoint.Options{Journal: journal, Cache: savepoint.CacheOptions{Machines: max(2, machines/2)}})
 	must(err)
 	r := &runner{w: w, left: left, waiting: make(chan struct{}, 64)}
@@ -138,7 +137,7 @@ func landed(p part, h savepoint.Head, err error) {
 	}
 }
 
-// one writes one record and waits. A write with a key is made twice.
+// one writes one record and waits. A write with a key is sent twice.
 func (r *runner) one(m *machine) {
 	p := m.next(1)
 	h, err := submit(m.store, m.id, p, []part{p})
@@ -150,8 +149,8 @@ func (r *runner) one(m *machine) {
 	}
 }
 
-// submit makes the write of p, alone. A second call makes the same write, so that
-// its key can be tested.
+// submit performs the write of p as a step of its own. A second call sends an identical write,
+// which tests its key.
 func submit(s *savepoint.Store[game], id string, p part, step []part) (savepoint.Head, error) {
 	o := options(p, true)
 	switch {
@@ -163,7 +162,7 @@ func submit(s *savepoint.Store[game], id string, p part, step []part) (savepoint
 	return s.Append(ctx, id, eventAt(p.Machine, p.Lo, step), o...)
 }
 
-// several writes n records at once and waits.
+// several writes n records atomically and waits.
 func (r *runner) several(m *machine, n int) {
 	p := m.next(n)
 	h, err := submit(m.store, m.id, p, []part{p})
@@ -205,7 +204,7 @@ func (r *runner) burst(m *machine, rnd *rand.Rand) {
 	})
 }
 
-// across writes to several machines at once and waits.
+// across writes to several machines atomically and waits.
 func (r *runner) across(rnd *rand.Rand) {
 	chosen := rnd.Perm(len(r.machines))[:min(len(r.machines), 2+rnd.Intn(2))]
 	slices.Sort(chosen)
@@ -238,14 +237,14 @@ func acrossAll(w *world, step []part) error {
 	})
 }
 
-// tagPrefix and a number are the tag of a manual snapshot. Tagged snapshots are
-// never pruned, so they are acknowledged like records, under a separate name.
+// tagPrefix, followed by a number, is the tag of a manual snapshot. Tagged snapshots are never
+// pruned, so they are acknowledged like records, under a separate name.
 const tagPrefix = "kept-"
 
 func tagsOf(machine string) string { return machine + "#tags" }
 
-// byHand takes a snapshot, with a tag or without, or deletes one. It follows a new
-// record, so that it never replaces a snapshot with a tag.
+// byHand takes a manual snapshot, tagged or not, or deletes one. It is called after a new record,
+// so it never replaces a tagged snapshot.
 func (r *runner) byHand(m *machine, rnd *rand.Rand) {
 	switch rnd.Intn(4) {
 	case 0:
@@ -272,7 +271,8 @@ func (r *runner) byHand(m *machine, rnd *rand.Rand) {
 	}
 }
 
-// tagged lists the numbers of a machine's tagged snapshots, which have no holes.
+// tagged returns the numbers of a machine's tagged snapshots, and fails unless they are
+// consecutive.
 func tagged(s *savepoint.Store[game], id string) ([]uint64, error) {
 	var numbers []uint64
 	for info, err := range s.Snapshots(ctx, id, savepoint.SnapshotRange{}) {
@@ -298,7 +298,7 @@ func tagged(s *savepoint.Store[game], id string) ([]uint64, error) {
 	return numbers, nil
 }
 
-// refused makes writes that are refused and must have no effect.
+// refused attempts a write that must be rejected and have no effect.
 func (r *runner) refused(m *machine, rnd *rand.Rand) {
 	var err error
 	switch rnd.Intn(3) {

@@ -1,4 +1,5 @@
-// Package diskrate measures how many writes a second a disk makes durable, with plain files and with bbolt.
+// Package diskrate measures how many durable writes per second a disk can perform, with plain files
+// and with bbolt.
 package diskrate
 
 import (
@@ -18,7 +19,8 @@ import (
 // page is how much is written before each sync.
 const page = 4096
 
-// Syncs returns how many writes of 4 KiB a second are durable one after the other, in space that a file has already.
+// Syncs returns the number of sequential, synced 4 KiB writes per second, into space that is
+// already allocated.
 func Syncs(ctx context.Context, dir string, took time.Duration) (rate float64, err error) {
 	const pages = 256
 	f, err := os.Create(filepath.Join(dir, "syncs"))
@@ -48,7 +50,8 @@ func Syncs(ctx context.Context, dir string, took time.Duration) (rate float64, e
 	return float64(n) / time.Since(began).Seconds(), nil
 }
 
-// Bbolt returns how many values of 200 bytes a second writers store in a bbolt file at path, each in a transaction of its own.
+// Bbolt returns the number of 200-byte values per second that concurrent writers store in a bbolt
+// file at path, with one transaction per value.
 func Bbolt(ctx context.Context, path string, writers int, took time.Duration) (rate float64, err error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second})
 	if err != nil {

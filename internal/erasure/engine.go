@@ -12,40 +12,46 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// Engine is an engine around another one, which gets the machines of some kinds encrypted, each with a key of its own. What is read is decrypted.
+// Engine wraps another engine. It encrypts the machines of selected kinds, each with its own key,
+// and decrypts them on reads.
 //
-//  1. The head, the events and the snapshots of such a machine are encrypted, and of the terms of events only the time is passed on. Phase,
-//     version, number and size of the values can be read.
-//  2. A machine that was stored before its kind was one of these is read as it is. It is encrypted from its next write on.
-//  3. Where a key is missing, the error matches keystore.ErrNoKey, and nothing is stored.
+//   - The head, events and snapshots of such a machine are encrypted, and the only event term
+//     passed to the inner engine is the time. The phase, the version, and the number and size of
+//     the values remain visible.
+//   - A machine that was stored before its kind was selected is read as it is, and is encrypted
+//     from its next write on.
+//   - If a key is missing, the error matches keystore.ErrNoKey, and nothing is stored.
 type Engine struct {
 	engine.Engine
 	keys *Keyring
 
-	// readsTerms is set if the inner engine reads the terms of events from their bytes: encrypted ones match every query. Another one
-	// does not get the terms that a query asks for.
+	// readsTerms is set if the inner engine reads the terms of events from their bytes, in which
+	// case encrypted events match every query. For any other engine, the terms are removed from
+	// queries.
 	readsTerms bool
 
 	kinds sync.Map // the names of the kinds whose machines are encrypted
 }
 
-// page is how many heads or records are decrypted together. No transaction of the inner engine is open meanwhile, because the
-// key store may be asked.
+// page is the number of heads or records that are decrypted in one batch. Decryption may call the
+// key store, so no transaction of the inner engine is open during it.
 const page = 256
 
-// New returns an engine around e, with the keys in a key store.
+// New returns an Engine that wraps e and keeps its keys in s.
 func New(e engine.Engine, s keystore.Store, readsTerms bool) *Engine {
 	return &Engine{Engine: e, keys: newKeyring(s), readsTerms: readsTerms}
 }
 
-// Erase makes the machines of a kind encrypted. Each needs a key before its first Commit: see MakeKey.
+// Erase enables encryption for the machines of a kind. Each machine needs a key before its first
+// Commit; see MakeKey.
 func (e *Engine) Erase(kind string) { e.kinds.Store(kind, true) }
 
-// Belong says to which database the engine belongs. Until then no key is made or deleted.
+// Belong sets the database that owns the engine. No key may be created or deleted before it is
+// called.
 func (e *Engine) Belong(o Owner) { e.keys.owner = o }
 
-// MakeKey makes the key of a machine, unless it has one. begins says that the write creates the machine: then the key
-// in memory may be that of one that was purged.
+// MakeKey creates a key for a machine, unless it has one. begins means that the write creates the
+// machine, in which case a cached key may belong to a purged machine with the same ID.
 func (e *Engine) MakeKey(ctx context.Context, machine string, begins bool) error {
 	s, known := e.keys.known(machine)
 	switch {
@@ -82,7 +88,7 @@ func (e *Engine) DeleteKey(ctx context.Context, machine string) error {
 	return err
 }
 
-// endPurges forgets the secrets of the machines that steps purge.
+// endPurges forgets the secrets of the machines that the steps purge.
 func (e *Engine) endPurges(steps []engine.Step) {
 	for i := range steps {
 		for j := range steps[i].Writes {
@@ -101,7 +107,8 @@ func (e *Engine) purged(ctx context.Context, machine string, id record.SecretID)
 	return err == nil && (head.Number == 0 || now != id)
 }
 
-// secretInLog returns which secret the records and snapshots of a machine are encrypted with, whose head is damaged.
+// secretInLog returns the ID of the secret that a machine's records and snapshots are encrypted
+// with. It is used when the head is corrupt.
 func (e *Engine) secretInLog(ctx context.Context, machine string) (id record.SecretID, encrypted bool, err error) {
 	want := engine.LoadRange{Snapshot: engine.NewestSnapshot, SnapshotTo: engine.All, Events: true, To: engine.All, Newest: true}
 	_, err = e.Engine.Load(ctx, machine, want, func(it engine.Item) error {
@@ -119,7 +126,7 @@ func (e *Engine) secretInLog(ctx context.Context, machine string) (id record.Sec
 	return id, encrypted, err
 }
 
-// secretOf returns which secret an item is encrypted with.
+// secretOf returns the ID of the secret that an item is encrypted with.
 func secretOf(it *engine.Item) (id record.SecretID, encrypted bool) {
 	if it.Part == engine.PartSnapshot {
 		return record.SecretOfSnapshot(it.Bytes)
@@ -127,10 +134,11 @@ func secretOf(it *engine.Item) (id record.SecretID, encrypted bool) {
 	return record.SecretOfEvent(it.Bytes)
 }
 
-// Inner returns the engine that this one is around.
+// Inner returns the wrapped engine.
 func (e *Engine) Inner() engine.Engine { return e.Engine }
 
-// Around returns an ability of the inner engine with what it returns decrypted. want is a pointer to a variable of the ability's type.
+// Around wraps ability, an optional interface of the inner engine, so that its results are
+// decrypted. want is a pointer to a variable of that interface type.
 func (e *Engine) Around(want, ability any) any {
 	switch want.(type) {
 	case *engine.Feeder:
@@ -143,16 +151,17 @@ func (e *Engine) Around(want, ability any) any {
 	return ability
 }
 
-// erases reports whether the machines of the kind that machine is of are encrypted.
+// erases reports whether the machine's kind is encrypted.
 func (e *Engine) erases(machine string) bool {
 	kind, _, _ := record.SplitMachineKey(machine)
 	_, ok := e.kinds.Load(kind)
 	return ok
 }
 
-// Commit implements engine.Engine. A step with a machine whose key is missing is refused, and the others go on.
+// Commit implements engine.Engine. A step that writes to a machine whose key is missing is
+// rejected, and the other steps proceed.
 func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	keys, cancel := context.WithTimeoutCause(ctx, storeTime, errSlow) // for all of them together
+	keys, cancel := context.WithTimeoutCause(ctx, storeTime, errSlow) // one timeout for all steps
 	defer cancel()
 	defer e.endPurges(steps)
 	encrypted := steps
@@ -177,7 +186,7 @@ func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 	return e.commitOthers(ctx, encrypted, out, refused)
 }
 
-// commitOthers commits the steps that are not refused.
+// commitOthers commits the steps that were not rejected.
 func (e *Engine) commitOthers(ctx context.Context, steps []engine.Step, out []engine.Result, refused map[int]error) (err error) {
 	var others []engine.Step
 	for i := range steps {
@@ -199,7 +208,8 @@ func (e *Engine) commitOthers(ctx context.Context, steps []engine.Step, out []en
 	return err
 }
 
-// sealAll returns the writes of a step with those encrypted that are of erasable machines, and nil if there are none.
+// sealAll returns a copy of a step's writes in which those to erasable machines are encrypted. It
+// returns nil if there are no such writes.
 func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []engine.Write, err error) {
 	for i := range writes {
 		w := &writes[i]
@@ -207,12 +217,13 @@ func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []e
 			continue
 		}
 		s, known := e.keys.known(w.Machine)
-		if s == nil && !known && w.Expect > 0 && e.erases(w.Machine) { // it was known when the write was made
+		if s == nil && !known && w.Expect > 0 && e.erases(w.Machine) { // evicted since the write was created
 			if s, err = e.secret(ctx, w.Machine); err != nil {
 				return nil, err
 			}
 		}
-		if plain := s == nil && w.Seq == w.Expect; !plain && s == nil && e.erases(w.Machine) { // what is plain stays so until its next record
+		// An unencrypted machine stays unencrypted until its next record.
+		if plain := s == nil && w.Seq == w.Expect; !plain && s == nil && e.erases(w.Machine) {
 			return nil, noKey(w.Machine, errors.New("its new key is not in memory any more: write again"))
 		}
 		if s == nil {
@@ -226,7 +237,7 @@ func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []e
 	return sealed, nil
 }
 
-// seal encrypts what a write stores. It changes none of the slices.
+// seal encrypts the contents of a write. It replaces the write's slices instead of modifying them.
 func seal(w *engine.Write, s *record.Secret) {
 	w.Events = slices.Clone(w.Events)
 	first := w.Seq - uint64(len(w.Events)) + 1
@@ -250,7 +261,8 @@ func sealEvent(machine string, seq uint64, ev *engine.Event, s *record.Secret) e
 	return engine.Event{Bytes: s.SealEvent(machine, seq, ev.Bytes), Terms: engine.Terms{Time: ev.Terms.Time}}
 }
 
-// SealSnapshot returns a snapshot as the inner engine gets it, for those who keep it elsewhere.
+// SealSnapshot returns a snapshot in the form that the inner engine would receive, for storage
+// elsewhere.
 func (e *Engine) SealSnapshot(machine string, b []byte) []byte {
 	if s, _ := e.keys.known(machine); s != nil {
 		return s.SealSnapshot(machine, b)
@@ -258,7 +270,7 @@ func (e *Engine) SealSnapshot(machine string, b []byte) []byte {
 	return b
 }
 
-// SealEvent is SealSnapshot for an event.
+// SealEvent is like SealSnapshot, but for an event.
 func (e *Engine) SealEvent(machine string, seq uint64, b []byte) []byte {
 	if s, _ := e.keys.known(machine); s != nil {
 		return s.SealEvent(machine, seq, b)
@@ -266,7 +278,8 @@ func (e *Engine) SealEvent(machine string, seq uint64, b []byte) []byte {
 	return b
 }
 
-// OpenSnapshot returns a snapshot that was kept elsewhere as it was before it was encrypted. One that is not encrypted is returned as it is.
+// OpenSnapshot decrypts a snapshot that was stored elsewhere. An unencrypted snapshot is returned
+// unchanged.
 func (e *Engine) OpenSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
 	if !record.Encrypted(b) {
 		return b, nil
@@ -275,7 +288,7 @@ func (e *Engine) OpenSnapshot(ctx context.Context, machine string, b []byte) ([]
 	return e.open(ctx, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenSnapshot(machine, b) })
 }
 
-// OpenEvent is OpenSnapshot for an event.
+// OpenEvent is like OpenSnapshot, but for an event.
 func (e *Engine) OpenEvent(ctx context.Context, machine string, seq uint64, b []byte) ([]byte, error) {
 	if !record.EncryptedEvent(b) {
 		return b, nil
@@ -287,7 +300,7 @@ func (e *Engine) OpenEvent(ctx context.Context, machine string, seq uint64, b []
 // open decrypts a value with the secret that it was encrypted with.
 func (e *Engine) open(ctx context.Context, machine string, id record.SecretID, decrypt func(*record.Secret) ([]byte, error)) (b []byte, err error) {
 	s, _ := e.keys.known(machine)
-	if s == nil || s.ID() != id { // another process may have purged the machine and begun it again
+	if s == nil || s.ID() != id { // another process may have purged and recreated the machine
 		if s, err = e.keys.get(ctx, machine, id); err != nil {
 			if s = e.keys.ofPurging(machine); s == nil || s.ID() != id {
 				return nil, err
@@ -297,7 +310,7 @@ func (e *Engine) open(ctx context.Context, machine string, id record.SecretID, d
 	return decrypt(s)
 }
 
-// errOtherKey says that a value is encrypted with another key than that of its machine.
+// errOtherKey means that a value is encrypted with a key other than its machine's.
 var errOtherKey = errors.New("it is encrypted with another key than the key store has: the machine was purged since, or the key store is another one")
 
 func otherKey(machine string) error {
@@ -311,7 +324,7 @@ func (e *Engine) secret(ctx context.Context, machine string) (*record.Secret, er
 	}
 	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
 	switch {
-	case errors.Is(err, engine.ErrDamaged): // the head does not say whether there is one
+	case errors.Is(err, engine.ErrDamaged): // the head cannot tell us whether there is a secret
 		if id, encrypted, err := e.secretInLog(ctx, machine); err == nil && encrypted {
 			if s, err := e.keys.get(ctx, machine, id); err == nil {
 				return s, nil
@@ -338,18 +351,18 @@ func (e *Engine) secretToRead(ctx context.Context, machine string) (*record.Secr
 	return s, err
 }
 
-// Load implements engine.Engine. Where the key is missing, the head is returned without its bytes.
+// Load implements engine.Engine. If the key is missing, the head is returned without its bytes.
 func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	passed := false
 	pass := func(it engine.Item) error { passed = true; return fn(it) }
 	head, err := e.load(ctx, machine, want, pass)
-	if errors.Is(err, errOtherKey) && !passed { // what is in memory may be older than a write of another process
+	if errors.Is(err, errOtherKey) && !passed { // the cached key may predate another process's write
 		head, err = e.load(ctx, machine, want, pass)
 	}
 	return head, err
 }
 
-// load is Load with the key that is in memory, if there is one. After an errOtherKey it is not.
+// load is like Load, but uses the cached key if there is one. On errOtherKey it evicts that key.
 func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	s, err := e.secretToRead(ctx, machine)
 	if errors.Is(err, fs.ErrNotExist) { // The machine may have been purged and created again just now.
@@ -381,7 +394,7 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 	return head, err
 }
 
-// openItem decrypts an item. The error says that the secret is not that of the item.
+// openItem decrypts an item. It returns an error if s is not the item's secret.
 func openItem(machine string, it engine.Item, s *record.Secret) (engine.Item, error) {
 	part, encrypted := "event", record.EncryptedEvent(it.Bytes)
 	if it.Part == engine.PartSnapshot {
@@ -426,7 +439,7 @@ func openHead(machine string, head *engine.Head, s *record.Secret) (err error) {
 	return nil
 }
 
-// Scan implements engine.Engine. A head whose key is missing has it as its Err.
+// Scan implements engine.Engine. If a head's key is missing, that is reported in the head's Err.
 func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	for {
 		most := page

@@ -43,8 +43,8 @@ type missingStore struct{ keystore.Store }
 
 func (missingStore) Get(context.Context, string) ([]byte, error) { return nil, fs.ErrNotExist }
 
-// TestCommit_MissingKeys: of a group of steps only those are refused that need a key that the key store does not return, and all of them
-// together wait for it no longer than for one.
+// TestCommit_MissingKeys: of a group of steps only those are refused that need a key that the key
+// store does not return, and all of them together wait for it no longer than for one.
 func TestCommit_MissingKeys(t *testing.T) {
 	for name, store := range map[string]keystore.Store{"missing": missingStore{}, "slow": slowStore{}} {
 		t.Run(name, func(t *testing.T) {
@@ -77,7 +77,8 @@ func TestCommit_MissingKeys(t *testing.T) {
 	}
 }
 
-// overtaken is an engine with one unencrypted machine. It calls during in the middle of its next Load.
+// overtaken is an engine with one unencrypted machine. It calls during in the middle of its next
+// Load.
 type overtaken struct {
 	engine.Engine
 	during func()

@@ -24,8 +24,8 @@ func collectHeads(to *[]heading) func(machine string, h engine.Head) error {
 	}
 }
 
-// passHeads calls fn with decrypted heads. One whose key is missing has it as its Err, or is
-// skipped if its machine has just been purged.
+// passHeads decrypts the heads and calls fn with each. A missing key is reported in the head's Err,
+// unless the machine has just been purged, in which case it is skipped.
 func (e *Engine) passHeads(ctx context.Context, heads []heading, fn func(machine string, h engine.Head) error) error {
 	for _, f := range heads {
 		if f.head.Err == nil && record.Encrypted(f.head.Bytes) {
@@ -43,7 +43,7 @@ func (e *Engine) passHeads(ctx context.Context, heads []heading, fn func(machine
 	return nil
 }
 
-// headReader reads many heads of the inner engine, and decrypts them.
+// headReader wraps the inner engine's HeadReader and decrypts the heads.
 type headReader struct {
 	engine.HeadReader
 	e *Engine

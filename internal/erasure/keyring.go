@@ -1,5 +1,5 @@
-// Package erasure encrypts what an engine stores of a machine with a key that belongs to the machine alone. Without the
-// key nobody can read the machine any more, wherever copies of the file are.
+// Package erasure encrypts each machine's stored data with a key that belongs to that machine
+// alone. Once the key is deleted, the machine is unreadable in every copy of the file.
 package erasure
 
 import (
@@ -17,27 +17,29 @@ import (
 )
 
 const (
-	storeTime = 10 * time.Second // how long a call of the key store may take
-	mostKeys  = 1 << 16          // in one generation of those in memory
+	storeTime = 10 * time.Second // timeout of a call to the key store
+	mostKeys  = 1 << 16          // maximum number of keys in one generation of the cache
 )
 
-// errSlow ends the calls of the key store that a group of writes needs.
+// errSlow is the cause when the key store calls for a group of writes time out.
 var errSlow = fmt.Errorf("the key store has not returned for %v", storeTime)
 
 // Owner is the database that keys belong to.
 type Owner struct {
-	Tag [4]byte // of its keys
-	// Refuses returns why the database may not delete what does not have its tag, because another database may need it; nil if it may.
+	Tag [4]byte // the tag in the IDs of its keys
+	// Refuses returns an error if the database must not delete keys that lack its tag, because
+	// another database may need them.
 	Refuses func() error
 }
 
-// Keyring has the keys of machines. Those that were used last are in memory. All methods may be called from several goroutines.
+// Keyring provides the keys of machines and caches the most recently used ones. It is safe for
+// concurrent use.
 type Keyring struct {
 	store keystore.Store
 	owner Owner
 
 	mu         sync.Mutex
-	young, old map[string]*record.Secret // by the machine's key; a nil secret: the machine is not encrypted
+	young, old map[string]*record.Secret // by machine key; nil means that the machine is not encrypted
 	changing   map[string]bool           // names for which a Put or Delete has not returned
 
 	// purging holds the secrets that were deleted from the key store while their machines are still
@@ -49,7 +51,7 @@ func newKeyring(s keystore.Store) *Keyring {
 	return &Keyring{store: s, young: map[string]*record.Secret{}, changing: map[string]bool{}, purging: map[string]*record.Secret{}}
 }
 
-// known returns a secret in memory.
+// known looks up a secret in the cache.
 func (r *Keyring) known(machine string) (s *record.Secret, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,7 +64,7 @@ func (r *Keyring) known(machine string) (s *record.Secret, ok bool) {
 	return s, ok
 }
 
-// keep keeps a secret in memory. r.mu is held.
+// keep adds a secret to the cache. r.mu must be held.
 func (r *Keyring) keep(machine string, s *record.Secret) {
 	if len(r.young) >= mostKeys {
 		r.young, r.old = map[string]*record.Secret{}, r.young
@@ -76,8 +78,9 @@ func (r *Keyring) set(machine string, s *record.Secret) {
 	r.mu.Unlock()
 }
 
-// setPlain records that a machine was found unencrypted, and returns nil. If a write has created its
-// secret in the meantime, it returns that instead: the next write would otherwise create a second one.
+// setPlain records that a machine was found unencrypted, and returns nil. If a write has created
+// its secret in the meantime, it returns that instead: the next write would otherwise create a
+// second one.
 func (r *Keyring) setPlain(machine string) *record.Secret {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,7 +99,8 @@ func (r *Keyring) forget(machine string) {
 	r.mu.Unlock()
 }
 
-// beginPurge keeps the secret of a machine for readers until endPurge, whatever the key store holds.
+// beginPurge keeps the secret of a machine for readers until endPurge, whatever the key store
+// holds.
 func (r *Keyring) beginPurge(machine string) {
 	if s, _ := r.known(machine); s != nil {
 		r.mu.Lock()
@@ -118,20 +122,23 @@ func (r *Keyring) ofPurging(machine string) *record.Secret {
 	return r.purging[machine]
 }
 
-// nameOf returns the name of a secret in the key store. It has the id of the secret, so that two databases never have the same name for theirs: no id of a machine
-// has the character before it.
+// nameOf returns the name of a secret in the key store. The name includes the secret's ID, so that
+// two databases never use the same name. The separator is a NUL byte, which cannot occur in a
+// machine's ID.
 func nameOf(machine string, secret record.SecretID) string {
 	kind, id, _ := record.SplitMachineKey(machine)
 	return safename.Path(kind, fmt.Sprintf("%s\x00%x", id, secret))
 }
 
-// firstNameOf returns the name that the first released version gave the secret of a machine, of whatever database.
+// firstNameOf returns the name that the first release gave to a machine's secret. It is the same
+// for every database.
 func firstNameOf(machine string) string {
 	kind, id, _ := record.SplitMachineKey(machine)
 	return safename.FirstPath(kind, id)
 }
 
-// noKey returns why there is no key of a machine. The error matches keystore.ErrNoKey.
+// noKey wraps the reason why a machine's key is unavailable in an error that matches
+// keystore.ErrNoKey.
 func noKey(machine string, why error) error {
 	kind, id, _ := record.SplitMachineKey(machine)
 	return fmt.Errorf("%w: %s %q: %w", keystore.ErrNoKey, kind, id, why)
@@ -150,7 +157,7 @@ func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (
 	return s, nil
 }
 
-// find returns a secret, and the name that the key store has for it.
+// find returns a secret and its name in the key store.
 func (r *Keyring) find(ctx context.Context, machine string, id record.SecretID) (s *record.Secret, name string, err error) {
 	for _, name = range []string{nameOf(machine, id), firstNameOf(machine)} {
 		if s, err = r.read(ctx, name); err == nil && s.ID() != id {
@@ -163,8 +170,9 @@ func (r *Keyring) find(ctx context.Context, machine string, id record.SecretID) 
 	return nil, "", err
 }
 
-// Finder returns a function that finds secrets of machines, for those who read a file without an Engine. It returns nil where the key store
-// has none that can be used; an error means that the key store could not be asked.
+// Finder returns a function that looks up the secrets of machines, for code that reads a file
+// without an Engine. The function returns nil if the key store has no usable secret, and an error
+// if the call to the key store failed.
 func Finder(s keystore.Store) func(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
 	r := newKeyring(s)
 	return func(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
@@ -179,7 +187,7 @@ func Finder(s keystore.Store) func(ctx context.Context, machine string, id recor
 	}
 }
 
-// read returns the secret that has a name.
+// read returns the secret with the given name.
 func (r *Keyring) read(ctx context.Context, name string) (*record.Secret, error) {
 	var b []byte
 	err := r.call(ctx, "Get", func(ctx context.Context) error {
@@ -199,7 +207,7 @@ func (r *Keyring) read(ctx context.Context, name string) (*record.Secret, error)
 	return s, err
 }
 
-// errUnreadable says that the key store has returned something that is no key.
+// errUnreadable means that the key store returned something that is not a valid key.
 var errUnreadable = errors.New("the key is damaged")
 
 // has reports whether the key store still has a secret.
@@ -208,7 +216,8 @@ func (r *Keyring) has(ctx context.Context, machine string, id record.SecretID) b
 	return err == nil
 }
 
-// call calls the key store, which is code of the program: it may block, panic or end its goroutine.
+// call calls the key store. That is application code, so it may block, panic or call
+// runtime.Goexit.
 func (r *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, storeTime, fmt.Errorf("%s of the key store has not returned for %v", method, storeTime))
 	defer cancel()
@@ -220,8 +229,8 @@ func (r *Keyring) call(ctx context.Context, method string, fn func(ctx context.C
 	}
 }
 
-// change is call for a Put or Delete of a name. While one that nobody waits for any more still runs, another is refused: the
-// older one could take effect after it.
+// change is like call, for a Put or Delete of a name. It fails while an earlier, abandoned call for
+// that name is still running, because the earlier call could take effect after this one.
 func (r *Keyring) change(ctx context.Context, method, name string, fn func(ctx context.Context) error) error {
 	r.mu.Lock()
 	running := r.changing[name]
@@ -240,7 +249,7 @@ func (r *Keyring) change(ctx context.Context, method, name string, fn func(ctx c
 	})
 }
 
-// make makes the secret of a machine that has none yet, or begins again.
+// make creates the secret for a machine that has none yet or is being recreated.
 func (r *Keyring) make(ctx context.Context, machine string) error {
 	b := record.NewSecret(r.owner.Tag)
 	s, err := record.ParseSecret(b)
@@ -249,23 +258,23 @@ func (r *Keyring) make(ctx context.Context, machine string) error {
 		err = r.change(ctx, "Put", name, func(ctx context.Context) error { return r.store.Put(ctx, name, b) })
 	}
 	if err != nil {
-		return noKey(machine, fmt.Errorf("the key store does not take it: %w", err))
+		return noKey(machine, fmt.Errorf("it cannot be stored in the key store: %w", err))
 	}
 	r.set(machine, s)
 	return nil
 }
 
-// delete deletes a secret of a machine. That there is none is not an error.
+// delete deletes a secret of a machine. It is not an error if the secret does not exist.
 func (r *Keyring) delete(ctx context.Context, machine string, id record.SecretID) error {
 	name := nameOf(machine, id)
 	if id.Tag() != r.owner.Tag {
 		var err error
 		_, name, err = r.find(ctx, machine, id)
 		switch {
-		case errors.Is(err, fs.ErrNotExist), errors.Is(err, errOtherKey): // it was deleted before
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, errOtherKey): // already deleted
 			r.forget(machine)
 			return nil
-		case err == nil, errors.Is(err, errUnreadable): // what cannot be read can be deleted
+		case err == nil, errors.Is(err, errUnreadable): // an unreadable key can still be deleted
 			err = r.owner.Refuses()
 		}
 		if err != nil {

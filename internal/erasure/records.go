@@ -32,7 +32,7 @@ func (e *Engine) pass(ctx context.Context, r engine.Record, passed *int, fn func
 	return fn(r)
 }
 
-// feeder is the feed of the inner engine, decrypted.
+// feeder wraps the inner engine's Feeder and decrypts the records.
 type feeder struct {
 	engine.Feeder
 	e *Engine
@@ -67,7 +67,7 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 	}
 }
 
-// querier finds events in the inner engine, and decrypts them.
+// querier wraps the inner engine's Querier and decrypts the records.
 type querier struct {
 	engine.Querier
 	e *Engine

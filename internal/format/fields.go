@@ -8,9 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// Fields end the values that later versions may add to: uv count, then for each uv
-// number, uv length and bytes. This version has none of its own, so it writes the empty
-// list, one byte.
+// Values that later releases may extend end with a list of fields: a uvarint count, then for each
+// field a uvarint number, a uvarint length and the bytes. The empty list is a single byte.
 
 // AppendNoFields appends the empty list of fields.
 func AppendNoFields(dst []byte) []byte { return append(dst, 0) }
@@ -20,16 +19,17 @@ func AppendField(dst []byte, number uint64, b []byte) []byte {
 	return appendBytes(binary.AppendUvarint(append(dst, 1), number), b)
 }
 
-// SkipFields checks the fields b at the end of a value; b may be empty, as in files of
-// format 1. An even number is of something that must not be ignored: the error matches
-// ErrNewer. An odd number is skipped.
+// SkipFields validates b, the list of fields at the end of a value. b may be empty, as in format 1
+// files. A field with an odd number is skipped. A field with an even number must not be ignored, so
+// it causes an error that matches ErrNewer.
 func SkipFields(b []byte) error {
 	_, err := Field(b)
 	return err
 }
 
-// Field is SkipFields for a reader that knows the fields with some numbers above 0, of which a value has one at most. It returns the field, nil if it
-// is not there.
+// Field is like SkipFields, for a reader that understands the fields with the given positive
+// numbers. A value contains at most one of them. Field returns its contents, or nil if none is
+// present.
 func Field(b []byte, numbers ...uint64) ([]byte, error) {
 	if len(b) == 0 {
 		return nil, nil

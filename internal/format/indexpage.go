@@ -26,7 +26,7 @@ import (
 // For the first entry, the previous position is the page's first one, and the
 // previous time is 0.
 
-// IndexEntry locates the record of one position and holds what queries filter on.
+// IndexEntry locates the record at one position and holds the terms that queries filter on.
 type IndexEntry struct {
 	Pos, Number, Seq uint64
 	Time             int64
@@ -53,14 +53,14 @@ func HashActor(actor []byte) uint16 {
 	return uint16(n ^ n>>16)
 }
 
-// MaxPageEntries is the largest number of entries of an index page.
+// MaxPageEntries is the maximum number of entries in an index page.
 const MaxPageEntries = 4096
 
-// PageLimit is a length in bytes that no index page exceeds.
+// PageLimit is an upper bound on the size of an index page, in bytes.
 const PageLimit = MaxPageEntries * (termsLen + 5 + 4*binary.MaxVarintLen64)
 
-// PageBuilder encodes index pages and their summaries. The zero value is ready for
-// use; it reuses its memory, and it is for one goroutine.
+// PageBuilder encodes index pages and their summaries, reusing its memory. The zero value is ready
+// to use. A PageBuilder is not safe for concurrent use.
 type PageBuilder struct {
 	numbers map[TermHashes]uint16 // index in terms
 	terms   []TermHashes          // distinct, without actors
@@ -190,10 +190,10 @@ type PageSummary struct {
 	Actors           []uint16     // distinct, ascending
 }
 
-// SummaryLimit is a length in bytes that no page summary exceeds.
+// SummaryLimit is an upper bound on the size of a page summary, in bytes.
 const SummaryLimit = MaxPageEntries*(termsLen+3) + 64
 
-// Parse reads a page summary. It reuses c's slices and keeps nothing of b.
+// Parse decodes a page summary. It reuses c's slices and does not retain b.
 func (c *PageSummary) Parse(b []byte) error {
 	r := wire.Reader{B: b}
 	shape := r.Byte()
@@ -229,8 +229,7 @@ func (c *PageSummary) Parse(b []byte) error {
 	return nil
 }
 
-// An index page and a summary of the first shape, of files of format 1, do not end with
-// fields.
+// In shape 1, which format 1 files use, index pages and summaries do not end with extension fields.
 const (
 	pageShapeOld = 1
 	pageShape    = 2
@@ -262,7 +261,7 @@ func (m *PageBuilder) count(entries []IndexEntry) {
 	}
 }
 
-// endPage reads the fields at the end of an index page, or of a summary, of a shape.
+// endPage reads the extension fields at the end of an index page or summary, if its shape has any.
 func endPage(r *wire.Reader, shape byte) error {
 	if shape == pageShapeOld {
 		return nil

@@ -8,22 +8,23 @@ import (
 	"github.com/golang/snappy"
 )
 
-// packedShape is the first byte of a compressed group, in place of stepShape; the
-// group, as one snappy block, follows. sealedShape is that of an encrypted group, compressed or
-// not, which follows as an encrypted payload does.
+// These replace stepShape as the first byte of a group. packedShape is followed by the compressed
+// group, as one snappy block. sealedShape is followed by the encrypted group, which may also be
+// compressed, laid out like an encrypted payload.
 const (
 	packedShape = 2
 	sealedShape = 4
 )
 
-// PackGroup appends a group to dst, compressed.
+// PackGroup compresses a group and appends it to dst.
 func PackGroup(dst, group []byte) []byte {
 	dst = slices.Grow(append(dst, packedShape), snappy.MaxEncodedLen(len(group)))
 	at := len(dst)
 	return dst[:at+len(snappy.Encode(dst[at:cap(dst)], group))]
 }
 
-// AppendGroup appends to dst what fill appends, a group that may be compressed, encrypted. With a nil s it appends it as it is.
+// AppendGroup encrypts the group that fill appends, which may be compressed, and appends the result
+// to dst. If s is nil, the group is appended unencrypted.
 func (s *Sealer) AppendGroup(dst []byte, fill func(dst []byte) []byte) []byte {
 	if s == nil {
 		return fill(dst)
@@ -31,7 +32,8 @@ func (s *Sealer) AppendGroup(dst []byte, fill func(dst []byte) []byte) []byte {
 	return s.seal(append(dst, sealedShape), &Header{Type: typeGroup}, fill)
 }
 
-// UnpackGroup reverses [Sealer.AppendGroup], and then PackGroup. It returns a group that was neither encrypted nor compressed as it is.
+// UnpackGroup reverses [Sealer.AppendGroup] and then PackGroup. A group that is neither encrypted
+// nor compressed is returned unchanged.
 func (k *Keyring) UnpackGroup(b []byte, limit int64) ([]byte, error) {
 	if len(b) == 0 || b[0] != sealedShape {
 		return UnpackGroup(b, limit)
@@ -43,8 +45,8 @@ func (k *Keyring) UnpackGroup(b []byte, limit int64) ([]byte, error) {
 	return UnpackGroup(group, limit)
 }
 
-// UnpackGroup reverses [PackGroup]. It returns a compressed group, of at most limit
-// bytes, in newly allocated memory, and b itself if b is not compressed.
+// UnpackGroup reverses [PackGroup]. It decompresses a group of at most limit bytes into newly
+// allocated memory. If b is not compressed, it returns b.
 func UnpackGroup(b []byte, limit int64) ([]byte, error) {
 	if len(b) > 0 && b[0] == sealedShape {
 		return nil, fmt.Errorf("%w: the group is encrypted", ErrKey)

@@ -24,7 +24,8 @@ type StepWrite struct {
 	Events  []StepEvent
 	Snaps   []StepSnapshot
 
-	// In the log of a backup only: a write that has one of them is never in the journal.
+	// The remaining fields occur only in a backup's log. A write that sets one of them never goes
+	// into the journal.
 	Purge   bool
 	TrimTo  uint64
 	Restore []StepRestored
@@ -48,7 +49,7 @@ type StepSnapshot struct {
 	Bytes []byte
 }
 
-// Append appends the write, its length first, so that a reader can skip it.
+// Append appends the write with a length prefix, so that a reader can skip it.
 func (w *StepWrite) Append(dst []byte) []byte {
 	at := len(dst)
 	b := append(dst, 0, 0, 0, 0)
@@ -94,7 +95,7 @@ func CutStepLen(b []byte) (writes int, rest []byte, err error) {
 	return int(n), b[k:], nil
 }
 
-// CutWrite splits the first write off b. Both results are parts of b.
+// CutWrite splits the first write off b. Both results alias b.
 func CutWrite(b []byte) (write, rest []byte, err error) {
 	if len(b) < 4 {
 		return nil, nil, errStep
@@ -106,8 +107,8 @@ func CutWrite(b []byte) (write, rest []byte, err error) {
 	return b[4 : 4+n], b[4+n:], nil
 }
 
-// Parse reads a write that CutWrite returned. It reuses w's slices; the bytes in
-// them are parts of b.
+// Parse decodes a write that CutWrite returned. It reuses w's slices, and the byte slices in them
+// alias b.
 func (w *StepWrite) Parse(b []byte) error {
 	r := wire.Reader{B: b}
 	*w = StepWrite{Drop: w.Drop[:0], Events: w.Events[:0], Snaps: w.Snaps[:0], Restore: w.Restore[:0]}
@@ -154,7 +155,8 @@ func PeekSeqs(b []byte) (expect, seq uint64) {
 	return expect, expect + r.Uvarint()
 }
 
-// AppendHead appends to dst the write b, which CutWrite has returned, without its lists: what it says of the machine's head.
+// AppendHead appends to dst the part of the write b that describes the machine's head, with empty
+// lists in place of the rest. b is a result of CutWrite.
 func AppendHead(dst, b []byte) []byte {
 	r := wire.Reader{B: b}
 	r.Bytes()
@@ -264,9 +266,9 @@ func appendBytes(b, v []byte) []byte {
 
 var errStep = errors.New("step: its fields do not match its length")
 
-// The first byte of a group. A number is part of the format and is never used for
-// another shape. In a group of the first shape, of files of format 1, neither the
-// header nor the writes end with fields.
+// The first byte of a group is its shape. The numbers are part of the format and are never reused.
+// In shape 1, which format 1 files use, neither the header nor the writes end with extension
+// fields.
 const (
 	stepShapeOld = 1
 	stepShape    = 3

@@ -13,34 +13,36 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 )
 
-// An encrypted payload starts with what its cipher is derived from, big-endian:
+// An encrypted payload starts with the data that its cipher is derived from, big-endian:
 //
 //	+----------+-------------------+--------------------------+--------+
 //	| key id 4 | nonce 24          | the payload, encrypted   | tag 16 |
 //	|          | prefix 12 | own 12|                          |        |
 //	+----------+-------------------+--------------------------+--------+
 //
-// It is compressed before, and cut into pieces afterwards. The tag also covers the header of the value, see [appendBound].
+// A payload is compressed first, then encrypted, then split into pieces. The tag also covers the
+// value's header; see [appendBound].
 
-// SealedLen is how much longer a payload is when it is encrypted.
+// SealedLen is the number of bytes that encryption adds to a payload.
 const SealedLen = sealedHeadLen + tagLen
 
-// ErrKey is matched when a value needs a key that is not there.
+// ErrKey indicates that a value needs a key that is unavailable.
 var ErrKey = encryption.ErrKey
 
-// Keyring has the keys of a file. It asks their source for each of them once. A nil *Keyring has none: it encrypts
-// nothing, and an encrypted value is an error that matches ErrKey. It may be used by several goroutines.
+// Keyring holds the encryption keys of a file. It fetches each key from its source only once. A nil
+// *Keyring has no keys: it encrypts nothing, and opening an encrypted value fails with an error
+// that matches ErrKey. A Keyring is safe for concurrent use.
 type Keyring struct {
-	Changing sync.Mutex // held while the key of new values is replaced, and until no other is needed
+	Changing sync.Mutex // held during a key change, until no older key is needed
 
 	source  encryption.Keys
-	current atomic.Pointer[encryption.Key] // of new values; nil before the first Use
+	current atomic.Pointer[encryption.Key] // the key for new values; nil before the first Use
 	known   sync.Map                       // id -> encryption.Key
 	derived [64]atomic.Pointer[derivedCipher]
-	sealing atomic.Pointer[derivedCipher] // that of the next sealer
+	sealing atomic.Pointer[derivedCipher] // the cipher for the next sealer
 }
 
-// NewKeyring returns a keyring of the keys in source, nil if that is nil.
+// NewKeyring returns a keyring for the keys in source, or nil if source is nil.
 func NewKeyring(source encryption.Keys) *Keyring {
 	if source == nil {
 		return nil
@@ -48,7 +50,7 @@ func NewKeyring(source encryption.Keys) *Keyring {
 	return &Keyring{source: source}
 }
 
-// Current asks the source for the key that it says is the current one.
+// Current fetches the current key from the source.
 func (k *Keyring) Current() (encryption.Key, error) {
 	key, err := ask(k.source.Current)
 	if err == nil && key.ID() == 0 {
@@ -57,13 +59,14 @@ func (k *Keyring) Current() (encryption.Key, error) {
 	return key, err
 }
 
-// Use makes a key the one that new values are encrypted with.
+// Use sets the key that new values are encrypted with.
 func (k *Keyring) Use(key encryption.Key) {
 	k.known.Store(key.ID(), key)
 	k.current.Store(&key)
 }
 
-// Used returns the id of the key that new values are encrypted with, 0 if they are not encrypted. k may be nil.
+// Used returns the ID of the key that new values are encrypted with, or 0 if they are not
+// encrypted. k may be nil.
 func (k *Keyring) Used() uint32 {
 	if k == nil || k.current.Load() == nil {
 		return 0
@@ -71,7 +74,7 @@ func (k *Keyring) Used() uint32 {
 	return k.current.Load().ID()
 }
 
-// Key returns the key with an id. k may be nil.
+// Key returns the key with the given ID. k may be nil.
 func (k *Keyring) Key(id uint32) (encryption.Key, error) {
 	if k == nil {
 		return encryption.Key{}, fmt.Errorf("%w %d is needed, and none was set", ErrKey, id)
@@ -89,9 +92,10 @@ func (k *Keyring) Key(id uint32) (encryption.Key, error) {
 	return key, err
 }
 
-// Open decrypts the payload of a value that is not cut, and takes the flag off its header. It returns a payload that is not
-// encrypted as it is. What is encrypted it copies to scratch, which it returns for the next call; the result is a part of it.
-// bound is what the value was bound to besides its header.
+// Open decrypts the payload of a value that is not split into pieces, and clears FlagEncrypted in
+// its header. An unencrypted payload is returned unchanged. An encrypted one is decrypted into
+// scratch, so the result aliases newScratch, the buffer for the next call. bound is the data that
+// was authenticated in addition to the header.
 func (k *Keyring) Open(scratch []byte, h *Header, payload []byte, bound ...[]byte) (opened, newScratch []byte, err error) {
 	if h.Flags&FlagEncrypted == 0 {
 		return payload, scratch, nil
@@ -102,8 +106,9 @@ func (k *Keyring) Open(scratch []byte, h *Header, payload []byte, bound ...[]byt
 	return opened, scratch, err
 }
 
-// KeyID returns the id of the key with which a stored value is encrypted, 0 if it is not encrypted. ok is false for a value that is never
-// encrypted, and for a piece after the first. Nothing else of b is checked.
+// KeyID returns the ID of the key that a stored value is encrypted with, or 0 if it is not
+// encrypted. ok is false for types of values that are never encrypted, and for any piece but the
+// first. KeyID does not otherwise validate b.
 func KeyID(b []byte) (id uint32, ok bool) {
 	if len(b) < HeaderLen {
 		return 0, false
@@ -128,12 +133,13 @@ func KeyID(b []byte) (id uint32, ok bool) {
 	return binary.BigEndian.Uint32(b[at:]), true
 }
 
-// OpenHeadLen is the length of the part of an encrypted head that is not encrypted: the payload starts with it.
+// OpenHeadLen is the length of the plaintext prefix of an encrypted head's payload.
 const OpenHeadLen = 28
 
-// Sealer encrypts the values of one transaction, or one group of the journal. Its nonces begin at random bits, and each
-// value takes the next one: so none is used twice with a key, whatever was written before, also after a crash, in a restored
-// backup, and in a copy of a virtual machine. A nil *Sealer encrypts nothing. It is for one goroutine.
+// Sealer encrypts the values of one transaction or one journal group. Its first nonce is random,
+// and each value uses the next one. A nonce is therefore not reused with a key, regardless of what
+// was written before, even after a crash, in a restored backup or in a cloned virtual machine. A
+// nil *Sealer encrypts nothing. A Sealer is not safe for concurrent use.
 type Sealer struct {
 	id    uint32
 	nonce [encryption.NonceLen]byte
@@ -142,7 +148,7 @@ type Sealer struct {
 	buf   []byte // scratch
 }
 
-// Sealer returns a new sealer with the current key, nil if there is none. k may be nil.
+// Sealer returns a new sealer that uses the current key, or nil if there is no key. k may be nil.
 func (k *Keyring) Sealer() *Sealer {
 	if k == nil || k.current.Load() == nil {
 		return nil
@@ -161,15 +167,16 @@ func (k *Keyring) Sealer() *Sealer {
 	return s
 }
 
-// Seal encrypts payload, followed by more, which are to be stored under a header. It sets the flag of the header. The result is
-// valid until the next use of s, which is not nil. To be decrypted it needs the same header, and bound.
+// Seal encrypts the concatenation of payload and more for storage under the header h, and sets
+// FlagEncrypted in h. The result is valid until the next use of s, which must not be nil.
+// Decryption requires the same header and the same bound.
 func (s *Sealer) Seal(h *Header, payload, more []byte, bound ...[]byte) []byte {
 	s.buf = s.seal(s.buf[:0], h, func(dst []byte) []byte { return append(append(dst, payload...), more...) }, bound...)
 	h.Flags |= FlagEncrypted
 	return s.buf
 }
 
-// AppendValue is [AppendValue] for a payload that is encrypted first, unless s is nil.
+// AppendValue is like [AppendValue], but encrypts the payload first unless s is nil.
 func (s *Sealer) AppendValue(dst []byte, h Header, payload, more []byte, bound ...[]byte) []byte {
 	if s != nil {
 		payload, more = s.Seal(&h, payload, more, bound...), nil
@@ -177,8 +184,9 @@ func (s *Sealer) AppendValue(dst []byte, h Header, payload, more []byte, bound .
 	return AppendValue(dst, &h, payload, more)
 }
 
-// sealersOfCipher is how many sealers have the same cipher, which takes as long to derive as a small group to encrypt. They begin at
-// random places among its 2^96 nonces: that two of them meet does not happen.
+// sealersOfCipher is the number of sealers that share one cipher, since deriving a cipher takes as
+// long as encrypting a small group. The sealers start at random points among the cipher's 2^96
+// nonces, so the chance of an overlap is negligible.
 const sealersOfCipher = 1 << 16
 
 // seal appends the encrypted form of what fill appends.
@@ -203,16 +211,17 @@ const (
 	tagLen        = 16
 )
 
-// derivedCipher is the cipher of a key for the nonces with a prefix. The values of many transactions have the same.
+// derivedCipher is the cipher derived from a key for one nonce prefix. Many transactions share it.
 type derivedCipher struct {
 	id     uint32
 	prefix [encryption.PrefixLen]byte
 	aead   cipher.AEAD
 
-	sealers atomic.Int64 // that were made with it
+	sealers atomic.Int64 // number of sealers created with this cipher
 }
 
-// ask calls code of the program. Its panics and errors match ErrKey.
+// ask calls fn, which is application code, and converts its panics and errors to errors that match
+// ErrKey.
 func ask(fn func() (encryption.Key, error)) (key encryption.Key, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -225,7 +234,7 @@ func ask(fn func() (encryption.Key, error)) (key encryption.Key, err error) {
 	return key, err
 }
 
-// cipher returns the cipher that the head of an encrypted payload names.
+// cipher returns the cipher identified by head, the start of an encrypted payload.
 func (k *Keyring) cipher(head []byte) (cipher.AEAD, error) {
 	id, prefix := binary.BigEndian.Uint32(head), [encryption.PrefixLen]byte(head[keyIDLen:])
 	if k != nil {
@@ -248,7 +257,8 @@ func (k *Keyring) derive(key encryption.Key, prefix [encryption.PrefixLen]byte) 
 
 var errTag = errors.New("it is not what was encrypted, or it was encrypted as another value")
 
-// open decrypts a payload in place; the result is a part of sealed. After an error sealed holds nothing.
+// open decrypts a payload in place, so the result aliases sealed. After an error the contents of
+// sealed are unusable.
 func (k *Keyring) open(h *Header, sealed []byte, bound ...[]byte) ([]byte, error) {
 	if len(sealed) < SealedLen {
 		return nil, fmt.Errorf("encrypted payload has %d bytes", len(sealed))
@@ -265,8 +275,9 @@ func (k *Keyring) open(h *Header, sealed []byte, bound ...[]byte) ([]byte, error
 	return payload, nil
 }
 
-// appendBound appends what the tag of a payload covers besides the payload: type, codec, kind, machine, seq, schema and raw
-// length, then what else the value is bound to. So a value is worthless under another key of its bucket.
+// appendBound appends the additional data that a payload's tag authenticates: type, codec, kind,
+// machine, seq, schema and raw length, followed by bound. As a result, a value cannot be decrypted
+// if it is moved to a different key in its bucket.
 func appendBound(dst []byte, h *Header, bound [][]byte) []byte {
 	b := append(dst, byte(h.Type), byte(h.Codec))
 	b = binary.BigEndian.AppendUint32(b, h.Kind)

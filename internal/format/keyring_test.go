@@ -105,8 +105,9 @@ func TestKeyring_RoundTrip(t *testing.T) {
 	}
 }
 
-// TestKeyring_Bound changes each byte of an encrypted value and corrects its checksum, as somebody would who wants to change a
-// value without the key. Only what says how the payload is cut and checked is not covered.
+// TestKeyring_Bound changes each byte of an encrypted value and corrects its checksum, as somebody
+// would who wants to change a value without the key. Only what says how the payload is cut and
+// checked is not covered.
 func TestKeyring_Bound(t *testing.T) {
 	keys := keyringOf(t, secretOf(t, 1, 1))
 	v := sealedValues(keys.Sealer(), Header{Type: TypeBlock, Kind: 1, Number: 2, Seq: 3, Schema: 4}, []byte("payload"))[0]

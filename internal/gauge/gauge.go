@@ -1,4 +1,5 @@
-// Package gauge reads the size of a store for those that watch it. They do not wait for a store that is away.
+// Package gauge reads the size of a store for monitoring, without blocking on a store that is
+// unreachable.
 package gauge
 
 import (
@@ -13,24 +14,28 @@ import (
 // Patience is how long Read waits for the store.
 const Patience = 50 * time.Millisecond
 
-// localPatience is Patience for a store in this process. It is late because the processors are busy, not because it is away, and an old size would be wrong.
+// localPatience replaces Patience for an in-process store. Such a store is late only because the
+// processors are busy, so reporting a stale size would be wrong.
 const localPatience = 5 * time.Second
 
-// Gauge has the last known size of a store. One call at a time is on its way to the store, however many watch it.
+// Gauge holds the last known size of a store. At most one call to the store is in flight, however
+// many goroutines read the Gauge.
 type Gauge struct {
 	Local bool // the store is in this process; set before the first Read
 
 	mu           sync.Mutex
-	begun, ended int           // calls of the store
-	done         chan struct{} // closed when the call that was begun last ends
-	asked        time.Time     // when it was begun
-	took         time.Duration // the last call that succeeded
-	away         time.Time     // when the first call was begun that the store has not answered; zero after an answer
+	begun, ended int           // number of calls to the store
+	done         chan struct{} // closed when the latest call ends
+	asked        time.Time     // when the latest call began
+	took         time.Duration // duration of the last successful call
+	away         time.Time     // when the first unanswered call began; zero after an answer
 	last         engine.Size
 }
 
-// Read returns the size of now, or the last known one if the store does not answer at once. silent is for how long it has not answered, 0 if it does:
-// a store that takes less than least is slow and not silent, and so is one that was slow the time before and takes less than three times as long now.
+// Read returns the current size, or the last known size if the store does not answer promptly.
+// silent is how long the store has been unresponsive, or 0 if it is responding. A store counts as
+// slow, not unresponsive, while a call has taken less than least, or if its previous call was slow
+// and this one has taken less than three times as long.
 func (g *Gauge) Read(size func(context.Context) (engine.Size, error), least time.Duration) (s engine.Size, silent time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -48,8 +53,8 @@ func (g *Gauge) Read(size func(context.Context) (engine.Size, error), least time
 	return g.last, silent
 }
 
-// refresh waits for the answer to a call that was begun after refresh, but no longer than Patience. It returns at once where a call has waited for
-// that time already. The caller holds mu.
+// refresh waits at most Patience for the result of a call that starts after refresh does. It
+// returns immediately if a call in flight has already taken that long. The caller must hold mu.
 func (g *Gauge) refresh(size func(context.Context) (engine.Size, error)) {
 	patience := Patience
 	if g.Local {
@@ -81,7 +86,7 @@ func (g *Gauge) refresh(size func(context.Context) (engine.Size, error)) {
 	}
 }
 
-// begin asks the store, which may take as long as it likes.
+// begin starts a call to the store, with no timeout.
 func (g *Gauge) begin(size func(context.Context) (engine.Size, error)) {
 	g.begun++
 	g.asked = time.Now()

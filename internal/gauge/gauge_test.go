@@ -40,7 +40,8 @@ func (s *store) read(g *Gauge) (machines int64, silent, took time.Duration) {
 	return size.Machines, silent, time.Since(began)
 }
 
-// TestGauge_Away: while the store does not answer, the last size is there at once, with the time since the first call without an answer.
+// TestGauge_Away: while the store does not answer, the last size is there at once, with the time
+// since the first call without an answer.
 func TestGauge_Away(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g Gauge
@@ -67,7 +68,8 @@ func TestGauge_Away(t *testing.T) {
 	})
 }
 
-// TestGauge_Local: a store in the process is waited for, so that a busy machine shows no old size; but not for ever.
+// TestGauge_Local: a store in the process is waited for, so that a busy machine shows no old size;
+// but not for ever.
 func TestGauge_Local(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, s := Gauge{Local: true}, &store{takes: time.Second}
@@ -85,7 +87,8 @@ func TestGauge_Local(t *testing.T) {
 	})
 }
 
-// TestGauge_Slow: a store that is always slow is not away, and its sizes are those of the call before.
+// TestGauge_Slow: a store that is always slow is not away, and its sizes are those of the call
+// before.
 func TestGauge_Slow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g Gauge
@@ -119,7 +122,8 @@ func TestGauge_Fresh(t *testing.T) {
 	})
 }
 
-// TestGauge_Errors: after Close nothing is left, and other errors do not mean that the store is away.
+// TestGauge_Errors: after Close nothing is left, and other errors do not mean that the store is
+// away.
 func TestGauge_Errors(t *testing.T) {
 	var g Gauge
 	s := &store{}

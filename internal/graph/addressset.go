@@ -2,7 +2,8 @@ package graph
 
 import "math/bits"
 
-// An occupancy is a set of address ranges, as a bitmap with one bit for each byte. The zero value is empty.
+// An occupancy is a set of address ranges, as a bitmap with one bit for each byte. The zero value
+// is empty.
 type occupancy struct {
 	index  map[uintptr]int32 // of a page's bitmap, by the number of the page
 	pages  []pageBitmap

@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// findAliases sets node.within for the nodes that lie within others, such as the target of a pointer
-// to a field or to a slice element. Slices that overlap in part get a new node for their union. It
-// reports whether there are any.
+// findAliases sets node.within for the nodes that lie within others, such as the target of a
+// pointer to a field or to a slice element. Slices that overlap in part get a new node for their
+// union. It reports whether there are any.
 func (e *encoder) findAliases() (found bool) {
 	for rest := e.overlapping(); len(rest) > 0; {
 		end, count := rest[0].end(), 1

@@ -43,10 +43,12 @@ type encoder struct {
 
 var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}} }}
 
-// defaultMaxBytes is the size of a document beyond which Encode stops, unless SetMaxBytes is called.
+// defaultMaxBytes is the size of a document beyond which Encode stops, unless SetMaxBytes is
+// called.
 const defaultMaxBytes = 1 << 30
 
-// SetMaxBytes sets the size beyond which Encode stops. It must be called before the Codec is in use.
+// SetMaxBytes sets the size beyond which Encode stops. It must be called before the Codec is in
+// use.
 func (c *Codec) SetMaxBytes(n int) { c.maxBytes = n }
 
 // Encode appends the document of the graph at root, a pointer to the Codec's type. meta is an

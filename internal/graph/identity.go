@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// Identities remembers the IDs and homes of the nodes of one graph in memory, so that the next encoding uses
-// them again and Restore can find the objects. It does not keep the graph alive. The zero value is
-// ready to use.
+// Identities remembers the IDs and homes of the nodes of one graph in memory, so that the next
+// encoding uses them again and Restore can find the objects. It does not keep the graph alive. The
+// zero value is ready to use.
 //
 // A struct that has skipped fields and that a pointer refers to is a resource: typically a player
 // with a connection. Restore must never give one player's connection to another, even when it goes
@@ -49,8 +49,8 @@ const (
 
 func (k nodeKey) isResource() bool { return k.len == pointerNode && k.plan.resource }
 
-// resourceIDs holds the ID of each resource in memory by its weakAddress, so that it keeps the ID when
-// it is saved as part of a different root.
+// resourceIDs holds the ID of each resource in memory by its weakAddress, so that it keeps the ID
+// when it is saved as part of a different root.
 var resourceIDs sync.Map
 
 // seed makes the IDs that a Deterministic encoding draws depend on a document.
@@ -83,8 +83,8 @@ func (ids *Identities) remember(i identity, a address) {
 	ids.known = append(ids.known, i)
 }
 
-// recall creates a node for each remembered ID. If other data has taken a node's place in memory, it
-// inherits the ID, which is harmless except for a resource.
+// recall creates a node for each remembered ID. If other data has taken a node's place in memory,
+// it inherits the ID, which is harmless except for a resource.
 func (e *encoder) recall() {
 	if e.ids.codec != e.Codec { // A migration changes it.
 		e.ids.codec, e.ids.hosts, e.ids.inner = e.Codec, nil, nil

@@ -31,8 +31,8 @@ func (a address) pointer(t reflect.Type) reflect.Value { return reflect.NewAt(t,
 // value returns the t at a.
 func (a address) value(t reflect.Type) reflect.Value { return a.pointer(t).Elem() }
 
-// interfaceData returns the address of the second word of the interface at a. If the interface holds a
-// pointer or a map, that word is the value itself.
+// interfaceData returns the address of the second word of the interface at a. If the interface
+// holds a pointer or a map, that word is the value itself.
 func (a address) interfaceData() address { return a.add(unsafe.Sizeof(a)) }
 
 // bytes returns the n bytes at a.

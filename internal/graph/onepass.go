@@ -2,10 +2,10 @@ package graph
 
 import "slices"
 
-// Most changes to a game leave it with the same shared nodes in the same homes. Then the scan is not
-// needed: the document is written in one pass, with the nodes that Identities remembers, and all
-// others are taken to be unshared. The pass checks these assumptions as it goes. If one is wrong, or
-// anything fails, it gives up, and Encode starts again with a scan.
+// Most changes to a game leave it with the same shared nodes in the same homes. Then the scan is
+// not needed: the document is written in one pass, with the nodes that Identities remembers, and
+// all others are taken to be unshared. The pass checks these assumptions as it goes. If one is
+// wrong, or anything fails, it gives up, and Encode starts again with a scan.
 
 // giveUp is the panic that ends the pass.
 type giveUp struct{}

@@ -10,8 +10,8 @@ import (
 
 // walk calls visit for each field of each struct type that a graph may contain, and for each plan
 // that the field leads to before the next struct. If visit returns false, the plan is not entered.
-// name is the field as Options.Skip has it. own is that name too, unless the struct belongs to another
-// module: then it is the field of your own that leads there.
+// name is the field as Options.Skip has it. own is that name too, unless the struct belongs to
+// another module: then it is the field of your own that leads there.
 func (c *Codec) walk(visit func(name, own string, p *plan) bool) {
 	structs, from := []*plan{c.root}, map[*plan]string{c.root: ""}
 	for i := 0; i < len(structs); i++ {

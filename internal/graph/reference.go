@@ -6,7 +6,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// This file decodes pointers, slices and maps, which may refer to objects elsewhere in the document.
+// This file decodes pointers, slices and maps, which may refer to objects elsewhere in the
+// document.
 
 // An object is the memory of a node that has an ID.
 type object struct {
@@ -72,7 +73,8 @@ func (d *decoder) id(i int) uint32 {
 	return uint32(id)
 }
 
-// firstKey returns the first key of the map at b[i] and the index of its value, and the size of the map.
+// firstKey returns the first key of the map at b[i] and the index of its value, and the size of the
+// map.
 func (d *decoder) firstKey(i int) (key []byte, value, size int) {
 	size, i, ok := codec.ReadMap(d.b, i)
 	if !ok || size == 0 {
@@ -82,7 +84,8 @@ func (d *decoder) firstKey(i int) (key []byte, value, size int) {
 	return key, value, size
 }
 
-// identified returns the ID that the value at b[i] has, and the index of the value without its wrapper.
+// identified returns the ID that the value at b[i] has, and the index of the value without its
+// wrapper.
 func (d *decoder) identified(i int) (id uint32, body int, ok bool) {
 	key, value, size := d.firstKey(i)
 	if string(key) != idKey {
@@ -248,7 +251,8 @@ func (d *decoder) resolve(p *plan, id uint32) *object {
 	return o
 }
 
-// resolveInner returns the part of an object that the reference at b[i] selects by the steps at b[steps].
+// resolveInner returns the part of an object that the reference at b[i] selects by the steps at
+// b[steps].
 func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 	ref, hasRef := codec.Lookup(d.b, i, refKey)
 	count, steps, isList := codec.ReadArray(d.b, steps)

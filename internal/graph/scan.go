@@ -7,8 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A box is the value in an interface. Unless it is a pointer or a map, it is a copy: several interfaces
-// may share one immutable value, but the references in it need an address for each of them.
+// A box is the value in an interface. Unless it is a pointer or a map, it is a copy: several
+// interfaces may share one immutable value, but the references in it need an address for each of
+// them.
 type box struct {
 	plan *plan
 	at   address

@@ -184,7 +184,8 @@ func (t shapeType) describe() string {
 	return t.Kind
 }
 
-// widens reports whether each value of one basic kind is a value of another, by the rules of package codec.
+// widens reports whether each value of one basic kind is a value of another, by the rules of
+// package codec.
 func widens(from, to string) bool {
 	changes, err := codec.CompareShapes(from, to)
 	return err == nil && len(changes) == 0

@@ -1,4 +1,5 @@
-// Package heads finds machines by what their heads say: labels, phase, time of the newest record.
+// Package heads is an in-memory index that finds machines by the contents of their heads: labels,
+// phase, and the time of the latest record.
 package heads
 
 import (
@@ -9,7 +10,7 @@ import (
 	"sync/atomic"
 )
 
-// Head is what an Index knows of a machine.
+// Head is the information that an Index keeps about a machine.
 type Head struct {
 	ID       string
 	Phase    string
@@ -20,32 +21,36 @@ type Head struct {
 	AnyPhase bool // the phase is not known, so the machine matches every phase until SetPhase
 }
 
-// Index has the heads of the machines of a kind, in the order of their ids. It is a hint: for a [Query] it may have too many machines, never too few. All methods may be
-// called from several goroutines.
+// Index holds the heads of one kind's machines, ordered by ID. It is only a hint: a [Query] may
+// return machines that do not match, but never misses one that does. An Index is safe for
+// concurrent use.
 //
-// A machine takes about 65 bytes and its key, and 25 bytes for each label that many have, 60 for one that ten have and 230 for one that no other has. So it is 175 MB for a million
-// machines with two labels each, one of which is that of a player in ten games.
+// A machine takes about 65 bytes plus its key. Each of its labels adds 25 bytes if many machines
+// share it, 60 if ten do, and 230 if it is unique. A million machines with two labels each, one of
+// which names a player who is in ten games, take 175 MB.
 type Index struct {
 	mu      sync.RWMutex
 	all     list
 	labels  map[string]*list
 	unasked list // machines whose labels are not known
-	unsure  list // machines of which nothing is known
+	unsure  list // machines about which nothing is known
 
 	anyPhases atomic.Bool // a head with AnyPhase has been added
 
-	begun int64 // the moment of New, in units of a stamp
+	begun int64 // when New was called, in the units of a stamp
 
-	// changed are the machines that were changed while the stored heads are read: what was read of them may be older. Nil afterwards.
+	// changed holds the machines that were written to while the stored heads were being read, so
+	// that a stale stored head does not replace a newer one. It is nil after Complete.
 	changed map[string]struct{}
 }
 
-// New returns an index that gets the stored heads by Read, until Complete. now is in microseconds since 1970: times up to four years from it are told apart.
+// New returns an empty index. Add the stored heads with Read, and then call Complete. now is in
+// Unix microseconds; the index can distinguish times up to four years before or after it.
 func New(now int64) *Index {
 	return &Index{all: list{all: true}, labels: map[string]*list{}, begun: now >> unit, changed: map[string]struct{}{}}
 }
 
-// Read adds the head of a machine that was read from the store, unless there is a newer one.
+// Read adds a head that was read from the store, unless the index already has a newer one.
 func (x *Index) Read(h *Head) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -54,7 +59,7 @@ func (x *Index) Read(h *Head) {
 	}
 }
 
-// ReadDamaged is Read for a head that cannot be read.
+// ReadDamaged is like Read, for a head that is unreadable.
 func (x *Index) ReadDamaged(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -63,14 +68,14 @@ func (x *Index) ReadDamaged(id string) {
 	}
 }
 
-// Complete says that all stored heads were read.
+// Complete marks that all stored heads have been read.
 func (x *Index) Complete() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.changed = nil
 }
 
-// Put notes the newest head of a machine.
+// Put records the latest head of a machine.
 func (x *Index) Put(h *Head) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -78,7 +83,7 @@ func (x *Index) Put(h *Head) {
 	x.put(h)
 }
 
-// Remove notes that a machine does not exist any more.
+// Remove records that a machine no longer exists.
 func (x *Index) Remove(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -89,7 +94,8 @@ func (x *Index) Remove(id string) {
 	x.all.remove(id)
 }
 
-// Doubt notes that nothing is known of a machine until the next Put: each Query finds it.
+// Doubt marks a machine's head as unknown, so that every Query returns the machine until the next
+// Put.
 func (x *Index) Doubt(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -97,7 +103,7 @@ func (x *Index) Doubt(id string) {
 	x.doubt(id)
 }
 
-// Asked sets the labels of a machine whose labels are still not known.
+// Asked sets the labels of a machine, if they are still unknown.
 func (x *Index) Asked(id string, labels []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -125,7 +131,7 @@ func (x *Index) change(id string) {
 func (x *Index) put(h *Head) {
 	s := x.stampOf(h)
 	if p, i, found := x.all.find(h.ID); found {
-		if piece := &x.all.pieces[p]; x.isSet(piece.sets[i], h) { // as most writes leave it
+		if piece := &x.all.pieces[p]; x.isSet(piece.sets[i], h) { // most writes do not change the labels
 			if piece.stamps[i] != s {
 				piece.set(i, s)
 				for _, l := range piece.sets[i] {
@@ -148,7 +154,7 @@ func (x *Index) doubt(id string) {
 	}
 }
 
-// putAs brings a machine into the lists of a set, and out of those that it was in.
+// putAs adds a machine to the lists in set, and removes it from any other lists that it was in.
 func (x *Index) putAs(id string, s stamp, set []*list) {
 	for _, l := range x.all.setOf(id) {
 		if !slices.Contains(set, l) {
@@ -188,7 +194,7 @@ func (x *Index) set(labels []string, unasked bool) []*list {
 	return set
 }
 
-// isSet reports whether set has the lists that a machine with this head belongs to.
+// isSet reports whether set contains exactly the lists that a machine with this head belongs to.
 func (x *Index) isSet(set []*list, h *Head) bool {
 	if h.Unasked {
 		return len(set) == 1 && set[0] == &x.unasked
@@ -198,13 +204,14 @@ func (x *Index) isSet(set []*list, h *Head) bool {
 
 // Query selects machines.
 type Query struct {
-	Prefix       string // of the ids
-	Label, Phase string // empty = any
-	Deleted      bool   // deleted machines too
+	Prefix       string // prefix of the IDs
+	Label, Phase string // empty matches any
+	Deleted      bool   // include deleted machines
 	Since, Until int64  // Since <= Updated <= Until
 }
 
-// Find returns up to n ids from one on, or after it, in their order; fewer than n are all that there are.
+// Find returns up to n matching IDs in order, starting at from, or just after it if after is true.
+// It returns fewer than n only if there are no more.
 func (x *Index) Find(q *Query, from string, after bool, n int) []string {
 	if from < q.Prefix {
 		from, after = q.Prefix, false
@@ -215,7 +222,8 @@ func (x *Index) Find(q *Query, from string, after bool, n int) []string {
 		if q.Label == "" {
 			return x.search(func() *list { return &x.all }, &f, begin, n), nil
 		}
-		// SetPhase and Asked move machines from unknown to known, so the unknown ones are read first.
+		// SetPhase and Asked move machines from unknown to known, so the unknown ones are read
+		// first.
 		unasked = x.search(func() *list { return &x.unasked }, &f, begin, n)
 		return x.search(func() *list { return x.labels[q.Label] }, &f, begin, n), unasked
 	}
@@ -235,10 +243,10 @@ func (x *Index) Find(q *Query, from string, after bool, n int) []string {
 	return ids[:min(n, len(ids))]
 }
 
-// search returns what a filter finds in a list, which may be nil.
+// search returns up to n IDs that match f. It gets the list by calling of, which may return nil.
 func (x *Index) search(of func() *list, f *filter, at place, n int) (ids []string) {
 	for more := true; more && len(ids) < n; {
-		x.mu.RLock() // again and again, so that writes get their turn
+		x.mu.RLock() // relock for each batch, so that writers are not starved
 		if l := of(); l == nil {
 			more = false
 		} else {
@@ -249,10 +257,11 @@ func (x *Index) search(of func() *list, f *filter, at place, n int) (ids []strin
 	return ids
 }
 
-// stamp is what a head is searched by. Both parts may be the same for different heads.
+// stamp is the compact form of a head that searches examine. Different heads can have the same time
+// or phase value.
 type stamp struct {
 	time  uint32 // see timeOf
-	phase uint32 // a hash, and in the lowest bit whether the machine is deleted
+	phase uint32 // hash of the phase; the lowest bit is set if the machine is deleted
 }
 
 func (x *Index) stampOf(h *Head) stamp {
@@ -267,7 +276,8 @@ func (x *Index) stampOf(h *Head) stamp {
 	return s
 }
 
-// timeOf returns a time in units of 2^16 microseconds, a fifteenth of a second. The index was made in the middle of its range.
+// timeOf converts a time to units of 2^16 microseconds, about a fifteenth of a second. The index's
+// creation time maps to the middle of the range.
 func (x *Index) timeOf(micros int64) uint32 {
 	return uint32(min(max(micros>>unit-x.begun+1<<31, 0), math.MaxUint32))
 }
@@ -285,11 +295,11 @@ func phaseOf(phase string) uint32 {
 	return max((h^h>>16)&^1, anyPhase+2)
 }
 
-// filter is a Query for stamps.
+// filter is a Query translated for matching stamps.
 type filter struct {
-	low, span   uint32 // of the time
-	phase, care uint32 // the phase, and the bits of it that count
-	classes     uint64 // those of the phases that match
+	low, span   uint32 // the time range
+	phase, care uint32 // the phase hash, and a mask of the bits to compare
+	classes     uint64 // bit set of the matching phase classes
 }
 
 // filter returns the filter for q. If q selects a phase, the filter matches the given hash.
@@ -298,7 +308,7 @@ func (x *Index) filter(q *Query, phase uint32) filter {
 	if high := x.timeOf(q.Until); high >= f.low {
 		f.span = high - f.low
 	} else {
-		f.low, f.span = math.MaxUint32, 0 // nothing
+		f.low, f.span = math.MaxUint32, 0 // match nothing
 	}
 	if !q.Deleted {
 		f.care = 1

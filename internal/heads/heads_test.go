@@ -30,7 +30,8 @@ func (m *known) matches(q *Query) bool {
 		(q.Deleted || !m.Deleted) && q.Since <= m.Updated && m.Updated <= q.Until
 }
 
-// machines draws heads and queries. The times are whole units of a stamp, so that an Index finds exactly what matches.
+// machines draws heads and queries. The times are whole units of a stamp, so that an Index finds
+// exactly what matches.
 type machines struct {
 	*rand.Rand
 	ids int
@@ -111,7 +112,8 @@ func (r machines) change(x *Index, all map[string]*known) {
 	}
 }
 
-// TestIndex compares pages of random queries with a filter over all heads, while machines change. The stored heads are read meanwhile: what was read may be older.
+// TestIndex compares pages of random queries with a filter over all heads, while machines change.
+// The stored heads are read meanwhile: what was read may be older.
 func TestIndex(t *testing.T) {
 	for seed := range long.Seeds(t, 1) {
 		r := machines{rand.New(rand.NewPCG(seed, 1)), 3000}
@@ -160,7 +162,8 @@ func TestIndex(t *testing.T) {
 	}
 }
 
-// million returns an index of a million machines, each with the label of a player in ten games and one of two others.
+// million returns an index of a million machines, each with the label of a player in ten games and
+// one of two others.
 func million() *Index {
 	x := New(0)
 	phases := []string{"waiting", "playing", "over"}

@@ -5,26 +5,27 @@ import (
 	"strings"
 )
 
-// list has machines in the order of their ids, in pieces, so that a new one moves few of them. No piece is empty.
+// list holds machines ordered by ID. It is divided into pieces, so that an insertion moves few
+// elements. No piece is empty.
 type list struct {
-	label  string // that all of them have; empty for the other lists
-	all    bool   // it is the list of all machines
+	label  string // the label that its machines share; empty for the other lists
+	all    bool   // this is the list of all machines
 	pieces []piece
 }
 
-// piece has consecutive machines of a list. Its summary says which searches may pass over it.
+// piece holds consecutive machines of a list, and a summary that lets searches skip it.
 type piece struct {
 	ids    []string
 	stamps []stamp
-	sets   [][]*list // the lists that the machines are in; only in the list of all machines, nil elsewhere
+	sets   [][]*list // the lists that each machine is in; nil except in the list of all machines
 
-	low, high uint32 // of the times
-	classes   uint64 // of the phases: 1 << (phase & 63)
+	low, high uint32 // the range of times
+	classes   uint64 // bit set of the phases: 1 << (phase & 63)
 }
 
 const longestPiece = 512
 
-// summarize sets the summary.
+// summarize recomputes the summary.
 func (p *piece) summarize() {
 	p.low, p.high, p.classes = p.stamps[0].time, p.stamps[0].time, 0
 	for _, s := range p.stamps {
@@ -48,12 +49,12 @@ func (p *piece) set(i int, s stamp) {
 	}
 }
 
-// find returns the piece and the place in it where an id is or belongs.
+// find returns the piece, and the index within it, where id is or would be inserted.
 func (l *list) find(id string) (piece, i int, found bool) {
 	if n := len(l.pieces); n == 0 || l.last() < id {
 		return n, 0, false
 	}
-	from, to := 0, len(l.pieces)-1 // the last one is not before id
+	from, to := 0, len(l.pieces)-1 // the last ID is not less than id
 	for from < to {
 		if half := (from + to) / 2; l.pieces[half].ids[len(l.pieces[half].ids)-1] < id {
 			from = half + 1
@@ -70,17 +71,17 @@ func (l *list) last() string {
 	return p.ids[len(p.ids)-1]
 }
 
-// put adds a machine or changes its stamp, and returns where it is.
+// put adds a machine or updates its stamp, and returns its location.
 func (l *list) put(id string, s stamp) (at, i int) {
 	at, i, found := l.find(id)
 	if found {
 		l.pieces[at].set(i, s)
 		return at, i
 	}
-	if at == len(l.pieces) { // after all others
+	if at == len(l.pieces) { // id sorts last
 		if at == 0 || len(l.pieces[at-1].ids) >= longestPiece {
 			l.pieces = append(l.pieces, piece{low: s.time, high: s.time})
-			if at > 0 { // it will be as long as the others
+			if at > 0 { // expect it to fill up like the others
 				p := &l.pieces[at]
 				p.ids, p.stamps = make([]string, 0, longestPiece), make([]stamp, 0, longestPiece)
 			}
@@ -107,7 +108,7 @@ func (l *list) put(id string, s stamp) (at, i int) {
 	return at, i
 }
 
-// cut removes the machines from a place on, and returns them.
+// cut removes the machines from index at onward and returns them.
 func (p *piece) cut(at int) piece {
 	rest := piece{ids: slices.Clone(p.ids[at:]), stamps: slices.Clone(p.stamps[at:])}
 	p.ids, p.stamps = slices.Delete(p.ids, at, len(p.ids)), p.stamps[:at]
@@ -137,7 +138,7 @@ func (l *list) remove(id string) {
 	p.summarize()
 }
 
-// setOf returns the lists that a machine is in beside that of all machines, l.
+// setOf returns the other lists that a machine is in. l must be the list of all machines.
 func (l *list) setOf(id string) []*list {
 	if at, i, found := l.find(id); found {
 		return l.pieces[at].sets[i]
@@ -145,17 +146,19 @@ func (l *list) setOf(id string) []*list {
 	return nil
 }
 
-// place is where a search goes on: at an id, or after it. It ends with the ids that start with prefix.
+// place is where a search resumes: at id, or just after it. The search ends at the first ID that
+// does not start with prefix.
 type place struct {
 	id     string
 	after  bool
 	prefix string
 }
 
-// atOnce is how many pieces a search reads without a rest.
+// atOnce is the number of pieces that a search reads before it releases the lock.
 const atOnce = 128
 
-// search appends ids that match, until there are n, and returns where to go on if there may be more.
+// search appends matching IDs to ids until there are n. If it stops early and there may be more, it
+// returns where to resume.
 func (l *list) search(f *filter, ids []string, from place, n int) (_ []string, next place, more bool) {
 	at, i, found := l.find(from.id)
 	if found && from.after {

@@ -1,4 +1,4 @@
-// Package health judges the counts of a database.
+// Package health evaluates the health of a database from its statistics.
 package health
 
 import (
@@ -12,28 +12,29 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Counts are what a judgement is made of.
+// Counts is the input of a health check.
 type Counts struct {
 	report.Stats
 	Commits       histogram.Histogram // the latencies of all commits
 	NoCache       bool
 	RunsTimers    bool  // no other process can be responsible for the timers
+	StrictLease   bool  // writes fail while the lease of the backup is uncertain
 	CacheMachines int   // Options.Cache.Machines
-	Unsure        error // why the store may belong to another process by now, because it does not respond; nil if that is not so
+	Unsure        error // set if the store is unresponsive and another process may own it by now
 
-	Losses  []string              // describe the values that do not come back as they were written
-	Stale   []string              // describe the kinds whose lists are stale
-	Reasons []report.HealthReason // of the program
+	Losses  []string              // descriptions of values that do not survive a round trip
+	Stale   []string              // descriptions of the kinds whose lists are stale
+	Reasons []report.HealthReason // reasons supplied by the application
 }
 
-// Judge judges the counts of one database. Its method may be called from several goroutines.
+// Judge evaluates the health of one database. It is safe for concurrent use.
 type Judge struct {
 	limits report.HealthLimits
 
 	mu     sync.Mutex
-	last   sample // of the last call at least minWindow ago
+	last   sample // the baseline: the last sample that is at least minWindow old
 	newest sample
-	sizes  []size // of the last day, oldest first
+	sizes  []size // file sizes over the last day, oldest first
 }
 
 type sample struct {
@@ -48,18 +49,17 @@ type size struct {
 
 const (
 	minWindow = time.Minute
-	minUses   = 100 // fewer say nothing about a rate
+	minUses   = 100 // minimum number of cache lookups for a meaningful hit rate
 	sizeEvery = 30 * time.Minute
 	sizeFor   = 24 * time.Hour
-	minSizes  = 4 // fewer say nothing about the growth of a file
+	minSizes  = 4 // minimum number of samples for estimating a file's growth
 	soon      = 24 * time.Hour
 	hangs     = 10 * time.Second // how long a commit may take
-	silent    = 5 * time.Second  // how long a store may not respond
-	minErrors = 10               // fewer say nothing about a server
-	behind    = time.Minute      // how old a change may be that the continuous backup does not have
+	silent    = 5 * time.Second  // how long a store may be unresponsive
+	minErrors = 10               // minimum number of errors that is worth reporting
 )
 
-// New returns a Judge for a database that was opened now.
+// New returns a Judge for a database that was opened at now.
 func New(limits report.HealthLimits, now time.Time) *Judge {
 	limits.WriteLatency = cmp.Or(limits.WriteLatency, 100*time.Millisecond)
 	limits.FailedSnapshots = cmp.Or(limits.FailedSnapshots, 0.05)
@@ -71,7 +71,7 @@ func New(limits report.HealthLimits, now time.Time) *Judge {
 	return &Judge{limits: limits, last: opened, newest: opened}
 }
 
-// Health judges the counts of now, compared with those of an earlier call.
+// Health evaluates the current counts, comparing them with those from an earlier call.
 func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -82,7 +82,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	if grown := c.Queue.Steps - before.counts.Queue.Steps; grown > 0 && v.Window > 0 {
 		v.QueueFull = duration(float64(c.Queue.Limit-c.Queue.Steps) / float64(grown) * float64(v.Window))
 	}
-	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data} {
+	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data, v.lease, v.continuous} {
 		judge()
 	}
 	for _, r := range c.Reasons {
@@ -97,7 +97,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	return v.Health
 }
 
-// before keeps a sample, and returns the one to compare it with.
+// before records a sample and returns the baseline to compare it with.
 func (j *Judge) before(s sample) sample {
 	if s.at.Sub(j.newest.at) >= minWindow {
 		j.last, j.newest = j.newest, s
@@ -105,8 +105,9 @@ func (j *Judge) before(s sample) sample {
 	return j.last
 }
 
-// diskFull returns when the disk is full if the file grows as in the last day, 0 if it does not. A file
-// grows fast at first, and its journal only once: what it does in its first half hour says nothing.
+// diskFull estimates the time until the disk is full, from the file's growth over the last day. It
+// returns 0 if the file is not growing. The first half hour is ignored, because a file grows
+// quickly at first and its journal grows only once.
 func (j *Judge) diskFull(c *Counts, now time.Time) time.Duration {
 	if n := len(j.sizes); n == 0 || now.Sub(j.sizes[n-1].at) >= sizeEvery {
 		j.sizes = append(j.sizes, size{now, c.FileBytes})
@@ -125,7 +126,7 @@ func (j *Judge) diskFull(c *Counts, now time.Time) time.Duration {
 	return duration(float64(c.DiskFree) / float64(grown) * float64(last.at.Sub(first.at)))
 }
 
-// duration returns the nanoseconds as a Duration above zero.
+// duration converts nanoseconds to a positive Duration.
 func duration(ns float64) time.Duration { return time.Duration(min(max(1, ns), 1<<62)) }
 
 // verdict collects reasons.
@@ -140,7 +141,8 @@ func (v *verdict) add(s report.HealthStatus, what, format string, args ...any) {
 	v.Reasons = append(v.Reasons, report.HealthReason{Status: s, What: what, Text: fmt.Sprintf(format, args...)})
 }
 
-// available judges whether the store responds. For some seconds calls wait for it, and nobody needs to be sent elsewhere.
+// available checks whether the store responds. An outage of a few seconds is only Degraded, because
+// calls wait for the store and players need not be sent elsewhere.
 func (v *verdict) available() {
 	const advice = "calls that need it wait, and all goes on when it responds: look at its server and the network"
 	status := report.Degraded
@@ -186,7 +188,7 @@ func (v *verdict) disk() {
 }
 
 func (v *verdict) latency() {
-	var commits histogram.Histogram // those of the window
+	var commits histogram.Histogram // the commits within the window
 	commits.Merge(&v.now.Commits)
 	commits.Subtract(&v.before.Commits)
 	if l := commits.Summary(); v.limits.WriteLatency > 0 && l.P99 > v.limits.WriteLatency && l.Count > 0 {
@@ -194,7 +196,7 @@ func (v *verdict) latency() {
 	}
 }
 
-// errors judges operations that the store or the program let fail.
+// errors checks for operations that failed because of the store or the application.
 func (v *verdict) errors() {
 	judge := func(what, name, advice string, failed, fine int64) {
 		switch {
@@ -223,7 +225,8 @@ func (v *verdict) failures() {
 	part(v.limits.FailedRecoveries, "failed_recoveries", "rebuilds and recoveries", recoveries, rebuilt+recoveries)
 }
 
-// cache judges the hit rate. Where no machine had to leave the memory, what was not in it was new.
+// cache checks the hit rate. If no machine was evicted, the misses were first uses, so a low rate
+// is not reported.
 func (v *verdict) cache() {
 	a, b := &v.now.Cache, &v.before.Cache
 	hits, misses := a.Hits+a.SecondHits-b.Hits-b.SecondHits, a.Misses-b.Misses
@@ -238,7 +241,7 @@ func (v *verdict) cache() {
 	v.add(report.Degraded, "hit_rate", "%.0f %% of %d uses found the machine in memory, the limit is %.0f %%: raise %s", 100*float64(hits)/float64(uses), uses, 100*v.limits.HitRate, limit)
 }
 
-// data judges what is stored, and what the program does with it.
+// data checks the stored data and how the application uses it.
 func (v *verdict) data() {
 	if n := v.now.Quarantined; n > 0 {
 		v.add(report.Degraded, "quarantine", "%d machines are in quarantine, because they cannot be rebuilt: DB.Quarantined lists them, Store.Recover brings them back", n)
@@ -265,7 +268,6 @@ func (v *verdict) data() {
 	if m := v.now.Mirrors; m.Failing > 0 {
 		v.add(report.Degraded, "mirror", "%d mirrors fail, and get no snapshots of machines: %s", m.Failing, m.Error)
 	}
-	v.continuous(&v.now.Continuous)
 	if m := v.now.Mutations; m.Count > 0 {
 		function := m.Function
 		if m.Source != "" {
@@ -287,17 +289,5 @@ func (v *verdict) data() {
 	}
 	if n := len(v.now.Unregistered); n > 0 {
 		v.add(report.Degraded, "unregistered", "the database has machines of kinds that the program does not register: %q", v.now.Unregistered)
-	}
-}
-
-// continuous judges the continuous backup.
-func (v *verdict) continuous(c *report.ContinuousStats) {
-	const what, goesOn = "continuous_backup", "it is tried again, and writes go on"
-	switch {
-	case !c.On:
-	case c.Behind > behind:
-		v.add(report.Degraded, what, "the continuous backup is %v behind: %s: %s", c.Behind.Round(time.Second), cmp.Or(c.Error, "its target has not answered yet"), goesOn)
-	case c.CopyError != "":
-		v.add(report.Degraded, what, "the last full copy for the continuous backup has failed: %s: %s", c.CopyError, goesOn)
 	}
 }

@@ -30,7 +30,8 @@ func good(minutes int64) *Counts {
 	return c
 }
 
-// TestJudge_EachReason makes one thing wrong at a time. It is found with its limit, not below it, and not if the limit is off.
+// TestJudge_EachReason makes one thing wrong at a time. It is found with its limit, not below it,
+// and not if the limit is off.
 func TestJudge_EachReason(t *testing.T) {
 	slow := func(n int) func(*Counts) {
 		return func(c *Counts) {
@@ -41,6 +42,11 @@ func TestJudge_EachReason(t *testing.T) {
 	}
 	failed := func(name string, n int64) func(*Counts) {
 		return func(c *Counts) { c.Errors[name] = struct{ Refused, Failed int64 }{Refused: 999, Failed: n} }
+	}
+	type stats = report.ContinuousStats
+	backup := func(s stats) func(*Counts) {
+		s.On = true
+		return func(c *Counts) { c.Continuous = s }
 	}
 	for _, c := range []struct {
 		what        string
@@ -70,8 +76,13 @@ func TestJudge_EachReason(t *testing.T) {
 		{"divergence", report.Degraded, func(*Counts) {}, func(c *Counts) { c.Verification.Diverged = 1 }, report.HealthLimits{}},
 		{"continuous_backup", report.Degraded, func(c *Counts) { c.Continuous = report.ContinuousStats{On: true, Behind: time.Minute, Error: "no"} },
 			func(c *Counts) { c.Continuous = report.ContinuousStats{On: true, Behind: time.Minute + 1, Error: "no"} }, report.HealthLimits{}},
-		{"continuous_backup", report.Degraded, func(c *Counts) { c.Continuous = report.ContinuousStats{On: true, Incomplete: true} },
-			func(c *Counts) { c.Continuous = report.ContinuousStats{On: true, CopyError: "no"} }, report.HealthLimits{}},
+		{"continuous_backup", report.Degraded, backup(stats{}), backup(stats{Incomplete: true, CopyError: "no"}), report.HealthLimits{}},
+		{"backup_incomplete", report.Degraded, backup(stats{Behind: 40 * time.Second}), backup(stats{Incomplete: true}), report.HealthLimits{}},
+		{"backup_other_database", report.Failing, backup(stats{}), backup(stats{OtherDatabase: true, Incomplete: true, Behind: time.Hour}), report.HealthLimits{}},
+		{"backup_other_server", report.Degraded, backup(stats{}), backup(stats{OtherServer: true}), report.HealthLimits{}},
+		{"backup_lease", report.Degraded, backup(stats{Lease: "held"}), backup(stats{Lease: "uncertain"}), report.HealthLimits{}},
+		{"backup_lease", report.Failing, backup(stats{Lease: "held"}), backup(stats{Lease: "lost", Behind: time.Hour}), report.HealthLimits{}},
+		{"backup_lease", report.Failing, backup(stats{}), func(c *Counts) { c.Continuous.Lease, c.StrictLease = "uncertain", true }, report.HealthLimits{}},
 		{"mutation", report.Degraded, func(*Counts) {}, func(c *Counts) { c.Mutations.Count = 1 }, report.HealthLimits{}},
 		{"nondeterminism", report.Degraded, func(*Counts) {}, func(c *Counts) { c.Nondeterminism.Count = 1 }, report.HealthLimits{}},
 		{"unregistered", report.Degraded, func(*Counts) {}, func(c *Counts) { c.Unregistered = []string{"old"} }, report.HealthLimits{}},
@@ -96,7 +107,8 @@ func TestJudge_EachReason(t *testing.T) {
 	}
 }
 
-// TestJudge_Recent: what was wrong an hour ago does not count, and what is wrong now is not hidden by better times.
+// TestJudge_Recent: what was wrong an hour ago does not count, and what is wrong now is not hidden
+// by better times.
 func TestJudge_Recent(t *testing.T) {
 	j := New(report.HealthLimits{}, start)
 	c := good(1)
@@ -179,7 +191,8 @@ func TestJudge_Random(t *testing.T) {
 	}
 }
 
-// TestJudge_Backup: a backup that is too old is a reason, if there is a limit, and so is none at all after that time.
+// TestJudge_Backup: a backup that is too old is a reason, if there is a limit, and so is none at
+// all after that time.
 func TestJudge_Backup(t *testing.T) {
 	j := New(report.HealthLimits{Backup: time.Hour}, start)
 	judge := func(uptime time.Duration, backup time.Time) []report.HealthReason {

@@ -1,4 +1,5 @@
-// Package jsonform writes documents, records and heads as JSON: for the command line, and for the page of package inspect.
+// Package jsonform encodes documents, records and heads as JSON, for the command line and the
+// inspector.
 package jsonform
 
 import (
@@ -19,18 +20,29 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Form says how documents are written as JSON. The zero Form is for people and other programs: bytes are base64, times are texts, and
-// numbers that are keys are texts.
+// Form controls how documents are encoded as JSON. The zero Form is meant for people and other
+// programs: bytes become base64, and times and integer keys become strings.
 type Form struct {
-	// Exact marks what JSON has no form for, so that import reads the same document: {"$bytes": "AA=="}, {"$time": "..."}, {"$numbered": {"1": ...}}
-	// for a map whose keys are numbers, {"$float": "NaN"}, {"$map": {...}} for one with a key that starts with $, {"$texts": {...}} for
-	// one with keys that are not UTF-8: all are base64. A float always has a point or an e.
+	// Exact tags the values that JSON cannot represent, so that import reads back the same
+	// document:
+	//
+	//   - {"$bytes": "AA=="}, {"$time": "..."} and {"$float": "NaN"};
+	//   - {"$numbered": {"1": ...}} for a map with integer keys;
+	//   - {"$map": {...}} for a map with a key that starts with $;
+	//   - {"$texts": {...}} for a map with a key that is not UTF-8, in which all keys are base64.
+	//
+	// A float always contains a decimal point or an exponent.
 	Exact bool
-	Wide  bool // with blanks after : and ,
+	Wide  bool // add a space after : and ,
+
+	// ByteLists writes byte strings of up to 64 KiB as lists of numbers instead of base64.
+	ByteLists bool
 }
 
-// Append appends a document. Whole numbers have all their digits: a reader whose numbers are floats, as those of JavaScript are, has to take those above 2^53 as text,
-// which the page of package inspect does with the source that JSON.parse passes to its reviver. codec.Fields keep their order.
+// Append appends a document. Integers are written with all their digits, so a reader that uses
+// floats for numbers, as JavaScript does, must treat those above 2^53 as strings. The inspector
+// does that with the source text that JSON.parse passes to its reviver. codec.Fields keep their
+// order.
 func (f Form) Append(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -46,6 +58,13 @@ func (f Form) Append(dst []byte, v any) []byte {
 	case string:
 		return f.Text(dst, v)
 	case []byte:
+		if f.ByteLists && len(v) <= 64<<10 {
+			dst = append(dst, '[')
+			for i, e := range v {
+				dst = strconv.AppendUint(f.Comma(dst, i), uint64(e), 10)
+			}
+			return append(dst, ']')
+		}
 		return f.marked(dst, "$bytes", func(dst []byte) []byte {
 			return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v), '"')
 		})
@@ -85,7 +104,7 @@ func (f Form) Append(dst []byte, v any) []byte {
 	return f.Append(dst, doc)
 }
 
-// Comma appends what is between two elements, before element i: nothing before the first one.
+// Comma appends the separator that precedes element i. The first element has none.
 func (f Form) Comma(dst []byte, i int) []byte {
 	if i > 0 {
 		dst = append(dst, ',')
@@ -96,7 +115,7 @@ func (f Form) Comma(dst []byte, i int) []byte {
 	return dst
 }
 
-// marked appends a value, in an object with a mark if the form is exact.
+// marked appends a value, wrapped in an object with the key mark if f.Exact is set.
 func (f Form) marked(dst []byte, mark string, value func([]byte) []byte) []byte {
 	if !f.Exact {
 		return value(dst)
@@ -104,7 +123,7 @@ func (f Form) marked(dst []byte, mark string, value func([]byte) []byte) []byte 
 	return append(value(append(append(append(dst, `{"`...), mark...), `":`...)), '}')
 }
 
-// Key appends the name of a field, with what separates it from the value.
+// Key appends the name of a field and the colon after it.
 func (f Form) Key(dst []byte, name string) []byte {
 	dst = append(String(dst, name), ':')
 	if f.Wide {
@@ -131,7 +150,7 @@ func (f Form) appendMap(dst []byte, m map[string]any) []byte {
 	return f.appendFields(dst, m)
 }
 
-// encodedKeys returns a map with its keys in base64.
+// encodedKeys returns a copy of m with base64-encoded keys.
 func encodedKeys(m map[string]any) map[string]any {
 	encoded := make(map[string]any, len(m))
 	for k, v := range m {
@@ -176,7 +195,8 @@ func (f Form) appendFloat(dst []byte, v float64) []byte {
 	return dst
 }
 
-// Text appends a text. JSON has no form for one that is not UTF-8.
+// Text appends a string. JSON cannot represent invalid UTF-8, so with Exact such a string is
+// written as {"$text": "..."}, in base64.
 func (f Form) Text(dst []byte, s string) []byte {
 	if f.Exact && !utf8.ValidString(s) {
 		return f.marked(dst, "$text", func(dst []byte) []byte {
@@ -190,18 +210,18 @@ func (f Form) Text(dst []byte, s string) []byte {
 func String(dst []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c >= 0x7f || c == '"' || c == '\\' {
-			b, _ := json.Marshal(s) // a string has no error
+			b, _ := json.Marshal(s) // cannot fail for a string
 			return appendEscaped(dst, b)
 		}
 	}
 	return append(append(append(dst, '"'), s...), '"')
 }
 
-// appendEscaped appends JSON with DEL and the C1 control characters escaped. JSON allows them
-// unescaped, but terminals act on them.
+// appendEscaped appends JSON with DEL, C1 and bidirectional control characters escaped. JSON allows
+// them unescaped, but terminals act on them.
 func appendEscaped(dst, text []byte) []byte {
 	for _, r := range string(text) {
-		if unicode.IsControl(r) {
+		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
 			dst = fmt.Appendf(dst, `\u%04x`, r)
 		} else {
 			dst = utf8.AppendRune(dst, r)
@@ -270,7 +290,7 @@ func Head(dst []byte, h *savepoint.Head, err error) []byte {
 		return append(f.Text(append(dst, `,"problem":`...), strings.TrimPrefix(err.Error(), "savepoint: ")), '}')
 	}
 	dst = strconv.AppendUint(append(dst, `,"seq":`...), h.Seq, 10)
-	if h.Pos > 0 { // of a stored state that is not the newest one it is not known
+	if h.Pos > 0 { // unknown for a stored state that is not the latest
 		dst = strconv.AppendUint(append(dst, `,"pos":`...), h.Pos, 10)
 	}
 	dst = f.Text(append(dst, `,"phase":`...), h.Phase)
@@ -289,7 +309,8 @@ func Head(dst []byte, h *savepoint.Head, err error) []byte {
 	return append(dst, '}')
 }
 
-// EventName returns the name of an event. What the library has stored by itself is in brackets.
+// EventName returns the display name of an event. The library's own events are shown in
+// parentheses.
 func EventName(m *savepoint.Meta) string {
 	name, own := strings.CutPrefix(m.Name, "_")
 	if !own {

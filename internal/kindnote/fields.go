@@ -14,12 +14,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Reads returns the name and the type as which a program reads an event that a version stored, or the state if event is empty.
-// The type is nil if migrations change it on the way, or if it cannot be read.
+// Reads returns the name and type with which the application reads an event that was stored by the
+// given version. An empty event means the state. The type is nil if migrations transform the value
+// first, or if it cannot be read.
 type Reads func(event string, version uint64) (string, reflect.Type)
 
-// LostFields compares what the file may have of the kind with this program's types, and
-// returns each field that Kind.Without does not list and that would be lost.
+// LostFields compares the shapes that the file may contain for the kind with the application's
+// types. It returns the fields that would be lost and that Kind.Without does not list.
 func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostField, err error) {
 	seen := map[string]bool{}
 	for i, s := range n.Shapes {
@@ -47,19 +48,19 @@ func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostFiel
 	return lost, nil
 }
 
-// LostField is a field that the file may have and the program has not, or not with a type
-// that can hold its values.
+// LostField is a field that the file may contain and that the application either lacks or declares
+// with a type that cannot hold its values.
 type LostField struct {
-	event string // of this program
+	event string // the event's name in the application
 	codec.Change
-	now   string // the name of a new field with the same type, if there is one such
-	older bool   // a program that is newer than this one had the field
+	now   string // name of the only new field with the same type, if any
+	older bool   // a newer version of the application had the field
 }
 
 func (f *LostField) String() string { return fieldName(f.event, f.Path) }
 
-// fieldName is how Kind.Without and errors name a field of an event, or of the state if
-// event is empty.
+// fieldName returns the name that Kind.Without and error messages use for a field of an event, or
+// of the state if event is empty.
 func fieldName(event, path string) string {
 	if event == "" || path == "" {
 		return event + path
@@ -67,7 +68,8 @@ func fieldName(event, path string) string {
 	return event + "." + path
 }
 
-// renamedField returns the name of the one new field that may be gone under another name.
+// renamedField returns the name of the new field that gone may have been renamed to, if there is
+// exactly one candidate.
 func renamedField(gone codec.Change, changes []codec.Change) (name string) {
 	if _, isType := codec.VariantOfPath(gone.Path); isType {
 		return ""
@@ -85,7 +87,7 @@ func renamedField(gone codec.Change, changes []codec.Change) (name string) {
 	return name
 }
 
-// Problem says what is wrong and what to do.
+// Problem describes what is wrong and how to fix it.
 func (f *LostField) Problem() string {
 	what := "the state"
 	if f.event != "" {
@@ -123,11 +125,11 @@ func whyUnregistered(name string) string {
 	return fmt.Sprintf("and %v no longer implements the interface that held them: add the missing methods", t)
 }
 
-// AcceptVariable is the environment variable for Options.AcceptLostFields. Open reads it
-// itself: it is for the night when a program has to go back and nobody can build one.
+// AcceptVariable is the environment variable for Options.AcceptLostFields. Open reads it directly,
+// so that an operator can roll back in an emergency without rebuilding the application.
 const AcceptVariable = "SAVEPOINT_ACCEPT_LOST_FIELDS"
 
-// AcceptsLoss returns whether the variable says so.
+// AcceptsLoss reports whether AcceptVariable is set to true.
 func AcceptsLoss() (bool, error) {
 	text := os.Getenv(AcceptVariable)
 	if text == "" {
@@ -140,18 +142,18 @@ func AcceptsLoss() (bool, error) {
 	return on, nil
 }
 
-// Fields is what a kind does with stored fields that its types do not have.
+// Fields decides how a kind handles stored fields that its types lack.
 type Fields struct {
-	Without map[string]bool        // may be lost, as fieldName has them
-	Stored  []Shape                // of the states and events in the file
+	Without map[string]bool        // fields that may be lost, by fieldName
+	Stored  []Shape                // shapes of the states and events in the file
 	Old     bool                   // see Note.Old
 	Accept  bool                   // see Options.AcceptLostFields
-	Lossy   bool                   // fields are lost as accepted, which a newer program has
-	Drop    func(path string) bool // of fields of the state; nil if none may be left out
+	Lossy   bool                   // fields of a newer application are being lost, as accepted
+	Drop    func(path string) bool // for fields of the state; nil if none may be dropped
 	Log     *slog.Logger
 
 	mu      sync.Mutex
-	ignored []string // fields of format 1 that were left out
+	ignored []string // format 1 fields that were dropped
 }
 
 // Shapes returns the shapes in which a version of the kind stored an event, or the state
@@ -165,8 +167,8 @@ func (f *Fields) Shapes(event string, version uint64) (texts []string) {
 	return texts
 }
 
-// Dropper returns the codec.Decoder.Drop for an event, or for the state if event is
-// empty; nil if no field may be left out.
+// Dropper returns the codec.Decoder.Drop function for an event, or for the state if event is empty.
+// It returns nil if no field may be dropped.
 func (f *Fields) Dropper(kind, event string) func(path string) bool {
 	if len(f.Without) == 0 && !f.Old {
 		return nil
@@ -183,15 +185,15 @@ func (f *Fields) Dropper(kind, event string) func(path string) bool {
 	}
 }
 
-// MayLose reports whether a field may be left out that migrations have returned. before is
-// the document that they got: of format 1 it may have fields that no program knew, and
-// that the migrations have left as they were.
+// MayLose reports whether a field in the result of migrations may be dropped. before is the
+// migrations' input. A document from format 1 may contain fields that no recorded shape has, and
+// that the migrations passed through unchanged.
 func (f *Fields) MayLose(event, path string, before any) bool {
 	return f.Without[fieldName(event, path)] || f.Old && hasField(before, strings.Split(path, "."))
 }
 
-// hasField reports whether a document has a field, in any element where the path passes
-// slices and maps.
+// hasField reports whether a document contains the field at path. Where the path crosses a slice or
+// a map, any element may contain it.
 func hasField(doc any, path []string) bool {
 	if len(path) == 0 {
 		return true
@@ -213,15 +215,15 @@ func hasField(doc any, path []string) bool {
 	return false
 }
 
-// Left returns the fields of format 1 that were left out.
+// Left returns the format 1 fields that have been dropped.
 func (f *Fields) Left() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.ignored)
 }
 
-// ignore notes a field that a program of format 1 had dropped before. The first of a kind
-// is logged.
+// ignore records a field that the application had already removed while the file was in format 1.
+// It logs the first such field of a kind.
 func (f *Fields) ignore(kind, field string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,8 +1,10 @@
-// Package kindnote keeps what a database knows of a kind: its number, its versions, and each shape in which it may have states and events.
+// Package kindnote maintains the note that a database keeps for each kind: the kind's number, its
+// versions, and every shape (type description) in which its states and events may be stored.
 //
-//  1. A shape keeps its number for ever.
-//  2. If [Note.LostFields] finds nothing, the program's types read all stored values, and lose only the fields that it has listed.
-//  3. A changed note is stored before the first write that needs it: see [Pending].
+//   - A shape's number never changes.
+//   - If [Note.LostFields] finds nothing, the application's types can read all stored values, and
+//     lose only the fields that the application has listed.
+//   - A changed note is stored before the first write that depends on it; see [Pending].
 package kindnote
 
 import (
@@ -19,38 +21,38 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Note is what the file knows of a kind.
+// Note is the metadata that the file keeps about a kind.
 type Note struct {
 	Number  uint32
 	Version uint64            // the highest version that was registered
-	State   string            // in format 1 the shape of the state under that version
-	Events  map[string]string // each event that was ever registered; in format 1 with its shape
+	State   string            // format 1 only: the shape of the state in that version
+	Events  map[string]string // every event ever registered; the values are shapes in format 1
 	Last    map[string]uint64 // the last version that each event was registered with
-	Shapes  []Shape           // in the order of their numbers, which start with 1
+	Shapes  []Shape           // ordered by number, starting at 1
 
-	// StoredAs is set in the note of a kind that was renamed, and nothing else is: the name that
-	// its machines are stored under, and the note that belongs to them.
+	// StoredAs is set in the note of a renamed kind, and is then the only field that is set. It is
+	// the name under which the kind's machines and its actual note are stored.
 	StoredAs string `msgpack:",omitempty"`
 
-	// Old says that the kind was in a file of format 1, which did not keep all shapes: its
-	// records may have fields that none of Shapes has.
+	// Old means that the kind existed in a format 1 file, which did not keep all shapes. Its
+	// records may contain fields that appear in none of Shapes.
 	Old bool
 
-	encoded []byte // as it was read; nil if there is none
+	encoded []byte // the bytes that were read; nil if the note did not exist
 }
 
-// Shape is a shape in which the file may have states of a kind, or events of one type.
+// Shape is a shape in which the file may contain a kind's states, or its events of one type.
 type Shape struct {
-	Event    string   // the event's name; empty: the state
+	Event    string   // the event's name, or empty for the state
 	Text     string   // see codec.Shape
-	Versions []uint64 // of the kind
+	Versions []uint64 // the versions of the kind that used this shape
 
-	// Schema is the codec.Schema of a state. Renaming a protobuf field changes the digests of states
-	// but not Text, and digests are compared only if they have the same shape number.
+	// Schema is the codec.Schema of a state. Renaming a protobuf field changes the digests of
+	// states but not Text, and digests are compared only if they have the same shape number.
 	Schema string `msgpack:",omitempty"`
 }
 
-// Read returns the note of a kind, and whether there is one.
+// Read returns the note of a kind and reports whether it exists.
 func Read(ctx context.Context, eng engine.Engine, kind string) (n Note, there bool, err error) {
 	b, err := eng.Note(ctx, Name(kind))
 	if err == nil && b != nil {
@@ -68,7 +70,7 @@ func Read(ctx context.Context, eng engine.Engine, kind string) (n Note, there bo
 // Name returns the engine's name for the note of a kind.
 func Name(kind string) string { return record.NoteKind + kind }
 
-// decodeNote decodes the note of a kind. A field that it does not know is from a newer library.
+// decodeNote decodes the note of a kind. An unknown field means that a newer release wrote it.
 func decodeNote(b []byte, n *Note) error {
 	err := codec.Unmarshal(b, n)
 	if err == nil {
@@ -81,8 +83,8 @@ func decodeNote(b []byte, n *Note) error {
 	return fmt.Errorf("%w: the note of the kind: %w", why, err)
 }
 
-// fillLast fills in Last where an older library did not write it: an event was
-// registered as long as the kind was.
+// fillLast fills in Last for a note from an older release, by assuming that every event was still
+// registered in the kind's highest version.
 func (n *Note) fillLast() {
 	if n.Last == nil {
 		n.Last = map[string]uint64{}
@@ -94,14 +96,14 @@ func (n *Note) fillLast() {
 	}
 }
 
-// fillShapes makes the shapes of a note from format 1, which had only the last ones.
+// fillShapes builds Shapes for a format 1 note, which held only the latest shapes.
 func (n *Note) fillShapes() {
 	if len(n.Shapes) > 0 || n.Number == 0 {
 		return
 	}
 	n.Old = true
 	add := func(event, text string, version uint64) {
-		if text != "" { // it is forgotten where the machines went back to an older version
+		if text != "" { // empty if the machines were rolled back to an older version
 			n.addShape(event, strings.TrimLeft(text, "*"), "", version)
 		}
 	}
@@ -113,10 +115,11 @@ func (n *Note) fillShapes() {
 	n.State = ""
 }
 
-// Add notes a version of the kind with its types. It returns the number of the state's shape, and whether the note has changed.
+// Add records a version of the kind and its types. It returns the number of the state's shape and
+// reports whether the note changed.
 func (n *Note) Add(version uint64, state reflect.Type, events map[string]reflect.Type) (shape uint32, changed bool) {
 	shape, changed = n.addShape("", ShapeOf(state), codec.Schema(state), version)
-	if n.Version < version { // it is higher where this program goes back
+	if n.Version < version { // n.Version is higher after a rollback
 		n.Version, changed = version, true
 	}
 	for _, name := range slices.Sorted(maps.Keys(events)) {
@@ -134,8 +137,8 @@ func (n *Note) AddGraph(text string, version uint64) bool {
 	return changed
 }
 
-// addShape returns the number of a shape, and whether the note has changed because the
-// file did not have the shape in this version.
+// addShape returns the number of a shape, adding it if necessary. The note changes if it did not
+// yet list the shape for this version.
 func (n *Note) addShape(event, text, schema string, version uint64) (number uint32, changed bool) {
 	i := slices.IndexFunc(n.Shapes, func(s Shape) bool { return s.Event == event && s.Text == text && s.Schema == schema })
 	if i < 0 {
@@ -149,13 +152,13 @@ func (n *Note) addShape(event, text, schema string, version uint64) (number uint
 	return uint32(i) + 1, changed
 }
 
-// shape returns the index of a shape, -1 if the file does not have it.
+// shape returns the index of a shape, or -1 if the note does not contain it.
 func (n *Note) shape(event, text string) int {
 	return slices.IndexFunc(n.Shapes, func(s Shape) bool { return s.Event == event && s.Text == text })
 }
 
-// ShapeOf returns the shape of a type as notes have it. A state or an event is stored
-// without its pointer.
+// ShapeOf returns the shape of a type as it appears in notes. Pointers are removed, because a state
+// or an event is stored without its pointer.
 func ShapeOf(t reflect.Type) string {
 	for t.Kind() == reflect.Pointer && t.Name() == "" {
 		t = t.Elem()

@@ -42,7 +42,8 @@ func randomField(r *rand.Rand, depth int) (reflect.Type, reflect.Value) {
 	return v.Type(), v
 }
 
-// randomStruct returns a struct of a random type with the fields F0, F1, ..., none of which is zero.
+// randomStruct returns a struct of a random type with the fields F0, F1, ..., none of which is
+// zero.
 func randomStruct(r *rand.Rand, depth int) reflect.Value {
 	var fields []reflect.StructField
 	var values []reflect.Value
@@ -108,8 +109,9 @@ func kindWithState(t reflect.Type, without ...string) *program {
 	return p
 }
 
-// TestKindNote_AcceptedIsReadable changes random types at random. What Register accepts can be read from the bytes of the old
-// type, and nothing is lost but the fields that are listed; what it refuses and says may be lost, is accepted once it is listed.
+// TestKindNote_AcceptedIsReadable changes random types at random. What Register accepts can be read
+// from the bytes of the old type, and nothing is lost but the fields that are listed; what it
+// refuses and says may be lost, is accepted once it is listed.
 func TestKindNote_AcceptedIsReadable(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -158,7 +160,8 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 	assert.Greater(t, min(accepted, refused, listed), rounds/10, "seed %d", seed)
 }
 
-// TestKindNote_Numbers gives each shape one number, which stays: also when a program goes back to it, and in another version.
+// TestKindNote_Numbers gives each shape one number, which stays: also when a program goes back to
+// it, and in another version.
 func TestKindNote_Numbers(t *testing.T) {
 	var n Note
 	types := []reflect.Type{reflect.TypeFor[struct{ A int }](), reflect.TypeFor[struct{ A, B int }](), reflect.TypeFor[struct{ A string }]()}
@@ -175,7 +178,8 @@ func TestKindNote_Numbers(t *testing.T) {
 	assert.Len(t, n.Shapes, 3)
 }
 
-// A note with a field that this library does not know is newer, and one that cannot be read at all is damaged.
+// A note with a field that this library does not know is newer, and one that cannot be read at all
+// is damaged.
 func TestDecodeNote(t *testing.T) {
 	b, err := codec.Marshal(Note{Number: 3, State: "int64", Events: map[string]string{"played": ""}})
 	require.NoError(t, err)
@@ -190,7 +194,8 @@ func TestDecodeNote(t *testing.T) {
 	require.NotErrorIs(t, err, engine.ErrCorrupt)
 }
 
-// A note is stored with the first write of its kind, and never over what another process has noted since it was read.
+// A note is stored with the first write of its kind, and never over what another process has noted
+// since it was read.
 func TestPending(t *testing.T) {
 	ctx, eng := t.Context(), memory.New()
 	var first, same, other Pending

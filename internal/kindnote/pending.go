@@ -12,21 +12,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Pending holds the notes of kinds that have changed since they were stored. Each is stored
-// right before the first write to a machine of its kind. So the file never names a shape
-// that nothing is stored in, and Register does not refuse an older program for one.
+// Pending holds the notes of kinds that have changed but are not stored yet. Each is stored just
+// before the first write to a machine of its kind. That way the file never lists a shape that is
+// not in use, and Register does not reject an older application because of one.
 type Pending struct {
 	mu    sync.Mutex
 	notes map[uint32]namedNote // by the number of the kind
 }
 
-// namedNote is an encoded note with the engine's name for it, and what it was before.
+// namedNote is an encoded note, with its name in the engine and its previous value.
 type namedNote struct {
 	name       string
 	old, value []byte
 }
 
-// Add keeps the changed note of the kind that the file has under a name.
+// Add holds the changed note of a kind. kind is the name under which the file stores it.
 func (u *Pending) Add(kind string, n *Note) error {
 	b, err := codec.Marshal(n)
 	if err != nil {
@@ -41,8 +41,9 @@ func (u *Pending) Add(kind string, n *Note) error {
 	return nil
 }
 
-// Store stores the notes of the kinds that steps write to. An error matches engine.ErrNothingStored:
-// none of the steps was sent, and a note of which it is not known whether it is stored is read at the next write.
+// Store stores the pending notes of the kinds that the steps write to. Any error matches
+// engine.ErrNothingStored, because none of the steps has been sent. If it is unknown whether a note
+// was stored, the next write reads it back.
 func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.Step) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -56,7 +57,7 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 			}
 			err := u.storeLocked(ctx, eng, eng.SwapNote, steps[i].Writes[j].Kind)
 			switch {
-			case errors.Is(err, engine.ErrInDoubt): // the note is, and no step
+			case errors.Is(err, engine.ErrInDoubt): // only the note is in doubt, not the steps
 				return fmt.Errorf("%w: the note of the kind: %v", engine.ErrNothingStored, err)
 			case err != nil:
 				return fmt.Errorf("the note of the kind: %w", errors.Join(engine.ErrNothingStored, err))
@@ -73,8 +74,8 @@ func onlyDerives(w *engine.Write) bool {
 	return w.Seq == w.Expect && len(w.Snapshots) == 0 && len(w.Restore) == 0 && h.Parse(w.Head, w.Machine) == nil && h.Derived != nil
 }
 
-// StoreKind stores the note of a kind if it has changed. The error matches ErrChanged if
-// another process was first; the note has to be read again then.
+// StoreKind stores the note of a kind if it has changed. The error matches ErrChanged if another
+// process changed it first, in which case the note must be read again.
 func (u *Pending) StoreKind(ctx context.Context, eng engine.Engine, swap SwapFunc, number uint32) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -96,7 +97,7 @@ func (u *Pending) storeLocked(ctx context.Context, eng engine.Engine, swap SwapF
 		switch {
 		case readErr != nil:
 			err = errors.Join(err, readErr)
-		case bytes.Equal(have, n.value): // it is stored: by an earlier try, or by another process with the same program
+		case bytes.Equal(have, n.value): // stored by an earlier attempt, or by another process running the same code
 			err = nil
 		case err == nil:
 			err = ErrChanged
@@ -108,7 +109,7 @@ func (u *Pending) storeLocked(ctx context.Context, eng engine.Engine, swap SwapF
 	return err
 }
 
-// SwapFunc is SwapNote of an engine.
+// SwapFunc has the signature of an engine's SwapNote method.
 type SwapFunc func(ctx context.Context, name string, old, value []byte) (bool, error)
 
 // ErrChanged means that another process has changed the note of a kind since it was read.

@@ -1,8 +1,9 @@
-// Package long is the switch between the quick and the full runs of the tests: their sizes and their seeds.
+// Package long selects between quick and full test runs, and provides the tests' sizes and seeds.
 //
-// The environment variable SAVEPOINT_LONG sets it for every package: without it the tests have their
-// quick sizes, with a number above 0 and up to 1 they have that fraction of their full sizes, and
-// any other value fails the test that reads it. SAVEPOINT_SEED sets what the random tests draw, see Seeds.
+// The environment variable SAVEPOINT_LONG applies to every package. If it is unset, tests use their
+// quick sizes. If it is a number above 0 and at most 1, they use that fraction of their full sizes.
+// Any other value fails the test that reads it. SAVEPOINT_SEED controls the seeds of random tests;
+// see Seeds.
 package long
 
 import (
@@ -24,9 +25,9 @@ const (
 	SeedVariable = "SAVEPOINT_SEED"
 )
 
-// N returns how many rounds, operations or files the test t works on: quick without the switch, else the
-// fraction of full that the switch asks for, rounded up and never less than quick. It ends the test when
-// the switch has a value that it does not know, or when full is less than quick.
+// N returns the number of rounds, operations or files that a test should use. That is quick if
+// SAVEPOINT_LONG is unset, and otherwise the requested fraction of full, rounded up and never less
+// than quick. N fails the test if the variable is invalid or full is less than quick.
 func N(t testing.TB, quick, full int) int {
 	t.Helper()
 	if full < quick {
@@ -39,9 +40,9 @@ func N(t testing.TB, quick, full int) int {
 	return max(quick, int(math.Ceil(f*float64(full))))
 }
 
-// Skip skips the test t, with why as the reason, unless the switch asks for a tenth or more. It ends the test
-// when the switch has a value that it does not know. It is for tests that
-// have no smaller size; a test that has one calls N.
+// Skip skips the test, giving why as the reason, unless SAVEPOINT_LONG is at least 0.1. It fails
+// the test if the variable is invalid. It is for tests that cannot be scaled down; the others call
+// N.
 func Skip(t testing.TB, why string) {
 	t.Helper()
 	f, err := fraction(os.Getenv(Variable))
@@ -53,7 +54,7 @@ func Skip(t testing.TB, why string) {
 	}
 }
 
-// fraction returns the number that the variable's value s means, 0 for the quick sizes.
+// fraction parses a value of SAVEPOINT_LONG. It returns 0 for a quick run.
 func fraction(s string) (float64, error) {
 	if s == "" {
 		return 0, nil
@@ -65,10 +66,11 @@ func fraction(s string) (float64, error) {
 	return f, nil
 }
 
-// Quick reports whether the tests have their quick sizes.
+// Quick reports whether this is a quick run.
 func Quick() bool { return os.Getenv(Variable) == "" }
 
-// Pick returns quick in the quick sizes, else all: for a size that make check has in full.
+// Pick returns quick in a quick run, and all otherwise. It is for sizes that make check does not
+// scale down.
 func Pick[T any](quick, all T) T {
 	if Quick() {
 		return quick
@@ -76,7 +78,7 @@ func Pick[T any](quick, all T) T {
 	return all
 }
 
-// Sample skips the test t, one case of several, in the quick sizes, unless it is chosen to stand for all of them.
+// Sample skips t, one of several cases, in a quick run, unless it is chosen to represent them all.
 func Sample(t testing.TB, chosen bool) {
 	t.Helper()
 	if !chosen && Quick() {
@@ -84,7 +86,8 @@ func Sample(t testing.TB, chosen bool) {
 	}
 }
 
-// Sweep skips the test t in the quick sizes: it takes seconds, for its many cases or for the programs that it builds, and has no smaller size.
+// Sweep skips t in a quick run. It is for tests that take seconds, because they have many cases or
+// build programs, and cannot be scaled down.
 func Sweep(t testing.TB) {
 	t.Helper()
 	if Quick() {
@@ -92,7 +95,7 @@ func Sweep(t testing.TB) {
 	}
 }
 
-// Seed returns the seed of the random test t, as Seeds does for a test of one round.
+// Seed returns the seed for a random test with a single round; see Seeds.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	for seed := range Seeds(t, 1) {
@@ -101,8 +104,9 @@ func Seed(t testing.TB) uint64 {
 	panic("unreachable")
 }
 
-// Seeds returns the seeds of n rounds of the random test t. They are 1 to n, so that every run does the same. If SAVEPOINT_SEED is "new", they are
-// others each time; if it is a number, there is one round, with this seed. A test that fails prints how to repeat the round that it was in.
+// Seeds returns the seeds for n rounds of a random test. By default they are 1 to n, so that runs
+// are reproducible. If SAVEPOINT_SEED is "new", they differ on every run. If it is a number, there
+// is one round, with that seed. A failing test prints the command that repeats its current round.
 func Seeds(t testing.TB, n int) iter.Seq[uint64] {
 	t.Helper()
 	first := uint64(1)
@@ -133,7 +137,8 @@ func Seeds(t testing.TB, n int) iter.Seq[uint64] {
 	}
 }
 
-// Repeats reports whether SAVEPOINT_SEED repeats one round of each random test, so that a test cannot expect what only many of them show.
+// Repeats reports whether SAVEPOINT_SEED limits each random test to one round. A test must then not
+// assert anything that only holds over many rounds.
 func Repeats() bool {
 	s := os.Getenv(SeedVariable)
 	return s != "" && s != "new"

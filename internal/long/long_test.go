@@ -103,7 +103,8 @@ func TestVariable_Refused(t *testing.T) {
 	}
 }
 
-// TestSeeds: every run has the same seeds, unless SAVEPOINT_SEED says otherwise, and a failure names the one that it had.
+// TestSeeds: every run has the same seeds, unless SAVEPOINT_SEED says otherwise, and a failure
+// names the one that it had.
 func TestSeeds(t *testing.T) {
 	rounds := func(t testing.TB) []uint64 { return slices.Collect(long.Seeds(t, 3)) }
 	t.Setenv(long.SeedVariable, "")

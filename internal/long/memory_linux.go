@@ -2,7 +2,7 @@ package long
 
 import "syscall"
 
-// inMemory returns a directory in memory with at least 2 GiB free, or "".
+// inMemory returns a RAM-backed directory with at least 2 GiB free, or "".
 func inMemory() string {
 	const dir = "/dev/shm"
 	var fs syscall.Statfs_t

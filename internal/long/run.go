@@ -7,8 +7,10 @@ import (
 	"testing"
 )
 
-// Run runs the tests of a package. They need little memory and make much garbage, so the collector runs less often. Quick ones would wait for the disk
-// most of the time, so their files are in memory, unless TMPDIR is set. A run with benchmarks gets neither: they measure what a program meets.
+// Run runs a package's tests with settings that speed them up. Tests need little memory but produce
+// much garbage, so the collector runs less often. Quick runs would mostly wait for the disk, so
+// their files are kept in memory unless TMPDIR is set. Neither applies to a run with benchmarks,
+// which must measure what an application would see.
 func Run(m *testing.M) int {
 	if !Benchmarks() {
 		debug.SetGCPercent(400)
@@ -19,7 +21,7 @@ func Run(m *testing.M) int {
 	return m.Run()
 }
 
-// Benchmarks reports whether this run has benchmarks. It is for TestMain.
+// Benchmarks reports whether this run includes benchmarks. It is meant for TestMain.
 func Benchmarks() bool {
 	if !flag.Parsed() {
 		flag.Parse()

@@ -11,14 +11,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Copy is a piece of a log outside of the engine: what a mirror, a backup or a segment of the archive has of a machine.
-// As a Source it is read oldest first and without a limit, and has no head.
+// Copy is a part of a machine's log that is held outside the engine: in a mirror, a backup or an
+// archive segment. As a Source it has no head, and can only be read oldest first and without a
+// limit.
 type Copy struct {
 	Snapshot []byte
 	Records  []archive.Record
 }
 
-// Copy returns the records of a range and its last snapshot. The first damaged value is the error.
+// Copy returns the records of a range and its last snapshot. It fails at the first corrupt value.
 func (l Log) Copy(ctx context.Context, r Range) (*Copy, error) {
 	c := new(Copy)
 	_, err := l.Walk(ctx, r.Raw(), func(e *Entry) error {
@@ -34,7 +35,8 @@ func (l Log) Copy(ctx context.Context, r Range) (*Copy, error) {
 	return c, err
 }
 
-// Load implements Source. A copy is not trusted: records out of order are an error, and so is a snapshot that is asked for and cannot be used.
+// Load implements Source. A copy is not trusted: Load fails if records are out of order, or if a
+// snapshot is requested and is unusable.
 func (c *Copy) Load(_ context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (none engine.Head, err error) {
 	if want.Newest || want.Limit > 0 {
 		return none, fmt.Errorf("%w: a copy is read oldest first and without a limit", engine.ErrUnsupported)
@@ -64,8 +66,9 @@ func (c *Copy) Load(_ context.Context, machine string, want engine.LoadRange, fn
 	return none, unlessStop(err)
 }
 
-// Paged returns the log for a walk through records, oldest first, whose function may call the engine or take long: it copies n records at a time, and
-// so they need not be of one moment. pause, which may be nil, is called after each page is read.
+// Paged returns a Log whose Walk callback may call the engine or run for a long time. It supports
+// only walks over records, oldest first. It copies n records at a time, so the records may come
+// from different points in time. If pause is not nil, it is called after each page is read.
 func (l Log) Paged(n int, pause func() error) Log { return Log{paged{l.Source, n, pause}, l.Key} }
 
 type paged struct {

@@ -7,7 +7,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Record returns record seq without its payload, and its position: 0 if it cannot be read.
+// Record returns record seq, without its payload, and its position. The position is 0 if the record
+// cannot be read.
 func (l Log) Record(ctx context.Context, seq uint64) (env record.Envelope, pos uint64, err error) {
 	_, err = l.Walk(ctx, Records(max(seq, 1)-1, seq), func(e *Entry) error {
 		if e.Record != nil && e.Seq == seq {
@@ -19,7 +20,7 @@ func (l Log) Record(ctx context.Context, seq uint64) (env record.Envelope, pos u
 	return env, pos, err
 }
 
-// Snapshot returns the snapshot of record seq; nil if there is none that can be read.
+// Snapshot returns the snapshot at record seq, or nil if there is no readable one.
 func (l Log) Snapshot(ctx context.Context, seq uint64) (s *record.Snapshot, err error) {
 	_, err = l.Walk(ctx, NewestSnapshot(seq), func(e *Entry) error {
 		if e.Snapshot != nil && e.Seq == seq {
@@ -30,7 +31,7 @@ func (l Log) Snapshot(ctx context.Context, seq uint64) (s *record.Snapshot, err 
 	return s, err
 }
 
-// Last returns the seq of the newest readable record of a range that matches; 0 if none does.
+// Last returns the seq of the latest readable record in r that matches, or 0 if there is none.
 func (l Log) Last(ctx context.Context, r Range, matches func(*Entry) bool) (seq uint64, err error) {
 	_, err = l.Walk(ctx, r.Backward(true), func(e *Entry) error {
 		if e.Record == nil || !matches(e) {
@@ -42,7 +43,8 @@ func (l Log) Last(ctx context.Context, r Range, matches func(*Entry) bool) (seq 
 	return seq, err
 }
 
-// End returns the highest seq among the records and snapshots. It counts as the machine's seq when the head is damaged.
+// End returns the highest seq among the records and snapshots. It serves as the machine's seq when
+// the head is corrupt.
 func (l Log) End(ctx context.Context) (seq uint64, err error) {
 	_, err = l.Walk(ctx, NewestSnapshot(engine.All).AndRecords(engine.All).Backward(true).Raw().DespiteHead(), func(e *Entry) error {
 		if seq = max(seq, e.Last); e.IsSnapshot {

@@ -1,13 +1,15 @@
-// Package machinelog reads the log of one machine: its snapshots and records, from an engine or from a [Copy].
-// It is the only reader, so that all verbs agree on these points:
+// Package machinelog reads the log of one machine, that is, its snapshots and records, from an
+// engine or a [Copy]. All operations read logs through this package, so they agree on these rules:
 //
-//  1. Snapshots come before records, each in the order of seq or in reverse.
-//  2. An entry is either parsed or has an Err: the engine found damage, the bytes cannot be parsed, or a snapshot is
-//     not the one that belongs at its place. Damage never ends a walk; the caller decides.
-//  3. In a complete range every seq is in an entry. Records that are not there are one with [ErrMissing].
-//  4. A damaged head is an error, unless the range says [Range.DespiteHead].
+//   - Snapshots come before records. Both are ordered by seq, ascending or descending.
+//   - An entry is either parsed or has an Err, which means that the engine found corruption, the
+//     bytes cannot be parsed, or a snapshot is stored under the wrong key. Corruption never ends a
+//     walk; the caller decides what to do.
+//   - In a complete range, every seq is covered by an entry. Missing records are reported as an
+//     entry with [ErrMissing].
+//   - A corrupt head is an error, unless the range uses [Range.DespiteHead].
 //
-// The package knows no kinds, and calls no function of the program.
+// The package knows nothing about kinds and never calls application code.
 package machinelog
 
 import (
@@ -22,10 +24,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// ErrMissing is the Err of records that must be there and are not.
+// ErrMissing is the Err of an entry for records that should exist but do not.
 var ErrMissing = errors.New("the records are missing")
 
-// Source has the bytes of logs. Every engine is one.
+// Source provides the stored bytes of logs. Every engine is a Source.
 type Source interface {
 	Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error)
 }
@@ -36,43 +38,44 @@ type Log struct {
 	Key    string
 }
 
-// Entry is a snapshot, a record, or the report that some cannot be read. It is lent until the function that gets it returns,
-// and so are Bytes, the state of Snapshot and the payload of Record.
+// Entry is a snapshot, a record, or a report that some of them cannot be read. An Entry is valid
+// only until the callback that receives it returns, and so are Bytes, the state of Snapshot and the
+// payload of Record.
 type Entry struct {
 	IsSnapshot bool
-	Seq, Last  uint64 // Last is Seq, unless several records are damaged or missing
-	Pos        uint64 // of a record
-	Bytes      []byte // nil if the engine has none that are sound
+	Seq, Last  uint64 // Last equals Seq, unless several records are corrupt or missing
+	Pos        uint64 // position of a record
+	Bytes      []byte // nil if the engine has no intact bytes
 
 	// One of these three is set; in a raw range only Err can be.
 	Snapshot *record.Snapshot
 	Record   *record.Envelope
 	Err      error
 
-	GivenUp bool // Seq is in one of the gaps that the range names
+	GivenUp bool // Seq is in one of the range's gaps
 }
 
-// Missing reports whether the entry stands for records that are not there.
+// Missing reports whether the entry represents missing records.
 func (e *Entry) Missing() bool { return e.Err == ErrMissing }
 
-// Whole reports whether the entry is a record with a whole state.
+// Whole reports whether the entry is a record that holds a full state.
 func (e *Entry) Whole() bool { return e.Record != nil && e.Record.Name == record.Replaced }
 
-// KeepSnapshot returns a copy of Snapshot that is the caller's.
+// KeepSnapshot returns a copy of Snapshot that the caller may retain.
 func (e *Entry) KeepSnapshot() *record.Snapshot {
 	s := *e.Snapshot
 	s.State = bytes.Clone(s.State)
 	return &s
 }
 
-// KeepRecord returns a copy of Record that is the caller's.
+// KeepRecord returns a copy of Record that the caller may retain.
 func (e *Entry) KeepRecord() record.Envelope {
 	env := *e.Record
 	env.Payload = bytes.Clone(env.Payload)
 	return env
 }
 
-// Range selects entries. The zero Range has none: a walk returns only the head.
+// Range selects entries. The zero Range selects none, so a walk returns only the head.
 type Range struct {
 	load                                    engine.LoadRange
 	gaps                                    record.Gaps
@@ -89,7 +92,7 @@ func Snapshots(to uint64) Range {
 	return Range{load: engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: to}}
 }
 
-// NewestSnapshot selects the newest snapshot up to record to, damaged or not.
+// NewestSnapshot selects the latest snapshot up to record to, even if it is corrupt.
 func NewestSnapshot(to uint64) Range {
 	return Range{load: engine.LoadRange{Snapshot: engine.NewestSnapshot, SnapshotTo: to}}
 }
@@ -97,34 +100,38 @@ func NewestSnapshot(to uint64) Range {
 // AndRecords adds the records up to record to: all of them, or those after the NewestSnapshot.
 func (r Range) AndRecords(to uint64) Range { r.load.Events, r.load.To = true, to; return r }
 
-// Backward puts the newest first if on is set.
+// Backward reverses the order, to latest first, if on is true.
 func (r Range) Backward(on bool) Range { r.load.Newest = on; return r }
 
 // Limit ends the walk after n stored values.
 func (r Range) Limit(n int) Range { r.load.Limit = n; return r }
 
-// Consecutive reports the records that are missing before one that is stored. The log may end before the range does.
+// Consecutive makes the walk report missing records that precede a stored record. The log may end
+// before the range does.
 func (r Range) Consecutive() Range { r.consecutive = true; return r }
 
-// Complete is Consecutive, and also reports those that are missing at the end of the range, unless that is engine.All.
+// Complete is like Consecutive, but also reports records that are missing at the end of the range,
+// unless the range ends at engine.All.
 func (r Range) Complete() Range { r.consecutive, r.complete = true, true; return r }
 
-// Gaps names the records that recoveries gave up, for Entry.GivenUp. No entry of missing records crosses the border of a gap.
+// Gaps specifies the records that recoveries have discarded, for Entry.GivenUp. An entry for
+// missing records never crosses the boundary of a gap.
 func (r Range) Gaps(gaps record.Gaps) Range { r.gaps = gaps; return r }
 
 // Raw leaves the entries unparsed.
 func (r Range) Raw() Range { r.raw = true; return r }
 
-// DespiteHead returns the damage of the head as its Err, and not as an error.
+// DespiteHead makes Walk report a corrupt head in the head's Err field instead of failing.
 func (r Range) DespiteHead() Range { r.despiteHead = true; return r }
 
-// Head returns the head as it is stored; its Number is 0 if there is no such machine.
+// Head returns the stored head. Its Number is 0 if the machine does not exist.
 func (l Log) Head(ctx context.Context) (engine.Head, error) {
 	return l.Source.Load(ctx, l.Key, engine.LoadRange{}, nil)
 }
 
-// Walk calls fn with the entries of a range, and returns the head of the same moment. An error of fn ends the walk and is returned;
-// engine.Stop ends it without one. fn must not call the engine, unless the log is [Log.Paged].
+// Walk calls fn for each entry of a range, and returns the head as of the same point in time. If fn
+// returns an error, Walk stops and returns it; engine.Stop stops the walk without an error. fn must
+// not call the engine, unless the log comes from [Log.Paged].
 func (l Log) Walk(ctx context.Context, r Range, fn func(*Entry) error) (engine.Head, error) {
 	w := walks.Get().(*walk)
 	w.Range, w.ctx, w.key, w.fn = r, ctx, l.Key, fn
@@ -143,17 +150,17 @@ func (l Log) Walk(ctx context.Context, r Range, fn func(*Entry) error) (engine.H
 	return head, err
 }
 
-// walk is one Walk.
+// walk holds the state of one call to Walk.
 type walk struct {
 	Range
 	ctx      context.Context
 	key      string
 	fn       func(*Entry) error
-	callback func(engine.Item) error // made once, so that a walk allocates nothing
+	callback func(engine.Item) error // created once, so that a walk does not allocate
 
 	low, high uint64 // the records with low < seq <= high are still to come
 	items     int
-	ended     error // what the callback has returned
+	ended     error // the error that the callback returned
 
 	entry    Entry
 	snapshot record.Snapshot
@@ -175,7 +182,7 @@ var walks = sync.Pool{New: func() any {
 	return w
 }}
 
-// take passes on an item, and before it the records that are missing since the last one.
+// take passes an item to fn, after reporting any records that are missing since the previous item.
 func (w *walk) take(it *engine.Item) (err error) {
 	last, isSnapshot := max(it.Seq, it.Last), it.Part == engine.PartSnapshot
 	switch {
@@ -226,7 +233,7 @@ func (w *walk) parseSnapshot(it *engine.Item) error {
 	return nil
 }
 
-// missing reports the records with after < seq <= to, cut at the borders of gaps.
+// missing reports the records with after < seq <= to as missing, split at the boundaries of gaps.
 func (w *walk) missing(after, to uint64) error {
 	var runs []Entry
 	for after < to && to != engine.All {

@@ -40,7 +40,8 @@ func (h harmed) Load(ctx context.Context, machine string, want engine.LoadRange,
 	return head, err
 }
 
-// worn returns a log with the records 1, 2 and 6 to 9, of which 7 is damaged and 8 is no envelope. The snapshot at 6 is that of record 2.
+// worn returns a log with the records 1, 2 and 6 to 9, of which 7 is damaged and 8 is no envelope.
+// The snapshot at 6 is that of record 2.
 func worn(t *testing.T, head bool) Log {
 	eng, at := memory.New(), uint64(0)
 	for _, seq := range []uint64{1, 2, 6, 7, 8, 9} {

@@ -1,18 +1,19 @@
-// Package origin tells a file from a copy of it.
+// Package origin distinguishes a file from a copy of it.
 //
-// A file system gives the number of a removed file to a later one: ext4 often to the next. So a number says which file it is only
-// together with the time at which the file was made.
+// File systems reuse the inode numbers of removed files; ext4 often does so for the very next file.
+// An inode number therefore identifies a file only in combination with the file's creation time.
 package origin
 
 import "os"
 
-// ID is what the system knows of a file, whatever its name and its content are. A field is 0 if the system does not tell it.
+// ID identifies a file independently of its name and contents. A field is 0 if the system does not
+// report it.
 type ID struct {
-	Number uint64 // of the inode
-	Born   uint64 // nanoseconds since 1970
+	Number uint64 // inode number
+	Born   uint64 // creation time, in Unix nanoseconds
 }
 
-// Of returns the ID of an open file, the zero ID for nil.
+// Of returns the ID of an open file, or the zero ID if f is nil.
 func Of(f *os.File) ID {
 	if f == nil {
 		return ID{}
@@ -20,10 +21,11 @@ func Of(f *os.File) ID {
 	return of(f)
 }
 
-// At returns the ID of the file at a path. It does not open it where that can be avoided: others may watch who does.
+// At returns the ID of the file at path. It avoids opening the file where possible, because other
+// processes may be watching for opens.
 func At(path string) ID { return at(path) }
 
-// Is reports whether both are of the same file, and whether that is known.
+// Is reports whether the two IDs identify the same file, and whether the answer is certain.
 func (id ID) Is(other ID) (same, known bool) {
 	switch {
 	case id.Number != 0 && other.Number != 0 && id.Number != other.Number, id.Born != 0 && other.Born != 0 && id.Born != other.Born:

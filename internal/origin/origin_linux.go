@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// of does not ask for the time of the last change, see lookUp in package bolt.
+// of avoids requesting the file's change time; see lookUp in package bolt.
 func of(f *os.File) ID { return ask(int(f.Fd()), "", unix.AT_EMPTY_PATH, f.Stat) }
 
 func at(path string) ID {

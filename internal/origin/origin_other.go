@@ -4,7 +4,7 @@ package origin
 
 import "os"
 
-// of returns nothing: a file is never taken for the original without a check.
+// of returns the zero ID, so a file is never assumed to be the original without a check.
 func of(*os.File) ID { return ID{} }
 
 func at(string) ID { return ID{} }

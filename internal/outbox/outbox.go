@@ -1,5 +1,5 @@
-// Package outbox brings values to a store that may be slow, fail, block or panic. Nobody waits for the
-// store unless he asks to.
+// Package outbox delivers values asynchronously to a store that may be slow, fail, block or panic.
+// Callers wait for the store only if they choose to.
 package outbox
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/async"
 )
 
-// Store is where the values go.
+// Store is the destination of the values.
 type Store interface {
 	Put(ctx context.Context, name string, value []byte) error
 	Get(ctx context.Context, name string) ([]byte, error)
@@ -22,69 +22,70 @@ type Store interface {
 }
 
 const (
-	mostWaiting = 1 << 16          // values that wait, and removals that do
-	mostBytes   = 64 << 20         // of the values that wait
-	maxTries    = 5                // of one value
-	firstPause  = time.Second      // after a failed call; it doubles with each further one
-	maxPause    = time.Minute      // between two tries
-	callTime    = 30 * time.Second // after which the ctx of a call ends
-	getTime     = 5 * time.Second  // that Get waits
-	maxGets     = 8                // that run at once, those that nobody waits for any more included
-	progress    = time.Second      // in which Flush wants to see a call end
+	mostWaiting = 1 << 16          // maximum number of queued values, and of queued removals
+	mostBytes   = 64 << 20         // maximum total size of the queued values
+	maxTries    = 5                // attempts per value
+	firstPause  = time.Second      // pause after a failed call; doubles with each further failure
+	maxPause    = time.Minute      // maximum pause between attempts
+	callTime    = 30 * time.Second // timeout of a call's context
+	getTime     = 5 * time.Second  // how long Get waits
+	maxGets     = 8                // maximum concurrent Gets, including abandoned ones
+	progress    = time.Second      // how long Flush waits for a call to finish
 )
 
-// ErrFull is returned for a removal that does not fit into the queue.
+// ErrFull is returned by Remove if too many removals are queued.
 var ErrFull = errors.New("too many removals wait for the mirror")
 
-// Counts are what an outbox has done and what it holds.
+// Counts holds the statistics of an outbox.
 type Counts struct {
-	Waiting int   // values and removals that the store does not have yet
-	Stored  int64 // values that the store has taken
-	Failed  int64 // calls that returned an error, panicked, ended their goroutine or did not return in time
-	Dropped int64 // values that the store did not get: too many were waiting, or it refused them several times
-	Err     error // why the store fails now; nil if it does not
+	Waiting int   // values and removals not yet delivered
+	Stored  int64 // values that the store accepted
+	Failed  int64 // calls that returned an error, panicked, called Goexit or timed out
+	Dropped int64 // values dropped because the queue was full or the store kept rejecting them
+	Err     error // why the store is currently failing, or nil
 }
 
-// Outbox is the way of values to one store. Puts and removals are made one after the other in a goroutine that runs only
-// while there are some. The newest value of a name replaces an older one that waits, so the store may
-// never see the older one. All methods may be called from several goroutines.
+// Outbox queues puts and removals for one store. A goroutine, which runs only while there is work,
+// delivers them one at a time. A new value replaces a queued value of the same name, so the store
+// may never see the older one. An Outbox is safe for concurrent use.
 type Outbox struct {
 	store  Store
-	failed func(err error) // is called when the store begins to fail
-	ctx    context.Context // of all calls; ends with End
+	failed func(err error) // called when the store starts failing
+	ctx    context.Context // parent of every call's context; canceled by End
 	end    context.CancelFunc
 	gets   chan struct{}
-	most   int // values that wait, and removals
+	most   int // limit on queued values, and on queued removals
 
 	mu       sync.Mutex
 	byName   map[string]*list.Element
-	values   list.List     // of *item with a value, the oldest first
-	removals list.List     // of the others
-	bytes    int64         // of the values
-	current  *item         // the one that the store is being called for; nil if there is none
-	since    time.Time     // when current was taken
-	changed  chan struct{} // closed when the call for current has ended
+	values   list.List     // *items with a value, oldest first
+	removals list.List     // *items without a value
+	bytes    int64         // total size of the values
+	current  *item         // the item being delivered, or nil
+	since    time.Time     // when the delivery of current began
+	changed  chan struct{} // closed when the delivery of current ends
 	running  bool
 	counts   Counts
 }
 
-// item is what is to be done for one name.
+// item is the pending work for one name.
 type item struct {
 	name   string
-	remove bool   // what the store has under the name has to go, also if the value never arrives
+	remove bool   // the stored value must be deleted, even if the new one is never delivered
 	value  []byte // nil if there is none to store
 	tries  int
 }
 
-// New returns an outbox to a store. failed is called in a goroutine of the outbox when the store begins to fail.
+// New returns an outbox for a store. failed is called on the outbox's goroutine when the store
+// starts failing.
 func New(s Store, failed func(err error)) *Outbox {
 	o := &Outbox{store: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
 	o.ctx, o.end = context.WithCancel(context.Background())
 	return o
 }
 
-// Put brings a value to the store later. The value must not change any more. If too many wait, the
-// oldest values are dropped.
+// Put queues a value for delivery. The caller must not modify value afterwards. If the queue is
+// full, the oldest values are dropped.
 func (o *Outbox) Put(name string, value []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -99,7 +100,7 @@ func (o *Outbox) Put(name string, value []byte) {
 	}
 }
 
-// Remove removes the value of a name later. The error is ErrFull.
+// Remove queues the removal of a name's value. The only possible error is ErrFull.
 func (o *Outbox) Remove(name string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -113,7 +114,8 @@ func (o *Outbox) Remove(name string) error {
 	return nil
 }
 
-// add adds an item whose name has none, and starts the goroutine. o.mu is held, as in the methods below.
+// add queues an item for a name that has none, and starts the goroutine if necessary. o.mu must be
+// held, as for take and withoutValue.
 func (o *Outbox) add(it *item) {
 	if it.value != nil {
 		o.byName[it.name] = o.values.PushBack(it)
@@ -140,14 +142,14 @@ func (o *Outbox) take(el *list.Element) *item {
 	return it
 }
 
-// withoutValue puts an item back whose value is dropped, if there is something to remove.
+// withoutValue requeues the removal, if any, of an item whose value is being dropped.
 func (o *Outbox) withoutValue(it *item) {
 	if it.remove {
 		o.add(&item{name: it.name, remove: true})
 	}
 }
 
-// run calls the store until nothing waits.
+// run delivers items until the queue is empty.
 func (o *Outbox) run() {
 	pause := firstPause
 	for {
@@ -171,7 +173,8 @@ func (o *Outbox) run() {
 	}
 }
 
-// next takes the item to call the store for, removals first. If there is none, the goroutine has to end.
+// next dequeues the next item to deliver, removals first. If it returns nil, the goroutine must
+// exit.
 func (o *Outbox) next() *item {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -187,7 +190,7 @@ func (o *Outbox) next() *item {
 	return o.current
 }
 
-// deliver does what an item asks for.
+// deliver performs an item's removal and put.
 func (o *Outbox) deliver(it *item) error {
 	if it.remove {
 		if err := o.call("Delete", func(ctx context.Context) error { return o.store.Delete(ctx, it.name) }); err != nil {
@@ -200,15 +203,16 @@ func (o *Outbox) deliver(it *item) error {
 	return o.call("Put", func(ctx context.Context) error { return o.store.Put(ctx, it.name, it.value) })
 }
 
-// call calls the store and waits until it returns: a later call must not overtake it.
+// call calls the store and waits until it returns, even after the timeout, so that a later call
+// cannot overtake it.
 func (o *Outbox) call(method string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(o.ctx, callTime)
 	defer cancel()
 	return <-async.Call(method, func() error { return fn(ctx) })
 }
 
-// finish notes how the calls for an item have ended. After a failure the item waits again, unless there is a newer
-// one of its name.
+// finish records the result of a delivery. A failed item is requeued, unless there is a newer item
+// with the same name or its value has used up its attempts.
 func (o *Outbox) finish(it *item, err error) {
 	o.mu.Lock()
 	begins := err != nil && o.counts.Err == nil
@@ -238,8 +242,8 @@ func (o *Outbox) finish(it *item, err error) {
 	}
 }
 
-// Get returns the newest value of a name: the one that waits, or that of the store. If there is none, the error matches
-// fs.ErrNotExist. It waits for the store for 5 seconds at most.
+// Get returns the latest value of a name, from the queue or else from the store. If there is none,
+// the error matches fs.ErrNotExist. Get waits at most 5 seconds for the store.
 func (o *Outbox) Get(ctx context.Context, name string) ([]byte, error) {
 	if it := o.newest(name); it != nil {
 		if it.value == nil {
@@ -277,7 +281,7 @@ func (o *Outbox) Get(ctx context.Context, name string) ([]byte, error) {
 	return nil, err
 }
 
-// newest returns the item of a name that the store does not have yet, or nil.
+// newest returns the undelivered item for a name, or nil.
 func (o *Outbox) newest(name string) *item {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -290,11 +294,11 @@ func (o *Outbox) newest(name string) *item {
 	return nil
 }
 
-// Has reports whether something is still to be done for a name.
+// Has reports whether a put or removal is pending for a name.
 func (o *Outbox) Has(name string) bool { return o.newest(name) != nil }
 
-// Await waits until nothing is to be done for a name, and reports whether that is so. It returns false when ctx ends, and
-// at once after a failed call.
+// Await waits until nothing is pending for a name, and reports whether it got that far. It returns
+// false when ctx is done, and immediately if the store is failing.
 func (o *Outbox) Await(ctx context.Context, name string) bool {
 	for {
 		if o.newest(name) == nil {
@@ -314,8 +318,8 @@ func (o *Outbox) Await(ctx context.Context, name string) bool {
 	}
 }
 
-// Flush waits until the store has everything, and returns how much it does not have: it gives up when ctx ends, and when no call
-// succeeds for a second.
+// Flush waits until everything is delivered, and returns the number of items left. It gives up when
+// ctx is done, when the store is failing, or when no call succeeds for a second.
 func (o *Outbox) Flush(ctx context.Context) (left int) {
 	for {
 		o.mu.Lock()
@@ -345,10 +349,10 @@ func (o *Outbox) left() int {
 	return n
 }
 
-// End ends the calls of the store. What waits is dropped.
+// End cancels the calls to the store and drops the queued items.
 func (o *Outbox) End() { o.end() }
 
-// Counts returns the counts.
+// Counts returns the current statistics.
 func (o *Outbox) Counts() Counts {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -1,4 +1,4 @@
-// Package pace keeps work in the background from taking more than its share of the disk and of the processor.
+// Package pace limits the share of disk and processor time that background work uses.
 package pace
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Rest waits for d, or returns why ctx has ended.
+// Rest sleeps for d. If ctx is done first, it returns the cause.
 func Rest(ctx context.Context, d time.Duration) error {
 	if d <= 0 || ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -21,7 +21,8 @@ func Rest(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Due returns how long to rest after so many bytes since began, so that they are no more than rate allows: bytes a second, 0 = no limit.
+// Due returns how long to sleep so that the bytes processed since began do not exceed rate, in
+// bytes per second. A rate of 0 means no limit.
 func Due(rate, bytes int64, began time.Time) time.Duration {
 	if rate <= 0 {
 		return 0
@@ -29,5 +30,6 @@ func Due(rate, bytes int64, began time.Time) time.Duration {
 	return max(0, time.Duration(float64(bytes)/float64(rate)*float64(time.Second))-time.Since(began))
 }
 
-// Share returns how long to rest after some work, so that work takes one part in so many of the time.
+// Share returns how long to sleep after working for the given time, so that work takes 1/parts of
+// the total.
 func Share(worked time.Duration, parts int) time.Duration { return worked * time.Duration(parts-1) }

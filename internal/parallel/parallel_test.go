@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestDo_Workers holds each call until nothing else can start: then exactly the given number of calls run, and each
-// result is reported once.
+// TestDo_Workers holds each call until nothing else can start: then exactly the given number of
+// calls run, and each result is reported once.
 func TestDo_Workers(t *testing.T) {
 	for _, c := range []struct{ workers, n int }{{1, 5}, {2, 5}, {3, 9}, {8, 3}, {4, 0}} {
 		t.Run(fmt.Sprint(c.workers, " workers ", c.n, " calls"), func(t *testing.T) {
@@ -62,8 +62,8 @@ func TestDo_Stops(t *testing.T) {
 	assert.Equal(t, 10, seen, "each one is reported as not done")
 }
 
-// TestDo_Goexit: a call that ends its goroutine is reported like any other, and the rest goes on. A report that does so ends
-// Do.
+// TestDo_Goexit: a call that ends its goroutine is reported like any other, and the rest goes on. A
+// report that does so ends Do.
 func TestDo_Goexit(t *testing.T) {
 	for _, workers := range []int{1, 3} {
 		var ended []int

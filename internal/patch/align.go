@@ -94,7 +94,8 @@ func starts(b []byte, i, n int) (at [nearby + 1]int) {
 	return at
 }
 
-// search finds the first of n elements, other than the one at b[i], at which b continues like other.
+// search finds the first of n elements, other than the one at b[i], at which b continues like
+// other.
 func search(b []byte, i, n int, other []byte) (element, at int, ok bool) {
 	want := other[:min(len(other), max(probe, codec.Skip(other, 0, 1)))]
 	for element = 1; element < n; element++ {

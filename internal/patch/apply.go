@@ -38,7 +38,8 @@ func (e *Error) under(b []byte, i int) *Error {
 // must have accepted doc; patch may be any bytes.
 func Apply(doc, patch []byte) ([]byte, error) { return Outline{}.Apply(doc, patch) }
 
-// Apply is like the function Apply. It is faster if o and patch are the results of DiffOutlined for doc.
+// Apply is like the function Apply. It is faster if o and patch are the results of DiffOutlined for
+// doc.
 func (o Outline) Apply(doc, patch []byte) ([]byte, error) {
 	if o.doc != &doc[0] {
 		o = Outline{}
@@ -89,7 +90,8 @@ func (a *applier) operator(p int) (op string, operand int) {
 	return "", 0
 }
 
-// replacement returns the value that the edit at patch[p] sets, or nil if it is another kind of edit.
+// replacement returns the value that the edit at patch[p] sets, or nil if it is another kind of
+// edit.
 func (a *applier) replacement(p int) []byte {
 	if op, operand := a.operator(p); op == opSet {
 		p = operand

@@ -1,7 +1,7 @@
 package patch
 
-// An Outline records where long runs of values end in one document. Diff finds that as it parses the
-// document, and Apply then need not parse it again. The zero Outline has no runs.
+// An Outline records where long runs of values end in one document. Diff finds that as it parses
+// the document, and Apply then need not parse it again. The zero Outline has no runs.
 type Outline struct {
 	doc  *byte // the start of the document
 	runs []run // by start

@@ -232,7 +232,8 @@ func TestApply_RejectsWithThePath(t *testing.T) {
 	require.ErrorContains(t, err, "invalid patch")
 }
 
-// FuzzApply checks that no patch causes a panic, in Apply or in a later Diff, or a malformed document.
+// FuzzApply checks that no patch causes a panic, in Apply or in a later Diff, or a malformed
+// document.
 func FuzzApply(f *testing.F) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 40 {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// known returns the first of some tags that says something: programs write ? or - for what they do not know.
+// known returns the value of the first of the named tags that has a real value. Programs write ? or
+// - for unknown values.
 func known(tags map[string]any, names ...string) string {
 	for _, name := range names {
 		if text, _ := tags[name].(string); strings.Trim(text, "?-.: ") != "" {
@@ -16,7 +17,7 @@ func known(tags map[string]any, names ...string) string {
 	return ""
 }
 
-// or returns a tag as it is, ? if it is not there.
+// or returns the value of a tag, or "?" if it is missing.
 func or(tags map[string]any, name string) string {
 	if text, _ := tags[name].(string); text != "" {
 		return text
@@ -24,8 +25,10 @@ func or(tags map[string]any, name string) string {
 	return "?"
 }
 
-// nameOf returns what tells a game from others: the day, the players and the round, or the time of day where no round is known. Players meet often on a
-// site, and its games have no rounds. A part of a study has no players: there it is the event. It is "" if the head has neither.
+// nameOf returns a name that distinguishes a game from others: the date, the players and the round.
+// If the round is unknown it uses the time of day, because online games have no rounds and the same
+// players meet often. A chapter of a study has no players, so the event takes their place. The name
+// is "" if the header has neither players nor an event.
 func nameOf(tags map[string]any) string {
 	_, white := tags["White"]
 	_, black := tags["Black"]
@@ -45,11 +48,13 @@ func nameOf(tags map[string]any) string {
 	return day + " " + who + ", round " + or(tags, "Round")
 }
 
-// halfDate is a date of which not all is known. Programs write question marks or zeros for the rest, or leave it out.
+// halfDate matches a partially known date. Programs write question marks or zeros for the unknown
+// parts, or omit them.
 var halfDate = regexp.MustCompile(`\?|^[0-9]{4}(?:[-./](?:0?[0-9]|1[0-2]))?$|^[0-9]{4}[-./][0-9]{1,2}[-./]00?$`)
 
-// timeOf returns when a game began, "" if not even the day is known. The day of sites is that of UTC, as their time of day is. What cannot be read is
-// returned as it is: it is no time for whoever wants one.
+// timeOf returns when a game began, or "" if not even the day is known. It prefers the UTC date and
+// time that chess sites write. A value that cannot be parsed is returned as written, so that a
+// caller that needs a time rejects it.
 func timeOf(tags map[string]any) string {
 	day, clock := known(tags, "UTCDate"), known(tags, "UTCTime")
 	if day == "" || halfDate.MatchString(day) {

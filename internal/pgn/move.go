@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// suffixes are the numbers of the assessments that are written after a move.
+// suffixes maps move suffix annotations to their numeric annotation glyphs (NAGs).
 var suffixes = map[string]string{"!": "$1", "?": "$2", "!!": "$3", "??": "$4", "!?": "$5", "?!": "$6"}
 
-// signs are the numbers of the assessments of a position that are written as words.
+// signs maps position evaluations that are written as separate symbols to their NAGs.
 var signs = map[string]string{
 	"=": "$10", "∞": "$13", "+=": "$14", "+/=": "$14", "⩲": "$14", "=+": "$15", "=/+": "$15", "⩱": "$15", "+/-": "$16", "±": "$16", "-/+": "$17", "∓": "$17",
 	"+-": "$18", "-+": "$19", "RR": "$145", "N": "$146",
@@ -19,8 +19,8 @@ var results = map[string]string{"1-0": "1-0", "0-1": "0-1", "1/2-1/2": "1/2-1/2"
 
 const enPassant = "e.p."
 
-// moves are the forms of a move: of a piece from and to a square, in short or in full, as the protocol UCI has it too; castling; a piece that is put on the
-// board; and no move at all. The letters of the pieces may be those of any language.
+// moves matches the forms of a move: a piece move in short or long algebraic notation, including
+// the UCI form; castling; a piece drop; and a null move. The piece letters may be in any language.
 var moves = regexp.MustCompile(`^(?:` +
 	`[A-Z♔-♟]?[a-h]?[1-8]?[-x:]?(?:[a-h][1-8]|[a-h][18](?:=?[A-Z♔-♟]|=?[qrbnk]))` +
 	`|O-O(?:-O)?|0-0(?:-0)?|o-o(?:-o)?` +
@@ -28,19 +28,20 @@ var moves = regexp.MustCompile(`^(?:` +
 	`|--|Z0|0000|@@@@|null|pass` +
 	`)(?:\+{1,2}|#)?$`)
 
-// A pawn that reaches the last rank becomes a piece.
+// These patterns recognize a pawn promotion.
 var (
 	toLastRank = regexp.MustCompile(`^(?:[a-h][1-8]?[-x:]?)?[a-h][18]$`)
 	piece      = regexp.MustCompile(`^[A-Z♔-♟qrbnk]$`)
 )
 
-// position says who moves first, and in which move.
+// position describes the start of a game: the move number and the side to move.
 type position struct {
 	number int64
 	black  bool
 }
 
-// positionOf returns the position in a text in FEN. Its second field is the colour. The last number is that of the move: variants have more fields.
+// positionOf returns the position in a FEN string. The second field is the side to move. The move
+// number is the last number, because variants have additional fields.
 func positionOf(fen string) position {
 	p := position{number: 1}
 	for i, field := range strings.Fields(fen) {

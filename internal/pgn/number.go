@@ -6,18 +6,22 @@ import (
 	"strings"
 )
 
-// numbers compares the numbers in a text with the count of its moves. The standard lets a file leave them out, and write more of them than are needed. One that
-// the count does not lead to means that a move is missing or there twice: all later ones would be those of the other player.
+// numbers checks the move numbers in a game against the count of its moves. The standard allows a
+// file to omit numbers, or to write more than are needed. A number that does not match the count
+// means that a move is missing or duplicated, which would assign all later moves to the wrong
+// player.
 type numbers struct {
-	next  int64 // twice the number of the next move, and 1 more for the second one with that number
-	moves int   // that were read
-	plain bool  // the last move was such a second one, and had its number without the three periods: then the next one needs a number
+	next  int64 // twice the next move's number, plus 1 if it is the second move with that number
+	moves int   // number of moves read
+	// plain means that the last move was such a second move, and was numbered without the three
+	// periods. The next move must then have a number.
+	plain bool
 }
 
-// check takes the next move, with the number and the periods that are before it.
+// check validates the next move, given the number and the count of periods that precede it.
 func (c *numbers) check(number string, periods int, move string) error {
 	dotted := periods > 1
-	if c.plain && c.moves == 1 && (number == "" || dotted) { // Black begins, and the numbers are those of Black's moves
+	if c.plain && c.moves == 1 && (number == "" || dotted) { // Black moves first, and Black's moves carry the numbers
 		c.next--
 		c.plain = false
 	}

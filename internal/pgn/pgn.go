@@ -1,4 +1,5 @@
-// Package pgn reads chess games in PGN, the format in which they are exchanged, by its standard of 1994 and as programs and people write it.
+// Package pgn reads chess games in Portable Game Notation. It accepts the 1994 standard and common
+// deviations from it.
 package pgn
 
 import (
@@ -12,25 +13,27 @@ import (
 	"strings"
 )
 
-// Object is the beginning of a game, a move, or the result of a game. All have the fields
+// Object is the start of a game, a move, or the result of a game. Every object has these fields:
 //
-//	tags          what the head of the game says, such as tags.White
-//	name          of the game, made of its head: see nameOf
-//	time          when the game began, if the head has at least the day; a date that cannot be read is there as it is written
-//	game, record  the number of the game in the file, and that of the object in the game
-//	comment       what is written in braces after it, and variations, a list of the texts in parentheses; if there are any
-//	nags          a list of the assessments after it, such as $1, which is also written as !; if there are any
+//	tags          the tags in the game's header, such as tags.White
+//	name          the game's name, derived from its header; see nameOf
+//	time          when the game began, if the header gives the day; an invalid date is kept as written
+//	game, record  the number of the game in the file, and of the object in the game
+//	comment       the text in braces after the object, if any
+//	variations    a list of the texts in parentheses after the object, if any
+//	nags          a list of the annotations after the object, if any, such as $1 (also written as !)
 //
-// A move has also ply, number, colour ("white" or "black"), player and move. The last object has result.
+// A move also has ply, number, colour ("white" or "black"), player and move. The last object of a
+// game has result.
 type Object struct {
-	Line   int // of the file, in which it begins
+	Line   int // the line on which the object starts
 	Fields map[string]any
 }
 
-// Fields are the names that the fields of an Object can have.
+// Fields lists the possible field names of an Object.
 var Fields = []string{"tags", "game", "record", "name", "time", "ply", "number", "colour", "player", "move", "result", "comment", "variations", "nags"}
 
-// Objects returns the objects of a file in UTF-8 or Latin-1. After an error there are no more of them.
+// Objects iterates over the objects in a UTF-8 or Latin-1 file. It stops after an error.
 func Objects(in io.Reader) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		r := reader{scanner: scanner{in: bufio.NewReaderSize(in, 64<<10), line: 1, first: true}, yield: yield}
@@ -50,44 +53,44 @@ func Objects(in io.Reader) iter.Seq2[Object, error] {
 	}
 }
 
-// errEnough ends the reading when no more objects are wanted.
+// errEnough stops reading when the caller wants no more objects.
 var errEnough = errors.New("enough")
 
-// reader makes objects of tokens.
+// reader turns tokens into objects.
 type reader struct {
 	scanner
 	yield func(Object, error) bool
 
 	games int
-	game  *game  // nil before the first one
-	held  object // until all that belongs to it was read
+	game  *game  // nil before the first game
+	held  object // held until its comments and annotations have been read
 
-	number   string // before the next move, "" = none
-	periods  int    // after it
+	number   string // the number before the next move, or ""
+	periods  int    // periods after that number
 	numbered bool   // the last token was a number
 }
 
-// game is the one that is read.
+// game is the game being read.
 type game struct {
 	tags  map[string]any
-	block []string // the tags since the last empty line of the head
+	block []string // the tags since the last blank line in the header
 	start position
 	numbers
 	ended bool  // the result was read
-	count int64 // of the objects that were passed on
+	count int64 // number of objects emitted
 	ply   int64
 
-	name, time string // "" = the head does not say it
+	name, time string // "" if the header does not provide it
 }
 
-// object is one that comments and more can still be added to.
+// object is an Object that can still receive comments, variations and annotations.
 type object struct {
 	line       int
 	fields     map[string]any
 	comments   []string
 	variations []any
 	nags       []any
-	size       int // of these, in bytes
+	size       int // their total size in bytes
 }
 
 func (r *reader) take(t token) error {
@@ -112,7 +115,7 @@ func (r *reader) take(t token) error {
 		if err != nil {
 			return err
 		}
-		if move, _ := r.held.fields["move"].(string); toLastRank.MatchString(move) && piece.MatchString(text) { // axb8(Q), which was usual once
+		if move, _ := r.held.fields["move"].(string); toLastRank.MatchString(move) && piece.MatchString(text) { // axb8(Q), an old form of promotion
 			r.held.fields["move"] = move + "=" + text
 			return nil
 		}
@@ -152,7 +155,7 @@ func (r *reader) annotate(line int, number string) error {
 	return r.held.grow(number)
 }
 
-// begin begins a game, if none is read.
+// begin starts a game, unless one is in progress.
 func (r *reader) begin(line int) {
 	if r.game == nil {
 		r.games++
@@ -161,8 +164,8 @@ func (r *reader) begin(line int) {
 	}
 }
 
-// tag adds a tag to the head of a game. After a move or a result it begins the next game. So does a tag that the head has already: a game may have a head
-// only.
+// tag adds a tag to the header of a game. After a move or a result it starts the next game. So does
+// a tag that is already in the header, because a game may consist of only a header.
 func (r *reader) tag(t token) error {
 	if r.game != nil && (r.game.ply > 0 || r.game.ended) {
 		if err := r.finish(t.line); err != nil {
@@ -183,7 +186,7 @@ func (r *reader) tag(t token) error {
 		case at == 0:
 			g.block = nil
 		}
-		next := map[string]any{} // the tags since the empty line are those of the next game
+		next := map[string]any{} // the tags since the blank line belong to the next game
 		for _, name := range g.block {
 			next[name] = g.tags[name]
 			delete(g.tags, name)
@@ -210,7 +213,8 @@ func indexOf(names []string, name string) int {
 	return -1
 }
 
-// variation returns the text up to the end of a variation, whose ( was read, with the variations in it.
+// variation returns the text of a variation, including nested ones. The opening parenthesis has
+// already been read.
 func (r *reader) variation() (string, error) {
 	r.keeps = true
 	defer func() { r.keeps, r.kept = false, nil }()
@@ -226,7 +230,7 @@ func (r *reader) variation() (string, error) {
 			depth++
 		case t.kind == closing:
 			depth--
-		case t.kind == remark: // the end of its line ends it
+		case t.kind == remark: // keep the newline that terminates it
 			text, r.kept = append(appendWords(text, r.kept), '\n'), r.kept[:0]
 		}
 		if len(text)+len(r.kept) > longest {
@@ -236,12 +240,12 @@ func (r *reader) variation() (string, error) {
 	return string(appendWords(text, r.kept[:len(r.kept)-1])), nil
 }
 
-// appendWords appends a text with single blanks between its words.
+// appendWords appends text with each run of white space collapsed to one space.
 func appendWords(dst, text []byte) []byte {
 	return append(dst, strings.Join(strings.Fields(utf8Text(text)), " ")...)
 }
 
-// word takes a move, its end, an assessment or a result.
+// word handles a move, a move's suffix, an evaluation or a result.
 func (r *reader) word(t token) error {
 	result, ended := results[t.text]
 	switch {
@@ -249,7 +253,7 @@ func (r *reader) word(t token) error {
 		return r.result(t.line, result)
 	case t.text == enPassant || t.text == "ep":
 		return nil
-	case t.text == "+" || t.text == "++" || t.text == "#": // apart from its move
+	case t.text == "+" || t.text == "++" || t.text == "#": // separated from its move
 		if move, ok := r.held.fields["move"].(string); ok {
 			r.held.fields["move"] = move + t.text
 			return nil
@@ -291,7 +295,8 @@ func (r *reader) word(t token) error {
 	return r.hold(t.line, map[string]any{"ply": g.ply, "number": g.start.number + n/2, "colour": colour, "player": g.tags[player], "move": t.text})
 }
 
-// position returns the one in which a game begins, and begins to count its moves. A part of a game has no other sign of it than the number of its first move.
+// position returns the starting position of a game, and starts counting its moves. In a game
+// fragment without a FEN tag, the only clue is the number of the first move.
 func (r *reader) position() (position, error) {
 	n, p := int64(1), position{number: 1}
 	if r.number != "" {
@@ -314,7 +319,7 @@ func (r *reader) position() (position, error) {
 	return p, nil
 }
 
-// result ends a game. What follows belongs to the result, up to the next head or move.
+// result ends a game. Whatever follows belongs to the result, up to the next header or move.
 func (r *reader) result(line int, result string) error {
 	r.number, r.periods = "", 0
 	if r.game != nil && r.game.ended {
@@ -323,14 +328,14 @@ func (r *reader) result(line int, result string) error {
 	r.begin(line)
 	r.game.ended = true
 	err := r.hold(line, map[string]any{"result": result})
-	if r.game.tags["Result"] != result { // the objects before have the head as it is
+	if r.game.tags["Result"] != result { // earlier objects keep the original header
 		r.game.tags = maps.Clone(r.game.tags)
 		r.game.tags["Result"] = result
 	}
 	return err
 }
 
-// finish passes on the last object of a game.
+// finish emits the last object of a game.
 func (r *reader) finish(line int) error {
 	if r.game == nil {
 		return nil
@@ -349,14 +354,14 @@ func (r *reader) finish(line int) error {
 	return err
 }
 
-// hold passes on the object before, and holds the next one.
+// hold emits the previous object and holds a new one.
 func (r *reader) hold(line int, fields map[string]any) error {
 	err := r.pass()
 	r.held = object{line: line, fields: fields}
 	return err
 }
 
-// pass passes on the object that is held.
+// pass emits the held object.
 func (r *reader) pass() error {
 	o, g := &r.held, r.game
 	if g.count == 0 {

@@ -17,7 +17,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
 
-// read returns the objects of a text, a line for each: the first field of some that it has, and then the others.
+// read returns the objects of a text, a line for each: the first field of some that it has, and
+// then the others.
 func read(text string, fields ...string) (lines []string, err error) {
 	for o, err := range pgn.Objects(strings.NewReader(text)) {
 		if err != nil {
@@ -90,7 +91,8 @@ func (w *writer) around(depth int) {
 	w.blank()
 }
 
-// TestObjects_Around adds comments, variations, marks and lines of other programs to games: their moves stay the same.
+// TestObjects_Around adds comments, variations, marks and lines of other programs to games: their
+// moves stay the same.
 func TestObjects_Around(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 300, 20_000)) {
 		w := writer{Rand: rand.New(rand.NewPCG(seed, 1))}
@@ -158,7 +160,8 @@ func TestObjects(t *testing.T) {
 	}
 }
 
-// TestObjects_Refused: a file that is no PGN is refused at once, and one with a mistake with its line.
+// TestObjects_Refused: a file that is no PGN is refused at once, and one with a mistake with its
+// line.
 func TestObjects_Refused(t *testing.T) {
 	const good = "[White \"x\"]\n1. e4 e5\n"
 	for text, want := range map[string]string{
@@ -197,8 +200,8 @@ func TestObjects_Refused(t *testing.T) {
 	}
 }
 
-// TestObjects_Lost leaves a piece of a file out, or writes one twice: a move, or the end of a comment or variation. Each time the moves stay those of their players,
-// or the file is refused.
+// TestObjects_Lost leaves a piece of a file out, or writes one twice: a move, or the end of a
+// comment or variation. Each time the moves stay those of their players, or the file is refused.
 func TestObjects_Lost(t *testing.T) {
 	refused := 0
 	for seed := range long.Seeds(t, long.N(t, 400, 20_000)) {
@@ -270,7 +273,8 @@ func TestObjects_Any(t *testing.T) {
 	}
 }
 
-// TestObjects_Names: games of the same players on one day have two names where the file tells them apart.
+// TestObjects_Names: games of the same players on one day have two names where the file tells them
+// apart.
 func TestObjects_Names(t *testing.T) {
 	const players = "[White \"Ann\"][Black \"Bob\"]"
 	for text, want := range map[string]string{

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// kind is what a token is.
+// kind is the type of a token.
 type kind byte
 
 const (
@@ -26,35 +26,36 @@ const (
 	word                  // a move, its number, or a result
 )
 
-// token is the smallest part of a file that means something.
+// token is a lexical unit of a file.
 type token struct {
 	kind  kind
-	line  int    // in which it begins
-	text  string // without what encloses it
+	line  int    // the line on which it starts
+	text  string // without its delimiters
 	name  string // of a tag
-	apart bool   // an empty line is before it
+	apart bool   // preceded by a blank line
 }
 
-// longest is the most that a token, or all that belongs to one move, may have in bytes. No event can be larger.
+// longest is the maximum size in bytes of a token, and of everything attached to one move. No event
+// can be larger.
 const longest = 1 << 20
 
 // scanner reads tokens.
 type scanner struct {
 	in    *bufio.Reader
 	line  int  // of the next byte
-	first bool // the next byte is the first one of its line
-	keeps bool // all bytes that are read are added to kept
+	first bool // the next byte starts a line
+	keeps bool // append every byte read to kept
 	kept  []byte
 }
 
 const (
 	blanks = " \t\v\f\n\r"
-	ends   = blanks + ".[]{}();$!?*" // what a word does not have after its first byte
+	ends   = blanks + ".[]{}();$!?*" // bytes that end a word
 )
 
 func isBlank(b byte) bool { return strings.IndexByte(blanks, b) >= 0 }
 
-// byte returns the next byte. Each end of a line is '\n', also that of old Macs.
+// byte returns the next byte. Every line ending, including a lone CR, is returned as '\n'.
 func (s *scanner) byte() (byte, error) {
 	b, err := s.in.ReadByte()
 	if err != nil {
@@ -75,9 +76,9 @@ func (s *scanner) byte() (byte, error) {
 	return b, nil
 }
 
-// peek returns one of the bytes that follow, '\n' after the last one.
+// peek returns the byte n places ahead, or '\n' past the end of the input.
 func (s *scanner) peek(n int) byte {
-	next, _ := s.in.Peek(n + 1) // an error comes back when the byte is read
+	next, _ := s.in.Peek(n + 1) // an error recurs when the byte is read
 	if len(next) <= n {
 		return '\n'
 	}
@@ -100,11 +101,11 @@ func (s *scanner) next() (token, error) {
 			continue
 		case isBlank(b):
 			continue
-		case b == 0xEF && s.peek(0) == 0xBB && s.peek(1) == 0xBF: // the byte order mark of a file that was appended to another one
-			s.in.Discard(2) // they were peeked at
+		case b == 0xEF && s.peek(0) == 0xBB && s.peek(1) == 0xBF: // byte order mark of a concatenated file
+			s.in.Discard(2) // cannot fail after peek
 			s.first, s.kept = first, s.kept[:kept]
 			continue
-		case b == '%' && first: // a line for other programs
+		case b == '%' && first: // an escape line, meant for other programs
 			if _, err := s.until('\n', t.line); err != nil {
 				return t, err
 			}
@@ -116,7 +117,7 @@ func (s *scanner) next() (token, error) {
 	}
 }
 
-// token reads the token that begins with a byte.
+// token reads the token that starts with b.
 func (s *scanner) token(b byte, t *token) (err error) {
 	switch b {
 	case '[':
@@ -143,10 +144,11 @@ func (s *scanner) token(b byte, t *token) (err error) {
 	return err
 }
 
-// until returns the text up to a byte. The end of the file ends a line, and nothing else.
+// until returns the text up to the byte last. The end of the file is accepted only in place of a
+// newline.
 func (s *scanner) until(last byte, line int) (string, error) {
 	var text []byte
-	begin, seen := 0, 0 // of the line, and what was searched for moves
+	begin, seen := 0, 0 // start of the line; end of the text searched for moves
 	for {
 		b, err := s.byte()
 		if last == '}' && (err != nil || b == '\n' || b == last) {
@@ -175,10 +177,11 @@ func (s *scanner) until(last byte, line int) (string, error) {
 	}
 }
 
-// headLine is a line that begins with a tag.
+// headLine matches a line that starts with a tag.
 var headLine = regexp.MustCompile(`^[ \t]*\[[ \t]*[\pL\pN_]+[ \t]*"`)
 
-// moveIn returns a move that a part of a comment has as games have them: with its number, or at its end. It is "" if there is none.
+// moveIn looks in part of a comment for something that resembles a move of the game: one that
+// follows a number, or comes last. It returns "" if there is none.
 func moveIn(text []byte) string {
 	words := strings.FieldsFunc(string(text), func(c rune) bool { return strings.ContainsRune(blanks+".!?()", c) })
 	isMark := func(word string) bool { return word[0] == '$' || signs[word] != "" || results[word] != "" }
@@ -194,7 +197,7 @@ func moveIn(text []byte) string {
 	return ""
 }
 
-// annotation returns the number of an assessment, with its $.
+// annotation reads an annotation and returns it as a NAG, including the $.
 func (s *scanner) annotation(b byte) string {
 	text := []byte{b}
 	for len(text) < 20 {
@@ -202,7 +205,7 @@ func (s *scanner) annotation(b byte) string {
 		if b == '$' && (next < '0' || next > '9') || b != '$' && (len(text) > 1 || next != '!' && next != '?') {
 			break
 		}
-		s.byte() // it was peeked at
+		s.byte() // cannot fail after peek
 		text = append(text, next)
 	}
 	if number := suffixes[string(text)]; number != "" {
@@ -233,15 +236,16 @@ func (s *scanner) word(b byte, line int) (string, error) {
 	return utf8Text(text), nil
 }
 
-// tagName is what may be before the text of a tag. The standard allows letters, digits and underscores.
+// tagName matches the name of a tag. It is more lenient than the standard, which allows only
+// letters, digits and underscores.
 var tagName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_ +#=:./-]*$`)
 
-// tag reads a tag after its [. Programs that do not know the standard write quotes and backslashes without a backslash before them: a quote ends the text
-// only if a ] follows.
+// tag reads a tag after its [. Some programs do not escape quotes and backslashes, so a quote ends
+// the value only if a ] follows.
 func (s *scanner) tag(t *token) error {
 	var name, text []byte
 	for b := s.peek(0); b != '"' && b != '\n' && b != '\r' && len(name) < 256; b = s.peek(0) {
-		s.byte() // it was peeked at
+		s.byte() // cannot fail after peek
 		name = append(name, b)
 	}
 	if t.name = strings.TrimSpace(utf8Text(name)); s.peek(0) != '"' || !tagName.MatchString(t.name) {
@@ -258,7 +262,7 @@ func (s *scanner) tag(t *token) error {
 			return fmt.Errorf(`the tag %s does not end with "]`, t.name)
 		case b == '"' && s.closes(0):
 			for b != ']' {
-				b, _ = s.byte() // closes has seen it
+				b, _ = s.byte() // closes has peeked at it
 			}
 			t.text = utf8Text(text)
 			return nil
@@ -269,7 +273,7 @@ func (s *scanner) tag(t *token) error {
 	}
 }
 
-// closes reports whether a ] follows after n bytes and blanks.
+// closes reports whether a ] follows after skipping n bytes and any blanks.
 func (s *scanner) closes(n int) bool {
 	for s.peek(n) == ' ' || s.peek(n) == '\t' {
 		n++
@@ -277,7 +281,7 @@ func (s *scanner) closes(n int) bool {
 	return s.peek(n) == ']'
 }
 
-// lineEnds reports whether nothing is in the line after the next ], which is after n bytes and blanks.
+// lineEnds reports whether the line ends after the next ], which follows n bytes and any blanks.
 func (s *scanner) lineEnds(n int) bool {
 	for s.peek(n) != ']' {
 		n++
@@ -288,10 +292,10 @@ func (s *scanner) lineEnds(n int) bool {
 	return s.peek(n) == '\n' || s.peek(n) == '\r'
 }
 
-// windows1252 has the characters 0x80 to 0x9F of Windows, which Latin-1 leaves free.
+// windows1252 holds the Windows-1252 characters 0x80 to 0x9F, which Latin-1 leaves unassigned.
 var windows1252 = []rune("€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ")
 
-// utf8Text returns a text in which bytes that are not UTF-8 are Latin-1, the encoding of the standard.
+// utf8Text converts text to UTF-8, treating invalid bytes as Latin-1, the standard's encoding.
 func utf8Text(text []byte) string {
 	if utf8.Valid(text) {
 		return string(text)

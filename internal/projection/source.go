@@ -16,16 +16,18 @@ var Open func(db any, name string) (any, error)
 // A Source is the database as one projection sees it. R is savepoint.AnyRecord. Its methods are
 // called from one goroutine.
 type Source[R any] interface {
-	// Lead waits until no other process runs the projection, and then calls fn. The context of fn is
-	// canceled when the database closes, or with lease.ErrLost when another process may take over.
+	// Lead waits until no other process runs the projection, and then calls fn. The context of fn
+	// is canceled when the database closes, or with lease.ErrLost when another process may take
+	// over.
 	Lead(ctx context.Context, fn func(context.Context) error) error
 	// Leading reports whether fn may still deliver records. Unlike the context, it is exact even
 	// right after the process was suspended.
 	Leading() bool
 	// Enroll makes retention and Purge take the saved position into account from now on.
 	Enroll(ctx context.Context) error
-	// Announce calls report once for each restore or import that the enrolled projection has not been
-	// told about. saved is its position. An error of report is returned, and it is called again then.
+	// Announce calls report once for each restore or import that the enrolled projection has not
+	// been told about. saved is its position. If report fails, Announce returns the error, and the
+	// next call reports the same restore or import again.
 	Announce(ctx context.Context, saved uint64, report func(error) error) error
 	// Save stores the position. It returns lease.ErrLost instead of overwriting the position of a
 	// process that has taken over.
@@ -43,10 +45,10 @@ type Source[R any] interface {
 	Report(update func(*Status))
 }
 
-// A Page is a stretch of the feed.
+// A Page is a contiguous part of the feed.
 type Page[R any] struct {
 	Items []Item[R] // in ascending order of position
-	UpTo  uint64    // the position at which the stretch ends
+	UpTo  uint64    // the position at which the page ends
 	More  bool      // the page is full, so more records may be waiting
 }
 

@@ -13,7 +13,8 @@ type Document struct{ Stored, Text any }
 
 // Diff is like [codec.Diff] for the readable forms of a and b. Where two values have the same text
 // but different bytes, as with a String method that returns a summary, it reports the bytes, so
-// that no difference is hidden.
+// that no difference is hidden. Byte strings that are mostly equal, such as the squares of a
+// board, are compared byte by byte.
 func Diff(a, b Document, limit int) []string {
 	a, b = Document{plain(a.Stored), plain(a.Text)}, Document{plain(b.Stored), plain(b.Text)}
 	x, y := distinguish(a, b)
@@ -27,6 +28,9 @@ func distinguish(a, b Document) (x, y any) {
 		other, ok := b.Stored.([]byte)
 		if ok && !bytes.Equal(stored, other) && codec.Equal(a.Text, b.Text) {
 			return stored, other
+		}
+		if _, raw := a.Text.([]byte); ok && raw && isMostlyEqual(stored, other) {
+			return byteList(stored), byteList(other)
 		}
 	case []any:
 		if other, ok := b.Stored.([]any); ok {
@@ -44,6 +48,29 @@ func distinguish(a, b Document) (x, y any) {
 		return distinguishMaps(stored, a, b)
 	}
 	return a.Text, b.Text
+}
+
+// isMostlyEqual reports whether a and b have the same length and differ in some of their bytes, but
+// in fewer than half.
+func isMostlyEqual(a, b []byte) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	differing := 0
+	for i := range a {
+		if a[i] != b[i] {
+			differing++
+		}
+	}
+	return differing > 0 && 2*differing < len(a)
+}
+
+func byteList(b []byte) []any {
+	list := make([]any, len(b))
+	for i, e := range b {
+		list[i] = int64(e)
+	}
+	return list
 }
 
 func distinguishMaps[K comparable](stored map[K]any, a, b Document) (any, any) {

@@ -1,9 +1,9 @@
 // Package readable prepares states and events for display. Values such as UUIDs, decimals and
 // addresses are stored as byte strings, and this package replaces them with their text.
 //
-// The type of each byte string comes from the program's Go types if it has them, and otherwise
-// from the shapes in the kind's note. The results are for people: they cannot be stored or
-// imported. No function modifies the document that it is given.
+// The type of each byte string comes from the application's Go types if they are available, and
+// otherwise from the shapes in the kind's note. The results are for people: they cannot be stored
+// or imported. No function modifies the document that it is given.
 package readable
 
 import (
@@ -24,9 +24,9 @@ import (
 // A Reader converts the documents of one database. It reads each kind's note once, so it should
 // not outlive a request or command. It is not safe for concurrent use.
 type Reader struct {
-	// Types, if not nil, returns the program's type for an event that a version of a kind stored,
-	// or for the state if event is empty. It returns nil if there is none. Types supplements the
-	// note for kinds that the program knows but has not registered.
+	// Types, if not nil, returns the application's type for an event that a version of a kind
+	// stored, or for the state if event is empty. It returns nil if there is none. Types
+	// supplements the note for kinds that the application knows but has not registered.
 	Types func(kind, event string, version savepoint.Version) reflect.Type
 
 	eng      engine.Engine

@@ -22,10 +22,10 @@ func (d Digest) Next(canonical []byte) Digest {
 	return d
 }
 
-// Chain computes the digests of consecutive records. The zero value starts at the
-// zero Digest. It is for one goroutine.
+// Chain computes the digests of consecutive records. The zero value starts at the zero Digest. A
+// Chain is not safe for concurrent use.
 type Chain struct {
-	hash    hash.Hash // kept: making one costs more than the digest of a short record
+	hash    hash.Hash // reused, because creating one costs more than hashing a short record
 	scratch [sha256.Size]byte
 	sum     Digest
 }
@@ -33,7 +33,7 @@ type Chain struct {
 // At returns the digest after the last record.
 func (c *Chain) At() Digest { return c.sum }
 
-// Begin makes d the digest before the next record.
+// Begin sets the digest that precedes the next record to d.
 func (c *Chain) Begin(d Digest) { c.sum = d }
 
 // Next adds a record and returns the digest after it.
@@ -51,9 +51,9 @@ func (c *Chain) Next(canonical []byte) Digest {
 
 var chains = sync.Pool{New: func() any { return new(Chain) }}
 
-// StateSum is a digest of a state. The zero StateSum means that none was taken.
+// StateSum is a digest of a state. The zero StateSum means that no digest was computed.
 type StateSum struct {
-	Shape uint32 // number of the state's stored shape in the note of the kind, from 1
+	Shape uint32 // number of the state's stored shape in the kind's note, starting at 1
 	Sum   uint64
 }
 

@@ -10,9 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// Envelope is an event as it is stored: the library's facts about it, and the
-// event's own bytes. Its encoding is canonical: an envelope has exactly one
-// encoding, which the digest chain covers.
+// Envelope is the stored form of an event: the library's metadata plus the event's own bytes. Its
+// encoding is canonical: an envelope has exactly one encoding, which the digest chain covers.
 type Envelope struct {
 	Time         int64  // microseconds since 1970, UTC
 	Version      uint64 // schema version
@@ -20,25 +19,27 @@ type Envelope struct {
 	From, To     string // phases
 	Actor        string
 	Origin       uint8
-	Reason       string // of a library event
+	Reason       string // set on the library's own events
 	Because      string // why the caller made the write
 	Key          string // idempotency key, on the last record of its write
 	KeySum       uint64
 	Cause        string
 	Correlation  string
 	Tags         []string
-	Revision     uint64 // of a saved state, versioned strategy
+	Revision     uint64 // revision of a saved state, under the versioned strategy
 	RevisionName string
-	Mark         uint64   // seq of the record that an error mark is about
-	Error        string   // of an error mark; before format 2 also what is in Because and Report now
-	Report       string   // of a recovery, as JSON
-	State        StateSum // of the state after the record
-	Salt         []byte   // random, where the digest of the records must not confirm a guess of what they say; Parse skips it
-	Seed         []byte   // random, of the numbers that Apply has drawn; empty if it has drawn none
-	Joint        bool     // the transaction that wrote the record also wrote to another machine
-	Postponed    int64    // of a record that goes back to an earlier state; see Timing
-	Unwalked     bool     // the state was not normalized after the event's Apply
-	Payload      []byte
+	Mark         uint64   // seq of the record that an error mark refers to
+	Error        string   // message of an error mark; before format 2 it also held Because and Report
+	Report       string   // recovery report, as JSON
+	State        StateSum // digest of the state after the record
+	// Salt is random. It is set where the records' digest must not be usable to confirm a guess at
+	// their contents. Parse skips it.
+	Salt      []byte
+	Seed      []byte // seed of the random numbers that Apply drew; empty if it drew none
+	Joint     bool   // the transaction that wrote the record also wrote to another machine
+	Postponed int64  // set on a record that returns to an earlier state; see Timing
+	Unwalked  bool   // the state was not normalized after the event's Apply
+	Payload   []byte
 }
 
 // Append appends the encoding of e to dst.
@@ -123,10 +124,10 @@ func (e *Envelope) Append(dst []byte) []byte {
 	return append(b, e.Payload...)
 }
 
-// Parse reads an envelope. Payload is part of b. Strings are copies, except that a
-// string equal to one of like, which may be e itself, shares its memory. Fields
-// that already hold the right value are not written, so that an envelope that is
-// used for one record after another causes little work for the garbage collector.
+// Parse decodes an envelope. Payload aliases b. Strings are copied, except that a string equal to
+// the corresponding one in like shares its memory; like may be e itself. Fields that already hold
+// the right value are not assigned, so reusing one envelope for many records creates little work
+// for the garbage collector.
 func (e *Envelope) Parse(b []byte, like *Envelope) error {
 	r := wire.Reader{B: b}
 	set := r.Uvarint()
@@ -211,14 +212,14 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 	return nil
 }
 
-// Terms returns what an engine may index of the record.
+// Terms returns the parts of the record that an engine may index.
 func (e *Envelope) Terms() engine.Terms {
 	return engine.Terms{Name: e.Name, From: e.From, To: e.To, Actor: e.Actor, Origin: e.Origin, Time: e.Time}
 }
 
-// Renew moves the texts of a record that format 1 wrote to the fields that have them
-// now. There, Error held the reason of a saved state and the report of a restored one,
-// and Cause the reason of the latter.
+// Renew moves the strings of a format 1 record to the fields that hold them now. In format 1, Error
+// held the reason for a saved state and the report for a restored state, and Cause held the reason
+// for a restored state.
 func (e *Envelope) Renew() {
 	if e.Reason == "" || e.Error == "" { // an error mark has no Reason
 		return
@@ -231,8 +232,8 @@ func (e *Envelope) Renew() {
 	e.Error = ""
 }
 
-// Terms holds the parts of an envelope that queries filter on. The slices are parts
-// of the encoded envelope.
+// Terms holds the parts of an envelope that queries filter on. The slices alias the encoded
+// envelope.
 type Terms struct {
 	Name, From, To, Actor []byte
 	Origin                uint8

@@ -12,28 +12,29 @@ import (
 // Head is the library's part of a machine's head.
 type Head struct {
 	Deleted      bool
-	Version      uint64 // schema version of the newest record
+	Version      uint64 // schema version of the latest record
 	Phase        string
 	Created      int64  // microseconds since 1970, UTC
-	Updated      int64  // time of the newest record
+	Updated      int64  // time of the latest record
 	Base         uint64 // seq of the snapshot at which the log starts
-	Snapshot     uint64 // seq of the newest snapshot
+	Snapshot     uint64 // seq of the latest snapshot
 	SnapshotTime int64
-	Bytes        uint64 // of all records since the base, uncompressed
-	Digest       Digest // after the newest record
-	Revision     uint64 // of the newest saved state, versioned strategy
+	Bytes        uint64 // uncompressed size of all records since the base
+	Digest       Digest // digest after the latest record
+	Revision     uint64 // latest saved revision, under the versioned strategy
 	RevisionName string
-	Mark         uint64   // seq of the newest record with an error mark
-	Gaps         Gaps     // records that recoveries have given up, ascending
-	Life         uint64   // how often the machine was deleted
-	State        StateSum // of the state after record StateSeq; the zero StateSum if none was taken
+	Mark         uint64   // seq of the latest record with an error mark
+	Gaps         Gaps     // records that recoveries have discarded, in ascending order
+	Life         uint64   // number of times the machine was deleted
+	State        StateSum // digest of the state after record StateSeq; zero if none was computed
 	StateSeq     uint64
-	Labels       []string // what the machine is found by; nil if the program that wrote the head did not know any
+	Labels       []string // labels for lookup; nil if the application that wrote the head defined none
 	Timing       Timing
 	Derived      *Derived // nil unless another version has cached its phase and labels
 }
 
-// Follow updates h by the next record, of size bytes. Digest, snapshots and gaps stay as they are.
+// Follow updates h for the next record, which is size bytes long. It does not change the digest,
+// the snapshot fields or the gaps.
 func (h *Head) Follow(e *Envelope, size int) {
 	h.FollowTime(e)
 	h.Phase, h.Version, h.Derived = e.To, e.Version, nil
@@ -96,7 +97,7 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	return seal(h.Derived.appendField(h.Timing.appendField(list)).b, from, owner)
 }
 
-// Parse reads the head of owner, the machine's key. It keeps nothing of b.
+// Parse decodes a head; owner is the machine's key. It does not retain b.
 func (h *Head) Parse(b []byte, owner string) error {
 	body, err := unseal(b, owner)
 	if err != nil {
@@ -150,9 +151,8 @@ func (h *Head) Parse(b []byte, owner string) error {
 	return nil
 }
 
-// PeekPhase reads the phase of an encoded head, which is part of b, and whether the
-// machine is deleted. It does not check the head; ok is false if b does not start
-// like one.
+// PeekPhase returns the phase of an encoded head and whether the machine is deleted. phase aliases
+// b. PeekPhase does not verify the checksum; ok is false if b does not start like a head.
 func PeekPhase(b []byte) (phase []byte, deleted, ok bool) {
 	r := wire.Reader{B: b}
 	if shape := r.Byte(); shape == 0 || shape > newestHeadShape {
@@ -164,7 +164,7 @@ func PeekPhase(b []byte) (phase []byte, deleted, ok bool) {
 	return phase, status == 1, !r.Bad && status <= 1
 }
 
-// Gap is a range of consecutive records that a recovery has given up.
+// Gap is a range of consecutive records that a recovery has discarded.
 type Gap struct{ From, To uint64 }
 
 // Gaps are the gaps of one log.
@@ -186,31 +186,31 @@ func (g Gaps) Has(seq uint64) bool {
 	return ok
 }
 
-// HeadToken identifies the past of a machine for the engine, which refuses a write that
-// builds on another past.
+// HeadToken identifies a machine's history to the engine, which rejects a write that is based on a
+// different history.
 //
-// A token is the digest of the machine's records with its first 8 bytes combined with the number
-// edits, which only writes that add no record change. Each such write sets the low 40 bits to a
-// random number, so a writer that has not seen it never has the right token by chance, even if it
-// adds the same record. The high 24 bits count the writes that removed or replaced records.
+// A token is the digest of the machine's records, with the first 8 bytes XORed with edits. Only
+// writes that add no record change edits. Each such write sets the low 40 bits to a random number,
+// so a writer that missed it does not arrive at the right token by chance, even if it adds the same
+// record. The high 24 bits count the writes that removed or replaced records.
 type HeadToken struct {
-	Token [16]byte // of the engine's head
-	edits uint64   // 0 until a write in place
+	Token [16]byte // the token stored in the engine's head
+	edits uint64   // 0 until the first in-place write
 }
 
 // randomBits is the number of random bits in HeadToken.edits.
 const randomBits = 40
 
-// Set notes the token of the engine's head, and the digest that this head contains.
+// Set initializes t from the token of the engine's head and the digest that the head contains.
 func (t *HeadToken) Set(token [16]byte, digest Digest) {
 	t.Token = token
 	t.edits = binary.BigEndian.Uint64(token[:]) ^ binary.BigEndian.Uint64(digest[:])
 }
 
-// After returns the token after a write that adds records, with the digest after them.
+// After returns the token after a write that adds records, given the digest after those records.
 func (t *HeadToken) After(digest Digest) [16]byte { return combine(digest, t.edits) }
 
-// InPlace returns the token after a write that leaves the records as they are.
+// InPlace returns the token after a write that does not change the records.
 func (t *HeadToken) InPlace(digest Digest) [16]byte { return inPlace(digest, t.Rewrites()) }
 
 // Rewritten returns the token after a write that removes or replaces records, given the digest
@@ -225,7 +225,7 @@ func inPlace(digest Digest, rewrites uint32) [16]byte {
 	return combine(digest, uint64(rewrites)<<randomBits|rand.Uint64N(1<<randomBits))
 }
 
-// IsHeadToken reports whether a head with the digest can have the token.
+// IsHeadToken reports whether token is a possible token for a head with the given digest.
 func IsHeadToken(token [16]byte, digest Digest) bool {
 	return [8]byte(token[8:]) == [8]byte(digest[8:])
 }
@@ -235,7 +235,8 @@ func combine(digest Digest, edits uint64) [16]byte {
 	return digest
 }
 
-// The shapes of a head. A head of shape 1, of file format 1, ends with the gaps.
+// The encoding versions (shapes) of a head. In shape 1, which file format 1 uses, a head ends with
+// the gaps.
 const (
 	headShapeOld = 1
 	headShape    = 2

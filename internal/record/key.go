@@ -2,15 +2,14 @@ package record
 
 import "fmt"
 
-// MachineKey returns the engine's key of a machine, which its head and its
-// snapshots are sealed with: the kind's length, the kind, the id. No two pairs
-// share a key, and the machines of a kind are neighbours in the order of their
-// ids.
+// MachineKey returns the key under which an engine stores a machine: the length of the kind, the
+// kind, and the ID. The checksums of the machine's head and snapshots cover this key. Distinct
+// pairs have distinct keys, and the machines of a kind sort together, ordered by ID.
 func MachineKey(kind, id string) string {
 	return string(append(append(append(make([]byte, 0, 1+len(kind)+len(id)), byte(len(kind))), kind...), id...))
 }
 
-// SplitMachineKey is the opposite of MachineKey.
+// SplitMachineKey is the inverse of MachineKey.
 func SplitMachineKey(key string) (kind, id string, ok bool) {
 	if key == "" || len(key) < 1+int(key[0]) {
 		return "", "", false

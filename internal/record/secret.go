@@ -11,28 +11,32 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// A machine that can be erased has a secret of its own, with which what this package encodes is encrypted (AES-256-GCM). An encrypted
-// value begins like one of a newer format, so that a program which does not know it refuses it as newer:
+// A machine that can be erased has its own secret, which encrypts its events, snapshots and head
+// with AES-256-GCM. An encrypted value starts like a value in a newer format, so a release that
+// does not support secrets rejects it as too new:
 //
-//	event     uvarint 1<<16, secret's id 8, nonce 12, encrypted event
-//	snapshot  shape 3, flags, secret's id 8, nonce 12, encrypted snapshot, crc 4
-//	head      shape 3, status, version, phase, secret's id 8, nonce 12, encrypted head, crc 4
+//	event     uvarint 1<<16, secret's ID 8, nonce 12, encrypted event
+//	snapshot  shape 3, flags, secret's ID 8, nonce 12, encrypted snapshot, crc 4
+//	head      shape 3, status, version, phase, secret's ID 8, nonce 12, encrypted head, crc 4
 //
-// The machine's key, the sort of value and the seq of an event are authenticated with it.
+// The machine's key, the type of the value and, for an event, its seq are authenticated as
+// additional data.
 
 const (
-	encryptedEvent = 1 << 16 // the bit of the envelope's field set
-	encryptedShape = 3       // of a snapshot and of a head
+	encryptedEvent = 1 << 16 // a bit in the envelope's field set
+	encryptedShape = 3       // the shape of an encrypted snapshot or head
 )
 
-// SealedForm is the first byte of a value that is stored outside of the file, in an archive or a mirror, and encrypted with a key of
-// the whole database: see package internal/sealing. No snapshot has this shape.
+// SealedForm is the first byte of a value that is stored in an archive or a mirror and encrypted
+// with a database-wide key; see package internal/sealing. No snapshot uses this number as its
+// shape.
 const SealedForm = 4
 
-// Sealed reports whether b is such a value.
+// Sealed reports whether b starts with SealedForm.
 func Sealed(b []byte) bool { return len(b) > 0 && b[0] == SealedForm }
 
-// ErrOtherSecret says that a value is encrypted with another secret than the one given: that of an earlier life of the machine.
+// ErrOtherSecret means that a value was encrypted with a different secret, one from an earlier life
+// of the machine.
 var ErrOtherSecret = errors.New("encrypted with another key")
 
 // Secret is the data key of one machine.
@@ -41,13 +45,14 @@ type Secret struct {
 	aead cipher.AEAD
 }
 
-// SecretID says which secret it is. It begins with the tag of the database that made it; of one that the first released version made, all of it is random.
+// SecretID identifies a secret. It starts with the tag of the database that created the secret,
+// except that IDs created by the first release are entirely random.
 type SecretID [secretIDLen]byte
 
-// Tag is the tag of the database that made the secret.
+// Tag returns the tag of the database that created the secret.
 func (id SecretID) Tag() [4]byte { return [4]byte(id[:]) }
 
-// NewSecret returns the encoding of a new random secret, for ParseSecret. tag is that of the database.
+// NewSecret returns a new random secret, encoded for ParseSecret. tag is the database's tag.
 func NewSecret(tag [4]byte) []byte {
 	b := make([]byte, 1+secretIDLen+secretKeyLen)
 	rand.Read(b)
@@ -56,10 +61,11 @@ func NewSecret(tag [4]byte) []byte {
 	return b
 }
 
-// ID returns which secret it is.
+// ID returns the secret's ID.
 func (s *Secret) ID() SecretID { return s.id }
 
-// SecretOfEvent returns the id of the secret that an event is encrypted with; ok is false if it is not encrypted.
+// SecretOfEvent returns the ID of the secret that an event is encrypted with. ok is false if the
+// event is not encrypted.
 func SecretOfEvent(b []byte) (id SecretID, ok bool) {
 	_, n := binary.Uvarint(b)
 	if !EncryptedEvent(b) || len(b) < n+secretIDLen {
@@ -68,7 +74,7 @@ func SecretOfEvent(b []byte) (id SecretID, ok bool) {
 	return SecretID(b[n:]), true
 }
 
-// SecretOfSnapshot is SecretOfEvent for a snapshot.
+// SecretOfSnapshot is like SecretOfEvent, but for a snapshot.
 func SecretOfSnapshot(b []byte) (id SecretID, ok bool) {
 	if !Encrypted(b) || len(b) < 2+secretIDLen {
 		return id, false
@@ -76,7 +82,7 @@ func SecretOfSnapshot(b []byte) (id SecretID, ok bool) {
 	return SecretID(b[2:]), true
 }
 
-// SecretOfHead is SecretOfEvent for a head.
+// SecretOfHead is like SecretOfEvent, but for a head.
 func SecretOfHead(b []byte) (id SecretID, ok bool) {
 	if !Encrypted(b) || len(b) < 2 {
 		return id, false
@@ -104,7 +110,7 @@ func ParseSecret(b []byte) (*Secret, error) {
 	return s, err
 }
 
-// SealEvent encrypts the event seq of owner, the machine's key.
+// SealEvent encrypts event number seq; owner is the machine's key.
 func (s *Secret) SealEvent(owner string, seq uint64, b []byte) []byte {
 	dst := binary.AppendUvarint(make([]byte, 0, len(b)+3+secretIDLen+nonceLen+16), encryptedEvent)
 	return s.seal(dst, b, additional(owner, sortEvent, seq))
@@ -140,7 +146,8 @@ func (s *Secret) OpenSnapshot(owner string, b []byte) ([]byte, error) {
 // Encrypted reports whether b is an encrypted snapshot or head.
 func Encrypted(b []byte) bool { return len(b) > 0 && b[0] == encryptedShape }
 
-// SealHead encrypts a head of owner. Status, version and phase stay readable: the engine counts them.
+// SealHead encrypts a head of owner. The status, version and phase stay in plaintext, because the
+// engine counts machines by them.
 func (s *Secret) SealHead(owner string, b []byte) []byte {
 	r := wire.Reader{B: b[2:]}
 	r.Uvarint()
@@ -168,19 +175,20 @@ const (
 	nonceLen     = 12
 )
 
-// sorts of encrypted values, which are authenticated.
+// The types of encrypted values. The type is part of the authenticated data.
 const (
 	sortEvent    = 'e'
 	sortSnapshot = 's'
 	sortHead     = 'h'
 )
 
-// additional returns what is authenticated with a value: its sort, its machine, and of an event its seq, which the event does not have.
+// additional returns the additional authenticated data for a value: its type, its machine and, for
+// an event, its seq, which the event itself does not contain.
 func additional(owner string, sort byte, seq uint64) []byte {
 	return append(binary.BigEndian.AppendUint64([]byte{sort}, seq), owner...)
 }
 
-// seal appends id, nonce and the encrypted b to dst.
+// seal appends the secret's ID, a nonce and the ciphertext of b to dst.
 func (s *Secret) seal(dst, b, additional []byte) []byte {
 	dst = append(dst, s.id[:]...)
 	from := len(dst)

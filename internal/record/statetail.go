@@ -7,9 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// StateTail is a state in the form of an earlier one and its tail: the records that lead
-// from it. So a program can store a state of an older version of its kind, which only
-// the Apply of that version can make. It is stored in place of an encoded state.
+// StateTail represents a state as an earlier state plus its tail, the records that follow it. It
+// lets an application store a state from an older version of its kind, which only that version's
+// Apply can compute. It is stored in place of an encoded state.
 type StateTail struct {
 	Seq     uint64 // State is the state right after this record
 	Version uint64 // schema version of State
@@ -17,7 +17,7 @@ type StateTail struct {
 	Records [][]byte // canonical bytes of the records Seq+1, Seq+2, ...
 }
 
-// stateTailMark begins a StateTail: msgpack never uses this byte.
+// stateTailMark is the first byte of a StateTail. msgpack never uses this byte.
 const stateTailMark = 0xc1
 
 // IsStateTail reports whether b, a stored state, is a StateTail.
@@ -34,7 +34,7 @@ func (s *StateTail) Append(dst []byte) []byte {
 	return b
 }
 
-// Parse reads a StateTail. State and Records are part of b.
+// Parse decodes a StateTail. State and Records alias b.
 func (s *StateTail) Parse(b []byte) error {
 	if !IsStateTail(b) {
 		return errors.New("not a state with its tail")

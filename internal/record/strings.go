@@ -101,6 +101,10 @@ const (
 	NoteProjections = "projections"
 	NotePurges      = "purges"
 	NoteTimeline    = "timeline"
+	NoteDowntime    = "downtime"
+	NoteChosen      = "chosen"
+	NoteBackupURL   = "backup-url"
+	NoteKeyStoreURL = "key-store-url"
 	NoteLease       = "lease/" // followed by the name of a projection
 
 	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind

@@ -43,8 +43,8 @@ func (e *Envelope) IsMaintenance() bool {
 	return e.Name == Marked || e.Name == Replaced && (e.Reason == Migrated || e.Reason == Rebuilt)
 }
 
-// IsActivity reports whether e restarts the clock of its machine. Maintenance does not, and neither
-// does the tombstone that a migration repeats. One that postpones a timer does.
+// IsActivity reports whether e restarts its machine's timer clock. Maintenance records do not,
+// unless they postpone a timer. A tombstone that a migration rewrites does not either.
 func (e *Envelope) IsActivity() bool {
 	if e.Name == Deleted {
 		prefix, _, _ := strings.Cut(CauseMigrated, "%")

@@ -1,4 +1,4 @@
-// Package safename makes names of files from any text.
+// Package safename converts arbitrary strings to portable file names.
 package safename
 
 import (
@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Of returns a name for s that every file system accepts: letters, digits, -, _ and % only,
-// and at most 120 of them. No two texts have the same name.
+// Of returns a name for s that every file system accepts. It consists of at most 120 letters,
+// digits and the characters -, _ and %. Distinct strings get distinct names.
 func Of(s string) string {
 	name := FirstOf(s)
 	if reserved[name] {
@@ -17,7 +17,7 @@ func Of(s string) string {
 	return name
 }
 
-// reserved are the names that Windows gives to devices, in every directory.
+// reserved holds the device names that Windows reserves in every directory.
 var reserved = func() map[string]bool {
 	all := map[string]bool{"con": true, "prn": true, "aux": true, "nul": true}
 	for n := range 10 {
@@ -26,7 +26,8 @@ var reserved = func() map[string]bool {
 	return all
 }()
 
-// FirstOf is Of as it was in the first released version, for what that has stored: the names of devices are left as they are.
+// FirstOf is Of as implemented in the first release, for finding the files that release stored. It
+// does not escape device names.
 func FirstOf(s string) string {
 	var b strings.Builder
 	for _, c := range []byte(s) {
@@ -42,11 +43,11 @@ func FirstOf(s string) string {
 	return fmt.Sprintf("%.80s%%%x", b.String(), sha256.Sum256([]byte(s)))[:120]
 }
 
-// Path returns the name of a file for a machine: a directory for its kind, and in it up to
-// 256, so that none grows too large. It is separated by slashes.
+// Path returns the slash-separated path of a machine's file. Each kind has a directory with up to
+// 256 subdirectories, so that no directory grows too large.
 func Path(kind, id string) string { return path(kind, id, Of) }
 
-// FirstPath is Path with the names of the first released version.
+// FirstPath is like Path, but uses the names of the first release.
 func FirstPath(kind, id string) string { return path(kind, id, FirstOf) }
 
 func path(kind, id string, of func(string) string) string {

@@ -1,4 +1,5 @@
-// Package scrub reads everything that an engine stores, in the background and again after a set time.
+// Package scrub periodically reads everything that an engine stores, in the background, to detect
+// corruption.
 package scrub
 
 import (
@@ -15,35 +16,36 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Store is what a Scrub needs of the database.
+// Store is what a Scrub needs from the database.
 type Store struct {
 	Engine engine.Scrubber
 	Log    *slog.Logger
-	Every  time.Duration // from the end of a pass to that of the next one
-	Size   func() int64  // of the file
+	Every  time.Duration // pause between passes
+	Size   func() int64  // size of the file
 	Split  func(machine string) (kind, id string)
 	Note   func(ctx context.Context, name string) ([]byte, error)
-	Save   func(ctx context.Context, name string, value []byte) error // nil where nothing can be written
+	Save   func(ctx context.Context, name string, value []byte) error // nil if the database is read-only
 	Rest   func(ctx context.Context, d time.Duration) error
 
-	// GivenUp reports whether a recovery has given up an event of a machine: the damaged bytes stay in the file.
+	// GivenUp reports whether a recovery has discarded an event of a machine. The corrupt bytes of
+	// such an event remain in the file.
 	GivenUp func(ctx context.Context, machine string, seq uint64) bool
 }
 
-// Scrub is the task of one database.
+// Scrub is the scrub task of one database.
 type Scrub struct {
-	keeping  sync.Mutex // held while the list of damages is changed
+	keeping  sync.Mutex // held while the list of corrupt values is updated
 	mu       sync.Mutex // guards the fields below
 	progress progress
 	saved    time.Time
 	unsaved  bool
 }
 
-// progress is what is stored, so that a pass goes on after a restart.
+// progress is stored so that a pass can resume after a restart.
 type progress struct {
-	Place string `json:",omitempty"` // that the pass has reached; "" = none is under way
+	Place string `json:",omitempty"` // how far the pass has got; "" if none is in progress
 	report.ScrubStats
-	Found report.ScrubStats // of the pass under way
+	Found report.ScrubStats // findings of the pass in progress
 }
 
 // The names of the notes.
@@ -53,15 +55,16 @@ const (
 )
 
 const (
-	first      = time.Minute // from Open to the first read
+	first      = time.Minute // delay from Open to the first read
 	saveEvery  = time.Minute
-	slowest    = 1 << 20 // bytes a second that are read at least
+	slowest    = 1 << 20 // minimum read rate, in bytes per second
 	shortest   = 100 * time.Millisecond
 	maxDamages = 100
-	maxBytes   = 1 << 20 // of damaged values that are kept
+	maxBytes   = 1 << 20 // maximum total size of the corrupt values that are kept
 )
 
-// Stats returns what the last pass has found, and the one under way if that is more.
+// Stats returns the findings of the last completed pass, or of the pass in progress if it has found
+// more.
 func (s *Scrub) Stats() report.ScrubStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,7 +75,7 @@ func (s *Scrub) Stats() report.ScrubStats {
 	return st
 }
 
-// Run makes one pass after the other until ctx ends.
+// Run scrubs repeatedly until ctx is done.
 func (s *Scrub) Run(ctx context.Context, db Store) {
 	if db.Rest(ctx, first) != nil {
 		return
@@ -92,7 +95,7 @@ func (s *Scrub) Run(ctx context.Context, db Store) {
 	s.save(context.WithoutCancel(ctx), db, true)
 }
 
-// load reads how far an earlier process has come.
+// load reads the progress that an earlier process saved.
 func (s *Scrub) load(ctx context.Context, db Store) {
 	b, err := db.Note(ctx, noteProgress)
 	s.mu.Lock()
@@ -103,7 +106,7 @@ func (s *Scrub) load(ctx context.Context, db Store) {
 	s.saved = time.Now()
 }
 
-// pass reads what is left of a pass.
+// pass starts or resumes a pass and runs it to the end.
 func (s *Scrub) pass(ctx context.Context, db Store) error {
 	began, slept := time.Now(), time.Now()
 	read := int64(0)
@@ -145,7 +148,7 @@ func (s *Scrub) pass(ctx context.Context, db Store) error {
 	return nil
 }
 
-// found notes a damaged value, and keeps its bytes.
+// found records a corrupt value and keeps a copy of its bytes.
 func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []byte) {
 	if d.Part == "event" && d.Machine != "" && db.GivenUp(ctx, d.Machine, d.Seq) {
 		return
@@ -178,7 +181,7 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 	}
 }
 
-// Damages returns the damaged values that were found and not forgotten yet.
+// Damages returns the corrupt values that have been found and not yet forgotten.
 func (s *Scrub) Damages(ctx context.Context, db Store) (all []report.Damage, err error) {
 	b, err := db.Note(ctx, noteDamages)
 	if err == nil && b != nil {
@@ -187,7 +190,7 @@ func (s *Scrub) Damages(ctx context.Context, db Store) (all []report.Damage, err
 	return all, err
 }
 
-// ForgetMachine removes those of one machine.
+// ForgetMachine removes the recorded corrupt values of one machine.
 func (s *Scrub) ForgetMachine(ctx context.Context, db Store, kind, id string) error {
 	s.keeping.Lock()
 	defer s.keeping.Unlock()
@@ -203,7 +206,7 @@ func (s *Scrub) ForgetMachine(ctx context.Context, db Store, kind, id string) er
 	return err
 }
 
-// Forget removes them.
+// Forget removes all recorded corrupt values.
 func (s *Scrub) Forget(ctx context.Context, db Store) error {
 	s.mu.Lock()
 	for _, st := range []*report.ScrubStats{&s.progress.ScrubStats, &s.progress.Found} {
@@ -215,7 +218,7 @@ func (s *Scrub) Forget(ctx context.Context, db Store) error {
 	return db.Save(ctx, noteDamages, nil)
 }
 
-// save stores the progress, unless that was done lately.
+// save stores the progress. Unless now is set, it does nothing if it has saved recently.
 func (s *Scrub) save(ctx context.Context, db Store, now bool) {
 	s.mu.Lock()
 	if db.Save == nil || !s.unsaved || !now && time.Since(s.saved) < saveEvery {

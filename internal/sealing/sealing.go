@@ -1,4 +1,5 @@
-// Package sealing encrypts what a database stores outside of its file, in archives and mirrors, with the keys of the file.
+// Package sealing encrypts the data that a database stores in archives and mirrors, using the keys
+// of the database file.
 package sealing
 
 import (
@@ -17,20 +18,22 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Keys encrypts and decrypts values that are stored outside of the file. A sealed value is, big-endian:
+// Keys encrypts and decrypts values that are stored outside the file. A sealed value has this
+// layout, with big-endian numbers:
 //
 //	+--------+----------+----------+-------------------+--------+
 //	| form 1 | key id 4 | nonce 24 | encrypted value   | tag 16 |
 //	+--------+----------+----------+-------------------+--------+
 //
-// The form is [record.SealedForm]. The tag also covers the sort of value and the machine. A nil *Keys encrypts nothing, and returns an error that matches
-// encryption.ErrKey for a sealed value. It may be used by several goroutines.
+// The form is [record.SealedForm]. The tag also covers the type of the value and the machine. A nil
+// *Keys encrypts nothing, and fails to open a sealed value with an error that matches
+// encryption.ErrKey. Keys is safe for concurrent use.
 type Keys struct {
 	ring    *format.Keyring
 	current atomic.Pointer[encryption.Key]
 }
 
-// The sorts of values.
+// The types of sealed values.
 const (
 	sortSnapshot = 's'
 	sortSegment  = 'a'
@@ -38,7 +41,7 @@ const (
 
 const headLen = 1 + 4 + encryption.NonceLen
 
-// New returns the keys in source, nil if that is nil.
+// New returns the Keys for source, or nil if source is nil.
 func New(source encryption.Keys) (*Keys, error) {
 	if source == nil {
 		return nil, nil
@@ -47,7 +50,7 @@ func New(source encryption.Keys) (*Keys, error) {
 	return k, k.Renew()
 }
 
-// Renew makes the source's current key that of new values.
+// Renew switches to the source's current key for new values.
 func (k *Keys) Renew() error {
 	if k == nil {
 		return nil
@@ -63,7 +66,7 @@ func (k *Keys) Renew() error {
 // SealSnapshot encrypts a snapshot of a machine.
 func (k *Keys) SealSnapshot(machine string, b []byte) []byte { return k.seal(sortSnapshot, machine, b) }
 
-// OpenSnapshot reverses SealSnapshot. A snapshot that is not sealed is returned as it is.
+// OpenSnapshot reverses SealSnapshot. An unsealed snapshot is returned unchanged.
 func (k *Keys) OpenSnapshot(machine string, b []byte) ([]byte, error) {
 	return k.open(sortSnapshot, machine, b)
 }
@@ -106,14 +109,15 @@ func (k *Keys) open(sort byte, machine string, b []byte) ([]byte, error) {
 
 func additional(sort byte, machine string) []byte { return append([]byte{sort}, machine...) }
 
-// SealSegment returns a segment whose Base has all of it, compressed and encrypted, and which has no records.
+// SealSegment returns a copy of s that has no Records, and whose Base holds both the base and the
+// records, compressed and encrypted.
 func (k *Keys) SealSegment(s *archive.Segment) *archive.Segment {
 	if k == nil {
 		return s
 	}
 	var packed bytes.Buffer
-	z, _ := flate.NewWriter(&packed, flate.DefaultCompression) // the level is right
-	write := func(b []byte) { _, _ = z.Write(b) }              // a buffer takes everything
+	z, _ := flate.NewWriter(&packed, flate.DefaultCompression) // the level is valid
+	write := func(b []byte) { _, _ = z.Write(b) }              // writing to a buffer cannot fail
 	write(appendBytes(nil, s.Base))
 	var line []byte
 	for i := range s.Records {
@@ -133,7 +137,7 @@ func appendBytes(dst, b []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 }
 
-// OpenSegment reverses SealSegment, in place. A segment that is not sealed stays as it is.
+// OpenSegment reverses SealSegment, in place. An unsealed segment is left unchanged.
 func (k *Keys) OpenSegment(s *archive.Segment) error {
 	if !record.Sealed(s.Base) {
 		return nil

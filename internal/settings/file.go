@@ -1,4 +1,4 @@
-// Package settings reads a JSON file of settings, and says of each in which line it is.
+// Package settings parses a JSON settings file and records the line number of each setting.
 package settings
 
 import (
@@ -13,11 +13,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
-// Setting is one value of a file.
+// Setting is one value in a settings file.
 type Setting struct {
-	Key  string // with the names of the objects around it: "snapshot.interval"
-	Line int    // from 1
-	Text string // of a text, a number, true or false
+	Key  string // includes the names of the enclosing objects: "snapshot.interval"
+	Line int    // starting at 1
+	Text string // the value, if it is a Scalar
 	List []string
 	Is   Type
 }
@@ -27,13 +27,22 @@ type Type int
 
 // The types of a value.
 const (
-	Scalar Type = iota // a text, a number, true or false
+	Scalar Type = iota // a string, a number or a boolean
 	List
 	Null
 )
 
-// Parse reads the settings of a file in their order. Objects may be in objects, lists hold scalars. An
-// error says in which line it is.
+// The limits of a file. Each key is compared with all earlier ones, and contains its parents' keys.
+const (
+	maxFile = 64 << 10
+	maxKeys = 1000
+)
+
+// ReadFile returns the content of a settings file, or an error if it is too large to be one.
+func ReadFile(path string) ([]byte, error) { return textfile.ReadFile(path, maxFile) }
+
+// Parse returns the settings in file, in order. Objects may be nested, and lists may contain only
+// scalars. Errors include the line number.
 func Parse(file []byte) ([]Setting, error) {
 	file, err := textfile.UTF8(file)
 	if err == nil {
@@ -64,9 +73,10 @@ type parser struct {
 	file  []byte
 	dec   *json.Decoder
 	found []Setting
+	keys  int
 }
 
-// line returns the line of the newest token.
+// line returns the line number of the latest token.
 func (p *parser) line() int {
 	return 1 + bytes.Count(p.file[:min(int(p.dec.InputOffset()), len(p.file))], []byte("\n"))
 }
@@ -90,7 +100,8 @@ func (p *parser) next() (json.Token, error) {
 	return t, nil
 }
 
-// wrong returns where the character is that an error names: right before the offset, or after it and white space.
+// wrong returns the index of the character that a syntax error refers to. It is either just before
+// offset, or after offset and any white space.
 func (p *parser) wrong(offset int, text string) int {
 	offset = min(offset, len(p.file))
 	if offset > 0 && strings.HasPrefix(text, fmt.Sprintf("invalid character %q", rune(p.file[offset-1]))) {
@@ -99,7 +110,7 @@ func (p *parser) wrong(offset int, text string) int {
 	return len(p.file) - len(bytes.TrimLeft(p.file[offset:], " \t\r\n"))
 }
 
-// advice says what is wrong at a place that is not JSON, for the mistakes that people make.
+// advice explains a syntax error at the given index, with specific advice for common mistakes.
 func (p *parser) advice(at int, err error) string {
 	rest, before := p.file[at:], bytes.TrimSpace(p.file[:at])
 	switch {
@@ -115,12 +126,16 @@ func (p *parser) advice(at int, err error) string {
 	return err.Error()
 }
 
-// object reads the settings up to the end of an object. around is its key with a dot, or "".
+// object reads settings up to the end of the current object. around is the object's key followed by
+// a dot, or "" at the top level.
 func (p *parser) object(around string) error {
 	for {
 		t, err := p.next()
 		if err != nil || t == json.Delim('}') {
 			return err
+		}
+		if p.keys++; p.keys > maxKeys {
+			return p.errorf("the file has more than %d keys: is it the right file?", maxKeys)
 		}
 		key, line := around+t.(string), p.line()
 		if i := slices.IndexFunc(p.found, func(s Setting) bool { return s.Key == key || strings.HasPrefix(s.Key, key+".") }); i >= 0 {

@@ -2,7 +2,7 @@ package settings
 
 import "slices"
 
-// Nearest returns the name that is most like s, for a message that suggests it, or "" if none is.
+// Nearest returns the name most similar to s, for use as a suggestion, or "" if none is close.
 func Nearest(s string, names []string) string {
 	best, least := "", min(max(2, len(s)/3)+1, len(s))
 	for _, name := range names {
@@ -13,7 +13,7 @@ func Nearest(s string, names []string) string {
 	return best
 }
 
-// distance returns how many characters have to be added, removed or replaced to make a from b.
+// distance returns the Levenshtein distance between a and b, in bytes.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Index is what pruning needs to know of a machine's snapshots, queued ones included. It is never changed in place: the methods
-// return a new one, so that a write that is rolled back can put the old one back.
+// Index lists a machine's snapshots, including queued ones, for pruning. It is immutable: its
+// methods return a new Index, so that a write that is rolled back can restore the old one.
 type Index struct {
 	All []Entry // ordered by seq
 }
@@ -20,20 +20,21 @@ type Index struct {
 type Entry struct {
 	Seq     uint64
 	Version uint64
-	Taken   int64 // when, in microseconds since 1970
+	Taken   int64 // when it was taken, in Unix microseconds
 	Pinned  bool
 	Saved   bool // see record.Snapshot
+	Removed record.Removal
 	Costly  bool // it was stored because the records before it are slow to replay
 	Tags    []string
 }
 
 // EntryOf returns the entry of a stored snapshot.
 func EntryOf(s *record.Snapshot) Entry {
-	return Entry{Seq: s.Seq, Version: s.Version, Taken: s.Time, Pinned: s.Pinned, Saved: s.Saved,
+	return Entry{Seq: s.Seq, Version: s.Version, Taken: s.Time, Pinned: s.Pinned, Saved: s.Saved, Removed: s.Removed,
 		Costly: s.Reason == record.SnapshotReplayTime, Tags: s.Tags}
 }
 
-// Find returns the place in All of the entry with this seq, and whether there is one.
+// Find returns the index in All of the entry with this seq, and reports whether it exists.
 func (x *Index) Find(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(x.All, seq, func(e Entry, seq uint64) int { return cmp.Compare(e.Seq, seq) })
 }
@@ -54,15 +55,16 @@ func (x *Index) Without(drop ...uint64) *Index {
 	return &Index{slices.DeleteFunc(slices.Clone(x.All), func(e Entry) bool { return slices.Contains(drop, e.Seq) })}
 }
 
-// Policy says which snapshots are kept.
+// Policy specifies which snapshots are kept.
 type Policy struct {
-	Newest int           // this many; negative = all
-	Spread bool          // and ever fewer of those before them
-	MaxAge time.Duration // but none that is older, if it is positive
+	Newest int           // keep this many of the latest; negative keeps all
+	Spread bool          // also keep earlier ones, more sparsely the older they are
+	MaxAge time.Duration // if positive, keep none that is older
 }
 
-// Prune returns the seqs of the snapshots that the policy does not keep. It always keeps the one at base, those that are pinned or have tags,
-// the last one of each version before the newest, and the newest of the rest.
+// Prune returns the seqs of the snapshots that the policy does not keep. It always keeps the
+// snapshot at base, pinned and tagged snapshots, the last snapshot of each earlier version, and the
+// latest of the remaining ones.
 func (x *Index) Prune(p Policy, base uint64, now int64) (drop []uint64) {
 	counted := 0
 	for i, e := range slices.Backward(x.All) {
@@ -79,15 +81,16 @@ func (x *Index) Prune(p Policy, base uint64, now int64) (drop []uint64) {
 	return drop
 }
 
-// The log is divided into stretches, which are longer the further back they are.
+// The log is divided into stretches, which get longer toward the past.
 const (
-	shortestStretch = 1024 // records: a replay of so many takes a millisecond or two
-	stretchesBack   = 8    // a longer stretch is at least so many times its length before the newest snapshot
+	shortestStretch = 1024 // in records; replaying this many takes a millisecond or two
+	stretchesBack   = 8    // a longer stretch lies at least this many of its lengths before the latest snapshot
 	costlyBack      = 32   // the same for a costly snapshot, whose stretch has no minimum length
 )
 
-// opensStretch reports whether snapshot i is the first one in its stretch of the log. Stretches begin at multiples of their length, which is a
-// power of two. So as the log grows two of them become one, whose first snapshot is one that was kept.
+// opensStretch reports whether snapshot i is the first in its stretch of the log. A stretch's
+// length is a power of two, and it starts at a multiple of its length. As the log grows, two
+// stretches therefore merge into one, whose first snapshot has been kept.
 func (x *Index) opensStretch(i int) bool {
 	seq := x.All[i].Seq
 	back := x.All[len(x.All)-1].Seq - seq

@@ -9,8 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// TestPrune_Spread lets logs grow to a million records, with snapshots at even and at random distances. At each moment no record is far
-// from a snapshot, and the number of snapshots grows with the logarithm of the log's length.
+// TestPrune_Spread lets logs grow to a million records, with snapshots at even and at random
+// distances. At each moment no record is far from a snapshot, and the number of snapshots grows
+// with the logarithm of the log's length.
 func TestPrune_Spread(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, every := range []uint64{100, 333, 1024, 5000} {

@@ -4,13 +4,16 @@ package sse
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"sync"
 	"time"
 )
 
 const (
-	retry = time.Second // how long a browser waits before it reconnects
+	// A browser waits for a random time in this range before it reconnects. A deploy ends all
+	// streams together, and they should come back soon but not all in the same instant.
+	minRetry, maxRetry = 200 * time.Millisecond, 600 * time.Millisecond
 
 	writeTimeout = 10 * time.Second // a client that accepts no data for this long is dropped
 	closeTimeout = time.Second      // the same, once the stream has ended
@@ -41,6 +44,7 @@ func Open(w http.ResponseWriter, r *http.Request, heartbeat time.Duration) *Stre
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store, no-transform")
 	h.Set("X-Accel-Buffering", "no") // By default nginx holds a response back until its buffer is full.
+	retry := minRetry + rand.N(maxRetry-minRetry)
 	// If w cannot flush, the first Send reports it. The client then gets one event per request.
 	_ = s.write(fmt.Appendf(nil, "retry: %d\n\n", retry.Milliseconds()))
 	if r.Method == http.MethodHead {

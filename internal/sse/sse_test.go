@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -93,9 +94,9 @@ func TestStream_OutlivesServerTimeouts(t *testing.T) {
 		assert.Equal(t, "no", r.Header.Get("X-Accel-Buffering"))
 		assert.Equal(t, "no-store, no-transform", r.Header.Get("Cache-Control"))
 		lines := bufio.NewScanner(r.Body)
-		for _, want := range []string{"retry: 1000", "", "event: alive", "data: ", "", "event: alive"} {
+		for _, want := range []string{`retry: \d+`, "", "event: alive", "data: ", "", "event: alive"} {
 			require.True(t, lines.Scan(), lines.Err())
-			assert.Equal(t, want, lines.Text())
+			assert.Regexp(t, "^"+want+"$", lines.Text())
 		}
 		assert.Equal(t, time.Minute, time.Since(start))
 	})
@@ -166,11 +167,25 @@ func shutDown(t *testing.T, server *http.Server) {
 	assert.NoError(t, server.Shutdown(ctx))
 }
 
+// Browsers reconnect soon after a deploy, and at different times.
+func TestOpen_Retry(t *testing.T) {
+	seen := map[int]bool{}
+	for range 100 {
+		w, ms := httptest.NewRecorder(), 0
+		Open(w, httptest.NewRequest(http.MethodGet, "/", nil), time.Hour).Close()
+		_, err := fmt.Sscanf(w.Body.String(), "retry: %d\n\n", &ms)
+		require.NoError(t, err)
+		require.InDelta(t, 400, ms, 200)
+		seen[ms] = true
+	}
+	assert.Greater(t, len(seen), 10)
+}
+
 // The deadline that a stream leaves behind does not affect the next request on its connection.
 func TestStream_NextRequest(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, _ *http.Server, get func(http.HandlerFunc) *http.Response) {
 		first := true
-		for _, want := range []string{"retry: 1000\n\n", "second"} {
+		for _, want := range []string{`^retry: \d+\n\n$`, "^second$"} {
 			body, err := io.ReadAll(get(func(w http.ResponseWriter, r *http.Request) {
 				if first {
 					first = false
@@ -182,7 +197,7 @@ func TestStream_NextRequest(t *testing.T) {
 				assert.NoError(t, http.NewResponseController(w).Flush())
 			}).Body)
 			require.NoError(t, err)
-			assert.Equal(t, want, string(body))
+			assert.Regexp(t, want, string(body))
 			time.Sleep(time.Minute)
 		}
 	})

@@ -140,6 +140,9 @@ func (w *world) copyFile(from, to string) {
 // restoreContinuous restores a moment of the timeline that the database is on.
 func (w *world) restoreContinuous(at backup.Moment) {
 	target := backup.Dir(filepath.Join(w.file("backup"), filepath.Base(w.path())))
+	if w.on("url") {
+		target = backup.Dir(w.file("backup"))
+	}
 	checked, err := backup.Check(ctx, target)
 	w.must("backup.Check", err)
 	w.same("backup.Check: problems", "", []backup.Problem{}, checked.Problems)
@@ -147,8 +150,9 @@ func (w *world) restoreContinuous(at backup.Moment) {
 	w.must("backup.List", err)
 	at.Generation = generations[len(generations)-1].Name
 	_, err = backup.Restore(ctx, target, w.path(), at, w.keys())
-	// If the next record was written by a process that was killed before backing it up, nothing tells
-	// whether that was before the time. The contract is then an error that names the state before it.
+	// If the next record was written by a process that was killed before backing it up, nothing
+	// tells whether that was before the time. The contract is then an error that names the state
+	// before it.
 	if e, ok := errors.AsType[*backup.MomentError](err); ok && e.Nearest != nil && w.on("kill") && !at.Time.IsZero() {
 		w.log("  the nearest moment is %v", *e.Nearest)
 		_, err = backup.Restore(ctx, target, w.path(), *e.Nearest, w.keys())

@@ -59,10 +59,12 @@ func (w *world) compactError(n name, seq uint64) error {
 
 // compactedTo returns the lowest base that a successful Compact to seq may leave.
 func (w *world) compactedTo(m *machine, seq uint64) uint64 {
-	if seq > m.Base && m.record(seq).Version == w.Version {
+	if seq > m.Base && m.record(seq).Version == w.Version && !m.stamped() {
 		return seq
 	}
-	return m.Base // a state of another version becomes the base only if it has a snapshot
+	// A state of another version, or one that is not normalized, needs a snapshot to become the
+	// base.
+	return m.Base
 }
 
 func (w *world) opCompact(n name) {

@@ -95,7 +95,7 @@ func (w *world) repairAndPurge(victims []name) {
 	live := slices.DeleteFunc(slices.Clone(victims), func(n name) bool {
 		return w.Model[n].missing() != nil
 	})
-	w.connect(w.path(), w.optionsForCorruption())
+	w.connect(ctx, w.path(), w.optionsForCorruption())
 	for _, n := range live {
 		if w.chance(2) {
 			w.write(w.newAppend(n, move{Name: "add"}, true))
@@ -121,7 +121,7 @@ func (w *world) repairAndPurge(victims []name) {
 		}
 	})
 
-	w.connect(w.path(), w.optionsForCorruption())
+	w.connect(ctx, w.path(), w.optionsForCorruption())
 	for _, n := range victims {
 		w.opPurge(n)
 	}

@@ -37,6 +37,7 @@ type redaction struct {
 	who    string
 	seqs   []uint64 // the records that change
 	result *machine // the game as it was planned, after the change
+	base   uint64   // for a kept game, the base of the log that Redact found
 }
 
 // planRedaction returns nil if the log does not mention the player.
@@ -102,7 +103,7 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 	old := w.Model[n]
 	switch {
 	case w.keeps(n):
-		return w.afterKeptRedaction(n, red.who)
+		return w.afterKeptRedaction(n, red)
 	case w.snapshotOnly(n):
 		return nil, sp.ErrUnsupported
 	case old == nil:

@@ -109,12 +109,17 @@ var features = []feature{
 	{"newphases", 40, []string{"migrate"}, anywhere},
 	{"rollback", 60, []string{"migrate"}, anywhere},
 	{"takeback", 50, []string{"rollback"}, anywhere},
+	{"handover", 45, nil, fileOnly},
+	{"rehearse", 45, nil, anywhere},
+	{"downtime", 60, []string{"timers"}, anywhere},
 
 	// Failures and the ways back from them.
 	{"kill", 35, nil, durable},
 	{"corrupt", 60, []string{"mirrors"}, fileOnly},
 	{"continuous", 25, nil, fileOnly},
 	{"recopy", 50, []string{"continuous"}, fileOnly},
+	{"url", 60, []string{"continuous"}, fileOnly},
+	{"losedisk", 80, []string{"url"}, fileOnly},
 	{"backupfile", 30, nil, fileOnly},
 	{"restore", 60, nil, fileOnly},
 	{"export", 35, nil, fileOnly},

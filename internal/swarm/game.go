@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 )
 
 // game is the state of the game under test, as the model has it.
@@ -141,9 +140,9 @@ func (g game) equal(other game) bool {
 
 // padding returns about n bytes of text that compresses poorly.
 func padding(n int64) string {
-	var b strings.Builder
-	for x := n; int64(b.Len()) < n; x = (x*1103515245 + 12345) % (1 << 31) {
-		fmt.Fprintf(&b, "%x ", x)
+	b := make([]byte, 0, max(n, 0)+16)
+	for x := n; int64(len(b)) < n; x = (x*1103515245 + 12345) % (1 << 31) {
+		b = append(strconv.AppendInt(b, x, 16), ' ')
 	}
-	return b.String()
+	return string(b)
 }

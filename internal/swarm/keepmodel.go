@@ -79,23 +79,29 @@ func (d *draft) keep(g game) error {
 	return nil
 }
 
-// afterKeptRedaction returns a kept game after keep.Store.Redact, which rewrites its whole log.
-func (w *world) afterKeptRedaction(n name, who string) (*machine, error) {
-	old := w.Model[n]
+// afterKeptRedaction returns a kept game after keep.Store.Redact, which rewrites every record in
+// its log. Records that a concurrent compaction has already archived stay as they are.
+func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
+	old, who := w.Model[n], red.who
 	switch {
 	case w.snapshotOnly(n):
 		return nil, sp.ErrUnsupported
 	case old == nil:
 		return nil, sp.ErrNotFound
-	case old.record(old.Base).Version > w.Version:
+	}
+	base := max(old.Base, red.base)
+	switch {
+	case base > old.seq():
+		return nil, sp.ErrNoPoint
+	case old.record(base).Version > w.Version:
 		return nil, sp.ErrNewer
-	case slices.Contains(old.record(old.Base).State.Core.Players, who):
+	case slices.Contains(old.record(base).State.Core.Players, who):
 		return nil, sp.ErrCompacted
-	case old.hasOther(w.Version, old.Base+1):
+	case old.hasOther(w.Version, base+1):
 		return nil, sp.ErrUnsupported
 	}
 	m := old.clone()
-	for seq := m.Base + 1; seq <= m.seq(); seq++ {
+	for seq := base + 1; seq <= m.seq(); seq++ {
 		r := m.record(seq)
 		if r.Actor == who {
 			r.Actor = ""

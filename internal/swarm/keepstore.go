@@ -212,7 +212,14 @@ func (s keepStore[M]) Recover(ctx context.Context, id string, o sp.RecoverOption
 
 func (s keepStore[M]) redact(id string, red *redaction) error {
 	defer s.replacing(id)()
+	first := true
 	return s.tables.Redact(ctx, id, func(t *table[M], meta *sp.Meta) error {
+		if first && meta.Name == "" { // This is the state at the base.
+			red.base = meta.Seq
+		} else if first {
+			red.base = meta.Seq - 1
+		}
+		first = false
 		if meta.Actor == red.who {
 			meta.Actor = ""
 		}

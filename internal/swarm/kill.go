@@ -33,6 +33,7 @@ type assignment struct {
 	Ops      []op
 	Fatal    int           // the operation that starts the countdown; if negative, Open does
 	Delay    time.Duration // the length of the countdown
+	LoseDisk bool          // instead of a countdown, the process dies once the backup has caught up
 }
 
 // A note is one line that a child process writes for its parent.
@@ -87,15 +88,18 @@ func runChild(path string, e *Engine) {
 		}
 	}
 	failure := catch(func() {
-		if a.Fatal < 0 {
+		if a.Fatal < 0 && !a.LoseDisk {
 			time.AfterFunc(10*a.Delay, die)
 		}
 		w.open()
 		for i, o := range a.Ops {
-			if i == a.Fatal {
+			if i == a.Fatal && !a.LoseDisk {
 				time.AfterFunc(a.Delay, die)
 			}
 			w.do(o)
+		}
+		if a.LoseDisk {
+			w.awaitBackup()
 		}
 	})
 	w.tell(note{Failure: failure})
@@ -115,13 +119,17 @@ func (w *world) kill(seed uint64, ops []op) int {
 		ops = ops[:i]
 	}
 	w.close()
+	loseDisk := w.sometimes("losedisk", 3)
 	possible, atomic := w.readNotes(w.spawn(assignment{
-		World: w.handover, Patience: w.env.patience, Ops: ops,
+		World: w.handover, Patience: w.env.patience, Ops: ops, LoseDisk: loseDisk,
 		Fatal: len(ops) - 1 - w.rng.IntN(4), Delay: time.Duration(w.rng.IntN(1500)) * time.Microsecond,
 	}))
 	w.log("kill -9")
 	w.use("kill")
 	w.prepareDir()
+	if loseDisk {
+		w.loseDiskAfterKill()
+	}
 
 	games := slices.SortedFunc(maps.Keys(possible), name.compare)
 	purging := slices.DeleteFunc(slices.Clone(games), func(n name) bool {
@@ -131,11 +139,11 @@ func (w *world) kill(seed uint64, ops []op) int {
 	warnings := []string{warnUnclean}
 	if len(purging) > 0 && w.on("erasable") {
 		warnings = append(warnings, warnErased) // the key is deleted before the game is
-	} else if w.sometimes("salvage", 3) {
+	} else if w.sometimes("salvage", 3) && !loseDisk {
 		w.salvage()
 	}
 	w.moveClock(1)
-	w.connect(w.path(), w.options(warnings...))
+	w.connect(ctx, w.path(), w.options(warnings...))
 	w.allowRepeats()
 	for _, n := range purging { // a caller who gets no answer calls again
 		if err := w.stores[n.Kind].Purge(ctx, n.ID); !errors.Is(err, sp.ErrNotFound) {

@@ -53,6 +53,16 @@ func (z *zoned) apply(mv move, now time.Time) {
 	}
 }
 
+// stamped reports whether the log contains the move "stamp".
+func (m *machine) stamped() bool {
+	for seq := m.Base + 1; seq <= m.seq(); seq++ {
+		if m.record(seq).Move.Name == "stamp" {
+			return true
+		}
+	}
+	return false
+}
+
 // misdeclared reports whether the move "stamp" explains a reason of DB.Health.
 func (w *world) misdeclared(r report.HealthReason) bool {
 	return w.on("misdeclared") && strings.Contains(r.Text, warnNotNormalized)

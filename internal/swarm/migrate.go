@@ -65,7 +65,8 @@ func (d *draft) takeBack(version int) {
 }
 
 // discards reports whether a rollback to record seq of a version takes back any moves. The library
-// cannot tell what a record was if it is compacted or under SnapshotOnly, so then a dry run decides.
+// cannot tell what a record was if it is compacted or under SnapshotOnly, so then a dry run
+// decides.
 func (d *draft) discards(seq uint64, version int) bool {
 	moved := slices.ContainsFunc(d.Records[seq+1-d.First:], func(r record) bool { return !r.maintenance() })
 	if d.Base <= seq && (moved || !d.w.snapshotOnly(d.name)) {

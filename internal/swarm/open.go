@@ -1,9 +1,11 @@
 package swarm
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -33,7 +35,9 @@ func (w *world) prepareDir() {
 	for id := 1; id <= w.Keys; id++ {
 		fmt.Fprintf(&keys, "%d %064x\n", id, id*7919)
 	}
-	w.must("prepare", os.MkdirAll(w.file("backup"), 0o700))
+	for _, dir := range []string{filepath.Dir(w.path()), w.file("backup"), w.file("keystore")} {
+		w.must("prepare", os.MkdirAll(dir, 0o700))
+	}
 	w.must("prepare", os.WriteFile(w.file("keys.new"), []byte(keys.String()), 0o600))
 	w.must("prepare", os.Rename(w.file("keys.new"), w.file("keys")))
 }
@@ -46,6 +50,9 @@ func (w *world) options(warnings ...string) *sp.Options {
 	warnings = append(warnings, warnSameDisk, warnSlowWalk)
 	if w.on("misdeclared") {
 		warnings = append(warnings, warnNotNormalized)
+	}
+	if w.on("url") {
+		warnings = append(warnings, urlWarnings...)
 	}
 	if w.Restored {
 		warnings = append(warnings, warnSetBack)
@@ -60,7 +67,7 @@ type keptEngine struct{ *memory.Engine }
 func (keptEngine) Close() error { return nil }
 
 // connect opens a database and registers the kinds.
-func (w *world) connect(path string, o *sp.Options) {
+func (w *world) connect(ctx context.Context, path string, o *sp.Options) {
 	var err error
 	switch {
 	case w.env.engine != nil:
@@ -73,7 +80,7 @@ func (w *world) connect(path string, o *sp.Options) {
 		o.Engine = keptEngine{w.memory}
 	}
 	w.now.Store(w.Clock)
-	w.db, err = sp.Open(path, o)
+	w.db, err = sp.OpenContext(ctx, path, o)
 	w.must("Open", err)
 	if w.on("manygames") {
 		testhook.SetLargeKind(w.db, 1)
@@ -109,6 +116,7 @@ func (w *world) disconnect() {
 	if db.Stats().Continuous.Copies > 1 {
 		w.use("recopy")
 	}
+	w.use("url")
 	if db.Stats().Mirrors.Stored > 0 {
 		w.use("mirrors")
 	}
@@ -116,17 +124,15 @@ func (w *world) disconnect() {
 
 // open starts the program.
 func (w *world) open(warnings ...string) {
-	w.connect(w.path(), w.options(warnings...))
+	w.connect(ctx, w.path(), w.options(warnings...))
 	w.start()
 }
 
 // start brings the model in line with a database that was just opened, and starts the observers.
 func (w *world) start() {
 	w.retention = retentionState{spared: map[name]bool{}, settled: map[name]*machine{}}
+	w.findBases()
 	for _, n := range w.Model.names() {
-		if m := w.Model[n]; m.BaseUnknown {
-			w.readBase(n, m.First, m.seq())
-		}
 		if m := w.Model[n]; w.snapshotOnly(n) && m.Base < m.seq() {
 			m = m.clone()
 			m.Leftover, m.FloorUnknown = m.seq(), true
@@ -147,10 +153,24 @@ func (w *world) close() {
 	w.log("Close")
 	w.disconnect()
 	w.awaitAcks()
+	w.forgetReplacedLogs()
+}
+
+// forgetReplacedLogs marks the bases that Close may have moved. Under SnapshotOnly, a snapshot that
+// it stores replaces the log of another strategy.
+func (w *world) forgetReplacedLogs() {
 	for n, m := range w.Model {
-		// Under SnapshotOnly, a snapshot stored by Close replaces the log of another strategy.
 		if w.snapshotOnly(n) && m.Base < m.seq() {
 			w.Model[n] = m.withBaseUnknown()
+		}
+	}
+}
+
+// findBases reads the bases that the model does not know.
+func (w *world) findBases() {
+	for _, n := range w.Model.names() {
+		if m := w.Model[n]; m.BaseUnknown {
+			w.readBase(n, m.First, m.seq())
 		}
 	}
 }
@@ -165,7 +185,7 @@ func (w *world) inCopy(path string, o *sp.Options, fn func()) {
 		w.db, w.stores, w.tally = db, stores, tally
 	}()
 	w.db, o.ReadOnly = nil, true
-	w.connect(path, o)
+	w.connect(ctx, path, o)
 	fn()
 	w.disconnect()
 }

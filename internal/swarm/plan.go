@@ -66,16 +66,28 @@ func (p plan) play(env environment) outcome {
 		done <- f
 	}()
 	o := outcome{plan: p}
-	select {
-	case o.failure = <-done:
-	case <-time.After(4*env.patience + time.Duration(len(p.ops))*100*time.Millisecond):
-		stacks := make([]byte, 1<<20)
-		o.failure = &failure{"the run hangs", string(stacks[:runtime.Stack(stacks, true)])}
-	}
+	o.failure = w.await(done, 4*env.patience+time.Duration(len(p.ops))*100*time.Millisecond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o.trace, o.used, o.ops = slices.Clone(w.trace), maps.Clone(w.used), int(w.ops.Load())
 	return o
+}
+
+// await returns the result of a run, or a failure if no operation begins for as long as limit. A
+// run that is only slow, as under the race detector on a busy host, does not fail.
+func (w *world) await(done <-chan *failure, limit time.Duration) *failure {
+	for {
+		before := w.ops.Load()
+		select {
+		case f := <-done:
+			return f
+		case <-time.After(limit):
+		}
+		if w.ops.Load() == before {
+			stacks := make([]byte, 1<<20)
+			return &failure{"the run hangs", string(stacks[:runtime.Stack(stacks, true)])}
+		}
+	}
 }
 
 // scratchDir creates a directory, if possible on a file system where syncs cost nothing.

@@ -226,6 +226,7 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 			}
 			return time.Time{}, nil
 		}
+		kind.TimerActor = func(st *S) string { return p.game(st).timerActor() }
 	}
 	if s.on("resume") {
 		kind.Resume = func(st *S, paused time.Duration) {

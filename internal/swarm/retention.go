@@ -38,7 +38,7 @@ func (w *world) retentionBounds(n name, passes int) (low, high uint64) {
 			low = high
 		}
 	}
-	if m.hasOther(w.Version, m.Base) {
+	if m.hasOther(w.Version, m.Base) || m.stamped() {
 		low = m.Base // see compactedTo
 	}
 	if w.lagging() {

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/offsite"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/report"
@@ -20,6 +21,7 @@ import (
 type setup struct {
 	On         featureSet
 	Dir        string   // holds the file and everything that belongs to it
+	Disk       int      // counts the disks that were lost
 	Location   Location // used with an external engine
 	Version    int
 	Strategies []sp.Strategy // one for each kind
@@ -91,10 +93,11 @@ func (s *setup) snapshotOnly(n name) bool { return s.Strategies[n.Kind] == sp.Sn
 
 // path returns the path of the database.
 func (s *setup) path() string {
+	name := "games.db"
 	if s.on("largefile") {
-		return s.file(largeFile)
+		name = largeFile
 	}
-	return s.file("games.db")
+	return filepath.Join(s.Dir, fmt.Sprint("disk", s.Disk), name)
 }
 
 // phase returns what a version of the program calls a stage.
@@ -205,6 +208,18 @@ func (s *setup) options() *sp.Options {
 	}
 	if s.on("continuous") {
 		o.Backup = backup.Options{Directory: s.file("backup")}
+	}
+	if s.on("url") {
+		o.Backup = backup.Options{URL: s.url("backup")}
+		if s.on("archive") { // Unlike the default archive, this one receives every compaction.
+			var err error
+			if o.Archive, err = offsite.Archive(o.Backup.URL); err != nil {
+				panic(err)
+			}
+		}
+		if s.on("erasable") {
+			o.KeyStore, o.KeyStoreURL = nil, s.url("keystore")
+		}
 	}
 	if s.on("recopy") {
 		o.Backup.Every = 30 * time.Millisecond

@@ -23,6 +23,10 @@ func (r *record) due() int64 {
 	return at
 }
 
+// timerActor returns the actor of a timeout. It depends on the state, but not on what Redact
+// changes.
+func (g game) timerActor() string { return fmt.Sprint("timer of stage ", g.Core.Stage) }
+
 // goBack gives record r the state after an earlier record. since is from when Kind.Resume counts.
 // If the timer of that state would be overdue, it gets the time that it had left then.
 func (w *world) goBack(r, earlier *record, since int64, resume bool) {
@@ -60,6 +64,9 @@ func (w *world) afterTimer(n name, m *machine) *machine {
 		return nil
 	}
 	d := w.draftOn(n, m)
+	if !w.keeps(n) {
+		d.actor = m.last().State.timerActor()
+	}
 	w.must("the model", d.move(move{Name: "timeout"}))
 	d.last().Timer = true
 	return d.finish("")

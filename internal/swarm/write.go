@@ -155,8 +155,8 @@ func (w *world) opAppend(n name) {
 // opSpoil makes a write that leaves a state which cannot be decoded, and so must change nothing.
 func (w *world) opSpoil(n name) {
 	spoil, wait := move{Name: "spoil"}, !w.sometimes("go", 2)
-	// A table has no encoding of its own; see world.unsavable. Kind.Normalized promises that no such
-	// write is made, and a large state does not check that every time.
+	// A table has no encoding of its own; see world.unsavable. Kind.Normalized promises that no
+	// such write is made, and a large state does not check that every time.
 	if w.keeps(n) || w.Normalized {
 		w.writeRandomly(w.newAppend(n, move{Name: "fail"}, wait))
 		return

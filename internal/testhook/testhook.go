@@ -6,22 +6,24 @@ import "context"
 
 // The functions take a *savepoint.DB.
 var (
-	// VerifyAll makes a first pass of the verification in the background, at once and without a rest.
+	// VerifyAll runs the first pass of the background verification immediately and without pauses.
 	VerifyAll func(ctx context.Context, db any) error
-	// EvictAll removes all machines from the memory that are not in use, and keeps no digests of them.
+	// EvictAll evicts all machines that are not in use from the cache, and keeps no digests of
+	// them.
 	EvictAll func(db any)
-	// ScrubOnce reads the whole file once, without any rest.
+	// ScrubOnce scrubs the entire file once, without pauses.
 	ScrubOnce func(db any)
 	// CheckNormalized makes a registered kind check Kind.Normalized after every event.
 	CheckNormalized func(db any, kind string)
-	// SetLargeKind sets the number of machines from which a kind gets the bookkeeping of a large one.
-	// Call it before Register.
+	// SetLargeKind sets the number of machines at which a kind is treated as large. Call it before
+	// Register.
 	SetLargeKind func(db any, machines int64)
 	// FixSeed derives the seeds of new records from seed. Nil makes them random again.
 	FixSeed func(db any, seed *uint64)
 )
 
-// Variables returns the environment variables that set options, each with its key in a file of settings and with the option.
+// Variables returns the environment variables that set options. Each entry holds the variable, its
+// key in a settings file, and the option.
 var Variables func() [][3]string
 
 // DeferChecks makes Open treat every file like a large original whose process was killed or closed

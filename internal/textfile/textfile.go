@@ -1,4 +1,5 @@
-// Package textfile reads texts as editors and shells save them: in UTF-8 or UTF-16, with or without a byte order mark.
+// Package textfile reads text as editors and shells save it: in UTF-8 or UTF-16, with or without a
+// byte order mark.
 package textfile
 
 import (
@@ -14,16 +15,16 @@ import (
 	"unicode/utf8"
 )
 
-// NewReader returns the text of a stream without its byte order mark, in UTF-8 if it is in UTF-16. A text in another encoding comes as it is:
-// [Lines] and [Valid] refuse it.
+// NewReader returns a reader that strips the byte order mark from in and converts UTF-16 to UTF-8.
+// Text in any other encoding passes through unchanged; [Lines] and [Valid] reject it.
 func NewReader(in io.Reader) io.Reader { return &reader{in: bufio.NewReader(in)} }
 
 type reader struct {
 	in    *bufio.Reader
 	begun bool
-	order binary.ByteOrder // of UTF-16, nil = another encoding
-	text  []byte           // decoded, and not read yet
-	err   error            // after text
+	order binary.ByteOrder // nil unless the input is UTF-16
+	text  []byte           // decoded but not yet read
+	err   error            // returned once text is consumed
 }
 
 func (r *reader) Read(p []byte) (int, error) {
@@ -38,7 +39,7 @@ func (r *reader) Read(p []byte) (int, error) {
 		}
 		mark := 0
 		r.order, mark = encodingOf(begin)
-		r.in.Discard(mark) // it was peeked at
+		r.in.Discard(mark) // cannot fail after Peek
 	}
 	if r.order == nil {
 		return r.in.Read(p)
@@ -54,7 +55,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// decode decodes what is in the buffer. A pair of units that make one character is not divided.
+// decode decodes the buffered input, without splitting a surrogate pair.
 func (r *reader) decode() {
 	_, r.err = r.in.Peek(4)
 	raw, _ := r.in.Peek(r.in.Buffered())
@@ -71,8 +72,9 @@ func (r *reader) decode() {
 	r.in.Discard(len(raw))
 }
 
-// encodingOf returns the order of the bytes of a UTF-16 text, nil for another one, and the length of its byte order mark. UTF-16 without a mark is
-// known by the half of its first character that is zero: no text begins with a zero character.
+// encodingOf returns the byte order of UTF-16 text, or nil for any other encoding, and the length
+// of the byte order mark. UTF-16 without a mark is recognized by a zero byte in its first
+// character, since no text starts with a NUL character.
 func encodingOf(text []byte) (order binary.ByteOrder, mark int) {
 	switch {
 	case bytes.HasPrefix(text, []byte("\uFEFF")):
@@ -93,7 +95,8 @@ func encodingOf(text []byte) (order binary.ByteOrder, mark int) {
 
 var errHalf = errors.New("it is UTF-16 with half a character: save it as UTF-8")
 
-// appendUTF16 appends characters of UTF-16, up to one of which there is a half only.
+// appendUTF16 converts UTF-16 to UTF-8 and appends it to dst. It stops with an error at an
+// incomplete character.
 func appendUTF16(dst, raw []byte, order binary.ByteOrder) ([]byte, error) {
 	for ; len(raw) > 1; raw = raw[2:] {
 		c := rune(order.Uint16(raw))
@@ -114,7 +117,8 @@ func appendUTF16(dst, raw []byte, order binary.ByteOrder) ([]byte, error) {
 	return dst, nil
 }
 
-// UTF8 returns a whole file as [NewReader] does. Of a file in UTF-8 the result is a part. It leaves no other copy of the text in memory.
+// UTF8 converts an entire file as [NewReader] does. If the file is already UTF-8, the result
+// aliases it. UTF8 leaves no other copy of the text in memory.
 func UTF8(file []byte) ([]byte, error) {
 	order, mark := encodingOf(file)
 	if order == nil {
@@ -127,11 +131,11 @@ func UTF8(file []byte) ([]byte, error) {
 	return text, nil
 }
 
-// Valid returns an error with the line of the first byte that is not UTF-8.
+// Valid checks text with ValidLine, and returns an error that names the first invalid line.
 func Valid(text []byte) error {
 	for n := 1; len(text) > 0; n++ {
 		line, rest, _ := bytes.Cut(text, []byte("\n"))
-		if err := validLine(line); err != nil {
+		if err := ValidLine(line); err != nil {
 			return fmt.Errorf("line %d: %w", n, err)
 		}
 		text = rest
@@ -139,7 +143,8 @@ func Valid(text []byte) error {
 	return nil
 }
 
-func validLine(line []byte) error {
+// ValidLine returns an error that locates the first byte of a line that is zero or not UTF-8.
+func ValidLine(line []byte) error {
 	if bytes.IndexByte(line, 0) >= 0 {
 		return errors.New("it has a zero character: the file is no text, or has to be saved as UTF-8")
 	}
@@ -155,7 +160,7 @@ func validLine(line []byte) error {
 	}
 }
 
-// lastWord returns the last characters of a text, to show where something is.
+// lastWord returns the last few characters of text, as context for an error message.
 func lastWord(text []byte) []byte {
 	from := len(text)
 	for n := 0; from > 0 && n < 12; n++ {
@@ -165,18 +170,20 @@ func lastWord(text []byte) []byte {
 	return text[from:]
 }
 
-// Line is a line of a text.
+// Line is one line of text.
 type Line struct {
-	Number int    // from 1
-	Text   []byte // without its end, and until the next line only
+	Number int    // starting at 1
+	Text   []byte // without the line ending; valid only until the next line is read
 }
 
-// Lines returns the lines of a stream, without those that are blank. The last one has an error if the text is not UTF-8 or UTF-16, or a line is
-// longer than most returns, in bytes, for its beginning of up to 64 KiB: what follows these is not read. Errors do not name the line.
+// Lines iterates over the non-blank lines of a stream. It ends with an error if the text is neither
+// UTF-8 nor UTF-16, or if a line is too long, in which case the rest is not read. The length limit,
+// in bytes, is what most returns for the first 64 KiB of the line. Errors do not include the line
+// number.
 func Lines(in io.Reader, most func(begin []byte) int) iter.Seq2[Line, error] {
 	return func(yield func(Line, error) bool) {
 		lines := bufio.NewReaderSize(NewReader(in), 1<<16)
-		var long []byte // what was read of a line that the buffer of lines does not hold
+		var long []byte // accumulates a line that exceeds the reader's buffer
 		for n := 1; ; n++ {
 			text, err := lines.ReadSlice('\n')
 			longest := math.MaxInt
@@ -195,7 +202,7 @@ func Lines(in io.Reader, most func(begin []byte) int) iter.Seq2[Line, error] {
 				err = fmt.Errorf("it is longer than %.1f MiB", float64(longest)/(1<<20))
 			case err == nil || ended:
 				text = bytes.TrimSuffix(bytes.TrimSuffix(text, []byte("\n")), []byte("\r"))
-				err = validLine(text)
+				err = ValidLine(text)
 			}
 			if err != nil {
 				yield(Line{Number: n}, err)

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Micros returns the first microsecond since 1970 that is not before a time, and for a time that no int64 can hold the nearest one that it can.
+// Micros returns the first microsecond since 1970 that is not before a time, and for a time that no
+// int64 can hold the nearest one that it can.
 func Micros(at time.Time) int64 {
 	us := at.UnixMicro()
 	switch sec := at.Unix(); {
@@ -19,7 +20,8 @@ func Micros(at time.Time) int64 {
 	return us
 }
 
-// Jumps finds out that the wall clock has got ahead of the time that has passed, as after the computer has slept.
+// Jumps finds out that the wall clock has got ahead of the time that has passed, as after the
+// computer has slept.
 type Jumps struct {
 	clock, real time.Time
 	until       time.Time // by real time

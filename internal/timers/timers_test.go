@@ -147,7 +147,8 @@ func TestLines(t *testing.T) {
 	})
 }
 
-// A machine that the start finds both in the cache and in the file is retried after the first pause.
+// A machine that the start finds both in the cache and in the file is retried after the first
+// pause.
 func TestQueue_RejectedTwice(t *testing.T) {
 	q, now := started(), time.Unix(1000, 0)
 	for range 2 {

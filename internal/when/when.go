@@ -1,4 +1,4 @@
-// Package when reads moments: as people type them, and as programs print them.
+// Package when parses times, both as people type them and as programs print them.
 package when
 
 import (
@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// Help says in which forms people give a moment.
+// Help describes the accepted forms of a time, for messages.
 const Help = `a time such as 2026-12-21T08:30:00Z or "08:30" (UTC; the last one), or how long ago: 10m or 2d`
 
-// Past reads a moment that is not in the future: a date with or without a time of day, a time of day, which is the last one that has passed, or how
-// long ago it was. Without a time zone it is in UTC.
+// Past parses a time that is not in the future. text is a date with an optional time of day, a time
+// of day alone, which means its most recent occurrence, or a duration before now. The default time
+// zone is UTC.
 func Past(text string, now time.Time) (time.Time, error) {
 	t, _, err := read(text, now)
 	if err == nil && t.After(now) {
@@ -23,8 +24,9 @@ func Past(text string, now time.Time) (time.Time, error) {
 	return t, err
 }
 
-// UpTo reads a moment as Past does, up to which everything is meant. What is printed as 08:30:05 may have happened half a second later, so a time with seconds
-// is the end of that second, or of the last digit of its fraction.
+// UpTo is like Past, but for an inclusive upper bound. Something printed as 08:30:05 may have
+// happened half a second later, so a time with seconds is extended to the end of that second, or of
+// the last digit of its fraction.
 func UpTo(text string, now time.Time) (time.Time, error) {
 	t, unit, err := read(text, now)
 	if err == nil && t.After(now) {
@@ -38,13 +40,13 @@ func UpTo(text string, now time.Time) (time.Time, error) {
 	return t, err
 }
 
-// Until reads a moment as UpTo does. A date may be in the future.
+// Until is like UpTo, but accepts a date in the future.
 func Until(text string, now time.Time) (time.Time, error) {
 	t, unit, err := read(text, now)
 	return t.Add(max(0, unit-time.Microsecond)), err
 }
 
-// read also returns the unit of a time's last digit, 0 if it has no seconds.
+// read parses a time. It also returns the unit of the last digit, or 0 if the time has no seconds.
 func read(text string, now time.Time) (t time.Time, unit time.Duration, err error) {
 	if ago, err := Duration(strings.TrimPrefix(text, "-")); err == nil {
 		return now.Add(-ago).UTC(), 0, nil
@@ -63,7 +65,8 @@ func read(text string, now time.Time) (t time.Time, unit time.Duration, err erro
 	return t, w.unit, err
 }
 
-// Next returns the first moment after another one at which it is the time of day in a text, as Until reads it. It is not ok for any other text.
+// Next returns the first occurrence after the given time of the time of day in text, which is
+// parsed as by Until. ok is false if text is not a time of day.
 func Next(text string, after time.Time) (t time.Time, ok bool) {
 	w, err := readWritten(text)
 	if err != nil || w == nil || w.date {
@@ -73,8 +76,8 @@ func Next(text string, after time.Time) (t time.Time, ok bool) {
 	return t.Add(max(0, w.unit-time.Microsecond)), err == nil
 }
 
-// Date reads a date with or without a time of day, and seconds since 1970 as Number has them. A program has written it, so it needs no clock to be
-// understood.
+// Date parses a date with an optional time of day, or a Unix time as accepted by Number. It is for
+// times written by programs, which do not depend on the current time.
 func Date(text string) (time.Time, error) {
 	if since1970.MatchString(text) {
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -94,13 +97,15 @@ func Date(text string) (time.Time, error) {
 	return w.moment()
 }
 
-// since1970 is a number that can be nothing but a count from 1970 on: with fewer digits it may be a year, or a day.
+// since1970 matches a number that can only be a Unix time. With fewer digits it could be a year or
+// a date.
 var since1970 = regexp.MustCompile(`^-?[0-9]{9,}(\.[0-9]*)?$`)
 
-// Count returns the moment of a whole number of seconds since 1970. A large one counts milliseconds, microseconds or nanoseconds.
+// Count converts an integer Unix time. Depending on its magnitude, n counts seconds, milliseconds,
+// microseconds or nanoseconds.
 func Count(n int64) (time.Time, error) {
 	switch size := max(n, -n); {
-	case size < 0: // the least number has no opposite
+	case size < 0: // math.MinInt64 cannot be negated
 	case size < 1e11:
 		return time.Unix(n, 0).UTC(), nil
 	case size < 1e14:
@@ -113,7 +118,7 @@ func Count(n int64) (time.Time, error) {
 	return time.Time{}, noTime(n)
 }
 
-// Number returns the moment of a number as Count does, to the microsecond.
+// Number is like Count, but for a floating-point number. The result is rounded to the microsecond.
 func Number(v float64) (time.Time, error) {
 	for _, unit := range []struct{ below, micros float64 }{{1e11, 1e6}, {1e14, 1e3}, {1e17, 1}, {1 << 63, 1e-3}} {
 		if math.Abs(v) < unit.below {
@@ -127,10 +132,10 @@ func noTime(v any) error {
 	return fmt.Errorf("%v is no time: use a date and time, or a number of seconds since 1970", v)
 }
 
-// longUnits are those that time.ParseDuration does not know.
+// longUnits matches weeks and days, which time.ParseDuration does not support.
 var longUnits = regexp.MustCompile(`^(?:([0-9]{1,4})w)?(?:([0-9]{1,5})d)?`)
 
-// Duration reads a duration that is not negative, such as 10m, 1h30m or 2d.
+// Duration parses a non-negative duration, such as 10m, 1h30m or 2d.
 func Duration(text string) (time.Duration, error) {
 	const day = 24 * time.Hour
 	long := longUnits.FindStringSubmatch(text)

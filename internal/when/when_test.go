@@ -64,7 +64,8 @@ func TestDate(t *testing.T) {
 	}
 }
 
-// TestUpTo: what happened at a moment is not after that moment as it is printed, with any number of digits.
+// TestUpTo: what happened at a moment is not after that moment as it is printed, with any number of
+// digits.
 func TestUpTo(t *testing.T) {
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
 	now := time.Date(2026, 12, 22, 12, 0, 0, 500_000_000, time.UTC)
@@ -113,7 +114,8 @@ func TestPast(t *testing.T) {
 	}
 }
 
-// TestPast_ClocksChange: where the clocks are changed, a time of day may be missing, or be there twice.
+// TestPast_ClocksChange: where the clocks are changed, a time of day may be missing, or be there
+// twice.
 func TestPast_ClocksChange(t *testing.T) {
 	const spring, autumn = "2026-03-29T", "2026-10-25T" // at 01:00 UTC in Berlin: from 02:00 to 03:00, and from 03:00 to 02:00
 	for _, c := range []struct{ now, text, want string }{

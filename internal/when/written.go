@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// written is a date, a time of day, or both, as somebody has written them.
+// written is a parsed date, time of day, or both.
 type written struct {
 	text        string
 	date, clock bool
-	wall        time.Time // what calendar and clock show, as if it was in UTC; without a date in the zero day
+	wall        time.Time // the wall clock reading, as if in UTC; on the zero day if there is no date
 	zone        *time.Location
-	unit        time.Duration // of the last digit, 0 if there are no seconds
+	unit        time.Duration // unit of the last digit; 0 if there are no seconds
 }
 
-// The parts of a time: the date, what is between it and the clock, the clock, and the zone in one of two forms. The second date is that of names of
-// files, without any separator.
+// Patterns for the parts of a time: the date, the clock, and the zone as an offset or a name. The
+// short forms have no separators, as in file names.
 const (
 	dateForm     = `([0-9]{4})[-./]([0-9]{1,2})[-./]([0-9]{1,2})`
 	clockForm    = `([0-9]{1,2}):([0-9]{2})(?::([0-9]{2})(?:[.,]([0-9]+))?)?`
@@ -27,7 +27,7 @@ const (
 	shortClock   = `([0-9]{2})([0-9]{2})(?:([0-9]{2})(?:[.,]([0-9]+))?)?`
 	offsetForm   = `[+-][0-9]{2}(?::?[0-9]{2}(?::?[0-9]{2})?)?`
 	zoneForm     = `(?: ?(Z|z|UTC|GMT|` + offsetForm + `)(?: [A-Z]+| [+-][0-9]+)?(?:\[[^\]]+\])?| ([A-Za-z][A-Za-z0-9_+/-]*))?`
-	monotoneForm = `(?: m=[+-][0-9.]+)?` // what Go prints after a time that it has just taken
+	monotoneForm = `(?: m=[+-][0-9.]+)?` // the monotonic reading that time.Time.String prints
 )
 
 var forms = []*regexp.Regexp{
@@ -35,7 +35,7 @@ var forms = []*regexp.Regexp{
 	regexp.MustCompile(`^` + shortDate + `(?:[Tt]` + shortClock + `)?` + zoneForm + monotoneForm + `$`),
 }
 
-// readWritten returns nil for a text that is neither a date nor a time of day.
+// readWritten parses text. It returns nil if text is neither a date nor a time of day.
 func readWritten(text string) (*written, error) {
 	text = strings.TrimSpace(text)
 	for _, form := range forms {
@@ -44,7 +44,8 @@ func readWritten(text string) (*written, error) {
 			continue
 		}
 		w := &written{text: text, date: part[1] != "", clock: part[4] != ""}
-		if !w.set(part[1:8]) || !w.clock && part[8] != "" && part[8][0] < 'A' { // a date with an offset is half of something else
+		// A date with an offset but no clock is a fragment of something else.
+		if !w.set(part[1:8]) || !w.clock && part[8] != "" && part[8][0] < 'A' {
 			break
 		}
 		var err error
@@ -54,7 +55,8 @@ func readWritten(text string) (*written, error) {
 	return nil, nil
 }
 
-// set sets the wall clock from year, month, day, hour, minute, second and the digits of its fraction. It reports whether there is such a time.
+// set sets the wall clock from year, month, day, hour, minute, second and the digits of the
+// fraction. It reports whether they form a valid time.
 func (w *written) set(parts []string) bool {
 	var n [7]int
 	if parts[5] != "" {
@@ -89,7 +91,7 @@ func zoneOf(offset, name string) (*time.Location, error) {
 			return nil, fmt.Errorf("the time zone %s is not known here: use an offset such as +01:00", name)
 		}
 		return zone, nil
-	case name != "": // several countries share most abbreviations
+	case name != "": // most abbreviations are ambiguous
 		return nil, fmt.Errorf("%q is no time zone: use an offset such as +01:00, or a name such as Europe/Berlin", name)
 	case offset == "" || offset[0] >= 'A':
 		return time.UTC, nil
@@ -109,7 +111,8 @@ func zoneOf(offset, name string) (*time.Location, error) {
 	return time.FixedZone("", seconds), nil
 }
 
-// moment returns the moment of a date. One without a time of day is the beginning of the day.
+// moment returns the point in time that a date denotes. Without a time of day, that is the start of
+// the day.
 func (w *written) moment() (time.Time, error) {
 	all, skipped := shown(w.wall, w.zone)
 	if !w.clock && len(all) == 0 { // the clocks were put forward at midnight
@@ -122,7 +125,7 @@ func (w *written) moment() (time.Time, error) {
 	return w.only(w.wall, all)
 }
 
-// last returns the last moment at which the clocks have shown a time of day.
+// last returns the most recent occurrence of a time of day.
 func (w *written) last(now time.Time) (time.Time, error) {
 	year, month, day := now.In(w.zone).Date()
 	for ; ; day-- {
@@ -138,7 +141,8 @@ func (w *written) last(now time.Time) (time.Time, error) {
 	}
 }
 
-// only returns the one moment at which the clocks have shown a time, or why there is not one.
+// only returns the single element of all, the occurrences of a wall clock time. It returns an error
+// if that time was skipped or is ambiguous.
 func (w *written) only(wall time.Time, all []time.Time) (time.Time, error) {
 	switch len(all) {
 	case 0:
@@ -150,8 +154,9 @@ func (w *written) only(wall time.Time, all []time.Time) (time.Time, error) {
 		all[0].Format(time.RFC3339Nano), all[1].Format(time.RFC3339Nano))
 }
 
-// shown returns the moments at which the clocks of a zone show a time, in their order: none if they are put forward over it, two if they are put back.
-// The other result is the moment at which clocks that nobody puts forward would show it.
+// shown returns, in order, the points in time at which the clocks of a zone show wall: none if they
+// are set forward past it, and two if they are set back. unchanged is when the clocks would show
+// wall if they were not set forward.
 func shown(wall time.Time, zone *time.Location) (all []time.Time, unchanged time.Time) {
 	for _, days := range []int{1, -1} {
 		_, offset := wall.AddDate(0, 0, days).In(zone).Zone()

@@ -1,4 +1,5 @@
-// Package wire reads the numbers, bytes and texts of stored values. Packages format and record write them.
+// Package wire decodes the integers, byte strings and strings that stored values consist of.
+// Packages format and record write them.
 package wire
 
 import (
@@ -9,16 +10,17 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Reader reads from the front of B. If B is too short for a value, Bad is set, and that value and all later ones are zero.
+// Reader reads from the front of B. If B is too short for a value, Bad is set, and that value and
+// all later ones are zero.
 type Reader struct {
 	B   []byte
 	Bad bool
 }
 
-// Fail sets Bad: B has something that cannot be there.
+// Fail marks the input as malformed by setting Bad.
 func (r *Reader) Fail() { r.Bad, r.B = true, nil }
 
-// Uvarint reads a number from 0 on, of 1 to 10 bytes.
+// Uvarint reads an unsigned varint of 1 to 10 bytes.
 func (r *Reader) Uvarint() uint64 {
 	if len(r.B) > 0 && r.B[0] < 0x80 {
 		v := r.B[0]
@@ -34,7 +36,7 @@ func (r *Reader) Uvarint() uint64 {
 	return v
 }
 
-// Uint32 is Uvarint for a number that has to fit.
+// Uint32 is like Uvarint, but fails if the value does not fit in 32 bits.
 func (r *Reader) Uint32() uint32 {
 	v := r.Uvarint()
 	if v > math.MaxUint32 {
@@ -44,7 +46,7 @@ func (r *Reader) Uint32() uint32 {
 	return uint32(v)
 }
 
-// Varint reads a number of 1 to 10 bytes.
+// Varint reads a signed varint of 1 to 10 bytes.
 func (r *Reader) Varint() int64 {
 	v, n := binary.Varint(r.B)
 	if n <= 0 {
@@ -55,7 +57,7 @@ func (r *Reader) Varint() int64 {
 	return v
 }
 
-// Fixed64 reads a number of 8 bytes.
+// Fixed64 reads a big-endian uint64.
 func (r *Reader) Fixed64() uint64 {
 	if v := r.Take(8); v != nil {
 		return binary.BigEndian.Uint64(v)
@@ -71,7 +73,7 @@ func (r *Reader) Byte() uint8 {
 	return 0
 }
 
-// Take returns the next n bytes, which are part of B.
+// Take returns the next n bytes, which alias B.
 func (r *Reader) Take(n uint64) []byte {
 	if n > uint64(len(r.B)) {
 		r.Fail()
@@ -82,14 +84,14 @@ func (r *Reader) Take(n uint64) []byte {
 	return v
 }
 
-// Bytes reads a length and as many bytes, which are part of B.
+// Bytes reads a length-prefixed byte string, which aliases B.
 func (r *Reader) Bytes() []byte { return r.Take(r.Uvarint()) }
 
-// String is Bytes as a text of its own.
+// String is like Bytes, but returns a copy as a string.
 func (r *Reader) String() string { return string(r.Bytes()) }
 
-// Text stores the next text in s, or an empty one unless there is set. A text equal to like shares its memory, and one that s has
-// already is not written.
+// Text sets *s to the next string, or to "" without reading anything if there is false. A string
+// equal to like shares its memory, and *s is not assigned if it already holds the value.
 func (r *Reader) Text(s *string, there bool, like string) {
 	var v []byte
 	if there {
@@ -104,7 +106,7 @@ func (r *Reader) Text(s *string, there bool, like string) {
 	}
 }
 
-// Count reads the number of elements of a list. Each element has at least one byte.
+// Count reads the number of elements in a list, each of which must take at least one byte.
 func (r *Reader) Count() uint64 {
 	n := r.Uvarint()
 	if n > uint64(len(r.B)) {
@@ -114,7 +116,7 @@ func (r *Reader) Count() uint64 {
 	return n
 }
 
-// Strings reads a list of texts.
+// Strings reads a list of strings.
 func (r *Reader) Strings() []string {
 	n := r.Count()
 	out := make([]string, 0, n)
@@ -127,9 +129,10 @@ func (r *Reader) Strings() []string {
 	return out
 }
 
-// Fields reads a list of fields, by which later versions add to a value: each is a number and bytes. known gets each of them, and
-// reports whether it knows the number. One that is not known is skipped if its number is odd. An even one is of something that must
-// not be ignored: the error matches engine.ErrNewer.
+// Fields reads a list of extension fields, which later releases use to add to a value. Each field
+// is a number and a byte string. Fields passes each to known, which reports whether it understands
+// the number. An unknown field with an odd number is skipped. One with an even number must not be
+// ignored, so it causes an error that matches engine.ErrNewer.
 func (r *Reader) Fields(known func(number uint64, value []byte) bool) error {
 	for range r.Count() {
 		number := r.Uvarint()
@@ -141,5 +144,5 @@ func (r *Reader) Fields(known func(number uint64, value []byte) bool) error {
 	return nil
 }
 
-// SkipFields is Fields where none is known.
+// SkipFields is like Fields, for a reader that knows no fields.
 func (r *Reader) SkipFields() error { return r.Fields(func(uint64, []byte) bool { return false }) }

@@ -32,7 +32,8 @@ func TestReader_Short(t *testing.T) {
 	assert.True(t, r.Bad)
 }
 
-// TestReader_Fields reads the fields 3 and 4 with readers that know the one, the other or none of them.
+// TestReader_Fields reads the fields 3 and 4 with readers that know the one, the other or none of
+// them.
 func TestReader_Fields(t *testing.T) {
 	b := []byte{2, 3, 1, 'a', 4, 1, 'b'}
 	for _, known := range []uint64{0, 3, 4} {

@@ -1,11 +1,16 @@
-// Package otel passes the figures and the writes of savepoint databases to OpenTelemetry: [Register] the counters and
-// gauges, [NewProducer] the histograms, [TraceWrites] a span for each write.
+// Package otel exports the metrics and writes of savepoint databases to OpenTelemetry. [Register]
+// exports the counters and gauges, [NewProducer] exports the histograms, and [TraceWrites] creates
+// a span for each write.
 //
-// The metrics have the names and units of docs/METRICS.md, so that its board and its alerts work with them too, whether
-// they reach Prometheus by OTLP or by an exporter. Each has the attribute database with the path of the database.
+// The metrics have the names and units listed in docs/METRICS.md, so the dashboard and alerts
+// described there work whether the metrics reach Prometheus through OTLP or through an exporter.
+// Each metric has a "database" attribute with the path of the database. Databases with the same
+// path, such as in-memory ones, are numbered as by [metrics.LabelsOf]. Pass them in one call, and
+// in the same order to Register and NewProducer.
 //
-// The histograms need a producer because OpenTelemetry has no instrument that passes on a histogram which somebody else
-// has counted. A span has the operation, kind, id, seq and events of its write, and the error of one that was refused.
+// The histograms need a producer because OpenTelemetry has no instrument for a histogram that is
+// already aggregated. A span records the operation, kind, ID, seq and events of its write, and the
+// error if the write was rejected.
 package otel
 
 import (
@@ -14,12 +19,12 @@ import (
 	"github.com/liap-tui/savepoint/metrics"
 )
 
-// scope is the name of this package, which OpenTelemetry shows as the source of a figure or span.
+// scope is the instrumentation scope, which OpenTelemetry shows as the source of a metric or span.
 const scope = "github.com/liap-tui/savepoint/metrics/otel"
 
 // attributesOf returns the attributes of a sample.
-func attributesOf(db metrics.Source, m *metrics.Metric, s *metrics.Sample) attribute.Set {
-	all := []attribute.KeyValue{attribute.String("database", metrics.LabelOf(db))}
+func attributesOf(database string, m *metrics.Metric, s *metrics.Sample) attribute.Set {
+	all := []attribute.KeyValue{attribute.String("database", database)}
 	if m.Label != "" {
 		all = append(all, attribute.String(m.Label, s.Label))
 	}

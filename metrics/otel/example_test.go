@@ -14,8 +14,8 @@ import (
 	savepointotel "github.com/liap-tui/savepoint/metrics/otel"
 )
 
-// A server passes the metrics of its database to a reader of the SDK. In the place of the ManualReader it has a
-// PeriodicReader with the exporter that it uses, for example one for OTLP.
+// A server passes the metrics of its database to a reader of the SDK. In the place of the
+// ManualReader it has a PeriodicReader with the exporter that it uses, for example one for OTLP.
 func Example_metrics() {
 	db, err := savepoint.Open(savepoint.Memory, nil) // or a file
 	must(err)
@@ -46,7 +46,8 @@ type scored struct{ Points int }
 
 func (s scored) Apply(g *game, _ savepoint.Meta) error { g.Score += s.Points; return nil }
 
-// A server has a span for each write. In the place of the recorder it has the exporter that it uses.
+// A server has a span for each write. In the place of the recorder it has the exporter that it
+// uses.
 func Example_traces() {
 	spans := tracetest.NewSpanRecorder()
 	provider := trace.NewTracerProvider(trace.WithSpanProcessor(spans))

@@ -54,5 +54,7 @@ func stillOf(t *testing.T, path string, writes int) still {
 	require.NoError(t, err)
 	_, err = s.Append(t.Context(), "t-1", added{-1})
 	require.Error(t, err)
-	return still{path, db.Stats()}
+	stats := db.Stats()
+	stats.Continuous = report.ContinuousStats{On: true, OtherServer: true, Lease: "uncertain"}
+	return still{path, stats}
 }

@@ -11,10 +11,12 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Register makes asynchronous instruments for the counters and gauges of databases, which each collection of the
-// provider reads. Histograms are not among them, because no asynchronous instrument can pass one on: see [NewProducer].
+// Register creates asynchronous instruments for the counters and gauges of the databases. The
+// provider reads them at each collection. Histograms are not included, because no asynchronous
+// instrument can report one; see [NewProducer].
 //
-// A database that is opened later is registered by another call. Unregister of the result ends the reading.
+// To add a database that is opened later, call Register again. To stop reporting, call Unregister
+// on the result.
 func Register(provider metric.MeterProvider, databases ...metrics.Source) (metric.Registration, error) {
 	meter := provider.Meter(scope)
 	instruments := map[string]metric.Float64Observable{}
@@ -30,15 +32,16 @@ func Register(provider metric.MeterProvider, databases ...metrics.Source) (metri
 		instruments[m.Name] = instrument
 		all = append(all, instrument)
 	}
+	labels := metrics.LabelsOf(databases)
 	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		for _, db := range databases {
+		for i, db := range databases {
 			stats := db.Stats()
 			for _, m := range metrics.Of(&stats) {
 				if m.Type == metrics.Histogram {
 					continue
 				}
 				for _, s := range m.Samples {
-					o.ObserveFloat64(instruments[m.Name], s.Value, metric.WithAttributeSet(attributesOf(db, &m, &s)))
+					o.ObserveFloat64(instruments[m.Name], s.Value, metric.WithAttributeSet(attributesOf(labels[i], &m, &s)))
 				}
 			}
 		}
@@ -54,7 +57,7 @@ func instrumentOf(meter metric.Meter, m *metrics.Metric) (metric.Float64Observab
 	return meter.Float64ObservableGauge(m.Name, help, unit)
 }
 
-// unitOf returns the unit of a metric as OpenTelemetry writes it, "" of a number of things.
+// unitOf returns the unit of a metric in OpenTelemetry's notation, or "" for a plain count.
 func unitOf(name string) string {
 	switch {
 	case strings.HasSuffix(name, "_seconds"):

@@ -2,6 +2,7 @@ package otel
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/sdk/instrumentation"
@@ -12,20 +13,50 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// NewProducer returns a Producer of the histograms of databases, for the option WithProducer of a reader or an
-// exporter. The metric API has no asynchronous histogram, and one that is recorded would cost each write some time. A
-// Producer passes on what the database has counted anyway.
+// NewProducer returns a Producer for the histograms of the databases. Pass it to the WithProducer
+// option of a reader or an exporter. The metric API has no asynchronous histogram, and a
+// synchronous one would slow down every write. A Producer exports the counts that the database
+// keeps anyway.
 //
-// The histograms are cumulative, from Open on. Views of the SDK have no effect on them.
-func NewProducer(databases ...metrics.Source) sdk.Producer { return producer(databases) }
+// The histograms are cumulative since Open. SDK views have no effect on them.
+func NewProducer(databases ...metrics.Source) sdk.Producer {
+	p := &producer{}
+	for i, label := range metrics.LabelsOf(databases) {
+		p.sources = append(p.sources, &source{db: databases[i], label: label})
+	}
+	return p
+}
 
-type producer []metrics.Source
+type producer struct{ sources []*source }
 
-// Produce implements the Producer of the SDK.
-func (p producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
-	points := map[string][]metricdata.HistogramDataPoint[float64]{} // by the name of the metric
-	for _, db := range p {
-		stats := db.Stats()
+// A source is one database of a producer.
+type source struct {
+	db    metrics.Source
+	label string
+
+	mu          sync.Mutex
+	start, last time.Time // the start of the series, and the time of the previous collection
+}
+
+// collect returns the statistics and the start time of their series. A different start time would
+// mean that the counts were reset, so it changes only if the database was opened again.
+func (s *source) collect() (report.Stats, time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	stats := s.db.Stats()
+	if opened := now.Add(-stats.Uptime); opened.After(s.last) {
+		s.start = opened
+	}
+	s.last = now
+	return stats, s.start
+}
+
+// Produce implements the SDK's Producer interface.
+func (p *producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
+	points := map[string][]metricdata.HistogramDataPoint[float64]{} // keyed by metric name
+	for _, source := range p.sources {
+		stats, start := source.collect()
 		now := time.Now()
 		for _, m := range metrics.Of(&stats) {
 			if m.Type != metrics.Histogram {
@@ -33,7 +64,7 @@ func (p producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 			}
 			for _, s := range m.Samples {
 				point := pointOf(s.Duration)
-				point.Attributes, point.StartTime, point.Time = attributesOf(db, &m, &s), now.Add(-stats.Uptime), now
+				point.Attributes, point.StartTime, point.Time = attributesOf(source.label, &m, &s), start, now
 				points[m.Name] = append(points[m.Name], point)
 			}
 		}
@@ -48,7 +79,8 @@ func (p producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 	return []metricdata.ScopeMetrics{out}, nil
 }
 
-// pointOf counts the durations of each bucket alone, where report.Latency counts those of all buckets up to it.
+// pointOf converts the cumulative bucket counts of a report.Latency to a data point with a separate
+// count for each bucket.
 func pointOf(l *report.Latency) metricdata.HistogramDataPoint[float64] {
 	p := metricdata.HistogramDataPoint[float64]{Count: uint64(l.Count), Sum: l.Sum.Seconds()}
 	below := int64(0)

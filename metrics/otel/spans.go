@@ -2,6 +2,7 @@ package otel
 
 import (
 	"context"
+	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -11,19 +12,20 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TraceWrites returns Hooks that make a span for each machine of a write, also of one that is refused or not stored; its
-// status is an error then, with the reason. The name is the operation and the kind, such as "append cards". The
-// attributes are savepoint.operation, savepoint.kind, savepoint.id, savepoint.seq and savepoint.events, the names of
-// the events.
+// TraceWrites returns Hooks that create a span for each machine in a write. A write that is
+// rejected or not stored also gets a span, with an error status and the cause. The span's name is
+// the operation and the kind, such as "append cards". Its attributes are savepoint.operation,
+// savepoint.kind, savepoint.id, savepoint.seq and savepoint.events, which lists the event names.
 //
-// Hooks are called after the write, without its context: each span is the root of a trace of its own, and the sampler
-// of the provider decides which ones are kept. A span is as long as the write took, from the call until it was durable.
+// Hooks are called after the write and without its context, so each span is the root of its own
+// trace, and the provider's sampler decides which spans are kept. A span lasts from the call until
+// the write was durable.
 func TraceWrites(provider trace.TracerProvider) savepoint.Hooks {
 	tracer := provider.Tracer(scope)
 	write := func(w report.Write) {
-		_, span := tracer.Start(context.Background(), w.Op+" "+w.Kind, trace.WithTimestamp(w.Ended.Add(-w.Took)), trace.WithAttributes(attributesOfWrite(&w)...))
+		_, span := tracer.Start(context.Background(), w.Op+" "+validText(w.Kind), trace.WithTimestamp(w.Ended.Add(-w.Took)), trace.WithAttributes(attributesOfWrite(&w)...))
 		if w.Err != nil {
-			span.SetStatus(codes.Error, w.Err.Error())
+			span.SetStatus(codes.Error, validText(w.Err.Error()))
 		}
 		span.End(trace.WithTimestamp(w.Ended))
 	}
@@ -33,13 +35,17 @@ func TraceWrites(provider trace.TracerProvider) savepoint.Hooks {
 func attributesOfWrite(w *report.Write) []attribute.KeyValue {
 	events := make([]string, len(w.Events))
 	for i, e := range w.Events {
-		events[i] = e.Name
+		events[i] = validText(e.Name)
 	}
 	return []attribute.KeyValue{
 		attribute.String("savepoint.operation", w.Op),
-		attribute.String("savepoint.kind", w.Kind),
-		attribute.String("savepoint.id", w.ID),
+		attribute.String("savepoint.kind", validText(w.Kind)),
+		attribute.String("savepoint.id", validText(w.ID)),
 		attribute.Int64("savepoint.seq", int64(w.Seq)),
 		attribute.StringSlice("savepoint.events", events),
 	}
 }
+
+// validText replaces bytes that are not UTF-8. OTLP cannot encode them, so the exporter would drop
+// the entire batch of spans.
+func validText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestTraceWrites_OfADatabase writes twice and has a rule refuse a third write. Close then stores what is not stored yet.
+// TestTraceWrites_OfADatabase writes twice and has a rule refuse a third write. Close then stores
+// what is not stored yet.
 func TestTraceWrites_OfADatabase(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	provider := trace.NewTracerProvider(trace.WithSpanProcessor(spans))
@@ -73,4 +74,13 @@ func TestTraceWrites_Start(t *testing.T) {
 	span := spans.Ended()[0]
 	assert.Equal(t, time.Hour, span.EndTime().Sub(span.StartTime()))
 	assert.True(t, ended.Equal(span.EndTime()))
+}
+
+func TestTraceWrites_InvalidText(t *testing.T) {
+	spans := tracetest.NewSpanRecorder()
+	hooks := savepointotel.TraceWrites(trace.NewTracerProvider(trace.WithSpanProcessor(spans)))
+	hooks.Refused(report.Write{Kind: "tally", ID: "t\xff", Op: "save", Err: errors.New("no \xff"), Ended: time.Now()})
+	require.Len(t, spans.Ended(), 1)
+	assert.Contains(t, spans.Ended()[0].Attributes(), attribute.String("savepoint.id", "t\uFFFD"))
+	assert.Equal(t, "no \uFFFD", spans.Ended()[0].Status().Description)
 }

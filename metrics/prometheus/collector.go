@@ -1,8 +1,9 @@
-// Package prometheus passes the figures of savepoint databases to [github.com/prometheus/client_golang]. They have
-// the names and values that metrics.WritePrometheus writes; a program that has no registry of client_golang needs only
-// that, or monitor.MetricsHandler.
+// Package prometheus exports the metrics of savepoint databases through
+// [github.com/prometheus/client_golang]. They have the same names and values as in the output of
+// metrics.WritePrometheus. If your application has no client_golang registry, that function or
+// monitor.MetricsHandler is all you need.
 //
-// Where a program needs both packages with this name, import this one under another.
+// In a file that needs both prometheus packages, import this one under a different name.
 package prometheus
 
 import (
@@ -12,15 +13,16 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Collector collects the metrics of databases. Each sample has the label database with the path. All methods may
-// be called from several goroutines, also after a database is closed.
+// A Collector collects the metrics of databases. Each sample has a "database" label with the path.
+// A Collector is safe for concurrent use, even after a database is closed.
 type Collector struct{ databases []database }
 
 var _ prometheus.Collector = (*Collector)(nil)
 
-// NewCollector returns a Collector of one or several databases. For a database that is opened later, register another
-// Collector in the same registry. Of databases with the same path the second one has #2 after it; if they have Collectors of
-// their own, they need registries of their own too.
+// NewCollector returns a Collector for one or more databases. To add a database that is opened
+// later, register another Collector in the same registry. If two databases have the same path, the
+// label of the second gets the suffix #2. If such databases have separate Collectors, they also
+// need separate registries.
 func NewCollector(databases ...metrics.Source) *Collector {
 	c := &Collector{}
 	for i, name := range metrics.LabelsOf(databases) {
@@ -38,7 +40,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. It reads the counts of each database once.
+// Collect implements prometheus.Collector. It reads the statistics of each database once.
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	for _, db := range c.databases {
 		db.collect(out)

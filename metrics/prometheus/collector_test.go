@@ -65,7 +65,8 @@ func TestCollector_SameAsWritePrometheus(t *testing.T) {
 	assert.Empty(t, want, "only in the text")
 }
 
-// TestCollector_OneForEachDatabase registers a database that is opened later with a Collector of its own.
+// TestCollector_OneForEachDatabase registers a database that is opened later with a Collector of
+// its own.
 func TestCollector_OneForEachDatabase(t *testing.T) {
 	a, b := stillOf(t, "a.db", 1), stillOf(t, "b.db", 2)
 	together := gathered(t, savepointprometheus.NewCollector(a, b))
@@ -83,8 +84,8 @@ func TestCollector_Lint(t *testing.T) {
 	assert.Empty(t, problems)
 }
 
-// TestBounds holds the bounds of the buckets against what a database counts: for each it writes once in an eighth less
-// time, and once in a nanosecond more.
+// TestBounds holds the bounds of the buckets against what a database counts: for each it writes
+// once in an eighth less time, and once in a nanosecond more.
 func TestBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, err := savepoint.Open(savepoint.Memory, nil)

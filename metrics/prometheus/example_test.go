@@ -15,8 +15,8 @@ import (
 	savepointprometheus "github.com/liap-tui/savepoint/metrics/prometheus"
 )
 
-// A server that already has metrics of its own shows those of its database beside them. One without such metrics
-// needs neither this package nor client_golang: monitor.MetricsHandler is enough.
+// A server that already has metrics of its own shows those of its database beside them. One without
+// such metrics needs neither this package nor client_golang: monitor.MetricsHandler is enough.
 func Example() {
 	db, err := savepoint.Open(savepoint.Memory, nil) // or a file
 	if err != nil {

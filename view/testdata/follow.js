@@ -7,11 +7,12 @@ function follow(url, show, gone) {
 	function connect() {
 		stop();
 		connectIn(silence);
+		let pause = 1000; // shorter if the stream has worked, as before a deploy
 		source = new EventSource(url);
-		source.addEventListener('message', e => { connectIn(silence); show(JSON.parse(e.data)); });
+		source.addEventListener('message', e => { pause = 200; connectIn(silence); show(JSON.parse(e.data)); });
 		source.addEventListener('alive', () => connectIn(silence));
 		source.addEventListener('gone', () => { stop(); gone(); });
-		source.addEventListener('error', () => { stop(); connectIn(1000 + 1000 * Math.random()); });
+		source.addEventListener('error', () => { stop(); connectIn(pause * (1 + 2 * Math.random())); });
 	}
 	connect();
 	return stop;

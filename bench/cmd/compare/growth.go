@@ -9,7 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/report"
 )
 
-// grown lists the sizes of the growth scenario: machines, and events of each. With -million come those of millionGrown.
+// grown lists the sizes of the growth scenario: machines, and events of each. With -million come
+// those of millionGrown.
 var (
 	grown        = [][2]int{{1000, 10}, {1000, 100}, {1000, 1000}, {10_000, 10}, {10_000, 100}, {100_000, 10}}
 	millionGrown = [][2]int{{1000, 10_000}, {100_000, 100}, {1_000_000, 1}, {1_000_000, 10}}

@@ -50,7 +50,8 @@ func TestRun_Author(t *testing.T) {
 	}
 }
 
-// The tail of a load that comes by the clock is printed and plotted, on a new file and on the same one again.
+// The tail of a load that comes by the clock is printed and plotted, on a new file and on the same
+// one again.
 func TestRun_Tail(t *testing.T) {
 	dir, out := t.TempDir(), t.TempDir()
 	var stdout, stderr bytes.Buffer

@@ -16,8 +16,8 @@ var groupSizes = []int{57, 500}
 // eventsOfEach is how many events of each machine the scenario memory appends.
 const eventsOfEach = 230
 
-// memory measures how much of the process's own memory the stores take under load. It has a small load of its own: the collector lets the heap
-// grow in proportion to all that is in it.
+// memory measures how much of the process's own memory the stores take under load. It has a small
+// load of its own: the collector lets the heap grow in proportion to all that is in it.
 func (s *session) memory() error {
 	s.load, s.loadName = nil, ""
 	machines := slices.Max(s.machines)
@@ -51,7 +51,8 @@ func (s *session) memory() error {
 	return nil
 }
 
-// remembering returns the peers whose memory is measured: of the typed ones that with the default cache.
+// remembering returns the peers whose memory is measured: of the typed ones that with the default
+// cache.
 func (s *session) remembering() []peer.Peer {
 	return slices.DeleteFunc(slices.Clone(s.peers), func(p peer.Peer) bool {
 		return p.Typed && p.Name != peer.APIDefault || p.Volatile

@@ -68,8 +68,8 @@ func (s *session) space() error {
 	return s.files(dir)
 }
 
-// files measures what the closed file of the recorded games consists of: of games that are written as fast as possible, and with a pause
-// after each event.
+// files measures what the closed file of the recorded games consists of: of games that are written
+// as fast as possible, and with a pause after each event.
 func (s *session) files(dir string) error {
 	for _, pause := range []time.Duration{0, time.Millisecond} {
 		f, err := measure.FillRecorded(filepath.Join(dir, fmt.Sprintf("file-%d.db", pause)), s.recorded, pause)

@@ -20,7 +20,8 @@ const tailWriters = 64
 // tailPeers are those that keep up with the load; limit is the disk alone.
 var tailPeers = []string{peer.Engine, peer.API, "pebble", "limit"}
 
-// tailed has the rounds of one peer, first those on new files, then those after them on the same files.
+// tailed has the rounds of one peer, first those on new files, then those after them on the same
+// files.
 type tailed struct {
 	rounds [2][]measure.Tail
 }

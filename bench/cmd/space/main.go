@@ -1,6 +1,7 @@
 //go:build linux
 
-// Command space writes rooms to a savepoint file and prints, after each stage, where each byte of it is and what memory the process has, in MiB.
+// Command space writes rooms to a savepoint file and prints, after each stage, where each byte of
+// it is and what memory the process has, in MiB.
 package main
 
 import (

@@ -11,8 +11,9 @@ import (
 	"github.com/liap-tui/savepoint/bench/report"
 )
 
-// figures are the numbers in the output of commands. Those of a benchmark have the key "name; unit", those in a table "title; row; column". The title is the
-// last heading or command before it, and the row its cells up to the first number.
+// figures are the numbers in the output of commands. Those of a benchmark have the key "name;
+// unit", those in a table "title; row; column". The title is the last heading or command before it,
+// and the row its cells up to the first number.
 type figures map[string][]float64
 
 var (
@@ -61,7 +62,8 @@ func (f figures) add(key, cell string) {
 	}
 }
 
-// fill replaces each {pattern} or {pattern :divisor} by the median of the one figure whose key ends with the pattern.
+// fill replaces each {pattern} or {pattern :divisor} by the median of the one figure whose key ends
+// with the pattern.
 func (f figures) fill(text string) (filled string, err error) {
 	filled = placeholder.ReplaceAllStringFunc(text, func(place string) string {
 		m := placeholder.FindStringSubmatch(place)

@@ -49,7 +49,8 @@ type opened struct {
 	proxy *proxy
 }
 
-// opener opens engines and finds what belongs to them. Their connections end with the whole test, after all engines are closed.
+// opener opens engines and finds what belongs to them. Their connections end with the whole test,
+// after all engines are closed.
 type opener struct {
 	*testing.T
 	all     sync.Map
@@ -115,8 +116,9 @@ func (o *opener) config(opt etcd.Options) enginetest.Config {
 	}
 }
 
-// TestConformance runs the suite on an owned shard, on one that two engines share, and on one without a second engine, where the eras of reopened shards are
-// tested. In its quick size each part that does not differ runs once.
+// TestConformance runs the suite on an owned shard, on one that two engines share, and on one
+// without a second engine, where the eras of reopened shards are tested. In its quick size each
+// part that does not differ runs once.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -156,7 +158,8 @@ func TestServers(t *testing.T) {
 	})
 }
 
-// TestShared_KnownHeads: what an engine knows of one machine counts no more when it learns, from another one, that somebody has written.
+// TestShared_KnownHeads: what an engine knows of one machine counts no more when it learns, from
+// another one, that somebody has written.
 func TestShared_KnownHeads(t *testing.T) {
 	t.Parallel()
 	ctx, client, opt := t.Context(), connect(t, single.addr), etcd.Options{Shard: fmt.Sprint("shard ", shards.Add(1)), Shared: true}

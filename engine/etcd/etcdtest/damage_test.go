@@ -14,7 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// damage changes the last but fourth byte of each value whose key, after the name of the shard, starts with prefix and contains part.
+// damage changes the last but fourth byte of each value whose key, after the name of the shard,
+// starts with prefix and contains part.
 func damage(t *testing.T, client *clientv3.Client, shard, prefix, part string) {
 	t.Helper()
 	r, err := client.Get(t.Context(), shard+"\x00"+prefix, clientv3.WithPrefix())
@@ -31,8 +32,9 @@ func damage(t *testing.T, client *clientv3.Client, shard, prefix, part string) {
 	require.Positive(t, n)
 }
 
-// TestDamage_Found changes stored values: a machine with one of them is found to be damaged, and the others go on. A recovery
-// brings a machine with a damaged head back, and the machines are counted again.
+// TestDamage_Found changes stored values: a machine with one of them is found to be damaged, and
+// the others go on. A recovery brings a machine with a damaged head back, and the machines are
+// counted again.
 func TestDamage_Found(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -99,7 +101,8 @@ func TestDamage_Found(t *testing.T) {
 	require.Equal(t, 1, damaged)
 }
 
-// TestDamage_Span: where the list of the events of a transaction is damaged, a Feed says so and goes on.
+// TestDamage_Span: where the list of the events of a transaction is damaged, a Feed says so and
+// goes on.
 func TestDamage_Span(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)

@@ -7,10 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd"
+	"github.com/liap-tui/savepoint/internal/compat/shardtest"
 )
 
 // store commits one write with one event.
@@ -23,7 +25,8 @@ func store(ctx context.Context, e engine.Engine, machine string, expect uint64) 
 	return out[0].Err
 }
 
-// TestLease_Locked: a second process does not get an owned shard, and its error names the owner. After Close it is free at once.
+// TestLease_Locked: a second process does not get an owned shard, and its error names the owner.
+// After Close it is free at once.
 func TestLease_Locked(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -64,8 +67,8 @@ func TestLease_Locked(t *testing.T) {
 	require.ErrorContains(t, err, "does not exist")
 }
 
-// TestLease_Over: an owner that is cut off does not trust what it has in memory, and owns the shard again
-// afterwards, although its lease was over, if nobody has taken it.
+// TestLease_Over: an owner that is cut off does not trust what it has in memory, and owns the shard
+// again afterwards, although its lease was over, if nobody has taken it.
 func TestLease_Over(t *testing.T) {
 	t.Parallel()
 	o := &opener{T: t}
@@ -85,4 +88,32 @@ func TestLease_Over(t *testing.T) {
 		require.Fail(t, "nobody has taken the shard")
 	default:
 	}
+}
+
+// An owner whose lease has expired must not write after another owner has closed the shard.
+func TestLease_TakenAndReleased(t *testing.T) {
+	t.Parallel()
+	for name, write := range map[string]func(engine.Engine) error{
+		"known machine": func(e engine.Engine) error { return store(t.Context(), e, "a", 1) },
+		"new machine":   func(e engine.Engine) error { return store(t.Context(), e, "b", 0) },
+		"note":          func(e engine.Engine) error { return e.SetNote(t.Context(), "n", []byte("late")) },
+	} {
+		o, opt := &opener{T: t}, etcd.Options{Shard: fmt.Sprint("shard ", shards.Add(1)), Lease: time.Hour}
+		e := o.open(t, opt)
+		require.NoError(t, store(t.Context(), e, "a", 0))
+		o.of(e).orphan(t)
+		require.NoError(t, o.open(t, opt).Close())
+		o.of(e).proxy.separate(false)
+		assert.ErrorIs(t, write(e), engine.ErrLost, name)
+		_ = e.Close() // It may report the loss again.
+	}
+}
+
+func TestLease_Downtime(t *testing.T) {
+	t.Parallel()
+	o, opt := &opener{T: t}, etcd.Options{Shard: fmt.Sprint("shard ", shards.Add(1))}
+	shardtest.Downtime(t, func() engine.Engine { return o.open(t, opt) }, func(e engine.Engine) func() {
+		o.of(e).orphan(t)
+		return func() { o.of(e).proxy.separate(false) }
+	})
 }

@@ -25,7 +25,8 @@ type member struct {
 	process      *exec.Cmd
 }
 
-// runMember runs a member until the process that has started it closes its end of the standard input.
+// runMember runs a member until the process that has started it closes its end of the standard
+// input.
 func runMember(config string) error {
 	var m member
 	if err := json.Unmarshal([]byte(config), &m); err != nil {

@@ -17,8 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// TestRefusal_ClusterFull fills a cluster, with the help of other programs: writes are refused and not stored, reads go on, and writes too as soon as there is
-// space. The cluster stores the transactions that were on their way when it became full, and returns the same error for them.
+// TestRefusal_ClusterFull fills a cluster, with the help of other programs: writes are refused and
+// not stored, reads go on, and writes too as soon as there is space. The cluster stores the
+// transactions that were on their way when it became full, and returns the same error for them.
 func TestRefusal_ClusterFull(t *testing.T) {
 	t.Parallel()
 	full, err := startCluster(8 << 20)
@@ -70,7 +71,8 @@ func TestRefusal_ClusterFull(t *testing.T) {
 	require.NoError(t, write())
 }
 
-// TestRefusal_WrongLimits: small writes are stored however many come at once, whatever the options say of the cluster, and however little the client sends.
+// TestRefusal_WrongLimits: small writes are stored however many come at once, whatever the options
+// say of the cluster, and however little the client sends.
 func TestRefusal_WrongLimits(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -118,7 +120,8 @@ func TestRefusal_WrongLimits(t *testing.T) {
 	}
 }
 
-// TestRefusal_NoRights: a user who may use one shard cannot open another one, and is told what is missing.
+// TestRefusal_NoRights: a user who may use one shard cannot open another one, and is told what is
+// missing.
 func TestRefusal_NoRights(t *testing.T) {
 	t.Parallel()
 	guarded, err := startCluster(0)
@@ -165,7 +168,8 @@ func TestHealth(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestRefusal_ClusterAway: while the cluster is away, reads and writes end after Options.Timeout, nothing of them is stored, and they go on by themselves.
+// TestRefusal_ClusterAway: while the cluster is away, reads and writes end after Options.Timeout,
+// nothing of them is stored, and they go on by themselves.
 func TestRefusal_ClusterAway(t *testing.T) {
 	t.Parallel()
 	ctx, o := t.Context(), &opener{T: t}

@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// TestSweep_MachinesThatComeAndGo: what purged machines and trimmed events leave is removed, and a Feed still reports which machine
-// has lost events.
+// TestSweep_MachinesThatComeAndGo: what purged machines and trimmed events leave is removed, and a
+// Feed still reports which machine has lost events.
 func TestSweep_MachinesThatComeAndGo(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -67,7 +67,8 @@ func TestSweep_MachinesThatComeAndGo(t *testing.T) {
 	require.Equal(t, map[string]uint64{"hall": 2, "lobby": rounds - 1}, lost)
 }
 
-// TestRestore_OtherMachines restores events, in one step, to machines that were purged and made again: a Feed has them at their positions.
+// TestRestore_OtherMachines restores events, in one step, to machines that were purged and made
+// again: a Feed has them at their positions.
 func TestRestore_OtherMachines(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -83,7 +83,8 @@ func TestSavepoint(t *testing.T) {
 // outcomes are the results of the moves of a writer.
 type outcomes struct{ stored, refused, doubt []string }
 
-// TestKill kills the processes of a cluster while 64 goroutines write: what was acknowledged is there, once, and what was refused is not.
+// TestKill kills the processes of a cluster while 64 goroutines write: what was acknowledged is
+// there, once, and what was refused is not.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	kills := long.N(t, 3, 100)

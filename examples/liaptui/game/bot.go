@@ -41,8 +41,8 @@ func Server(g *Game, r *rand.Rand) Event {
 	return nil
 }
 
-// Bot returns the move of a bot on the given seat, or nil if it is not that seat's move. It does not
-// use what Seen hides from the seat.
+// Bot returns the move of a bot on the given seat, or nil if it is not that seat's move. It does
+// not use what Seen hides from the seat.
 func Bot(g *Game, seat int, r *rand.Rand) Event {
 	if seat == NoSeat || seat != g.ToMove {
 		return nil
@@ -75,8 +75,8 @@ func (g *Game) botName() string {
 	}
 }
 
-// bot holds what one seat knows of the game while it decides. It computes in whole per mille, so that
-// it decides the same on every computer.
+// bot holds what one seat knows of the game while it decides. It computes in whole per mille, so
+// that it decides the same on every computer.
 type bot struct {
 	g      *Game
 	r      *rand.Rand
@@ -125,8 +125,9 @@ func (b *bot) declare() int {
 	return best
 }
 
-// estimate returns how many piles the hand is likely to take, in thousandths: the best set by chance and size,
-// then the best of what is left, and so on. Larger sets count in full only for one who leads.
+// estimate returns how many piles the hand is likely to take, in thousandths: the best set by
+// chance and size, then the best of what is left, and so on. Larger sets count in full only for one
+// who leads.
 func (b *bot) estimate() int {
 	lead := 350
 	switch {
@@ -212,8 +213,8 @@ func (b *bot) lead() []Piece {
 	return best
 }
 
-// follow wins the turn if its piles are wanted and the hand can; else it gets rid of pieces: of weak
-// ones while piles are wanted, of strong ones once they are not.
+// follow wins the turn if its piles are wanted and the hand can; else it gets rid of pieces: of
+// weak ones while piles are wanted, of strong ones once they are not.
 func (b *bot) follow() []Piece {
 	var plays [][]Piece
 	for _, p := range b.g.Plays {

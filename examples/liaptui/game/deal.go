@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// Dealt is the server's move in preparation: four new hands, the starter and who may ask for a redeal.
+// Dealt is the server's move in preparation: four new hands, the starter and who may ask for a
+// redeal.
 type Dealt struct {
 	Hands   [Seats][]Piece // by seat, strongest piece first
 	Starter int            // the seat that starts the round, if nobody asks for a redeal

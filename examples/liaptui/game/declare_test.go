@@ -50,7 +50,8 @@ func TestDeclared_OrderAndRange(t *testing.T) {
 	assert.Nil(t, g.Allowed(Seats))
 }
 
-// A zero is allowed twice in a row; after it at least one pile must be named, and that ends the row.
+// A zero is allowed twice in a row; after it at least one pile must be named, and that ends the
+// row.
 func TestDeclared_ThirdZero(t *testing.T) {
 	g := declaring(t)
 	r := seed(3)

@@ -8,8 +8,8 @@ type Event interface {
 	// Check returns an error that says why the rules forbid the event in g and what they allow, or
 	// nil. It changes nothing.
 	Check(g *Game) error
-	// Apply changes g. It expects an event that Check allowed; for another one it may return an error
-	// and leave g half changed.
+	// Apply changes g. It expects an event that Check allowed; for another one it may return an
+	// error and leave g half changed.
 	Apply(g *Game) error
 }
 

@@ -92,7 +92,8 @@ func (g *Game) Clone() Game {
 }
 
 // Seen returns a copy of g as the given seat may see it: the pieces in the other hands are Hidden,
-// their number is not, and there are no People. NoSeat sees no hand. The copy is for showing; it does not pass Validate.
+// their number is not, and there are no People. NoSeat sees no hand. The copy is for showing; it
+// does not pass Validate.
 func (g *Game) Seen(seat int) Game {
 	c := g.Clone()
 	c.People = nil

@@ -8,7 +8,8 @@ import (
 // MaxName is the longest name of a player, in bytes.
 const MaxName = 64
 
-// Joined is a player's move: to take a free seat under a name nobody else at the table has. A person has one seat at a table.
+// Joined is a player's move: to take a free seat under a name nobody else at the table has. A
+// person has one seat at a table.
 type Joined struct {
 	Seat int
 	Name string

@@ -135,9 +135,10 @@ func decoded(t *testing.T, e Event, bytes *int) Event {
 	return v.Elem().Interface().(Event)
 }
 
-// Numbered guarantees: (1) Check changes nothing, whatever the event; (2) what it refuses it refuses
-// with words; (3) what it allows keeps the game valid and its phase change legal; (4) Apply never
-// panics, not even on what Check refused; (5) Check allows nothing that the phase has no event for.
+// Numbered guarantees: (1) Check changes nothing, whatever the event; (2) what it refuses it
+// refuses with words; (3) what it allows keeps the game valid and its phase change legal; (4) Apply
+// never panics, not even on what Check refused; (5) Check allows nothing that the phase has no
+// event for.
 func TestEvent_RandomEvents(t *testing.T) {
 	t.Parallel()
 	r := seed(99)

@@ -6,8 +6,8 @@ import (
 )
 
 // Points returns the points of a round, before the multiplier, for a player who declared and took
-// these numbers of piles. Declared 0: 3 if none were taken, otherwise minus the number taken. Declared
-// more: 5 plus that number if exactly it was taken, otherwise minus the difference.
+// these numbers of piles. Declared 0: 3 if none were taken, otherwise minus the number taken.
+// Declared more: 5 plus that number if exactly it was taken, otherwise minus the difference.
 func Points(declared, took int) int {
 	switch {
 	case declared == took && declared == 0:
@@ -20,8 +20,8 @@ func Points(declared, took int) int {
 	return declared - took
 }
 
-// RoundScored is the server's move out of scoring: the points of the round, and the winners if it was
-// the last.
+// RoundScored is the server's move out of scoring: the points of the round, and the winners if it
+// was the last.
 type RoundScored struct {
 	Points  [Seats]int // by seat, multiplied
 	Winners []int      // the winning seats, ascending; empty while the game goes on

@@ -36,7 +36,8 @@ func seated(t *testing.T) *Game {
 	return &g
 }
 
-// hands fills up four hands with the pieces that nobody has, the strongest first to the lowest seat.
+// hands fills up four hands with the pieces that nobody has, the strongest first to the lowest
+// seat.
 func hands(t *testing.T, some ...[]Piece) [Seats][]Piece {
 	t.Helper()
 	var all [Seats][]Piece

@@ -70,8 +70,8 @@ func (e TurnScored) Check(g *Game) error {
 	return nil
 }
 
-// Apply moves the pieces on the table to the winner, who leads the next turn, or ends the round when
-// the hands are empty.
+// Apply moves the pieces on the table to the winner, who leads the next turn, or ends the round
+// when the hands are empty.
 func (e TurnScored) Apply(g *Game) error {
 	if err := checkSeat(e.Winner); err != nil {
 		return err

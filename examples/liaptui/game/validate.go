@@ -10,10 +10,11 @@ import (
 // so they are not for players.
 var ErrInvalid = errors.New("invalid game")
 
-// Validate returns an error that says what is impossible about g, or nil. It returns nil for New and
-// after every event that Check allowed:
+// Validate returns an error that says what is impossible about g, or nil. It returns nil for New
+// and after every event that Check allowed:
 //
-//  1. The phase is known; Round, Turn and Multiplier are in their bounds; seats are 0 to 3 or NoSeat.
+//  1. The phase is known; Round, Turn and Multiplier are in their bounds; seats are 0 to 3 or
+//     NoSeat.
 //  2. Between deal and scoring the hands, the table and the taken pieces are the 32 pieces.
 //  3. Between turns all hands have the same size; during a turn those that have played lack the
 //     leader's number of pieces.

@@ -1,5 +1,5 @@
-// Package stored describes Liap Tui to savepoint, for all programs that store its games: examples/liaptui keeps them in a file,
-// examples/cluster in PostgreSQL.
+// Package stored describes Liap Tui to savepoint, for all programs that store its games:
+// examples/liaptui keeps them in a file, examples/cluster in PostgreSQL.
 package stored
 
 import (
@@ -33,7 +33,18 @@ func Kind() savepoint.Kind[game.Game] {
 		Validate: (*game.Game).Validate,
 		Final:    []string{game.GameOver},
 		Labels:   labels,
+
+		TimerActor: Actor, // for programs that set a Timer
 	}
+}
+
+// Actor returns who makes the next move: a player's name, or "system" for the server, which seats
+// the bots, deals and counts.
+func Actor(g *game.Game) string {
+	if g.ToMove == game.NoSeat {
+		return "system"
+	}
+	return g.Players[g.ToMove].Name
 }
 
 // The events of the game in the form that savepoint requires: they have the same

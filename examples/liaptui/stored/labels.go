@@ -2,7 +2,8 @@ package stored
 
 import "github.com/liap-tui/savepoint/examples/liaptui/game"
 
-// The labels of games: those that are played, and, with the key of a person, those in which that person has a seat until they are over.
+// The labels of games: those that are played, and, with the key of a person, those in which that
+// person has a seat until they are over.
 const (
 	People = "people" // somebody plays who is no bot
 	Bots   = "bots"

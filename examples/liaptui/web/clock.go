@@ -11,16 +11,21 @@ import (
 
 // A Clock moves the games of people on.
 type Clock struct {
-	Turn    time.Duration // how long a person may think; then a bot makes the move
-	Pace    time.Duration // the shortest pause; a bot thinks three times as long, so that everybody sees what it does
-	Started time.Time     // when the server was started: players who have to come back have the whole time again
+	Turn time.Duration // how long a person may think; then a bot makes the move
+	Pace time.Duration // the shortest pause; a bot thinks three times as long, so that everybody sees what it does
 }
 
 // pauses are how long all look at the table before the server moves on, in paces.
 var pauses = map[string]time.Duration{game.Waiting: 1, game.Preparation: 2, game.RoundStart: 3, game.TurnResults: 6, game.Scoring: 20}
 
-// Timer is the Kind.Timer of games that people play. Those of bots alone are moved by who has begun them.
-func (c Clock) Timer(s *savepoint.State[game.Game]) (time.Time, savepoint.Event[game.Game]) {
+// Timer returns the Kind.Timer for the games that people play in db. Games among bots have no
+// timer: the process that started them makes their moves.
+func (c Clock) Timer(db *savepoint.DB) func(*savepoint.State[game.Game]) (time.Time, savepoint.Event[game.Game]) {
+	return func(s *savepoint.State[game.Game]) (time.Time, savepoint.Event[game.Game]) { return c.next(db, s) }
+}
+
+// next returns the move that a game makes by itself, and when.
+func (c Clock) next(db *savepoint.DB, s *savepoint.State[game.Game]) (time.Time, savepoint.Event[game.Game]) {
 	g, r := &s.Value, rand.New(chance{})
 	if len(g.People) == 0 {
 		return time.Time{}, nil
@@ -33,23 +38,22 @@ func (c Clock) Timer(s *savepoint.State[game.Game]) (time.Time, savepoint.Event[
 		return time.Time{}, nil
 	}
 	table := see(g, "")
-	from, wait := c.wait(s.Updated, &table)
+	from, wait := c.wait(db, s.Updated, &table)
 	return from.Add(wait), stored.Event(e)
 }
 
-// wait returns how long a table waits for its next move after its newest one, and from when on. Whose time is up has half of it the next time, until he moves
-// himself: the others need not wait long for somebody who has gone.
-func (c Clock) wait(newest time.Time, t *Table) (from time.Time, wait time.Duration) {
+// wait returns how long a table waits for its next move, and from when. A player's clock stands
+// still while the server is down. Each missed turn halves it until that player moves again, so that
+// the others do not wait long for someone who has left.
+func (c Clock) wait(db *savepoint.DB, lastMove time.Time, t *Table) (from time.Time, wait time.Duration) {
 	bot := max(3*c.Pace, time.Millisecond)
 	switch {
 	case t.ToMove == game.NoSeat:
-		return newest, max(pauses[t.Phase]*c.Pace, time.Millisecond)
+		return lastMove, max(pauses[t.Phase]*c.Pace, time.Millisecond)
 	case t.Seats[t.ToMove].Bot:
-		return newest, bot
-	case newest.Before(c.Started):
-		newest = c.Started
+		return lastMove, bot
 	}
-	return newest, max(c.Turn>>t.Seats[t.ToMove].Missed, bot)
+	return lastMove.Add(db.Downtime(lastMove)), max(c.Turn>>t.Seats[t.ToMove].Missed, bot)
 }
 
 // chance is a source of random numbers that nobody can guess.

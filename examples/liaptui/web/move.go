@@ -40,7 +40,8 @@ func (h *handler) post(do func(ctx context.Context, me string, q *request) error
 	}
 }
 
-// open makes a table, with the player on its first seat. Who knows its id may sit down, and nobody can guess it.
+// open makes a table, with the player on its first seat. Who knows its id may sit down, and nobody
+// can guess it.
 func (h *handler) open(ctx context.Context, me string, q *request) error {
 	q.ID = strings.ToLower(rand.Text()[:16])
 	name, err := checkName(q.Name)

@@ -11,12 +11,15 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// A player is whoever has the secret that the server gave to their browser, in a cookie that scripts cannot read. The game has only a hash of it, the player's
-// key: so players are known after a restart, and reading the file, a backup or the page of package inspect lets nobody play for them.
+// A player is whoever has the secret that the server gave to their browser, in a cookie that
+// scripts cannot read. The game has only a hash of it, the player's key: so players are known after
+// a restart, and reading the file, a backup or the page of package inspect lets nobody play for
+// them.
 const cookieName = "liaptui"
 
-// keyOf returns the key of who sends a request, and gives a secret to a browser that has none. So visitors have their key before they sit down, and the stream
-// that they are watching shows their hand from then on.
+// keyOf returns the key of who sends a request, and gives a secret to a browser that has none. So
+// visitors have their key before they sit down, and the stream that they are watching shows their
+// hand from then on.
 func keyOf(w http.ResponseWriter, r *http.Request) string {
 	if key := knownKey(r); key != "" {
 		return key

@@ -48,13 +48,15 @@ type Play struct {
 	Set
 }
 
-// Set is pieces that are played together, and the type of set that they make: empty if they make none.
+// Set is pieces that are played together, and the type of set that they make: empty if they make
+// none.
 type Set struct {
 	Set    game.SetType
 	Pieces []game.Piece
 }
 
-// Views lets the page of package inspect show what each person at a table is sent, and what a spectator is.
+// Views lets the page of package inspect show what each person at a table is sent, and what a
+// spectator is.
 func Views(games *savepoint.Store[game.Game]) inspect.View {
 	return inspect.ViewOf(view.New(games, see), func(g *game.Game) map[string]string {
 		viewers := map[string]string{"a spectator": ""}

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -12,9 +13,11 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
+	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// TestSee_HiddenHands plays a game, and gives the pieces that somebody does not see other places after each move: he sees no difference.
+// TestSee_HiddenHands plays a game, and gives the pieces that somebody does not see other places
+// after each move: he sees no difference.
 func TestSee_HiddenHands(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	keys := [game.Seats]string{"a", "b", "", "d"}
@@ -71,20 +74,42 @@ func TestFail_Validate(t *testing.T) {
 	assert.Equal(t, "That did not work. The server's log says why.\n", w.Body.String())
 }
 
+// restarted returns a database whose server made its last move at down, and started again at up.
+func restarted(t *testing.T, down, up time.Time) *savepoint.DB {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "games.db")
+	open := func(now time.Time) *savepoint.Store[game.Game] {
+		db, err := savepoint.Open(path, &savepoint.Options{Now: func() time.Time { return now }})
+		require.NoError(t, err)
+		t.Cleanup(func() { assert.NoError(t, db.Close()) })
+		kind := stored.Kind()
+		kind.Timer = Clock{}.Timer(db)
+		games, err := savepoint.Register(db, kind)
+		require.NoError(t, err)
+		return games
+	}
+	games := open(down)
+	_, err := games.Append(t.Context(), "t", stored.Event(game.Joined{Seat: 0, Name: "Ann", Key: "a"}))
+	require.NoError(t, err)
+	require.NoError(t, games.DB().Close())
+	return open(up).DB()
+}
+
 // TestClock_Timer looks at when a game goes on by itself.
 func TestClock_Timer(t *testing.T) {
 	started := time.Date(2026, 1, 2, 3, 4, 0, 0, time.UTC)
-	c := Clock{Turn: 40 * time.Second, Pace: time.Second, Started: started}
+	c := Clock{Turn: 40 * time.Second, Pace: time.Second}
+	timer := c.Timer(restarted(t, started.Add(-time.Hour), started))
 	s := savepoint.State[game.Game]{Head: savepoint.Head{Updated: started.Add(time.Minute)}, Value: game.New()}
 	g, r := &s.Value, rand.New(rand.NewPCG(1, 1))
 	after := func() time.Duration {
-		at, e := c.Timer(&s)
+		at, e := timer(&s)
 		require.NotNil(t, e)
 		return at.Sub(s.Updated)
 	}
 	none := func() {
 		t.Helper()
-		at, e := c.Timer(&s)
+		at, e := timer(&s)
 		assert.Zero(t, at)
 		assert.Nil(t, e)
 	}
@@ -104,8 +129,8 @@ func TestClock_Timer(t *testing.T) {
 	}
 	assert.Equal(t, 3*time.Second, after())
 	g.Moved(0, false)
-	s.Updated = started.Add(-time.Hour)
-	assert.Equal(t, time.Hour+40*time.Second, after(), "the server was away, and Ann has to come back")
+	s.Updated = started.Add(-time.Hour - 10*time.Second)
+	assert.Equal(t, time.Hour+40*time.Second, after(), "the hour without a server does not count")
 	g.People = nil
 	none() // bots alone are moved by who has begun the game
 }

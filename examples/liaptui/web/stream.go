@@ -21,12 +21,24 @@ func (h *handler) watch(w http.ResponseWriter, r *http.Request) {
 	h.tables.ServeFunc(w, r, r.FormValue("id"), keyOf(w, r), h.message)
 }
 
+// look sends the current message of a table, to a page that polls instead of holding a stream.
+func (h *handler) look(w http.ResponseWriter, r *http.Request) {
+	id := r.FormValue("id")
+	seen, err := h.tables.Load(r.Context(), id, keyOf(w, r))
+	if err != nil {
+		h.fail(w, r, id, err)
+		return
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	send(w, h.message(seen))
+}
+
 // message adds the clock to a table. It reveals when the latest move was made, which is no secret
 // in this game: every move shows on the table.
 func (h *handler) message(s savepoint.State[Table]) any {
 	m := message{Table: s.Value}
 	if slices.ContainsFunc(m.Seats[:], func(s Seat) bool { return s.Name != "" && !s.Bot }) {
-		from, wait := h.clock.wait(s.Updated, &m.Table)
+		from, wait := h.clock.wait(h.games.DB(), s.Updated, &m.Table)
 		m.Time, m.Left = wait.Milliseconds(), max(0, time.Until(from.Add(wait))).Milliseconds()
 	}
 	return m

@@ -1,16 +1,18 @@
 // Package web is a table at which people play Liap Tui in a browser, with friends and with bots.
 //
-//	clock := web.Clock{Turn: 45 * time.Second, Pace: 300 * time.Millisecond, Started: time.Now()}
+//	clock := web.Clock{Turn: 45 * time.Second, Pace: 300 * time.Millisecond}
 //	kind := stored.Kind()
-//	kind.Timer = clock.Timer // the moves of the server and of the bots, and of players whose time is up
+//	kind.Timer = clock.Timer(db) // the moves of the server and of the bots, and of players whose time is up
 //	games, err := savepoint.Register(db, kind)
 //	go games.RunTimers(ctx)
 //	http.Handle("/", web.Handler(games, clock))
 //
-// There is no loop for a table, and nothing to resume after a crash: a game goes on because its timer follows from its state.
+// There is no loop for a table, and nothing to resume after a crash: a game goes on because its
+// timer follows from its state.
 //
-// clock.go says when a game goes on by itself, see.go what a player sees, player.go who a player is, move.go what players do, and stream.go how they hear
-// of it. page/ is the page.
+// clock.go says when a game goes on by itself, see.go what a player sees, player.go who a player
+// is, move.go what players do, and stream.go how they hear of it. proxy.go explains a misconfigured
+// proxy, and picture.go draws a game for the inspector. page/ is the page.
 package web
 
 import (
@@ -31,7 +33,8 @@ import (
 //go:embed page
 var page embed.FS
 
-// policy lets the page load its own files only, and make no markup of a text: a name stays a name whatever it contains.
+// policy lets the page load its own files only, and make no markup of a text: a name stays a name
+// whatever it contains.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -41,7 +44,8 @@ type handler struct {
 	clock  Clock
 }
 
-// Handler returns the pages for players, for the path "/". The kind of the games must have the Timer of the same clock.
+// Handler returns the pages for players, for the path "/". The kind of the games must have the
+// Timer of the same clock.
 func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
 	h := &handler{games: games, tables: view.New(games, see), clock: clock}
 	files, err := fs.Sub(page, "page")
@@ -54,13 +58,17 @@ func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
 	mux.Handle("GET /page/", http.FileServerFS(page))
 	mux.HandleFunc("GET /tables", h.list)
 	mux.HandleFunc("GET /watch", h.watch)
+	mux.HandleFunc("GET /look", h.look)
+	mux.HandleFunc("GET /", notFound)
 	mux.HandleFunc("POST /new", h.post(h.open))
 	mux.HandleFunc("POST /sit", h.post(h.sit))
 	mux.HandleFunc("POST /bots", h.post(h.bots))
 	mux.HandleFunc("POST /redeal", h.post(h.redeal))
 	mux.HandleFunc("POST /declare", h.post(h.declare))
 	mux.HandleFunc("POST /play", h.post(h.play))
-	own := http.NewCrossOriginProtection().Handler(mux) // pages of other sites cannot play
+	protection := http.NewCrossOriginProtection() // Pages of other sites cannot play.
+	protection.SetDenyHandler(http.HandlerFunc(crossOrigin))
+	own := protection.Handler(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Security-Policy", policy)
 		w.Header().Set("X-Content-Type-Options", "nosniff")

@@ -1,4 +1,5 @@
-// Package shardtest has the test of what releases have stored in other stores than a file. The modules of these engines run it.
+// Package shardtest contains tests that the modules of the network engines share: of what earlier
+// releases have stored, and of what one owner of a shard leaves for the next.
 package shardtest
 
 import (
@@ -15,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/compat"
 )
 
-// Variable names the directory for the dump of a release. Without it Run tests those that are there.
+// Variable names the directory for the dump of a release. Without it Run tests those that are
+// there.
 const Variable = "COMPAT_WRITE"
 
 // Store is a server with one shard for the test.
@@ -32,7 +34,8 @@ type shard struct {
 	Holds string
 }
 
-// Run restores the dump of each release in a directory, finds in it what the release has found, and goes on with it.
+// Run restores the dump of each release in a directory, finds in it what the release has found, and
+// goes on with it.
 func (s Store) Run(t *testing.T, dir string) {
 	if to := os.Getenv(Variable); to != "" {
 		s.write(t, filepath.Join(to, s.Name+".json.gz"))

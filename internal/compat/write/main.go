@@ -1,10 +1,10 @@
-// Command write makes the files of testdata/compat with the release that it is compiled with: databases in several conditions, each with what this release
-// finds in it.
+// Command write makes the files of testdata/compat with the release that it is compiled with:
+// databases in several conditions, each with what this release finds in it.
 //
 //	make compat RELEASE=v1.2.0
 //
-// runs it in a copy of that commit, and puts its files into testdata/compat/v1.2.0. For a
-// release without a tag, add COMMIT=hash. A release of which there are files is never written again.
+// runs it in a copy of that commit, and puts its files into testdata/compat/v1.2.0. For a release
+// without a tag, add COMMIT=hash. A release of which there are files is never written again.
 package main
 
 import (
@@ -113,7 +113,8 @@ var seconds atomic.Int64
 // clock is a second later at each call, so that the times of the records take little space.
 func clock() time.Time { return time.Date(2026, 1, 1, 0, 0, int(seconds.Add(1)), 0, time.UTC) }
 
-// play writes the games to a new database in dir, with directories of the given names beside it. It closes the database and goes on with it.
+// play writes the games to a new database in dir, with directories of the given names beside it. It
+// closes the database and goes on with it.
 func play(ctx context.Context, dir string, hidden bool, beside ...string) (*compat.Games, error) {
 	for _, name := range beside {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
@@ -152,7 +153,8 @@ func closed(ctx context.Context, dir string) error {
 	return g.DB.Close()
 }
 
-// encrypted has two keys, of which the first was replaced, hidden ids, and machines with keys of their own. Its backup begins with the second key.
+// encrypted has two keys, of which the first was replaced, hidden ids, and machines with keys of
+// their own. Its backup begins with the second key.
 func encrypted(ctx context.Context, dir string) error {
 	key := func(id int) string { return fmt.Sprintf("%d %064x\n", id, id) }
 	path := filepath.Join(dir, compat.KeyFile)
@@ -221,7 +223,8 @@ func elsewhere(ctx context.Context, dir string, fn func(*compat.Games) error) er
 // victim in the environment makes this program write until it is killed.
 const victim = "COMPAT_VICTIM"
 
-// killed is what a process leaves that is killed while it writes. The newest records are in the journal only.
+// killed is what a process leaves that is killed while it writes. The newest records are in the
+// journal only.
 func killed(ctx context.Context, dir string) error {
 	cmd := exec.CommandContext(ctx, os.Args[0], dir)
 	cmd.Env, cmd.Stderr = append(os.Environ(), victim+"=1"), os.Stderr

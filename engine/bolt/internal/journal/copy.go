@@ -5,28 +5,29 @@ import (
 	"io"
 )
 
-// Kept says what is kept for programs that copy the file: the records after the lsn After
-// stay where they are, stored elsewhere or not. UpTo and Pin are written into the headers of
-// later records: the last lsn when the newest such program began, and the oldest transaction
-// whose pages are kept. The zero Kept keeps nothing.
+// Kept specifies what is retained for programs that are copying the file. Records after the LSN
+// After are not overwritten, even if they are checkpointed. UpTo and Pin are written into the
+// headers of later records: UpTo is the last LSN when the latest such program started, and Pin is
+// the oldest transaction whose pages are retained. The zero Kept retains nothing.
 type Kept struct{ After, UpTo, Pin uint64 }
 
-// has reports whether a segment that ends with lsn end is kept.
+// has reports whether a segment whose last LSN is end is retained.
 func (k *Kept) has(end uint64) bool { return k.Pin > 0 && end > k.After }
 
-// Keep replaces what is kept. Append returns ErrKept when it reaches a segment that is.
+// Keep sets what is retained. Append returns ErrKept when it reaches a retained segment.
 func (j *Journal) Keep(k Kept) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.kept = k
 }
 
-// blankPlace is the place in the stamp of a block that no record was written to since the
-// ring was made. The lsn of that stamp is the last one that was assigned then.
+// blankPlace is the place in the stamp of a block that has never held a record. The LSN of such a
+// stamp is the last one that was assigned when the ring was created.
 const blankPlace = ^uint64(0)
 
-// Blank stamps all blocks of a new ring, in the value that starts with its head. So a copy of the
-// file shows where a new ring has replaced the one that the copy should have. last is the last lsn that was assigned.
+// Blank stamps all blocks of a new ring in value, which starts with the ring's head. A copy of the
+// file then shows where a new ring has replaced the one that the copy should contain. last is the
+// last LSN that was assigned.
 func (h *Head) Blank(value []byte, last uint64) {
 	for at := h.Start; at+Align <= min(h.Start+h.Segment*h.Segments, int64(len(value))); at += Align {
 		binary.BigEndian.PutUint64(value[at:], last)
@@ -34,18 +35,19 @@ func (h *Head) Blank(value []byte, last uint64) {
 	}
 }
 
-// CopyEnd describes where the records end in a copy that was made while the ring was written.
+// CopyEnd describes where the records end in a copy that was taken while the ring was being
+// written.
 type CopyEnd struct {
-	// Complete reports that the copy has every record that was there when the copy began: where the
-	// record after the last one would be, it has what was there before.
+	// Complete reports that the copy contains every record that existed when copying began, because
+	// the location of the next record still has its old content.
 	Complete bool
-	Beyond   []Record // intact records after the first missing one, in lsn order
-	Pin      uint64   // of the newest record: see Kept
+	Beyond   []Record // intact records after the first missing one, in LSN order
+	Pin      uint64   // of the latest record; see Kept
 }
 
-// ScanCopy is Scan for a copy of the file that was made while the ring was written. Its records may
-// have holes, because the copy shows each block at another time. The Scanned holds the records up to the
-// first missing one: a state that the ring had.
+// ScanCopy is like Scan, but for a copy that was taken while the ring was being written. Its
+// records may have gaps, because each block was copied at a different time. The result holds the
+// records before the first missing one, which is a state that the ring once had.
 func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*Scanned, CopyEnd, error) {
 	var end CopyEnd
 	rg, err := readRing(f, r, id, salt)
@@ -53,7 +55,7 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 		return nil, end, err
 	}
 	s := &Scanned{ring: rg, salt: salt, checkpointed: checkpointed}
-	var before Place // the newest record that is checkpointed
+	var before Place // the latest checkpointed record
 	newest := uint64(0)
 	err = rg.walk(f, func(p Place, block []byte) bool {
 		if !rg.body(block, p) {
@@ -84,19 +86,20 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 	if run > 0 {
 		before = s.whole[run-1].Place
 	}
-	if s.Last() < rg.until { // the ring began with more records: it is newer than the beginning of the copy
+	if s.Last() < rg.until { // the ring started with more records, so it was created after copying began
 		return s, end, nil
 	}
 	end.Complete, err = endsAfter(&rg, f, before, s.Last())
 	return s, end, err
 }
 
-// endsAfter reports whether the ring had no record after last when the copy of it began. before is the last
-// record of the copy, the zero Place if it has none.
+// endsAfter reports whether the ring had no record after last when copying began. before is the
+// copy's last record, or the zero Place if it has none.
 //
-// A record that was there has left its place only if something was written over it. So it is enough to look at
-// the two places where the next record can be: directly after before, and at the start of the next segment. And
-// all other blocks must look like those of a ring: its pages may have been freed and used for something else.
+// A record disappears only if it is overwritten, so it is enough to look at the two places where
+// the next record could be: directly after before, and at the start of the next segment. In
+// addition, all other blocks must look like ring blocks, because the ring's pages may have been
+// freed and reused.
 func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) {
 	if r.Format != formatRing {
 		return false, nil
@@ -131,15 +134,15 @@ func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) 
 	return true, nil
 }
 
-// stillFree reports whether the record after last was not at place when b, which starts there, was copied. before is
-// the lsn of the newest intact record up to last, 0 if there is none.
+// stillFree reports whether place did not hold the record after last when b, which starts there,
+// was copied. before is the LSN of the latest intact record up to last, or 0 if there is none.
 func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 	lsn := binary.BigEndian.Uint64(b)
 	p, ok := r.header(b, int64(place%uint64(r.Segments*r.Segment/Align))*Align)
 	switch {
-	case lsn <= before: // from an earlier lap or an earlier opening, or never written
+	case lsn <= before: // from an earlier lap or an earlier Open, or never written
 		return true
-	case before == 0 && lsn <= last && !ok: // from an earlier opening
+	case before == 0 && lsn <= last && !ok: // from an earlier Open
 		return true
 	case binary.BigEndian.Uint64(b[8:]) != place: // from a later lap, or another ring
 		return false
@@ -147,7 +150,7 @@ func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 	if lsn != last+1 || !ok {
 		return ok && p.LSN > last || lsn == last+1 // the record after last has bypassed the ring; or it was being written
 	}
-	for at := Align; at < int(Span(p.Length)); at += Align { // or it was being written over
+	for at := Align; at < int(Span(p.Length)); at += Align { // or it was being overwritten
 		later, own := binary.BigEndian.Uint64(b[at:]), binary.BigEndian.Uint64(b[at+8:]) == place+uint64(at/Align)
 		if later > lsn || later == lsn && !own {
 			return false

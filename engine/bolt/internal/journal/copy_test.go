@@ -19,8 +19,9 @@ type moment struct {
 	acked        uint64
 }
 
-// ringHistory returns the moments of a ring that is filled, checkpointed, bypassed, opened again after a kill, replaced by another
-// one in the same place, and given up for pages of something else.
+// ringHistory returns the moments of a ring that is filled, checkpointed, bypassed, opened again
+// after a kill, replaced by another one in the same place, and given up for pages of something
+// else.
 func ringHistory(t *testing.T, seed uint64) (w *world, all []moment) {
 	w = newWorld(t, seed, true)
 	note := func() {
@@ -56,8 +57,8 @@ func ringHistory(t *testing.T, seed uint64) (w *world, all []moment) {
 	return w, all
 }
 
-// copyOf copies a file whose meta page is that of one moment, and each later block of that moment or a later one. If it is not in order,
-// each block is of any moment from the first one on.
+// copyOf copies a file whose meta page is that of one moment, and each later block of that moment
+// or a later one. If it is not in order, each block is of any moment from the first one on.
 func copyOf(rng *rand.Rand, all []moment, inOrder bool) (file []byte, first, meta int) {
 	first = rng.IntN(len(all))
 	at, pause := first, 1+rng.IntN(12)
@@ -77,8 +78,9 @@ func copyOf(rng *rand.Rand, all []moment, inOrder bool) (file []byte, first, met
 	return file, first, meta
 }
 
-// TestScanCopy: a copy has records from the checkpointed one on, without a hole and as they were written, and it says that it is
-// complete only if it has all that were there when it began. Scan, which does not know that it is one, refuses nearly all others.
+// TestScanCopy: a copy has records from the checkpointed one on, without a hole and as they were
+// written, and it says that it is complete only if it has all that were there when it began. Scan,
+// which does not know that it is one, refuses nearly all others.
 func TestScanCopy(t *testing.T) {
 	complete, holes, unsure := map[bool]int{}, 0, 0
 	taken, refused, silent, rounds := 0, 0, 0, long.N(t, 25, 3000)
@@ -125,7 +127,8 @@ func TestScanCopy(t *testing.T) {
 	assert.Positive(t, unsure)
 }
 
-// TestKeep: what is kept is not written over, with or without a checkpoint, and a copy of it is complete however long it takes.
+// TestKeep: what is kept is not written over, with or without a checkpoint, and a copy of it is
+// complete however long it takes.
 func TestKeep(t *testing.T) {
 	w := newWorld(t, 3, true)
 	for range 6 {
@@ -158,7 +161,8 @@ func TestKeep(t *testing.T) {
 	require.NoError(t, w.append("again"))
 }
 
-// TestScanCopy_TakenOver: a ring that began with records of another one is not complete without them, although the places after its last one were never used.
+// TestScanCopy_TakenOver: a ring that began with records of another one is not complete without
+// them, although the places after its last one were never used.
 func TestScanCopy_TakenOver(t *testing.T) {
 	w := written(t, 3, 0)
 	salt := w.salt

@@ -9,15 +9,15 @@ import (
 	"syscall"
 )
 
-// DirectReader reads a file bypassing the page cache if the file system supports
-// that, otherwise through it. Bypassing the cache, it returns the bytes that the
-// device holds. It is for one goroutine, and fast only from front to back.
+// DirectReader reads a file with direct I/O, which bypasses the page cache and returns the bytes
+// that the device holds. If the file system does not support that, it reads through the cache. It
+// is not safe for concurrent use, and is fast only for sequential reads.
 type DirectReader struct {
 	file   *os.File
 	direct direct // nil if direct reading is not supported
-	lent   bool   // direct is not the reader's to close
-	window []byte // the n bytes of the file from at on
-	most   int    // bytes that are read at once
+	lent   bool   // the reader does not own direct
+	window []byte // holds n bytes of the file, starting at offset at
+	most   int    // bytes per read
 	at     int64
 	n      int
 }
@@ -28,11 +28,11 @@ type direct interface {
 	io.Closer
 }
 
-// window is the number of bytes read at once. A buffer of this size starts at a
-// page boundary in memory, as direct reading requires.
+// window is the number of bytes per read. A buffer of this size is page-aligned in memory, as
+// direct I/O requires.
 const window = 1 << 20
 
-// NewDirectReader returns a reader of f. The caller closes f, and the reader.
+// NewDirectReader returns a reader of f. The caller must close both the reader and f.
 func NewDirectReader(f *os.File) *DirectReader { return newDirectReader(f, OpenDirect(f), window) }
 
 // NewScatteredReader is like NewDirectReader, but for random access: it reads only the requested
@@ -44,7 +44,8 @@ func NewScatteredReader(f, direct *os.File) *DirectReader {
 	return r
 }
 
-// OpenDirect opens f again, for reading that bypasses the page cache. It returns nil if that is not supported, or if f is not at its path any more.
+// OpenDirect reopens f for direct reads, which bypass the page cache. It returns nil if that is not
+// supported, or if f is no longer at its path.
 func OpenDirect(f *os.File) *os.File {
 	direct, err := openDirect(f.Name())
 	if err != nil {
@@ -59,14 +60,14 @@ func OpenDirect(f *os.File) *os.File {
 	return direct
 }
 
-// scattered is the most bytes that a scattered reader reads in one call.
+// scattered is the maximum number of bytes that a scattered reader reads in one call.
 const scattered = 4 * Align
 
 func newDirectReader(f, direct *os.File, most int) *DirectReader {
 	r := &DirectReader{file: f, most: most}
 	if direct != nil {
 		r.direct = direct
-		r.window = make([]byte, max(most, 64<<10)) // one that is shorter may start anywhere
+		r.window = make([]byte, max(most, 64<<10)) // a smaller buffer may not be page-aligned
 	}
 	return r
 }
@@ -74,8 +75,8 @@ func newDirectReader(f, direct *os.File, most int) *DirectReader {
 // Forget makes the next ReadAt read from the disk again.
 func (r *DirectReader) Forget() { r.n = 0 }
 
-// ReadAt implements io.ReaderAt, for one goroutine. After an error of direct
-// reading it reads through the page cache from then on.
+// ReadAt implements io.ReaderAt, but is not safe for concurrent use. After a direct read fails, it
+// falls back to the page cache permanently.
 func (r *DirectReader) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) && r.direct != nil {
 		at := off + int64(n)
@@ -86,7 +87,7 @@ func (r *DirectReader) ReadAt(p []byte, off int64) (n int, err error) {
 				size = min(size, (int(at-r.at)+len(p)-n+Align-1)/Align*Align)
 			}
 			r.n, err = r.direct.ReadAt(r.window[:size], r.at)
-			if r.lent && unreadable(err) { // perhaps of another block
+			if r.lent && unreadable(err) { // the error may be from another block
 				if r.n, err = r.direct.ReadAt(r.window[:Align], r.at); unreadable(err) {
 					r.n = 0
 					return n, fmt.Errorf("%w: %w", syscall.EIO, err)
@@ -110,12 +111,12 @@ func (r *DirectReader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n + more, err
 }
 
-// unreadable reports whether err says that the disk cannot return a block.
+// unreadable reports whether err means that the disk cannot return a block.
 func unreadable(err error) bool {
 	return errors.Is(err, syscall.EIO) || slices.ContainsFunc(badBlock, func(bad error) bool { return errors.Is(err, bad) })
 }
 
-// Close closes the reader, but not the file that it was made for.
+// Close closes the reader, but not the file that it was created for.
 func (r *DirectReader) Close() error {
 	if r.direct == nil || r.lent {
 		return nil

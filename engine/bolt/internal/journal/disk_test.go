@@ -315,7 +315,8 @@ func (w *world) check(img io.ReaderAt, acked uint64) (*Scanned, map[uint64]strin
 	return s, have, nil
 }
 
-// recover is R1 on the disk d: replay, checkpoint and new salt in one transaction, open. Or the ring continues.
+// recover is R1 on the disk d: replay, checkpoint and new salt in one transaction, open. Or the
+// ring continues.
 func (w *world) recover(d *disk) {
 	s, have, err := w.check(d, w.acked)
 	require.NoError(w.t, err)
@@ -331,7 +332,8 @@ func (w *world) recover(d *disk) {
 	w.open()
 }
 
-// resume continues the ring. A power cut during that leaves what was acknowledged, and the newest record or not.
+// resume continues the ring. A power cut during that leaves what was acknowledged, and the newest
+// record or not.
 func (w *world) resume(d *disk, s *Scanned) {
 	w.salt, w.disk, w.live = s.NextSalt(), d, nil
 	d.during = func(change) {

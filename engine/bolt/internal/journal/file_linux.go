@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// dsyncKept has the file systems (statfs magic numbers) on which a write with
-// O_DSYNC is known to wait for the device: local ones. On others fsync is used.
+// dsyncKept lists the local file systems (by statfs magic number) on which a write with O_DSYNC is
+// known to wait for the device. On others, fsync is used.
 var dsyncKept = map[int64]bool{
 	0xef53:     true, // ext2, ext3, ext4
 	0x58465342: true, // xfs
@@ -14,10 +14,12 @@ var dsyncKept = map[int64]bool{
 	0xf2f52010: true, // f2fs
 }
 
-// directTaken has the file systems on which the ring is written bypassing the page
-// cache: their direct writes invalidate the cache, and use it if they have to.
-// bbolt maps the same file, and a page of the cache that cannot be dropped keeps old bytes. That loses no record: only the
-// journal writes its pages, readers have the records in memory, and an opening reads them past the cache.
+// directTaken lists the file systems on which the ring is written with direct I/O. Their direct
+// writes invalidate the page cache, and fall back to it when necessary.
+//
+// bbolt maps the same file, and a cached page that cannot be dropped keeps its old bytes. No record
+// is lost that way: only the journal writes its pages, readers use the records in memory, and
+// opening a file reads them with direct I/O.
 var directTaken = map[int64]bool{
 	0xef53:     true, // ext2, ext3, ext4
 	0x58465342: true, // xfs
@@ -44,8 +46,9 @@ func openHandle(path string) (*Handle, error) {
 	return h, nil
 }
 
-// badBlock has the errors besides EIO with which a direct read reports that the disk cannot return a block: a bad medium, a wrong checksum,
-// an error of the device's own. A read through the page cache reports all of them as EIO.
+// badBlock lists the errors other than EIO with which a direct read reports an unreadable block: a
+// bad medium, a wrong checksum, or a device error. A read through the page cache reports all of
+// them as EIO.
 var badBlock = []error{syscall.ENODATA, syscall.EILSEQ, syscall.EREMOTEIO}
 
 // openDirect opens path for reading that bypasses the page cache.

@@ -2,17 +2,18 @@ package journal
 
 import "slices"
 
-// groupCap is the first capacity of a Group: large enough that the runtime
-// allocates whole pages, so that the buffer starts at a page boundary.
+// groupCap is the initial capacity of a Group. It is large enough that the runtime allocates entire
+// pages, so the buffer is page-aligned.
 const groupCap = 64 << 10
 
-// Group is the payload of one record, built in the buffer that is written. The zero
-// value is empty and ready for use. With two of them one can be built while the
-// other is written, and nothing is allocated once they have grown. A Group is for
-// one goroutine at a time, and must not be used while Append runs with it; Append
-// does not change its payload, whatever it returns.
+// Group is the payload of one record, built directly in the buffer that is written to the file. The
+// zero value is empty and ready for use. With two Groups, one can be built while the other is
+// written, and nothing is allocated once they have grown.
+//
+// A Group is not safe for concurrent use, and must not be used while it is being appended. Append
+// never changes its payload, whatever it returns.
 type Group struct {
-	b []byte // the record: the payload is laid into blocks, after space for header and stamps
+	b []byte // the record: the payload split into blocks, with space for the header and stamps
 	n int    // length of the payload
 }
 
@@ -53,7 +54,7 @@ func (g *Group) Build(fill func(dst []byte) []byte) {
 	if len(b) < len(g.b) {
 		panic("journal: fill removed bytes")
 	}
-	// The new bytes are in one piece. They move apart, the last ones first.
+	// The new bytes are contiguous. Spread them out to leave room for stamps, last ones first.
 	from, n := len(g.b), g.n+len(b)-len(g.b)
 	b = slices.Grow(b, laid(n)-len(b))[:laid(n)]
 	for end := n; end > g.n; {

@@ -15,18 +15,18 @@ const Align = 4096
 // HeadSize is the number of bytes that Head.Append appends.
 const HeadSize = 64
 
-// The formats of a ring. One of formatPlain, in files of format 1, is read and never written.
+// The formats of a ring. formatPlain, which is used in files of format 1, is read but never
+// written.
 const (
 	formatPlain = 1
 	formatRing  = 2
 )
 
-// MaxSegment is the largest segment of a ring, in bytes. ReadHead refuses a larger one,
-// so a program that makes larger ones would make files that older builds refuse.
+// MaxSegment is the maximum size of a segment, in bytes. ReadHead rejects larger ones, so raising
+// it would produce files that older builds reject.
 const MaxSegment = 1 << 28
 
-// More limits of the geometry: all of them bound the memory that a damaged head can
-// ask for.
+// Further limits on the geometry. All of them limit the memory that a corrupt head can demand.
 const (
 	maxPage = 1 << 28
 	maxRing = 1 << 36
@@ -39,7 +39,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ID is the identity of the file that a ring belongs to.
 type ID [16]byte
 
-// Range is the place in the file of the value that holds the ring.
+// Range is the location in the file of the value that holds the ring.
 type Range struct {
 	Offset, Length int64
 	Page           int64 // page size of the file, a multiple of Align; 0 = Align
@@ -62,21 +62,20 @@ func (r Range) validate() error {
 	return nil
 }
 
-// Head is the geometry of a ring. It is stored, and not computed again (R2): the
-// start of the record area depends on the file's page size, which may be another
-// one in a copy of the file.
+// Head describes the geometry of a ring. It is stored rather than recomputed (R2), because the
+// start of the record area depends on the file's page size, which may differ in a copy of the file.
 type Head struct {
 	Format   uint32 // 1 in older files: such a ring can only be read
 	ID       ID
-	Length   int64 // of the whole value
+	Length   int64 // of the entire value
 	Start    int64 // of the record area within the value
 	Segment  int64 // bytes of a segment, a multiple of Align
 	Segments int64
 }
 
-// NewHead returns the head of a ring in r with segments of the given size. Of
-// r.Offset only the offset within a page matters, so that NewHead can be called
-// before the value is written. The record area starts at the page after the head's.
+// NewHead returns the head of a ring in r with segments of the given size. Only the offset of
+// r.Offset within a page matters, so NewHead can be called before the value is written. The record
+// area starts at the first page boundary after the head.
 func NewHead(r Range, segment int64, id ID) (Head, error) {
 	if err := r.validate(); err != nil {
 		return Head{}, err
@@ -107,19 +106,18 @@ func (h *Head) validate(r Range) error {
 	return nil
 }
 
-// aligned reports whether the record area starts at a page of the file. Only then
-// may it be written, since other pages hold bytes before it too.
+// aligned reports whether the record area starts at a page boundary of the file. Only then may it
+// be written, because otherwise it shares a page with the bytes before it.
 func (h *Head) aligned(r Range) bool { return (r.Offset+h.Start)%r.page() == 0 }
 
-// Append appends the head to dst, HeadSize bytes, big-endian:
+// Append appends the head to dst. It takes HeadSize bytes, and is big-endian:
 //
-//	0       8        12         16    24     32       40         48  60     64
-//	+-------+--------+----------+-----+------+--------+----------+...+------+
-//	| magic | format | segments | start      | length | segment  | id| crc  |
-//	+-------+--------+----------+------------+--------+----------+---+------+
+//	0       8        12         16      24       32        40   56     60    64
+//	+-------+--------+----------+-------+--------+---------+----+------+-----+
+//	| magic | format | segments | start | length | segment | id | zero | crc |
+//	+-------+--------+----------+-------+--------+---------+----+------+-----+
 //
-// magic 8, format 4, segments 4, start 8, length 8, segment 8, id 16, zero 4,
-// CRC-32C of the 60 bytes before it 4. Magic, format and the checksum have the
+// crc is the CRC-32C of the preceding 60 bytes. The magic, the format and the checksum have the
 // same offsets in every format.
 func (h *Head) Append(dst []byte) []byte {
 	from := len(dst)
@@ -137,7 +135,7 @@ func (h *Head) Append(dst []byte) []byte {
 // ReadHead reads and checks the head of the ring in r. Its errors match ErrCorrupt
 // or ErrNewer, or are those of f.
 func ReadHead(f io.ReaderAt, r Range) (Head, error) {
-	if err := r.validate(); err != nil { // r is what the file says
+	if err := r.validate(); err != nil { // r comes from the file
 		return Head{}, corruptf("%v", err)
 	}
 	b := make([]byte, HeadSize)
@@ -187,14 +185,14 @@ type ring struct {
 	Head
 	base int64 // of the record area in the file
 	seed uint32
-	lap  uint64 // how often the writer has begun the record area again
+	lap  uint64 // number of times that the writer has wrapped around
 
-	older uint32 // seed of the records up to the lsn until
+	older uint32 // seed of the records up to the LSN until
 	until uint64 // 0 = all have the same
 
 	held, pin uint64 // of the next record
 
-	written uint64 // the highest lsn that walk has seen in a stamp
+	written uint64 // the highest LSN that walk has seen in a stamp
 }
 
 func readRing(f io.ReaderAt, r Range, id ID, salt Salt) (ring, error) {

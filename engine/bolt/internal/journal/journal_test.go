@@ -93,7 +93,8 @@ func payload(g *Group) []byte {
 	return gather(make([]byte, g.Len()), g.b, g.Len())
 }
 
-// TestGroup_Pieces: a group that is written in pieces, in both ways, has the same bytes as one that is written at once.
+// TestGroup_Pieces: a group that is written in pieces, in both ways, has the same bytes as one that
+// is written at once.
 func TestGroup_Pieces(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -5,15 +5,16 @@ import (
 	"hash/crc32"
 )
 
-// Lone reads a record of a ring whose head or salt is lost. bytes returns the first n bytes from the record's start on, nil
-// if the file ends before; before is the stamp of the block before it, nil at the start of the file.
+// Lone reads a record from a ring whose head or salt is lost. bytes returns the first n bytes from
+// the start of the record, or nil if the file ends earlier. before is the stamp of the preceding
+// block, or nil at the start of the file.
 //
-// The state that the checksums start from is computed backwards from the checksum of the header, and the checksum of the body
-// has to agree with it. So a record is accepted if it is whole, of whatever opening it is. span is the number of bytes that it
-// takes in the file; the offset of its Place is 0.
+// Lone computes the checksums' seed backward from the header checksum, and the body checksum must
+// agree with it. So any intact record is accepted, whichever Open wrote it. span is the number of
+// bytes that the record occupies in the file. The offset in its Place is 0.
 //
-// A block inside another record, in which a program could have stored bytes that look like a record, is not one: its stamp
-// continues that of the block before it.
+// A block inside another record is rejected, even if the application stored bytes there that look
+// like a record, because its stamp continues the stamp of the preceding block.
 func Lone(bytes func(n int64) []byte, before []byte) (rec Record, span int64, ok bool) {
 	b := bytes(headerSize)
 	if b == nil {
@@ -64,8 +65,8 @@ func lonePlain(bytes func(n int64) []byte) (rec Record, span int64, ok bool) {
 	return Record{Place{LSN: binary.BigEndian.Uint64(b[8:]), Length: int(length)}, payload}, roundUp(plainHeaderSize+length, Align), true
 }
 
-// IsBlock reports whether b is the start of a block of a ring: that of a record, or one that continues the block before it, which
-// starts with before.
+// IsBlock reports whether b is the start of a ring block: either the first block of a record, or a
+// continuation of the preceding block, which starts with before.
 func IsBlock(b, before []byte) bool {
 	return len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic || continues(b, before)
 }
@@ -79,7 +80,7 @@ func continues(b, before []byte) bool {
 // RecordMagic returns the bytes that a record has at offset 16.
 func RecordMagic() []byte { return binary.BigEndian.AppendUint32(nil, recordMagic) }
 
-// topBytes has the index of each entry of the table of CRC-32C by the entry's highest byte.
+// topBytes maps the highest byte of each entry in the CRC-32C table to the entry's index.
 var topBytes = func() (index [256]byte) {
 	for i, v := range castagnoli {
 		index[v>>24] = byte(i)
@@ -87,7 +88,7 @@ var topBytes = func() (index [256]byte) {
 	return index
 }()
 
-// seedBefore returns the state from which the checksum of b is sum.
+// seedBefore returns the seed for which the checksum of b is sum.
 func seedBefore(sum uint32, b []byte) uint32 {
 	state := ^sum
 	for i := len(b) - 1; i >= 0; i-- {

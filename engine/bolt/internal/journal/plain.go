@@ -5,9 +5,10 @@ import (
 	"hash/crc32"
 )
 
-// A record of ring format 1, which is read and never written: magic 4, length of the
-// payload 4, lsn 8, CRC-32C of these 16 bytes and the payload 4, CRC-32C of the 20 bytes
-// before it 4, payload. Its blocks have no stamps.
+// plainHeaderSize is the header size in ring format 1, which is read but never written. Such a
+// record consists of: magic (4 bytes), payload length (4), LSN (8), CRC-32C of these 16 bytes and
+// the payload (4), CRC-32C of the preceding 20 bytes (4), and the payload. Its blocks have no
+// stamps.
 const plainHeaderSize = 24
 
 func (r *ring) plainHeader(b []byte, at int64) (p Place, ok bool) {

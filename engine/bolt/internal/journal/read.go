@@ -2,16 +2,17 @@ package journal
 
 import "slices"
 
-// Read copies the payload of record lsn into buf, which grows if necessary, and
-// returns it. It checks lsn and checksums after copying, so that it needs no lock
-// and a writer may overwrite the record meanwhile.
+// Read copies the payload of record lsn into buf, which grows if necessary, and returns it. It
+// verifies the LSN and the checksums after copying, so it needs no lock while it reads, and a
+// writer may overwrite the record concurrently.
 //
-// It returns ErrCheckpointed if the record is checkpointed and was overwritten;
-// until then a checkpointed record can still be read. A caller that reads State
-// first, then starts a read transaction where checkpoints are stored, and gets
-// ErrCheckpointed for a record that the transaction does not have, starts again.
-// ErrNoRecord is returned for an lsn that is not acknowledged. ErrCorrupt and errors
-// of the file do not stop the journal.
+// Read returns ErrCheckpointed if the record is checkpointed and has been overwritten; until then a
+// checkpointed record can still be read. A caller may read State, start a read transaction on the
+// checkpointed data, and then get ErrCheckpointed for a record that the transaction does not
+// contain. In that case it must start over.
+//
+// ErrNoRecord is returned for an LSN that is not acknowledged. ErrCorrupt and errors from the file
+// do not stop the journal.
 func (j *Journal) Read(lsn uint64, buf []byte) ([]byte, error) {
 	j.mu.Lock()
 	last, s := j.last, j.slots[lsn%uint64(len(j.slots))]
@@ -30,7 +31,7 @@ func (j *Journal) Read(lsn uint64, buf []byte) ([]byte, error) {
 		}
 		return nil, err
 	}
-	// The payload moves to the front, so that the caller can pass the whole buffer
-	// to the next call.
+	// Move the payload to the front, so that the caller can reuse the entire buffer in the next
+	// call.
 	return gather(buf, buf, p.Length), nil
 }

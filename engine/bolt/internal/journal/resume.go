@@ -5,13 +5,16 @@ import (
 	"fmt"
 )
 
-// Resume opens the ring that s was scanned from for writing, and continues after its records, which stay where they are.
+// Resume opens the ring that s was scanned from for writing, and continues after its records, which
+// stay in place.
 //
-// All of them are durable but perhaps the newest one: the process that has written it may have ended before the sync, or
-// because of its error, and then no later sync of the same pages makes it durable. So Resume appends that record again, under
-// the new salt. Until it returns, none of the records may be used.
+// All of them are durable, except possibly the latest. The process that wrote it may have exited
+// before its sync, or because the sync failed, and then no later sync of the same pages makes it
+// durable. Resume therefore appends that record again, under the new salt. None of the records may
+// be used until it returns.
 //
-// salt is s.NextSalt(), and was committed, together with the checkpointed lsn of s, after s was read. s.CanResume has returned true.
+// s.CanResume must have returned true. salt must be the result of s.NextSalt, and must have been
+// committed together with the checkpointed LSN of s after s was read.
 func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	if !s.CanResume() || salt.Until != s.Last() || seed(salt.Older) != s.ring.seed {
 		return nil, fmt.Errorf("%w: the ring does not continue with this one", ErrSaltUsed)
@@ -51,8 +54,8 @@ func (s *Scanned) NextSalt() Salt {
 	return next
 }
 
-// CanResume reports whether Resume can continue the ring: it has records that are not checkpointed, all with the
-// same salt, and space for the newest one once more.
+// CanResume reports whether Resume can continue the ring. The ring must have records that are not
+// checkpointed, all with the same salt, and space to append the latest one again.
 func (s *Scanned) CanResume() bool {
 	r, n := &s.ring, len(s.whole)
 	if n == 0 || !r.Writable() || r.until > s.checkpointed && r.older != r.seed {

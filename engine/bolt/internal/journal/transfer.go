@@ -1,9 +1,10 @@
 package journal
 
-// transferred is how many bytes Transfer writes at once. Memory of this size starts at a page boundary, as direct writing requires.
+// transferred is the size of Transfer's writes. A buffer of this size is page-aligned, as direct
+// I/O requires.
 const transferred = 1 << 20
 
-// transfer holds records that follow each other in the ring and are not written yet.
+// transfer buffers consecutive records that are not written yet.
 type transfer struct {
 	j     *Journal
 	first Place // of the records in b

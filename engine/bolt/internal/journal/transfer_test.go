@@ -8,8 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTransfer: it leaves the same bytes in the file as one Append after the other, and ends at the same group when the ring is full. So it does in two parts, of which
-// the second one begins where the first has ended.
+// TestTransfer: it leaves the same bytes in the file as one Append after the other, and ends at the
+// same group when the ring is full. So it does in two parts, of which the second one begins where
+// the first has ended.
 func TestTransfer(t *testing.T) {
 	full := 0
 	for seed := range long.Seeds(t, 100) {

@@ -9,13 +9,13 @@ import (
 // Meta is one of the two meta pages, as it was read.
 type Meta struct {
 	Magic    bool // the magic number is that of bbolt
-	Sound    bool // magic number, checksum and page size are correct, whatever the version
+	Sound    bool // magic number, checksum and page size are valid; the version is not checked
 	Version  uint32
 	PageSize uint32
 	Root     uint64 // page of the tree of top-level buckets
 	FreeList uint64 // page of the free list, or NoFreeList
 	Pages    uint64 // number of pages of the file
-	Tx       uint64 // id of the transaction that wrote it
+	Tx       uint64 // ID of the transaction that wrote it
 
 	At  int64         // offset in the file
 	Raw [MetaEnd]byte // the page's header and the meta
@@ -29,7 +29,7 @@ const (
 	MetaEnd = metaChecksum + 8
 	// Version is the only format of bbolt that this package knows.
 	Version = 2
-	// NoFreeList is the page of a free list that is not stored in the file.
+	// NoFreeList is the value of Meta.FreeList if the file does not store a free list.
 	NoFreeList = ^uint64(0)
 
 	magic        = 0xED0CDAED
@@ -57,14 +57,15 @@ func readMeta(r io.ReaderAt, at int64) Meta {
 	return m
 }
 
-// With returns what is stored in a meta page that leads to the same tree, as that of page 0 or 1 and of transaction tx.
+// With returns the content of a meta page that refers to the same tree as m, for page 0 or 1 and
+// transaction tx.
 func (m *Meta) With(page, tx uint64) []byte {
 	other := *m
 	other.Tx = tx
 	return other.stored(page)
 }
 
-// stored returns what is stored in page 0 or 1 for the meta as its fields are.
+// stored encodes the current fields of m as the content of page 0 or 1.
 func (m *Meta) stored(page uint64) []byte {
 	b := m.Raw
 	ne.PutUint64(b[:], page)
@@ -81,9 +82,9 @@ func (m *Meta) stored(page uint64) []byte {
 // Metas holds the two meta pages of a file.
 type Metas [2]Meta
 
-// ReadMetas reads both meta pages. If the first one is damaged, the page size is not
-// known: ReadMetas searches the second one at each possible page size, as bbolt
-// does. A page that cannot be read counts as damaged.
+// ReadMetas reads both meta pages. If the first one is corrupt, the page size is unknown, so
+// ReadMetas looks for the second one at each possible page size, as bbolt does. An unreadable page
+// counts as corrupt.
 func ReadMetas(r io.ReaderAt) (m Metas) {
 	m[0] = readMeta(r, 0)
 	if m[0].Sound {
@@ -101,7 +102,7 @@ func ReadMetas(r io.ReaderAt) (m Metas) {
 	return m
 }
 
-// Newest returns the meta page that bbolt uses, nil if both are damaged.
+// Newest returns the meta page that bbolt uses, or nil if both are corrupt.
 func (m *Metas) Newest() *Meta {
 	var best *Meta
 	for i := range m {
@@ -112,8 +113,8 @@ func (m *Metas) Newest() *Meta {
 	return best
 }
 
-// pick returns the newest meta page. It returns an error if bbolt might use another
-// one, or does not support it.
+// pick returns the latest meta page. It returns an error if bbolt might use the other one, or does
+// not support it.
 func (m *Metas) pick() (*Meta, error) {
 	best := m.Newest()
 	switch {
@@ -129,5 +130,5 @@ func (m *Metas) pick() (*Meta, error) {
 	return best, nil
 }
 
-// Damaged reports whether at least one of them is damaged.
+// Damaged reports whether at least one meta page is corrupt.
 func (m *Metas) Damaged() bool { return !m[0].Sound || !m[1].Sound }

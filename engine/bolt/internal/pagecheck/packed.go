@@ -1,24 +1,28 @@
 package pagecheck
 
-// packing moves the pages of a tree that lie after an end into free pages before it, and copies the branches that lead to them. It writes to pages only that are
-// free in the file of the newest meta page: that file stays as it is.
+// packing moves the pages of a tree that lie beyond a limit into free pages before it, and copies
+// the branch pages that point to them. It writes only to pages that are free according to the
+// latest meta page, so the file's current state stays intact.
 type packing struct {
 	c     *Check
 	taken bitmap // pages that the packed file uses
 	next  uint64 // no single page before it is free
-	stay  uint64 // pages before it stay where they are, unless a page below them has moved
+	stay  uint64 // pages before it stay in place, unless a descendant has moved
 	end   uint64 // after the last page in use
 	used  uint64 // how many pages are taken
-	least int64  // how many bytes shorter the file is to become
+	least int64  // minimum number of bytes by which the file must shrink
 	left  int64  // how many bytes may still be copied
 	write func(Part) error
 	bufs  [][]byte // one for each level
 	depth int
 }
 
-// NewPacked returns the file of a check with its pages together at the beginning. Those that lie after it are copied into free pages, which it passes to write one by one:
-// Tree stays nil. It returns nil if more than most bytes have to be copied, if the file does not become shorter by least bytes, if a page is damaged, or if write fails.
-// Then nothing leads to what was written. The check has been started by New, and nothing else, and the file has not changed since.
+// NewPacked compacts the file of c by copying the pages near its end into free pages near its
+// start. It passes the copies to write one at a time, so the result's Tree is nil.
+//
+// It returns nil if more than most bytes would have to be copied, if the file would shrink by less
+// than least bytes, if a page is corrupt, or if write fails. Anything already written is then
+// unreachable. c must come straight from New, and the file must not have changed since.
 func NewPacked(c *Check, least, most int64, write func(Part) error) *Shorter {
 	used := c.pages - c.rep.Free
 	p := packing{c: c, next: firstPage, least: least, left: most, write: write}
@@ -31,7 +35,7 @@ func NewPacked(c *Check, least, most int64, write func(Part) error) *Shorter {
 	if !ok {
 		return nil
 	}
-	length := headerSize + 8 + 8*(p.end-p.used+packedSlack) // the pages before the end that are not taken, and a few if the list has no place among them
+	length := headerSize + 8 + 8*(p.end-p.used+packedSlack) // the unused pages before the end, plus slack in case the list does not fit among them
 	n := (length + uint64(c.page) - 1) / uint64(c.page)
 	at, ok := p.place(n, c.pages)
 	if !ok || !p.shortens() {
@@ -64,13 +68,14 @@ func (c *Check) usedFrom(id uint64) (n uint64) {
 	return n
 }
 
-// packedSlack is how many more pages a packed file has than it uses, besides a share of them: for copies of branches, and the list of the free pages.
+// packedSlack is the number of spare pages that a packed file gets in addition to a share of the
+// used ones, for copies of branch pages and for the free list.
 const packedSlack = 16
 
-// shortens reports whether the file can still become as much shorter as it is to.
+// shortens reports whether the file can still shrink by the required amount.
 func (p *packing) shortens() bool { return int64(p.c.pages-p.end)*p.c.page >= p.least }
 
-// keep notes that pages stay where they are.
+// keep marks n pages, starting at id, as used by the packed file.
 func (p *packing) keep(id, n uint64) {
 	for i := id; i < id+n; i++ {
 		p.taken.add(i)
@@ -78,7 +83,7 @@ func (p *packing) keep(id, n uint64) {
 	p.end, p.used = max(p.end, id+n), p.used+n
 }
 
-// place takes the first n free pages in a row before page end.
+// place allocates the first n consecutive free pages before page end.
 func (p *packing) place(n, end uint64) (at uint64, ok bool) {
 	run := uint64(0)
 	for id := p.next; id < end; id++ {
@@ -99,7 +104,7 @@ func (p *packing) place(n, end uint64) (at uint64, ok bool) {
 	return 0, false
 }
 
-// buffer returns n bytes for the present level, with what the level had in them.
+// buffer returns the current level's buffer, resized to n bytes. It does not clear it.
 func (p *packing) buffer(n int64) []byte {
 	for len(p.bufs) <= p.depth {
 		p.bufs = append(p.bufs, nil)
@@ -110,7 +115,7 @@ func (p *packing) buffer(n int64) []byte {
 	return p.bufs[p.depth][:n]
 }
 
-// move moves the pages of the tree below page id, and returns where that page is then.
+// move moves the subtree rooted at page id, and returns the root's new page number.
 func (p *packing) move(id uint64) (at uint64, ok bool) {
 	c := p.c
 	if p.depth++; p.depth > deepest || id < firstPage || id >= c.pages {
@@ -155,7 +160,7 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 		p.keep(id, n)
 		return id, true
 	}
-	if at, ok = p.place(n, id); !ok && !moved { // a long value, without so many free pages before it: what lies before it need not move either
+	if at, ok = p.place(n, id); !ok && !moved { // a large value with no free run before it stays, so earlier pages need not move either
 		p.keep(id, n)
 		p.stay = id + n
 		return id, p.shortens()
@@ -166,7 +171,7 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 	if p.left -= int64(n) * c.page; p.left < 0 {
 		return 0, false
 	}
-	if int64(len(b)) < int64(n)*c.page { // a child of a long page that was to stay has moved: bbolt makes no such pages of buckets
+	if int64(len(b)) < int64(n)*c.page { // a child of an overflowing page that was to stay has moved; bbolt creates no such bucket pages
 		return 0, false
 	}
 	if ok {
@@ -176,7 +181,8 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 	return at, ok
 }
 
-// children returns where the page b has the numbers of the pages below it, those of long values first: many free pages in a row are rare.
+// children returns the slices of page b that hold its children's page numbers. Children with
+// overflow pages come first, because long runs of free pages are rare.
 func (p *packing) children(b []byte, h header) (all [][]byte, ok bool) {
 	long := 0
 	for i := range h.count {
@@ -187,7 +193,7 @@ func (p *packing) children(b []byte, h header) (all [][]byte, ok bool) {
 				continue
 			} else if from+bucketSize > int64(len(b)) {
 				return nil, false
-			} else if child = b[from:]; ne.Uint64(child) == 0 { // the bucket is in its element
+			} else if child = b[from:]; ne.Uint64(child) == 0 { // the bucket is inline
 				continue
 			}
 		}

@@ -1,11 +1,11 @@
-// Package pagecheck checks the structure of the pages of a bbolt file with plain
-// reads, before bbolt maps them: bbolt trusts its pages, and on damaged ones it may
-// panic, loop for ever, fault or allocate absurd amounts of memory.
+// Package pagecheck checks the page structure of a bbolt file with plain reads, before bbolt maps
+// it. bbolt trusts its pages, and corrupt ones can make it panic, loop forever, fault, or allocate
+// huge amounts of memory.
 //
-// It reads a page at most once per walk, compares every length with the bytes that
-// are there before it uses it, does not recurse, and keeps in memory two bits per
-// page and the branch pages above the current one. It checks structure only: a
-// changed byte in a value can only be detected by a checksum of the value.
+// A walk reads each page at most once, validates every length against the available bytes before
+// using it, and does not recurse. It keeps two bits per page in memory, plus the branch pages above
+// the current page. Only the structure is checked: a changed byte in a value can only be detected
+// by the value's checksum.
 package pagecheck
 
 import (
@@ -15,8 +15,8 @@ import (
 	"io"
 )
 
-// ErrDamaged is matched by every error about the pages. Errors that do not match it
-// are those of reading the file.
+// ErrDamaged is matched by every error about corrupt pages. Other errors come from reading the
+// file.
 var ErrDamaged = errors.New("the page structure is damaged")
 
 // Damage is an error about one page. It matches ErrDamaged.
@@ -34,11 +34,11 @@ func damaged(page uint64, format string, args ...any) error {
 	return &Damage{page, fmt.Sprintf(format, args...)}
 }
 
-// A page has a header (id 8, flags 2, count 2, overflow 4 bytes), then elements,
-// then keys and values. An element of a branch has the distance from the element to
-// its key 4, key length 4, child 8; an element of a leaf has flags 4, distance 4,
-// key length 4, value length 4. Numbers are in the byte order of the machine. There
-// are no gaps between the elements, keys and values.
+// A page has a header (ID 8, flags 2, count 2, overflow 4 bytes), then elements, then keys and
+// values. A branch element has the distance from the element to its key (4 bytes), the key length
+// (4) and the child (8). A leaf element has flags (4), distance (4), key length (4) and value
+// length (4). Numbers are in the host's byte order. There are no gaps between the elements, keys
+// and values.
 const (
 	headerSize  = 16
 	elementSize = 16
@@ -68,13 +68,12 @@ const (
 
 var ne = binary.NativeEndian
 
-// Visit is called with the keys and values of the top-level buckets that a walk
-// reads, bucket by bucket in the order of the keys. key and value are borrowed.
-// value is nil if it is so long that it was not read.
+// Visit is called with the keys and values of the top-level buckets that a walk reads, bucket by
+// bucket in key order. It must not retain key or value. value is nil if it was too long to be read.
 type Visit func(bucket string, key, value []byte)
 
-// Check checks a file, whose pages are those reached from one meta page. The file
-// must not be written meanwhile. A Check is for one goroutine.
+// Check checks the pages of a file that are reachable from one meta page. The file must not be
+// written during the check. A Check is not safe for concurrent use.
 type Check struct {
 	r     io.ReaderAt
 	meta  *Meta
@@ -86,13 +85,13 @@ type Check struct {
 
 	visit   Visit
 	only    map[string]bool // names of the buckets to be checked; nil = all
-	shallow bool            // leaf pages are left out: see Branches
+	shallow bool            // leaf pages are skipped; see Branches
 	stack   []frame
 	held    int // bytes of all frames
 	buf     []byte
 }
 
-// Report holds numbers about a check.
+// Report holds the statistics of a check.
 type Report struct {
 	Whole bool   // every page in use was reached
 	Pages uint64 // pages of the file, the meta pages included
@@ -101,9 +100,9 @@ type Report struct {
 	Bytes int64  // read from the file
 }
 
-// New starts the check of a file of size bytes. It checks the newest meta page and
-// the free list: its ids must be in range and ascending, and none of its own pages.
-// A file may have none: then Whole finds the free pages.
+// New starts the check of a file of size bytes. It checks the latest meta page and the free list,
+// whose IDs must be in range, ascending, and exclude the list's own pages. If the file has no free
+// list, Whole finds the free pages.
 func New(r io.ReaderAt, size int64, metas *Metas) (*Check, error) {
 	meta, err := metas.pick()
 	if err != nil {
@@ -128,7 +127,7 @@ func New(r io.ReaderAt, size int64, metas *Metas) (*Check, error) {
 	return c, nil
 }
 
-// Report returns the numbers so far.
+// Report returns the statistics so far.
 func (c *Check) Report() Report { return c.rep }
 
 // Top checks the tree of top-level buckets, and the named buckets; visit may be nil.
@@ -140,15 +139,17 @@ func (c *Check) Top(visit Visit, buckets ...string) error {
 	return c.walk(visit)
 }
 
-// Branches checks the tree of top-level buckets and all branch pages below it: so no page leads to one that leads back to it, and none
-// is reached twice. Of the leaf pages with branch pages above them only one in each branch page is looked at.
+// Branches checks the tree of top-level buckets and all branch pages below it, which proves that
+// there are no cycles and that no page is reached twice. Of the leaves below a branch page, it
+// looks at only one.
 func (c *Check) Branches() error {
 	c.only, c.shallow = nil, true
 	defer func() { c.shallow = false }()
 	return c.walk(nil)
 }
 
-// Whole checks all pages; each must be in use or free. Without a free list all others are free. visit may be nil.
+// Whole checks all pages, each of which must be in use or free. If the file has no free list, every
+// unreachable page counts as free. visit may be nil.
 func (c *Check) Whole(visit Visit) error {
 	c.only = nil
 	if err := c.walk(visit); err != nil {
@@ -238,8 +239,8 @@ func readPage(r io.ReaderAt, b []byte, at int64, id uint64) (n int, err error) {
 	return n, fmt.Errorf("read page %d: %w", id, err)
 }
 
-// freeList reads and checks the list of free pages: their number, in the page's
-// header or, from 65,535 on, in the first 8 bytes after it, then ascending ids.
+// freeList reads and checks the free list. It consists of the number of free pages (in the page
+// header or, from 65,535 on, in the first 8 bytes after it), followed by ascending IDs.
 func (c *Check) freeList() error {
 	h, err := c.take(c.meta.FreeList)
 	if err != nil {

@@ -6,7 +6,8 @@ import (
 	"sort"
 )
 
-// Leaf is a leaf page of a tree, and the keys that belong in it: at least Lo and less than Hi; nil is no bound.
+// Leaf is a leaf page of a tree, with the range [Lo, Hi) of keys that belong in it. A nil bound is
+// open.
 type Leaf struct {
 	ID     uint64
 	Lo, Hi []byte
@@ -107,14 +108,14 @@ func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
 	return readHeader(b), b, nil
 }
 
-// branchKey returns the key of child i of a sound branch page.
+// branchKey returns the key of child i of a valid branch page.
 func branchKey(b []byte, i int) []byte {
 	at := headerSize + i*elementSize
 	from := at + int(ne.Uint32(b[at:]))
 	return b[from:][:ne.Uint32(b[at+4:])]
 }
 
-// childOf returns child i of a sound branch page, whose own bounds are those of above.
+// childOf returns child i of a valid branch page, whose own bounds are in above.
 func childOf(b []byte, h header, above Leaf, i int) Leaf {
 	l := Leaf{ID: ne.Uint64(b[headerSize+i*elementSize+8:]), Lo: above.Lo, Hi: above.Hi}
 	if i > 0 {
@@ -150,7 +151,8 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 	return nil
 }
 
-// checkLeaf checks a leaf as [Check.Whole] does: its header, its elements and the order of its keys.
+// checkLeaf checks a leaf as [Check.Whole] does: its header, its elements and the order of its
+// keys.
 func (f File) checkLeaf(h header, l Leaf) error {
 	array := int64(headerSize + h.count*elementSize)
 	if h.flags != flagLeaf || h.count == 0 && l.Lo != nil || array > h.length {

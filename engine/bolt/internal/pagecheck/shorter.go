@@ -1,8 +1,12 @@
 package pagecheck
 
-// Shorter is a file without the free pages at its end: two meta pages that lead to the same tree as the newest one, or to a copy of it,
-// and a new list of the free pages. Copy and list lie in pages that are free now. Written in this order, each part durable before the next is begun, they leave a
-// good file after a crash at any point: Tree and List, Metas[0], Metas[1]. Then the file can be cut off at Size.
+// Shorter describes the writes that remove the free pages from the end of a file: a new free list,
+// and two meta pages that refer to the current tree or to a copy of it. The copy and the list go
+// into pages that are currently free.
+//
+// The file survives a crash at any point if the parts are written in this order, each durable
+// before the next begins: Tree and List, Metas[0], Metas[1]. The file can then be truncated to
+// Size.
 type Shorter struct {
 	Size  int64  // bytes up to the last page
 	Tree  []Part // the pages of the copy; nil if the tree stays where it is
@@ -16,18 +20,19 @@ type Part struct {
 	Bytes []byte
 }
 
-// NewShorter returns the file of a check without the free pages at its end. It returns nil if that is shorter by less than least bytes. The check
-// has been started by New, and nothing else, and the file has not changed since.
+// NewShorter plans the removal of the free pages at the end of the file of c. It returns nil if
+// that would save less than least bytes. c must come straight from New, and the file must not have
+// changed since.
 func NewShorter(c *Check, least int64) *Shorter {
 	list := func(id uint64) bool { return c.used.has(id) && !c.free.has(id) } // so far only the pages of the list are marked as used
 	end := c.pages
 	for end > firstPage+1 && (c.free.has(end-1) || list(end-1)) {
 		end--
 	}
-	length := headerSize + 8 + 8*(c.rep.Free+c.rep.Used) // at most: their number, if it is large, and the ids, with those of the present list
+	length := headerSize + 8 + 8*(c.rep.Free+c.rep.Used) // upper bound: a large count, and the IDs, including the current list's own pages
 	n := (length + uint64(c.page) - 1) / uint64(c.page)
 	at, found := freeRun(c, n, firstPage, end)
-	if !found { // the pages after the last one that is in use are free, but for the present list
+	if !found { // all pages after the last used one are free, except for the current list
 		if at, found = freeRun(c, n, end, c.pages); !found {
 			return nil
 		}
@@ -60,7 +65,7 @@ func (s *Shorter) putMetas(m Meta) {
 	}
 }
 
-// freeRun returns the first n free pages in a row from page from on, all before page end.
+// freeRun returns the first n consecutive free pages in the range [from, end).
 func freeRun(c *Check, n, from, end uint64) (at uint64, found bool) {
 	run := uint64(0)
 	for id := from; id < end; id++ {

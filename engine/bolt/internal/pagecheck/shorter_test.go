@@ -17,8 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestShorter cuts off the free pages at the end of files. After each of its writes, also after one of which only a half is there, the file is
-// whole and has the same content. At the end bbolt uses it, and finds nothing wrong.
+// TestShorter cuts off the free pages at the end of files. After each of its writes, also after one
+// of which only a half is there, the file is whole and has the same content. At the end bbolt uses
+// it, and finds nothing wrong.
 func TestShorter(t *testing.T) {
 	fill := func(name string, from, n, size int) func(tx *bolt.Tx) error {
 		return func(tx *bolt.Tx) error {
@@ -96,7 +97,8 @@ func packs(t *testing.T, b []byte) {
 	cuts(t, b, s)
 }
 
-// TestPacked_LongValue: a value that is longer than any row of free pages before it stays where it is, and the file ends after it.
+// TestPacked_LongValue: a value that is longer than any row of free pages before it stays where it
+// is, and the file ends after it.
 func TestPacked_LongValue(t *testing.T) {
 	const long = 100 // pages
 	put := func(name string, from, n, size int) func(tx *bolt.Tx) error {

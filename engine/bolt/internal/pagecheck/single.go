@@ -36,8 +36,9 @@ func Single(r io.ReaderAt, size, page int64, id uint64, key string) (at, length 
 	return at + int64(len(b)), e.value, nil
 }
 
-// Buckets finds the root pages of the buckets in the leaf page id, in the order of their names, by plain reads as Single. It returns nil if the page's
-// first key is not a bucket, and an error if only some of them are, or if one has no page of its own.
+// Buckets returns the root pages of the buckets in the leaf page id, in order of their names. Like
+// Single, it uses plain reads. It returns nil if the page's first key is not a bucket, and an error
+// if only some keys are buckets, or if a bucket is inline.
 func Buckets(r io.ReaderAt, size, page int64, id uint64) (roots []uint64, err error) {
 	f := File{R: r, Page: page, Pages: uint64(size / page)}
 	h, err := f.header(id)

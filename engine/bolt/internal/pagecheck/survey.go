@@ -7,8 +7,9 @@ import (
 	"io"
 )
 
-// Survey reads all pages of a damaged file from front to back. It needs neither meta pages nor a tree: each page is
-// examined by itself. Its memory is a window of the file, the longest value, and five bits per page.
+// Survey reads all pages of a corrupt file sequentially. It needs neither meta pages nor a tree,
+// because it examines each page by itself. It keeps a window of the file, the longest value, and
+// five bits per page in memory.
 type Survey struct {
 	r    io.ReaderAt
 	size int64
@@ -19,38 +20,39 @@ type Survey struct {
 	at         int64
 	long       []byte // scratch buffer for what is longer than the window
 	unreadable int64
-	used       int64 // up to here the file belongs to whole values, or to what Loose has used
+	used       int64 // bytes before this offset belong to intact values, or were consumed by Loose
 
 	chunk            int64             // bytes that are read at once
-	leaves, branches bitmap            // by the place of a page
-	own              bitmap            // pages whose header has the number of their place
-	reached          bitmap            // likewise: by Reach
-	live             bitmap            // by the number in the header
-	moved            map[uint64]uint64 // pages that are in the place of another one
+	leaves, branches bitmap            // indexed by the page's location in the file
+	own              bitmap            // pages whose header ID matches their location
+	reached          bitmap            // locations visited by Reach
+	live             bitmap            // indexed by header ID
+	moved            map[uint64]uint64 // locations of misplaced pages, by header ID
 }
 
-// Seen is what a Survey reports. Keys and values are borrowed.
+// Seen holds the callbacks of a Survey. They must not retain keys or values.
 type Seen struct {
-	// Entry is called with the keys and values of each leaf page whose elements are sound, and of the buckets that are
-	// stored inside it. page is the number that the page has by its header, at the offset of the value in the file. It
-	// returns whether the value is whole.
+	// Entry is called with the keys and values of each leaf page whose elements are valid, and of
+	// its inline buckets. page is the ID in the page's header, and at is the offset of the value in
+	// the file. Entry reports whether the value is intact.
 	Entry func(page uint64, at int64, key, value []byte) bool
-	// Prefix is what a value of more than 64 KiB starts with; others of that length are not read.
+	// Prefix is the prefix that a value of more than 64 KiB must have to be read.
 	Prefix []byte
 	// Bucket is called with the name and the root page of each bucket that has pages of its own.
 	Bucket func(page uint64, name []byte, root uint64)
-	// Loose is called with the offsets of a page that is no sound leaf or branch page. It returns where the next page may
-	// begin that it has not used: at the end, or after it.
+	// Loose is called with the byte range of a page that is not a valid leaf or branch page. It
+	// returns the offset up to which it has consumed the file, which may be beyond the end of the
+	// page.
 	Loose func(from, to int64) int64
 }
 
 const (
-	surveyed  = 1 << 20  // bytes that are read at once from front to back
-	scattered = 16 << 10 // and here and there
+	surveyed  = 1 << 20  // read size for sequential access
+	scattered = 16 << 10 // read size for random access
 )
 
-// NewSurvey returns a Survey of a file of size bytes. The size of its pages is that of a sound meta page, or else that of
-// most pages.
+// NewSurvey returns a Survey of a file of size bytes. It takes the page size from a valid meta
+// page, or else uses the size that fits most pages.
 func NewSurvey(r io.ReaderAt, size int64, metas *Metas, see Seen) *Survey {
 	s := &Survey{r: r, size: size, see: see, chunk: surveyed, moved: map[uint64]uint64{}}
 	if best := metas.Newest(); best != nil {
@@ -67,10 +69,11 @@ func NewSurvey(r io.ReaderAt, size int64, metas *Metas, see Seen) *Survey {
 // Page returns the size of a page.
 func (s *Survey) Page() int64 { return s.page }
 
-// Unreadable returns how many bytes the disk did not return. They count as zeros.
+// Unreadable returns the number of bytes that the disk could not read. They are treated as zeros.
 func (s *Survey) Unreadable() int64 { return s.unreadable }
 
-// likelyPage returns the size of pages at which most page headers have the number of their place.
+// likelyPage returns the page size at which the most page headers have an ID that matches their
+// location.
 func (s *Survey) likelyPage() (best int64) {
 	const sample = 16 << 20
 	most := 0
@@ -118,7 +121,8 @@ func (s *Survey) Bytes(at, n int64) []byte {
 	return s.window[:n]
 }
 
-// fill reads b. What the disk does not return is read again in small parts, and is zero if it cannot be read.
+// fill reads b from the file. After an error it retries in small parts, and zeroes those that
+// cannot be read.
 func (s *Survey) fill(b []byte, at int64) {
 	n, err := s.r.ReadAt(b, at)
 	if n == len(b) || err == nil || errors.Is(err, io.EOF) {
@@ -135,7 +139,7 @@ func (s *Survey) fill(b []byte, at int64) {
 	}
 }
 
-// Run reads the file. Its error is that of ctx.
+// Run reads the file. It fails only if ctx is done.
 func (s *Survey) Run(ctx context.Context) error {
 	for at := int64(0); at < s.size; at += s.page {
 		if at%(surveyed) == 0 && ctx.Err() != nil {
@@ -151,7 +155,8 @@ func (s *Survey) Run(ctx context.Context) error {
 	return nil
 }
 
-// tree notes a page of a tree, and reports the entries of a leaf. It returns false for any other page.
+// tree records a branch or leaf page, and reports the entries of a leaf. It returns false for any
+// other page.
 func (s *Survey) tree(at int64) bool {
 	b := s.Bytes(at, min(s.page, s.size-at))
 	if len(b) < headerSize {
@@ -208,7 +213,7 @@ func (s *Survey) soundLeaf(h header) bool {
 	return true
 }
 
-// entries reports the entries of a sound leaf.
+// entries reports the entries of a valid leaf.
 func (s *Survey) entries(h header) {
 	at := int64(headerSize + h.count*elementSize)
 	table := append([]byte(nil), s.Bytes(h.at, at)...)
@@ -232,7 +237,7 @@ func (s *Survey) entries(h header) {
 	}
 }
 
-// inline reports a bucket: its root, or the entries of one that is stored in its element.
+// inline reports a bucket's root page or, if the bucket is inline, its entries.
 func (s *Survey) inline(id uint64, at int64, name, b []byte) {
 	if root := ne.Uint64(b); root != 0 {
 		s.see.Bucket(id, name, root)
@@ -287,8 +292,9 @@ func (s *Survey) children(at int64, h header) (kids []kid, err error) {
 	return kids, nil
 }
 
-// Reach notes the leaf pages below the page root as live, as far as sound branch pages lead to them. It is called after Run. It
-// calls lost for each page that is damaged or not there: the keys below it are at least lo and less than hi; nil is no bound.
+// Reach marks as live the leaf pages that are reachable from root through valid branch pages. It
+// must be called after Run. For each corrupt or missing page it calls lost with the range [lo, hi)
+// of the keys below that page. A nil bound is open.
 func (s *Survey) Reach(root uint64, lost func(lo, hi []byte)) {
 	stack := []kid{{id: root}}
 	for len(stack) > 0 {
@@ -332,5 +338,5 @@ func (s *Survey) Reach(root uint64, lost func(lo, hi []byte)) {
 	}
 }
 
-// Live reports whether Reach has found the leaf page that has the number id by its header.
+// Live reports whether Reach has found the leaf page whose header has this ID.
 func (s *Survey) Live(id uint64) bool { return id <= uint64(s.size/s.page) && s.live.has(id) }

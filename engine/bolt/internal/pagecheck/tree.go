@@ -170,7 +170,8 @@ func (c *Check) branch(k kid, h header) error {
 	return c.hold(h.id, f)
 }
 
-// skipLeaves marks the children of a branch page as used and leaves them out, if the first one is a leaf page: then all are.
+// skipLeaves marks the children of a branch page as used and skips them if they are leaves. It
+// checks only the first, because all children are at the same level.
 func (c *Check) skipLeaves(f *frame) error {
 	var b [headerSize]byte
 	first := f.kids[0].id
@@ -207,8 +208,8 @@ func inOrder(id uint64, i int, key, lo, hi []byte) error {
 	return nil
 }
 
-// part returns the bytes from from up to to of the page in c.buf. It reads them
-// again if they are beyond the part in c.buf.
+// part returns the range [from, to) of the page in c.buf. It reads from the file if the range
+// extends beyond what c.buf holds.
 func (c *Check) part(h header, from, to int64) ([]byte, error) {
 	if have := c.have(h); to <= have {
 		return c.buf[from:to], nil
@@ -288,9 +289,8 @@ func (c *Check) leafPage(k kid, h header) error {
 	return c.hold(h.id, f)
 }
 
-// bucket checks the bucket whose value is the bytes from from up to to of the page
-// in c.buf. It returns the bucket's root, with id 0 if no page of it is to be
-// checked.
+// bucket checks the bucket whose value is the range [from, to) of the page in c.buf. It returns the
+// bucket's root, with ID 0 if none of its pages is to be checked.
 func (c *Check) bucket(k kid, h header, key []byte, from, to int64) (root kid, err error) {
 	if to-from < bucketSize || to-from > bucketSize+c.page {
 		return root, damaged(h.id, "bucket %.40q has %d bytes", key, to-from)

@@ -12,7 +12,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// usageFile is a bbolt file with one bucket of many pages, in which keys and values have many lengths.
+// usageFile is a bbolt file with one bucket of many pages, in which keys and values have many
+// lengths.
 func usageFile(t *testing.T) (f File, root uint64, keys [][]byte, values []int) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "test.db")

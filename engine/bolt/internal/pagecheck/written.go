@@ -2,14 +2,15 @@ package pagecheck
 
 import "io"
 
-// Written follows the transactions of a file, and knows which pages they have written. bbolt writes no page that is in use: what a
-// transaction writes was free before it, or is beyond what were the last pages.
+// Written tracks which pages the transactions of a file have written. bbolt never overwrites a page
+// that is in use, so a transaction writes only pages that were free before it, or beyond the
+// previous end.
 type Written struct {
 	free    Pages
 	written bitmap
 }
 
-// Pages are the pages of a file after a transaction.
+// Pages describes the used and free pages of a file after a transaction.
 type Pages struct {
 	End  uint64 // their number
 	free bitmap
@@ -18,7 +19,7 @@ type Pages struct {
 // Free reports whether page id holds nothing.
 func (p Pages) Free(id uint64) bool { return id >= p.End || p.free.has(id) }
 
-// NewWritten starts with a file of size bytes that no transaction is writing.
+// NewWritten starts tracking a file of size bytes. No transaction may be writing to it.
 func NewWritten(r io.ReaderAt, size int64) (*Written, error) {
 	now, err := readPages(r, size)
 	return &Written{free: now}, err
@@ -33,7 +34,7 @@ func readPages(r io.ReaderAt, size int64) (Pages, error) {
 	return Pages{c.pages, c.free}, nil
 }
 
-// Follow is called after each transaction.
+// Follow must be called after each transaction.
 func (w *Written) Follow(r io.ReaderAt, size int64) error {
 	now, err := readPages(r, size)
 	if err != nil {
@@ -62,7 +63,7 @@ func (w *Written) Follow(r io.ReaderAt, size int64) error {
 	return nil
 }
 
-// Now returns the pages after the last transaction. It does not change with later ones.
+// Now returns the pages after the last transaction. Later transactions do not change the result.
 func (w *Written) Now() Pages { return w.free }
 
 // Has reports whether page id was written, and is in use.

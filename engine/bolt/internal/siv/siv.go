@@ -1,4 +1,5 @@
-// Package siv is AES-SIV (RFC 5297): encryption without a nonce, in which equal texts have equal ciphertexts.
+// Package siv implements AES-SIV (RFC 5297), a deterministic encryption mode without a nonce: equal
+// plaintexts have equal ciphertexts.
 package siv
 
 import (
@@ -12,18 +13,18 @@ import (
 // KeyLen is the length of a key for AES-256.
 const KeyLen = 64
 
-// Overhead is by how much a ciphertext is longer than its text.
+// Overhead is the number of bytes by which a ciphertext is longer than its plaintext.
 const Overhead = aes.BlockSize
 
 type block = [aes.BlockSize]byte
 
-// Cipher encrypts with one key. It may be used by several goroutines.
+// Cipher encrypts with one key. It is safe for concurrent use.
 type Cipher struct {
 	mac, ctr    cipher.Block
-	whole, part block // the subkeys of CMAC, for a last block that is whole or not
+	whole, part block // the CMAC subkeys for a full and a partial last block
 }
 
-// New returns the cipher of a key, whose halves are keys of AES.
+// New returns a Cipher for key, each half of which is an AES key.
 func New(key []byte) (*Cipher, error) {
 	mac, err := aes.NewCipher(key[:len(key)/2])
 	if err != nil {
@@ -70,7 +71,7 @@ func (c *Cipher) cmac(b []byte) (sum block) {
 	return sum
 }
 
-// vector returns the synthetic initialization vector of a text.
+// vector returns the synthetic initialization vector of a plaintext.
 func (c *Cipher) vector(additional, text []byte) block {
 	sum := xor(double(c.cmac(make([]byte, aes.BlockSize))), c.cmac(additional))
 	if len(text) >= len(sum) {
@@ -90,7 +91,7 @@ func (c *Cipher) crypt(v block, dst, src []byte) {
 	cipher.NewCTR(c.ctr, v[:]).XORKeyStream(dst, src)
 }
 
-// Seal appends the ciphertext of a text to dst. Open needs the same additional data.
+// Seal encrypts text and appends the result to dst. Open needs the same additional data.
 func (c *Cipher) Seal(dst, text, additional []byte) []byte {
 	v := c.vector(additional, text)
 	dst = append(dst, v[:]...)
@@ -102,7 +103,7 @@ func (c *Cipher) Seal(dst, text, additional []byte) []byte {
 
 var errSum = errors.New("it was not encrypted with this key")
 
-// Open appends the text of a ciphertext to dst.
+// Open decrypts and authenticates sealed, and appends the plaintext to dst.
 func (c *Cipher) Open(dst, sealed, additional []byte) ([]byte, error) {
 	if len(sealed) < Overhead {
 		return nil, fmt.Errorf("ciphertext of %d bytes", len(sealed))

@@ -13,8 +13,9 @@ import (
 	"slices"
 )
 
-// Sorter sorts records by their bytes. Up to Memory bytes of them are kept in memory, the others in a temporary file, as
-// sorted runs. It is for one goroutine. The caller ends it with Close.
+// Sorter sorts records bytewise. It keeps up to Memory bytes of them in memory, and spills the rest
+// to a temporary file as sorted runs. It is not safe for concurrent use. The caller must call
+// Close.
 type Sorter struct {
 	Memory int    // bytes of records in memory; 0 = 32 MiB
 	Dir    string // of the temporary file
@@ -60,7 +61,7 @@ func (s *Sorter) flush() (err error) {
 		if s.file, err = os.CreateTemp(s.Dir, ".savepoint-sort-*"); err != nil {
 			return err
 		}
-		os.Remove(s.file.Name()) // where the system does not allow it, Close does
+		os.Remove(s.file.Name()) // if the system does not allow this, Close removes it
 	}
 	s.sort()
 	w := bufio.NewWriterSize(io.NewOffsetWriter(s.file, s.end), 1<<20)
@@ -81,7 +82,8 @@ func (s *Sorter) flush() (err error) {
 	return w.Flush()
 }
 
-// Each calls fn with all records in order; the bytes are valid until fn returns. It may be called again.
+// Each calls fn with all records in order; the bytes are valid until fn returns. It may be called
+// again.
 func (s *Sorter) Each(fn func(rec []byte) error) error {
 	if len(s.runs) == 0 {
 		s.sort()

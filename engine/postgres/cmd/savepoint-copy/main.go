@@ -3,7 +3,7 @@
 //	savepoint-copy game.db postgres://game@db.example/games -shard eu-17
 //	savepoint-copy postgres://game@db.example/games game.db -shard eu-17
 //
-// "savepoint-copy -help" says the rest.
+// Run "savepoint-copy -help" for details.
 package main
 
 import (

@@ -1,0 +1,106 @@
+package savepoint
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// serveAdmin creates the admin socket if Options.Admin is set.
+func (db *DB) serveAdmin() {
+	if !db.opt.Admin || db.opt.ReadOnly || db.opt.Engine != nil || db.path == Memory {
+		return
+	}
+	s, err := admin.Serve(db.path, admin.Database{
+		Engine: db.eng, States: db.statesForAdmin, Stats: db.Stats, Health: db.Health, Backup: db.BackupFile, Extract: db.extract,
+		Verify: func(ctx context.Context, kind, id string) (*report.Verify, error) {
+			store, err := db.kinds.served(kind)
+			if err != nil {
+				return nil, err
+			}
+			return store.Verify(ctx, id)
+		},
+		Changes: func() (<-chan struct{}, func()) {
+			sub := db.notifier.subscribe("")
+			return sub.signal, func() { db.notifier.unsubscribe("", sub) }
+		},
+	}, db.log)
+	if err != nil {
+		db.log.Error("there is no admin socket: the command line cannot look into the database while it is open", "path", db.path, "error", err)
+		return
+	}
+	db.admin = s
+}
+
+// servedStore is a Store without its type parameter.
+type servedStore interface {
+	Verify(ctx context.Context, id string) (*report.Verify, error)
+}
+
+// statesForAdmin serves the results of States to a client of the admin socket.
+func (db *DB) statesForAdmin(ctx context.Context, kind, id string, m admin.Moment, fn func(admin.State) error) error {
+	p := Latest()
+	if !m.Time.IsZero() {
+		p = AtTime(m.Time)
+	} else if m.Set {
+		p = AtSeq(m.Seq)
+	}
+	var stored carry.Stored
+	var failed error
+	pass := func(st State[Doc], _ error) bool {
+		h := &st.Head
+		sent := admin.State{Seq: h.Seq, Pos: h.Pos, Behind: h.Behind, Phase: h.Phase, Version: h.Version.String(), Created: h.Created, Updated: h.Updated, Encoded: stored.State}
+		if sent.Head, failed = json.Marshal(h); failed == nil {
+			failed = fn(sent)
+		}
+		return failed == nil
+	}
+	deleted, err := db.states(carry.With(ctx, &stored), db.kinds.any(kind), id, p, pass)
+	if deleted.Deleted {
+		pass(State[Doc]{Head: deleted}, nil)
+		return err
+	}
+	return cmp.Or(failed, err)
+}
+
+// statesOfServer calls give with states that a running server rebuilds. It is used when db reads
+// that server's database over the admin socket.
+func (db *DB) statesOfServer(ctx context.Context, server statesServer, k *kind, id string, p Point, give func(*Head, []byte) error) (head Head, err error) {
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		return head, err
+	}
+	seq, _, err := db.resolvePoint(ctx, k, id, p)
+	if err != nil {
+		return head, err
+	}
+	m := admin.Moment{Seq: seq, Set: p.what != pointLatest} // The server may have later records by then.
+	err = server.States(ctx, k.name, id, m, func(st admin.State) error {
+		if err := json.Unmarshal(st.Head, &head); err != nil {
+			return err
+		}
+		if head.Deleted && head.Behind == 0 {
+			return fmt.Errorf("%w: at this point", ErrDeleted)
+		}
+		return give(&head, st.Encoded)
+	})
+	return head, err
+}
+
+// statesServer is an engine that reads the database of a running server.
+type statesServer interface {
+	States(ctx context.Context, kind, id string, m admin.Moment, fn func(admin.State) error) error
+}
+
+func (db *DB) closeAdmin() {
+	if db.admin == nil {
+		return
+	}
+	if err := db.admin.Close(); err != nil {
+		db.log.Warn("the admin socket could not be removed: the next start replaces it", "path", db.path, "error", err)
+	}
+}

@@ -1,0 +1,60 @@
+package archive
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/safename"
+)
+
+const suffix = ".jsonl.gz"
+
+// segmentName returns the slash-separated name of a segment's file or object. There is a directory
+// for each kind, with up to 256 subdirectories so that none grows too large. A dot precedes the
+// owner; a segment without an owner has the name that release 0.1 gave it.
+func segmentName(s *Segment) string {
+	end := fmt.Sprintf("-%d-%.16s", s.To, s.Digest)
+	if s.Owner == "" {
+		return safename.FirstPath(s.Kind, s.ID) + end + suffix
+	}
+	return safename.Path(s.Kind, s.ID) + end + "." + safename.Of(s.Owner) + suffix
+}
+
+// machineNames returns the prefixes of the names of a machine's segments. Usually there is one.
+func machineNames(kind, id string) []string {
+	return slices.Compact([]string{safename.Path(kind, id), safename.FirstPath(kind, id)})
+}
+
+// parseName returns To, Digest and Owner of a segment, if its name belongs to the given machine.
+func parseName(name, machine string) (Segment, bool) {
+	name, ok := strings.CutSuffix(name, suffix)
+	name, owner, _ := strings.Cut(name, ".")
+	name, digest := cutLast(name)
+	name, to := cutLast(name)
+	n, err := strconv.ParseUint(to, 10, 64)
+	return Segment{To: n, Digest: digest, Owner: owner}, ok && err == nil && name == machine
+}
+
+// cutLast cuts a name at its last hyphen.
+func cutLast(name string) (before, after string) {
+	i := strings.LastIndexByte(name, '-')
+	return name[:max(0, i)], name[i+1:]
+}
+
+// readMatching reads the first intact segment that ends with the given record and digest. There can
+// be several if one database is a copy of another. It returns notFound if none matches.
+func readMatching(all []Segment, to uint64, digest string, notFound error, read func(*Segment) (*Segment, error)) (*Segment, error) {
+	err := notFound
+	for i := range all {
+		if s := &all[i]; s.To == to && s.Digest == fmt.Sprintf("%.16s", digest) {
+			var found *Segment
+			if found, err = read(s); err == nil {
+				found.Owner = s.Owner
+				return found, nil
+			}
+		}
+	}
+	return nil, err
+}

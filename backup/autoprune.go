@@ -1,0 +1,87 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math"
+	"time"
+)
+
+// mostPruned is the maximum number of full copies that a continuous backup removes at a time, so
+// that a clock jump does not empty the target immediately.
+const mostPruned = 2
+
+// pruneState is what a continuous backup remembers from one prune to the next.
+type pruneState struct {
+	clean   bool      // no copy was stored or removed since swept
+	swept   time.Time // when unused chunks were last removed; zero if that is overdue
+	refused time.Time // when the target last rejected a delete; zero if it has accepted one since
+	warned  bool      // a rejected delete was logged
+}
+
+// prune removes what has expired. It runs once per period. f is a recent view of the target, or
+// nil.
+func (m *copier) prune(ctx context.Context, f *finder) {
+	if m.release(ctx); time.Since(m.pruning.refused).Abs() < m.k.opt.maxCopyAge() {
+		return
+	}
+	removed, err := m.removeExpired(ctx, f)
+	switch {
+	case m.deleteRefused(err) || ctx.Err() != nil: // If Close interrupted it, the next prune finishes the work.
+	case err != nil:
+		m.k.log.Warn("old parts of the continuous backup were not removed", "error", err)
+	case removed.Copies > 0:
+		m.k.log.Info("removed old parts of the continuous backup", "report", removed)
+	}
+}
+
+// removeExpired is like Prune, but measures KeepFor from the present. Finding unused chunks means
+// reading every manifest, so it does that only when a copy has expired, or after maxCopyAge.
+func (m *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
+	c, o, state := m.c.telling(nil), &m.k.opt, &m.pruning
+	if f == nil {
+		if f, err = newFinder(ctx, c); err != nil {
+			return Pruned{}, err
+		}
+	}
+	f.c = c
+	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: mostPruned, idle: max(0, m.k.copyAge()), stays: map[string]bool{}}
+	own := f.named(m.k.writer.g.name)
+	for _, way := range f.routes(target{g: own, change: math.MaxUint64}) {
+		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned history.
+			p.stays[way.g.object(way.copy.name())] = true
+		}
+	}
+	err = p.copies(ctx)
+	state.clean = state.clean && p.removed.Copies == 0
+	if p.expired {
+		state.swept = time.Time{}
+	}
+	if err == nil && !state.clean {
+		err = p.logs(ctx)
+	}
+	if err == nil && !state.clean && time.Since(state.swept).Abs() >= o.maxCopyAge() {
+		if err = p.chunks(ctx); err == nil && !p.removed.Busy {
+			state.clean, state.swept = true, time.Now()
+		}
+	}
+	if err == nil {
+		err = p.covered(ctx)
+	}
+	return p.removed, err
+}
+
+// deleteRefused reports whether err is a permission error. If so, it suspends pruning, and logs a
+// warning the first time.
+func (m *copier) deleteRefused(err error) bool {
+	if !errors.Is(err, fs.ErrPermission) {
+		return false
+	}
+	if m.pruning.refused = time.Now(); !m.pruning.warned {
+		m.pruning.warned = true
+		m.k.log.Warn("the target refuses to remove old parts of the continuous backup: the backup works, but it keeps growing and purged data stays in it; allow deletes, or run `savepoint backups prune` with credentials that may delete",
+			"error", err)
+	}
+	return true
+}

@@ -1,0 +1,137 @@
+package backup
+
+import (
+	"bytes"
+	"compress/flate"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"iter"
+	"strings"
+	"sync"
+
+	"github.com/golang/snappy"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// The minimum and maximum chunk size, and the size used for writing.
+const (
+	minChunk  = 4 << 10
+	chunkSize = 128 << 10
+	maxChunk  = 64 << 20
+)
+
+func chunkName(id [sha256.Size]byte) string {
+	text := hex.EncodeToString(id[:])
+	return chunksIn + text[:2] + "/" + text
+}
+
+// packedID returns the ID of a chunk that may be compressed, given the hash of its content. Format
+// 1 uses that hash as the ID, so a release that cannot decompress neither reuses nor overwrites the
+// chunk.
+func packedID(hash [sha256.Size]byte) [sha256.Size]byte { return sha256.Sum256(hash[:]) }
+
+// packChunk returns a chunk compressed with a codec, or unchanged if it does not shrink.
+func packChunk(chunk []byte, codec byte) []byte {
+	z := compressors.Get().(*compressor)
+	defer compressors.Put(z)
+	if b, err := z.compress(chunk, codec); err == nil && 1+len(b) < len(chunk) {
+		return append([]byte{codec}, b...)
+	}
+	return chunk
+}
+
+// unpackChunk returns the content of the object b, and reports whether it is the chunk with the
+// given ID and length. It never decodes more than that length.
+func unpackChunk(b []byte, id [sha256.Size]byte, length int64) (chunk []byte, ok bool) {
+	var err error
+	switch {
+	case int64(len(b)) == length:
+		hash := sha256.Sum256(b)
+		return b, hash == id || packedID(hash) == id
+	case bytes.HasPrefix(b, []byte{codecDeflate}):
+		chunk = make([]byte, length)
+		_, err = io.ReadFull(flate.NewReader(bytes.NewReader(b[1:])), chunk)
+	case bytes.HasPrefix(b, []byte{codecSnappy}):
+		if n, _ := snappy.DecodedLen(b[1:]); int64(n) != length {
+			return nil, false
+		}
+		chunk, err = snappy.Decode(nil, b[1:])
+	default:
+		return nil, false
+	}
+	return chunk, err == nil && packedID(sha256.Sum256(chunk)) == id
+}
+
+// readChunk reads, decompresses and verifies a chunk whose content has the given length.
+func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int64) (chunk []byte, err error) {
+	err = c.read(ctx, chunkName(id), length, func(b []byte) error {
+		var ok bool
+		if chunk, ok = unpackChunk(b, id, length); !ok {
+			return fmt.Errorf("%w: its %d bytes are not the chunk that was written", engine.ErrCorrupt, len(b))
+		}
+		return nil
+	})
+	return chunk, err
+}
+
+// stored yields the indexes and IDs of a copy's chunks, except for the chunks of zeros.
+func (h *copyHead) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
+	return func(yield func(int, [sha256.Size]byte) bool) {
+		zeros := h.zeros()
+		for i, id := range chunks {
+			if id != zeros && !yield(i, id) {
+				return
+			}
+		}
+	}
+}
+
+// missingChunk returns the name of a chunk of the copy that is not in the set there, or "" if none
+// is missing.
+func (h *copyHead) missingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
+	for _, id := range h.stored(chunks) {
+		if name := chunkName(id); !there[name] {
+			return name
+		}
+	}
+	return ""
+}
+
+const (
+	chunkDirs = 256 // the number of directories that contain chunks
+	// fewChunks is the number of chunks per directory up to which one call of List can return all
+	// chunks in time. An object store needs 64 requests for them.
+	fewChunks = 250
+)
+
+// readChunks returns the names of the chunks in a target. If the target cannot list in pages and
+// its first directory contains many chunks, each directory is listed separately.
+func readChunks(ctx context.Context, c *client) (map[string]bool, error) {
+	var mu sync.Mutex
+	there := map[string]bool{}
+	list := func(ctx context.Context, prefix string) error {
+		names, err := c.list(ctx, prefix)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, name := range names {
+			if strings.HasPrefix(name, prefix) {
+				there[name] = true
+			}
+		}
+		return err
+	}
+	listDir := func(ctx context.Context, i int) error { return list(ctx, fmt.Sprintf("%s%02x/", chunksIn, i)) }
+	if _, paged := c.to.(pageLister); !paged {
+		if err := listDir(ctx, 0); err != nil {
+			return nil, err
+		}
+	}
+	if len(there) <= fewChunks {
+		return there, list(ctx, chunksIn)
+	}
+	return there, inParallel(ctx, chunkDirs-1, func(ctx context.Context, i int) error { return listDir(ctx, i+1) })
+}

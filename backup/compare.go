@@ -1,0 +1,56 @@
+package backup
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/lineage"
+)
+
+func init() { lineage.Compare = compare }
+
+// compare implements [lineage.Compare].
+func compare(ctx context.Context, target any, id string, file engine.History, otherWriter bool) (*lineage.Tip, error) {
+	f, err := newFinder(ctx, newClient(target.(Target)))
+	if err != nil {
+		return nil, err
+	}
+	if !f.belongsTo(id) {
+		return nil, ErrOther
+	}
+	g, start := f.next(&engine.Origin{History: &file, Pos: file.Last})
+	start.Store, f.starts[g] = id, start
+	for _, end := range f.histories() { // most recently started first
+		if !f.sameStore(end, g) {
+			continue
+		}
+		if end.pos() <= f.common(end, g) {
+			if !otherWriter {
+				break
+			}
+			if edited, err := f.editedElsewhere(ctx, end, file.Eras); !edited {
+				return nil, err
+			}
+		}
+		tip := end.newest(math.MaxUint64)
+		return &lineage.Tip{Time: tip.Time, Text: tip.String()}, nil
+	}
+	return nil, nil
+}
+
+// editedElsewhere reports whether a history contains an edit, such as a purge, that was made after
+// the last generation written by a file with the given eras. The file must contain all its records.
+func (f *finder) editedElsewhere(ctx context.Context, end *generation, eras []engine.Era) (bool, error) {
+	for _, g := range f.ancestors(end) {
+		if f.starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.opening }) {
+			break
+		}
+		edited, err := g.hasEdits(ctx, f.c, f.starts[g].Pos, g.readUnedited(ctx, f.c))
+		if err = unlessMissing(err); edited || err != nil {
+			return edited, err
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"os"
+
+	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/parallel"
+)
+
+// chunkRequests is how many chunks a restore reads concurrently.
+const chunkRequests = 32
+
+// download is the work of writing a full copy to a file.
+type download struct {
+	head   *copyHead
+	chunks []wantedChunk
+}
+
+// wantedChunk is a stored chunk, and its indexes in the full copy.
+type wantedChunk struct {
+	hash [sha256.Size]byte
+	at   []int
+}
+
+// newDownload lists each chunk of a full copy once. It omits zeros, which are not stored.
+func newDownload(h *copyHead, chunks [][sha256.Size]byte) *download {
+	d := &download{head: h}
+	zeros, index := h.zeros(), map[[sha256.Size]byte]int{}
+	for i, hash := range chunks {
+		if hash == zeros {
+			continue
+		}
+		n, seen := index[hash]
+		if !seen {
+			n, index[hash] = len(d.chunks), len(d.chunks)
+			d.chunks = append(d.chunks, wantedChunk{hash: hash})
+		}
+		d.chunks[n].at = append(d.chunks[n].at, i)
+	}
+	return d
+}
+
+// writeTo replaces the contents of a file with the full copy, and syncs it.
+func (d *download) writeTo(ctx context.Context, c *client, to *os.File) error {
+	if err := to.Truncate(0); err != nil {
+		return err
+	}
+	if err := to.Truncate(d.head.Bytes); err != nil { // Holes read as zeros.
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	workers := int(min(chunkRequests, maxChunk/d.head.Chunk))
+	err := parallel.Do(ctx, workers, len(d.chunks), func(n int) (struct{}, error) {
+		chunk := &d.chunks[n]
+		b, err := readChunk(ctx, c, chunk.hash, d.head.length(chunk.at[0]))
+		for i := 0; err == nil && i < len(chunk.at); i++ {
+			_, err = to.WriteAt(b, int64(chunk.at[i])*d.head.Chunk)
+		}
+		return struct{}{}, err
+	}, func(_ int, _ struct{}, err error) error {
+		if err != nil {
+			cancel()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return atomicfile.Sync(to)
+}

@@ -1,0 +1,78 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// archiveIn is where a backup with a URL keeps the archive.
+const archiveIn = "archive/"
+
+// unused reports whether a generation belongs to a new database that stopped before it had stored a
+// record or a full copy.
+func (f *finder) unused(g *generation) bool {
+	s := f.starts[g]
+	if s == nil || s.Pos > 0 || !s.Copied.IsZero() || len(g.copies) > 0 || g.pos() > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(s.eras, func(e engine.Era) bool { return e.After > 0 }) // s.Pos excludes the journal.
+}
+
+// requireBackup returns nil if a generation may contain something to restore. Otherwise it returns
+// a *MomentError, which matches ErrEmpty only if the target contains no trace of an earlier backup.
+func (f *finder) requireBackup(ctx context.Context, when Moment) error {
+	known := map[string]bool{}
+	for _, g := range f.all {
+		if !f.unused(g) {
+			if f.starts[g] != nil || g.last() > 0 || !g.started {
+				return nil
+			}
+			// A kill can leave an incomplete start, but not a corrupt one.
+			if _, err := g.readStart(ctx, f.c); !errors.Is(err, errIncomplete) {
+				return nil
+			}
+		}
+		known[g.object(startName)] = true
+		for i := range g.log {
+			known[g.object(g.log[i].name())] = true
+		}
+	}
+	names := map[string][]string{}
+	for _, prefix := range []string{generationsIn, chunksIn, archiveIn, busyIn} {
+		listed, err := f.c.list(ctx, prefix)
+		if err != nil {
+			return err
+		}
+		names[prefix] = slices.DeleteFunc(listed, func(name string) bool { return known[name] || !strings.HasPrefix(name, prefix) })
+	}
+	remains := slices.Concat(names[generationsIn], names[archiveIn])
+	if !f.firstCopyInterrupted(names[busyIn]) {
+		remains = append(remains, names[chunksIn]...)
+	}
+	if len(remains) > 0 {
+		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%d, such as %s), but no full copy that this program can read: "+
+			"check whether an expiry rule has removed objects, or a newer release has written them", engine.ErrCorrupt, len(remains), slices.Min(remains))}
+	}
+	if d, ok := f.c.to.(dir); ok { // Its List does not distinguish a disk that is not mounted.
+		if _, err := os.Stat(filepath.Dir(filepath.Clean(string(d)))); err != nil {
+			return &MomentError{Wanted: when, Why: err}
+		}
+	}
+	return &MomentError{Wanted: when, Why: ErrEmpty}
+}
+
+// firstCopyInterrupted reports whether chunks can be explained by a new database that stopped
+// during its first full copy: its marker is among busy, or its log begins with the first change,
+// which the prune after a complete copy removes.
+func (f *finder) firstCopyInterrupted(busy []string) bool {
+	return slices.ContainsFunc(f.all, func(g *generation) bool {
+		return f.unused(g) && (g.reach(0) > 0 || slices.Contains(busy, busyName(g.opening)))
+	})
+}

@@ -1,0 +1,120 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// followed returns the change of g that a store continues when it has just been opened, or nil if
+// changes may be missing in between.
+func followed(ctx context.Context, c *client, g *generation, o *engine.Origin) *link {
+	var l *link
+	if o.Restored > 0 {
+		l = followedRestore(g, o.Restored)
+	} else {
+		l = followedRestart(ctx, c, g, o)
+	}
+	if l != nil && o.Logged {
+		l.Next = o.LSN + l.First
+	}
+	return l
+}
+
+// followedRestart returns the link of the file that wrote g. Its journal must contain every group
+// after the last one that g has stored.
+func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Origin) *link {
+	at := func(change, lsn uint64) *link {
+		if lsn < o.LSN || lsn-o.LSN > o.Repeated {
+			return nil
+		}
+		return &link{Generation: g.name, Change: change, First: lsn - o.LSN + 1}
+	}
+	log := slices.Clone(g.log)
+	slices.SortFunc(log, func(a, b segment) int { return cmp.Compare(b.last, a.last) })
+	// If nothing followed the last full copy, the log up to it may have been pruned or dropped.
+	if n := len(g.copies); n > 0 && (len(log) == 0 || log[0].last < g.copies[n-1].change) {
+		if h, _, err := g.readCopy(ctx, c, &g.copies[n-1]); err == nil && h.LSN > 0 {
+			return at(h.Change, h.LSN)
+		}
+	}
+	var last uint64
+	for i := range log {
+		h, _, err := g.readSegment(ctx, c, &log[i])
+		if errors.Is(err, errIncomplete) { // The process was killed while storing it.
+			continue
+		}
+		if err != nil {
+			return nil
+		}
+		if h.LSN > 0 {
+			return at(h.Last, h.LSN)
+		}
+		last = h.Last
+		break
+	}
+	// The process stored no group, or had no journal. Only its start can tell which.
+	s, err := g.readStart(ctx, c)
+	if err != nil || s.Follows == nil || s.Follows.Next == 0 {
+		return nil
+	}
+	return at(max(last, s.Follows.First-1), s.Follows.Next-1)
+}
+
+// followedRestore returns the link of a file that was restored to a change of g. Later segments of
+// g are no obstacle, because a route leaves g at the link. A later full copy is: the writer of g is
+// then likely to be running, and to prune the copy that the link needs.
+func followedRestore(g *generation, change uint64) *link {
+	if n := len(g.copies); change > g.last() || n > 0 && g.copies[n-1].change > change {
+		return nil
+	}
+	return &link{Generation: g.name, Change: change, First: 1}
+}
+
+// followedCopy returns the name of the full copy on which the last generation depends, unless that
+// began more than age before now. Until it has a record of its own, it is not the end of a history
+// if the generation that it follows has received late segments.
+func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool {
+	g := f.all[len(f.all)-1]
+	routes := f.routes(target{g: g, change: g.last()})
+	if s := f.starts[g]; s == nil || s.Follows == nil || len(routes) == 0 || now.Sub(s.Time) > age {
+		return map[string]bool{}
+	}
+	return map[string]bool{routes[0].g.object(routes[0].copy.name()): true}
+}
+
+// leftAt returns the last change of g that belongs to the history of end, if a link leaves g there
+// and has repeated none of its later records. Otherwise it returns 0.
+func (f *finder) leftAt(g, end *generation) uint64 {
+	for next := end; next != nil && next.number > g.number; {
+		s := f.starts[next]
+		if s == nil || s.Follows == nil {
+			break
+		}
+		if s.Follows.Generation == g.name {
+			if eras := f.erasOf(next); s.Follows.First == 1 && eras[len(eras)-1].After == s.Pos {
+				return s.Follows.Change
+			}
+			break
+		}
+		before := f.named(s.Follows.Generation)
+		if before != nil && before.number >= next.number {
+			break
+		}
+		next = before
+	}
+	return 0
+}
+
+// withoutLate replaces a target that lies in segments which arrived after the history of end had
+// left their generation.
+func (f *finder) withoutLate(to target, end *generation) target {
+	if left := f.leftAt(to.g, end); left > 0 && to.change > left {
+		return target{g: to.g, change: left, pos: min(to.pos, f.own(to.g, end)), parted: to.parted}
+	}
+	return to
+}

@@ -1,0 +1,172 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"sync"
+	"time"
+)
+
+// Small segments are joined, so that a week's log does not consist of a million objects.
+const (
+	joinAfter  = 64        // segments that make a batch
+	joinBytes  = 4 << 20   // bytes of changes that make a batch
+	joinFewest = 8         // segments; a shorter run is not worth uploading again
+	joinLeast  = 256 << 10 // bytes of changes in a segment that is large enough already
+
+	// joinSpan limits the time that a batch spans, and the age of changes that are joined from
+	// memory. Otherwise joining could keep changes beyond their expiry, or bring them back.
+	joinSpan = time.Hour
+
+	keptBatches    = 2    // waiting batches whose changes stay in memory; others are read back
+	waitingBatches = 2000 // about a day; the segments of further batches stay as they are
+)
+
+// A batch is a run of consecutive segments that one segment is to replace.
+type batch struct {
+	parts  []segment
+	joint  *packed // their changes; nil if they have to be read from the target
+	stored bool    // the target contains the joined segment
+}
+
+// A joiner replaces small segments with larger ones, in a goroutine of its own. The log is complete
+// at every step. If the process ends before all parts are deleted, Prune deletes the rest.
+type joiner struct {
+	w    *logWriter
+	open batch         // used by the writer only
+	wake chan struct{} // receives a value when a batch is added
+
+	mu      sync.Mutex
+	waiting []*batch
+
+	mayDelete bool // a delete has succeeded
+}
+
+func newJoiner(w *logWriter) *joiner { return &joiner{w: w, wake: make(chan struct{}, 1)} }
+
+// add adds a stored segment to the open batch. It does not wait, and does not keep p.
+func (j *joiner) add(p *packed) {
+	large := len(p.body) >= joinLeast
+	if parts := j.open.parts; len(parts) > 0 && (large || parts[len(parts)-1].last+1 != p.first || p.to.Sub(parts[0].from) > joinSpan) {
+		j.submit()
+	}
+	if large {
+		return
+	}
+	b := &j.open
+	if b.joint == nil {
+		b.joint = new(packed)
+	}
+	b.parts = append(b.parts, p.segment)
+	if b.joint.join(p); len(b.parts) >= joinAfter || len(b.joint.body) >= joinBytes {
+		j.submit()
+	}
+}
+
+// submit closes the open batch, and queues it if it is worth joining.
+func (j *joiner) submit() {
+	b := j.open
+	if j.open = (batch{}); len(b.parts) < joinFewest {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.waiting) >= keptBatches {
+		b.joint = nil
+	}
+	if len(j.waiting) < waitingBatches {
+		j.waiting = append(j.waiting, &b)
+	}
+	signal(j.wake)
+}
+
+// run joins batches until ctx is done. After an error it resumes when the next batch is added, so
+// an idle database makes no requests.
+func (j *joiner) run(ctx context.Context) {
+	for warned := false; ; {
+		select {
+		case <-j.wake:
+		case <-ctx.Done():
+			return
+		}
+		err := j.joinAll(ctx, j.w.k.c.telling(nil))
+		switch log := j.w.k.log; {
+		case err == nil || warned || ctx.Err() != nil:
+		case errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported):
+			log.Warn("the continuous backup is complete, but cannot join its small segments; allow it to delete objects, or restores will get slower as they accumulate", "error", err)
+		default:
+			log.Warn("segments of the continuous backup were not joined; retrying later", "error", err)
+		}
+		warned = err != nil
+	}
+}
+
+// joinAll joins the waiting batches in order, and stops at the first error.
+func (j *joiner) joinAll(ctx context.Context, c *client) error {
+	for {
+		j.mu.Lock()
+		waiting := j.waiting
+		j.mu.Unlock()
+		if len(waiting) == 0 {
+			return nil
+		}
+		if err := j.join(ctx, c, waiting[0]); err != nil {
+			return err
+		}
+		j.mu.Lock()
+		j.waiting[0], j.waiting = nil, j.waiting[1:]
+		j.mu.Unlock()
+	}
+}
+
+// join stores the joined segment of a batch, and deletes its parts.
+func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
+	g := &j.w.g
+	if !j.mayDelete { // Deleting a missing object shows whether the upload can replace anything.
+		if err := c.delete(ctx, g.object("log/probe")); err != nil {
+			return err
+		}
+		j.mayDelete = true
+	}
+	if !b.stored {
+		if err := b.load(ctx, c, g); isMissing(err) { // A part was pruned, or is corrupt.
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if err := b.joint.sealWith(codecDeflate); err != nil {
+			return err
+		}
+		if err := c.put(ctx, g.object(b.joint.name()), b.joint.object); err != nil {
+			return err
+		}
+		b.joint, b.stored = nil, true
+		// A list that is under way may have passed the new name, and must still find the parts.
+		if !sleep(ctx, 8*shipEvery) {
+			return context.Cause(ctx)
+		}
+	}
+	return inParallel(ctx, len(b.parts), func(ctx context.Context, i int) error {
+		return c.delete(ctx, g.object(b.parts[i].name()))
+	})
+}
+
+// load reads the changes of a batch from the target, unless they are in memory and recent.
+func (b *batch) load(ctx context.Context, c *client, g *generation) error {
+	if b.joint != nil && time.Since(b.parts[0].from) <= joinSpan {
+		return nil
+	}
+	joint := new(packed)
+	for i := range b.parts {
+		_, changes, err := g.readSegment(ctx, c, &b.parts[i])
+		if err != nil {
+			return err
+		}
+		for i := range changes {
+			joint.add(&changes[i])
+		}
+	}
+	b.joint = joint
+	return nil
+}

@@ -1,0 +1,140 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// ErrOther means that a target contains the backup of another database. Nothing is stored there,
+// and Health is failing. The log and Stats.Continuous describe how to restore that database.
+var ErrOther = errors.New("the target contains the backup of another database")
+
+// refuseOther records that the target belongs to another database, and returns an error that
+// matches ErrOther. The usual cause is a server that has lost its disk and started with a new file.
+func (k *Continuous) refuseOther() error {
+	restore := "restore the file with backup.Restore and the same Target"
+	if d, ok := k.opt.Target.(dir); ok {
+		restore = fmt.Sprintf("run `savepoint restore %s -from %s`", shellWord(k.path), shellWord(string(d)))
+	} else if k.opt.URL != "" {
+		restore = "start it again"
+	}
+	err := fmt.Errorf("%w, so nothing is backed up. To get that database back, stop the server, move %s aside, and %s. "+
+		"To keep both databases, give this one a different backup location", ErrOther, k.path, restore)
+	k.mu.Lock()
+	known := k.stats.OtherDatabase
+	k.stats.OtherDatabase, k.stats.Error = true, err.Error()
+	k.mu.Unlock()
+	if !known {
+		k.log.Error("the continuous backup belongs to another database", "error", err)
+	}
+	return err
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
+
+// shellWord quotes a path for a shell, if it needs that.
+func shellWord(path string) string {
+	if plainWord.MatchString(path) {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
+
+// Servers without a lease notice each other through one object, which contains the name of a
+// generation. A server writes its own name there when it starts, and again whenever it reads a
+// different one. So the object keeps changing exactly as long as several servers run, and a server
+// that is alone only reads it.
+const (
+	writerName = "writer"
+	maxWriter  = 256 // bytes
+
+	firstLook  = 2 * time.Second
+	lookEvery  = 10 * time.Second
+	idleLooks  = 6  // An idle server that is alone reads the object at every sixth look.
+	eagerLooks = 12 // A server that has just started reads it at every look.
+	quietLooks = 4  // If the object stays the same for this many looks, the other server has stopped.
+)
+
+// watchOthers keeps Stats.OtherServer up to date until ctx is done. With a lease it does nothing.
+func (k *Continuous) watchOthers(ctx context.Context) {
+	select {
+	case <-k.started:
+	case <-ctx.Done():
+		return
+	}
+	if term, err := leaseTerm(k.opt.Target); term > 0 || err != nil {
+		return
+	}
+	w := watcher{k: k, c: k.c.telling(nil), quiet: quietLooks}
+	for look, wait, seen := 0, firstLook, uint64(0); ; look++ {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return
+		}
+		k.mu.Lock()
+		last := k.tails.last
+		k.mu.Unlock()
+		if wait = lookEvery; last == seen && w.quiet >= quietLooks && look >= eagerLooks && look%idleLooks != 0 {
+			continue
+		}
+		seen = last
+		// The log writer reports a target that fails. One that rejects this object will do so
+		// again.
+		if err := w.look(ctx); errors.Is(err, fs.ErrPermission) {
+			wait = time.Hour
+		}
+	}
+}
+
+// A watcher looks for other servers that write to the same target.
+type watcher struct {
+	k      *Continuous
+	c      *client
+	signed bool // it has stored its name since it last read another
+	quiet  int  // looks since it last read another name
+}
+
+// look reads the writer object, and signs it unless it contains this server's name.
+func (w *watcher) look(ctx context.Context) error {
+	own := w.k.writer.g.name
+	if w.signed {
+		b, err := w.c.get(ctx, writerName, maxWriter)
+		if err != nil && !isMissing(err) {
+			return err
+		}
+		name := string(b)
+		w.signed = name == own
+		if w.quiet++; !w.signed && parseGeneration(name) != nil {
+			w.quiet = 0
+		}
+		w.report(w.quiet < quietLooks, name)
+	}
+	if w.signed {
+		return nil
+	}
+	err := w.c.put(ctx, writerName, []byte(own))
+	w.signed = err == nil
+	return err
+}
+
+// report records whether another server is running, and logs a change.
+func (w *watcher) report(running bool, generation string) {
+	k := w.k
+	k.mu.Lock()
+	was := k.stats.OtherServer
+	k.stats.OtherServer = running
+	k.mu.Unlock()
+	switch {
+	case running && !was:
+		k.log.Warn("a copy of this database stores its changes in the same continuous backup: stop one of the servers, or give it a different backup location",
+			"file", k.path, "other", generation)
+	case was && !running:
+		k.log.Info("the other server has left the continuous backup; if both have stored records, a restore needs -generation", "file", k.path)
+	}
+}

@@ -1,0 +1,99 @@
+package backup
+
+import (
+	"context"
+	"sync"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// The limits of a readAhead.
+const (
+	segmentRequests = 32   // running concurrently
+	aheadSegments   = 4096 // requested and not yet taken
+	// aheadBytes limits the memory of those segments. A name does not reveal a size, so a running
+	// request counts as much as the recent segments. If sizes jump, the running requests can exceed
+	// the limit, and no more are made until enough has been taken.
+	aheadBytes = 64 << 20
+	// changeMemory is about the size of an engine.Change.
+	changeMemory = 96
+)
+
+// placedSegment is a segment and its generation.
+type placedSegment struct {
+	g *generation
+	segment
+}
+
+// fetched is the result of reading a segment.
+type fetched struct {
+	placedSegment
+	changes []engine.Change
+	err     error
+}
+
+func (f *fetched) bytes() (n int) {
+	for i := range f.changes {
+		n += len(f.changes[i].Bytes) + changeMemory
+	}
+	return n
+}
+
+// readAhead reads segments concurrently and delivers them in order.
+type readAhead struct {
+	results chan *fetched // closed after the last one, or when the context is done
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// startReadAhead starts to read the segments of a plan. The caller must call stop.
+func startReadAhead(ctx context.Context, c *client, plan []placedSegment) *readAhead {
+	a := &readAhead{results: make(chan *fetched)}
+	ctx, a.cancel = context.WithCancel(ctx)
+	a.running.Go(func() { a.run(ctx, c, plan) })
+	return a
+}
+
+func (a *readAhead) stop() {
+	a.cancel()
+	a.running.Wait()
+}
+
+func (a *readAhead) run(ctx context.Context, c *client, plan []placedSegment) {
+	defer close(a.results)
+	var window []*fetched       // requested and not yet taken
+	sizes := map[*fetched]int{} // of those that have arrived
+	arrived := make(chan *fetched, segmentRequests)
+	held, estimate := 0, segmentSize
+	hasRoom := func() bool {
+		requests := len(window) - len(sizes) + 1
+		return len(window) == 0 ||
+			requests <= segmentRequests && len(window) < aheadSegments && held+requests*estimate <= aheadBytes
+	}
+	for len(plan)+len(window) > 0 {
+		for ; len(plan) > 0 && hasRoom(); plan = plan[1:] {
+			f := &fetched{placedSegment: plan[0]}
+			window = append(window, f)
+			a.running.Go(func() {
+				_, f.changes, f.err = f.g.readSegment(ctx, c, &f.segment)
+				arrived <- f
+			})
+		}
+		first := window[0]
+		var results chan<- *fetched
+		if _, ok := sizes[first]; ok {
+			results = a.results
+		}
+		select {
+		case f := <-arrived:
+			size := f.bytes()
+			sizes[f], held, estimate = size, held+size, max(size, estimate-estimate/4)
+		case results <- first:
+			held -= sizes[first]
+			delete(sizes, first)
+			window[0], window = nil, window[1:]
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// TestReadAhead_Limits counts the requests while nothing is taken.
+func TestReadAhead_Limits(t *testing.T) {
+	for name, test := range map[string]struct{ bytes, least, most int }{
+		"count": {1, aheadSegments, aheadSegments},
+		"bytes": {4 << 20, 8, aheadBytes / (4 << 20)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				bucket, g := &Bucket{}, &generation{name: generationName(1, 1)}
+				s := putSegment(t, bucket, g, engine.Change{Number: 1, Time: firstTime, Bytes: make([]byte, test.bytes)})
+				plan := make([]placedSegment, 2*aheadSegments)
+				for i := range plan {
+					plan[i] = placedSegment{g, s}
+				}
+				bucket.Latency = time.Millisecond
+				var a *readAhead
+				used := bucket.During(func() {
+					a = startReadAhead(t.Context(), newClient(bucket), plan)
+					time.Sleep(time.Second)
+				})
+				defer a.stop()
+				assert.GreaterOrEqual(t, used.Get, test.least)
+				assert.LessOrEqual(t, used.Get, test.most)
+				used = bucket.During(func() {
+					require.NoError(t, (<-a.results).err)
+					time.Sleep(time.Second)
+				})
+				assert.Equal(t, 1, used.Get, "taking a segment makes room for the next")
+			})
+		})
+	}
+}
+
+func TestDownload_RepeatedChunks(t *testing.T) {
+	target := &Bucket{}
+	m := copierTo(target)
+	var want []byte
+	for _, b := range []byte{1, 2, 1, 0, 1, 2} {
+		want = append(want, bytes.Repeat([]byte{b}, minChunk)...)
+	}
+	want = append(want, 1)
+	s, _, err := storeFile(t, m, want)
+	require.NoError(t, err)
+
+	d := newDownload(&copyHead{Bytes: int64(len(want)), Chunk: minChunk}, s.chunks)
+	to, err := os.Create(filepath.Join(t.TempDir(), "file"))
+	require.NoError(t, err)
+	defer to.Close()
+	used := target.During(func() { require.NoError(t, d.writeTo(t.Context(), m.c, to)) })
+	assert.Equal(t, 3, used.Get)
+	got, err := os.ReadFile(to.Name())
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
+}
+
+// TestFindEdits_Parallel looks for edits in the long log of a rolled-back file.
+func TestFindEdits_Parallel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket, g := &Bucket{}, &generation{name: generationName(1, 1)}
+		for n := range uint64(640) {
+			change := engine.Change{Number: n + 1, Pos: 7, Time: firstTime, Bytes: []byte{'v'}}
+			if n == 639 {
+				change.Bytes[0] = groupChange
+			}
+			g.log = append(g.log, putSegment(t, bucket, g, change))
+		}
+		bucket.Latency = time.Millisecond
+		began := time.Now()
+		edited, err := g.hasEdits(t.Context(), newClient(bucket), 7, uneditedHead{})
+		require.NoError(t, err)
+		assert.True(t, edited)
+		assert.LessOrEqual(t, time.Since(began), 22*time.Millisecond)
+	})
+}
+
+// quietLog returns a finder for generations that continue each other and have the given number of
+// one-change segments each.
+func quietLog(generations, segments int) *finder {
+	f := &finder{starts: map[*generation]*startHead{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
+	var eras []engine.Era
+	var pos uint64
+	for n := range uint64(generations) {
+		g := &generation{name: generationName(n+1, n+1), number: n + 1, opening: n + 1, started: true}
+		eras = append(eras, engine.Era{ID: g.opening, After: pos})
+		f.starts[g] = &startHead{Pos: pos, eras: eras}
+		if n == 0 {
+			g.copies = []full{{change: 1, pos: 1, time: firstTime}}
+		} else {
+			f.starts[g].Follows = &link{Generation: f.all[n-1].name, Change: uint64(segments), First: 1}
+		}
+		for change := range uint64(segments) {
+			pos++
+			at := firstTime.Add(time.Duration(pos) * time.Second)
+			g.log = append(g.log, segment{first: change + 1, last: change + 1, pos: pos, from: at, to: at})
+		}
+		f.all = append(f.all, g)
+	}
+	return f
+}
+
+// BenchmarkFind finds a moment and plans its route in a backup of 200,000 segments.
+func BenchmarkFind(b *testing.B) {
+	for name, f := range map[string]*finder{"1generation": quietLog(1, 200_000), "500generations": quietLog(500, 400)} {
+		for by, when := range map[string]Moment{"latest": {}, "position": {Pos: 150_001}, "time": {Time: firstTime.Add(150_001 * time.Second)}} {
+			b.Run(name+"/"+by, func(b *testing.B) {
+				for b.Loop() {
+					to, err := f.find(context.Background(), when)
+					require.NoError(b, err)
+					f.newestOf(to)
+					l := routeReader{way: &f.routes(to)[0]}
+					require.Len(b, l.plan(0, 2), int(to.pos-1))
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,259 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/async"
+)
+
+// A request that hangs cannot be told from a slow one. So a try that is overdue keeps running, and
+// a second one starts next to it; the first result counts. The second is replaced every few
+// seconds, which detects the end of an outage. The first is canceled only after minutes, and its
+// successor gets twice as long, which lets a slow link finish.
+const (
+	overdueAfter = 3 * time.Second
+	tryTime      = 2 * time.Minute
+	timePerByte  = time.Microsecond // added to both
+	// entireListTime replaces tryTime for a list that the target cannot split into pages.
+	entireListTime = 15 * time.Minute
+
+	longestPause = 4 * time.Second // after a failed try
+	tellAfter    = 5               // tries, after which a call is reported as failing
+
+	// How long a call is retried. A method that has never worked may never do so, because of a
+	// wrong setting or a missing permission.
+	patience = 10 * time.Minute
+	doubt    = 15 * time.Second
+)
+
+// firstPause follows the first failed try. Tests shorten it.
+var firstPause = 100 * time.Millisecond
+
+var errNoTarget = errors.New("backup: there is no target")
+
+// final reports whether a retry would fail with the same error.
+func final(err error) bool {
+	return slices.ContainsFunc([]error{
+		fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported, engine.ErrCorrupt, engine.ErrLost,
+	}, func(known error) bool { return errors.Is(err, known) })
+}
+
+// A request describes a call of the target.
+type request struct {
+	method, name string
+	size         int           // bytes to send
+	limit        time.Duration // of the first try; 0 means tryTime
+	class        any           // requests of one method and class take about equally long
+	overlapped   bool          // set by call if two tries ran at the same time
+}
+
+// A try is a single call of the target's method.
+type try[T any] struct {
+	began  time.Time
+	cancel context.CancelFunc
+	done   <-chan error
+	value  T
+}
+
+// result returns the channel for the try's error, which is nil if there is no try.
+func (t *try[T]) result() <-chan error {
+	if t == nil {
+		return nil
+	}
+	return t.done
+}
+
+// tries are the running tries of a call.
+type tries[T any] struct {
+	c             *client
+	r             *request
+	fn            func(context.Context) (T, error)
+	first, second *try[T]
+	count         int
+}
+
+// call calls fn until it succeeds, fails with a final error, ctx is done, or the client runs out of
+// patience. fn is the application's code, so it may block, panic or end its goroutine.
+func call[T any](ctx context.Context, c *client, r *request, fn func(context.Context) (T, error)) (value T, err error) {
+	if c.to == nil {
+		return value, errNoTarget
+	}
+	t := tries[T]{c: c, r: r, fn: fn}
+	defer t.stop(ctx)
+	if value, err = t.run(ctx); err != nil {
+		err = r.describe(err)
+	}
+	if errors.Is(err, engine.ErrLost) && c.lost != nil {
+		c.lost(err)
+	}
+	return value, err
+}
+
+func (r *request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.method, r.name, err) }
+
+func (t *tries[T]) run(ctx context.Context) (none T, err error) {
+	began, pause := time.Now(), firstPause
+	usual := t.c.overdue(t.r)
+	limit := max(t.r.limit, tryTime, 2*usual) + time.Duration(t.r.size)*timePerByte
+	for {
+		if ctx.Err() != nil {
+			return none, withCause(ctx, err)
+		}
+		wait := usual
+		if t.first != nil {
+			wait *= 2
+		}
+		t.start(ctx)
+		ended, failure := t.await(ctx, min(wait+t.c.backoff(), limit-time.Since(t.first.began)))
+		if failure == nil {
+			t.c.succeeded(t.r, usual, time.Since(ended.began))
+			return ended.value, nil
+		}
+		if ctx.Err() != nil {
+			return none, withCause(ctx, err)
+		}
+		err = failure
+		expired := t.first != nil && time.Since(t.first.began) >= limit
+		if expired {
+			t.drop(t.first)
+			limit *= 2
+		}
+		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.c.patience(t.r.method) {
+			return none, err
+		}
+		if t.count >= tellAfter && t.c.failing != nil {
+			t.c.failing(t.r.describe(err))
+		}
+		if ended != nil && t.first == nil {
+			sleep(ctx, pause/2+rand.N(pause/2+1)) // The jitter spreads the retries of parallel calls.
+			pause = min(2*pause, longestPause)
+		}
+	}
+}
+
+// withCause returns the reason why ctx is done, together with the error of the last try, if any.
+func withCause(ctx context.Context, last error) error {
+	if last == nil {
+		return context.Cause(ctx)
+	}
+	return fmt.Errorf("%w: %w", last, context.Cause(ctx))
+}
+
+// start starts a try, which replaces the second one.
+func (t *tries[T]) start(ctx context.Context) {
+	next := &try[T]{began: time.Now()}
+	ctx, next.cancel = context.WithCancel(ctx)
+	t.c.running.Add(1)
+	next.done = async.Call("the target", func() (err error) {
+		defer t.c.running.Add(-1)
+		next.value, err = t.fn(ctx)
+		return err
+	})
+	if t.count++; t.first == nil {
+		t.first = next
+		return
+	}
+	if t.second != nil {
+		t.drop(t.second)
+	}
+	t.second, t.r.overlapped = next, true
+}
+
+// await returns the try that succeeds, or the last one if all fail. If neither happens within wait,
+// it returns only an error. A final error ends the wait immediately.
+func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T], err error) {
+	for overdue := time.After(wait); ; {
+		select {
+		case err = <-t.first.result():
+			ended = t.first
+		case err = <-t.second.result():
+			ended = t.second
+		case <-overdue:
+			return nil, fmt.Errorf("no answer for %v: %w", time.Since(t.first.began).Round(time.Second), context.DeadlineExceeded)
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+		if t.drop(ended); err == nil || t.first == nil || final(err) {
+			return ended, err
+		}
+	}
+}
+
+// drop cancels and forgets a try.
+func (t *tries[T]) drop(one *try[T]) {
+	if one.cancel(); one == t.first {
+		t.first = t.second
+	}
+	t.second = nil
+}
+
+// stop cancels the remaining tries, and waits briefly for each to return.
+func (t *tries[T]) stop(ctx context.Context) {
+	for t.first != nil {
+		done := t.first.done
+		t.drop(t.first)
+		select {
+		case <-done:
+		case <-time.After(overdueAfter / 10):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// requestClass is the key under which a client remembers that requests are slow.
+type requestClass struct {
+	method string
+	class  any
+}
+
+// overdue returns how long a request may take before a second try starts.
+func (c *client) overdue(r *request) time.Duration {
+	least := overdueAfter + time.Duration(r.size)*timePerByte
+	if learned, ok := c.slow.Load(requestClass{r.method, r.class}); ok {
+		return max(least, learned.(time.Duration))
+	}
+	return least
+}
+
+// succeeded records how long a request took, so that a slow target does not get each one twice. The
+// allowance at most doubles, because a single request may just have waited for an outage to end.
+func (c *client) succeeded(r *request, allowed, took time.Duration) {
+	c.worked.Store(r.method, true)
+	if key := (requestClass{r.method, r.class}); 2*took > overdueAfter {
+		c.slow.Store(key, 2*min(took, allowed))
+	} else {
+		c.slow.Delete(key)
+	}
+}
+
+// backoff returns an additional wait before a second try. A target that ignores its context keeps a
+// goroutine for each try that hangs, and this limits them to a few hundred a day.
+func (c *client) backoff() time.Duration {
+	n := time.Duration(c.running.Load())
+	return n * n * time.Millisecond
+}
+
+// patience returns how long a call of a method is retried.
+func (c *client) patience(method string) time.Duration {
+	if _, ok := c.worked.Load(method); ok {
+		return patience
+	}
+	return c.doubt
+}
+
+// sleep waits for d, and reports whether it did so before ctx was done.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

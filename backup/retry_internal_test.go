@@ -1,0 +1,196 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// eachRequest runs a test for each kind of request, on a fake clock. All have worked once.
+func eachRequest(t *testing.T, test func(t *testing.T, b *Bucket, c *client, do func() error)) {
+	for name, do := range map[string]func(context.Context, *client) error{
+		"put":    func(ctx context.Context, c *client) error { return c.put(ctx, "a", []byte("b")) },
+		"get":    func(ctx context.Context, c *client) error { _, err := c.get(ctx, "a", 1); return err },
+		"page":   func(ctx context.Context, c *client) error { _, err := c.list(ctx, ""); return err },
+		"list":   func(ctx context.Context, c *client) error { _, err := c.list(ctx, ""); return err },
+		"delete": func(ctx context.Context, c *client) error { return c.delete(ctx, "b") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := &Bucket{}
+				c := newClient(b)
+				if name == "list" {
+					c.to = struct{ Target }{b}
+				}
+				require.NoError(t, b.Put(t.Context(), "a", []byte("b")))
+				require.NoError(t, do(t.Context(), c))
+				test(t, b, c, func() error { return do(t.Context(), c) })
+			})
+		})
+	}
+}
+
+// hangUntil returns a hook that never answers the requests that begin before a time.
+func hangUntil(end time.Time) Hook {
+	return func(ctx context.Context, _, _ string) error {
+		if time.Now().Before(end) {
+			return Hang(ctx)
+		}
+		return nil
+	}
+}
+
+func (u Usage) requests() int { return u.Put + u.Get + u.List + u.Delete }
+
+func TestCall_Hangs(t *testing.T) {
+	eachRequest(t, func(t *testing.T, b *Bucket, c *client, do func() error) {
+		for _, outage := range []time.Duration{time.Millisecond, time.Minute, 9 * time.Minute, time.Millisecond} {
+			end := time.Now().Add(outage)
+			b.SetHook(hangUntil(end))
+			require.NoError(t, do())
+			assert.Less(t, time.Since(end), 7*time.Second, "after an outage of %v", outage)
+			synctest.Wait() // The canceled tries end in their own goroutines.
+			assert.Zero(t, c.running.Load())
+		}
+	})
+}
+
+// TestCall_IgnoresContext checks that tries which never return neither block later ones nor pile up
+// at a constant rate.
+func TestCall_IgnoresContext(t *testing.T) {
+	eachRequest(t, func(t *testing.T, b *Bucket, c *client, do func() error) {
+		never := make(chan struct{})
+		defer close(never)
+		b.SetHook(func(context.Context, string, string) error { <-never; return ErrAway })
+		for end := time.Now().Add(24 * time.Hour); time.Now().Before(end); {
+			require.ErrorIs(t, do(), context.DeadlineExceeded)
+		}
+		assert.Less(t, c.running.Load(), int64(1000))
+		b.SetHook(nil)
+		began := time.Now()
+		require.NoError(t, do())
+		assert.Zero(t, time.Since(began))
+	})
+}
+
+func TestCall_Slow(t *testing.T) {
+	eachRequest(t, func(t *testing.T, b *Bucket, _ *client, do func() error) {
+		b.Latency = 100 * time.Second
+		for range 8 {
+			require.NoError(t, do())
+		}
+		assert.Equal(t, 1, b.During(func() { require.NoError(t, do()) }).requests(), "the client has adapted")
+		b.Latency = 7 * time.Minute
+		require.NoError(t, do())
+	})
+}
+
+func TestCall_FinalErrors(t *testing.T) {
+	eachRequest(t, func(t *testing.T, b *Bucket, _ *client, do func() error) {
+		for _, err := range []error{fs.ErrPermission, fs.ErrInvalid, engine.ErrLost} {
+			b.SetHook(Refuse("", fmt.Errorf("wrapped: %w", err)))
+			assert.Equal(t, 1, b.During(func() { assert.ErrorIs(t, do(), err) }).requests())
+		}
+	})
+	_, err := List(t.Context(), nil)
+	require.ErrorContains(t, err, "no target")
+}
+
+func TestPut_LimitGrowsWithSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &Bucket{Rate: 1 << 20}
+		used := b.During(func() { require.NoError(t, newClient(b).put(t.Context(), "a", make([]byte, 8<<20))) })
+		assert.Equal(t, 1, used.requests())
+	})
+}
+
+// tearing is a target whose canceled Put leaves half of the object.
+type tearing struct{ *Bucket }
+
+func (b tearing) Put(ctx context.Context, name string, data []byte) error {
+	err := b.Bucket.Put(ctx, name, data)
+	if err != nil {
+		err = errors.Join(err, b.Memory.Put(ctx, name, data[:len(data)/2]))
+	}
+	return err
+}
+
+func TestPut_CanceledTryTearsObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, data := &Bucket{Latency: 5 * time.Second}, bytes.Repeat([]byte("x"), 100)
+		require.NoError(t, newClient(tearing{b}).put(t.Context(), "a", data))
+		time.Sleep(time.Minute)
+		assert.Equal(t, data, b.Objects["a"])
+	})
+}
+
+func bucketWith(objects int) *Bucket {
+	b := &Bucket{}
+	b.Objects = map[string][]byte{}
+	for i := range objects {
+		b.Objects[fmt.Sprint(i)] = nil
+	}
+	return b
+}
+
+// TestList_Pages checks that a page that fails or hangs is the only one to be requested again.
+func TestList_Pages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := bucketWith(5*pageSize + 1)
+		var requests atomic.Int64
+		b.SetHook(func(ctx context.Context, _, _ string) error {
+			switch requests.Add(1) {
+			case 3:
+				return ErrAway
+			case 6:
+				return Hang(ctx)
+			}
+			return nil
+		})
+		names, err := newClient(b).list(t.Context(), "")
+		require.NoError(t, err)
+		assert.Equal(t, b.Names(""), names)
+		assert.EqualValues(t, 6+2, requests.Load())
+	})
+}
+
+func TestList_Long(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := bucketWith(10 * pageSize)
+		for latency, target := range map[time.Duration]Target{100 * time.Second: b, time.Minute: struct{ Target }{b}} {
+			b.Latency = latency
+			names, err := newClient(target).list(t.Context(), "")
+			require.NoError(t, err)
+			assert.Len(t, names, 10*pageSize)
+		}
+	})
+}
+
+// badPages is a target whose ListPage always returns the same token and error.
+type badPages struct {
+	Target
+	err error
+}
+
+func (b badPages) ListPage(context.Context, string, string) ([]string, string, error) {
+	return nil, "same", b.err
+}
+
+func TestList_BadPages(t *testing.T) {
+	_, err := newClient(badPages{bucketWith(1), nil}).list(t.Context(), "")
+	assert.ErrorContains(t, err, "same token")
+	names, err := newClient(badPages{bucketWith(1), errors.ErrUnsupported}).list(t.Context(), "")
+	require.NoError(t, err)
+	assert.Len(t, names, 1)
+}

@@ -1,0 +1,92 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// routeReader reads the log of a route ahead of its use. If a segment is corrupt, or a running
+// server has joined it with others since it was listed, another segment supplies its changes.
+type routeReader struct {
+	c        *client
+	way      *route
+	ahead    *readAhead
+	unusable map[string]bool // objects that are missing or corrupt
+}
+
+// readRoute starts to read the log of a route. Before the first request, it calls planned with the
+// number of segments. After a nil error the caller must call stop.
+func readRoute(ctx context.Context, c *client, way *route, planned func(segments int) error) (*routeReader, error) {
+	l := &routeReader{c: c, way: way, unusable: map[string]bool{}}
+	var plan []placedSegment
+	if len(way.log) > 0 {
+		plan = l.plan(0, way.log[0].first)
+	}
+	if err := planned(len(plan)); err != nil {
+		return nil, err
+	}
+	l.ahead = startReadAhead(ctx, c, plan)
+	return l, nil
+}
+
+func (l *routeReader) stop() { l.ahead.stop() }
+
+// plan returns the segments that lead from a change of stretch i to the end of the route, or to the
+// first gap. Of those that contain a change, it takes the one that begins first, and then the
+// longest.
+func (l *routeReader) plan(i int, next uint64) (plan []placedSegment) {
+	for n, part := range l.way.log[i:] {
+		if n > 0 {
+			next = part.first
+		}
+		for _, s := range part.g.log {
+			if next > part.last || s.first > next {
+				break
+			}
+			if s.last < next || len(l.unusable) > 0 && l.unusable[part.g.object(s.name())] {
+				continue
+			}
+			if plan, next = append(plan, placedSegment{part.g, s}), s.last+1; l.way.reached(s.pos) {
+				return plan
+			}
+		}
+		if next <= part.last {
+			break
+		}
+	}
+	return plan
+}
+
+// read returns the changes of a segment that contains a change of stretch i. The change must be the
+// first one of the route that no earlier call has returned.
+func (l *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.Change, error) {
+	g := l.way.log[i].g
+	var missing error
+	for {
+		f := <-l.ahead.results
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		if f != nil {
+			if !isMissing(f.err) {
+				return f.changes, f.err
+			}
+			missing, l.unusable[g.object(f.name())] = f.err, true
+		}
+		plan := l.plan(i, change)
+		if len(plan) == 0 && g.refresh(ctx, l.c) {
+			plan = l.plan(i, change)
+		}
+		if len(plan) > 0 {
+			l.stop()
+			l.ahead = startReadAhead(ctx, l.c, plan)
+			continue
+		}
+		if missing == nil {
+			missing = fmt.Errorf("%w: no segment of the log of generation %s has change %d", engine.ErrCorrupt, g.name, change)
+		}
+		return nil, missing
+	}
+}

@@ -1,0 +1,81 @@
+package backup
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// logHead describes a segment of the log: the changes First to Last. Format 1 stores it as JSON.
+type logHead struct {
+	First uint64    `json:"first"`
+	Last  uint64    `json:"last"`
+	LSN   uint64    `json:"lsn"`  // of the last change
+	Pos   uint64    `json:"pos"`  // after the last change
+	From  time.Time `json:"from"` // of the earliest change
+	To    time.Time `json:"to"`   // of the last change
+}
+
+// readSegment reads and checks a segment, and returns its changes.
+func (g *generation) readSegment(ctx context.Context, c *client, s *segment) (h logHead, changes []engine.Change, err error) {
+	err = c.read(ctx, g.object(s.name()), maxLog, func(b []byte) error {
+		changes = nil
+		var err error
+		if h, b, err = decodeSegment(b); err != nil {
+			return err
+		}
+		if h.First != s.first || h.Last != s.last || h.Pos != s.pos || !h.From.Equal(s.from) || !h.To.Equal(s.to) {
+			return fmt.Errorf("%w: it is the segment %d to %d", engine.ErrCorrupt, h.First, h.Last)
+		}
+		for n := h.First; n <= h.Last; n++ {
+			var change engine.Change
+			if change, b, err = cutChange(b); err != nil {
+				return fmt.Errorf("%w: change %d: %w", engine.ErrCorrupt, n, err)
+			}
+			change.Number = n
+			changes = append(changes, change)
+		}
+		if len(b) > 0 {
+			return fmt.Errorf("%w: %d bytes follow the last change", engine.ErrCorrupt, len(b))
+		}
+		return nil
+	})
+	return h, changes, err
+}
+
+// appendChange appends a change that was committed at time at to the body of a segment. The
+// encoding is a varint time in microseconds; the LSN, the position and the length of the bytes as
+// uvarints; and the bytes.
+func appendChange(b []byte, c *engine.Change, at time.Time) []byte {
+	b = binary.AppendVarint(b, at.UnixMicro())
+	b = binary.AppendUvarint(binary.AppendUvarint(b, c.LSN), c.Pos)
+	return append(binary.AppendUvarint(b, uint64(len(c.Bytes))), c.Bytes...)
+}
+
+var errChange = errors.New("a change ends early")
+
+// cutChange decodes the first change in b, leaving its Number unset, and returns the remaining
+// bytes.
+func cutChange(b []byte) (c engine.Change, rest []byte, err error) {
+	at, n := binary.Varint(b)
+	if n <= 0 {
+		return c, nil, errChange
+	}
+	c.Time, b = time.UnixMicro(at).UTC(), b[n:]
+	var length uint64
+	for _, v := range []*uint64{&c.LSN, &c.Pos, &length} {
+		if *v, n = binary.Uvarint(b); n <= 0 {
+			return c, nil, errChange
+		}
+		b = b[n:]
+	}
+	if length > uint64(len(b)) {
+		return c, nil, errChange
+	}
+	c.Bytes = b[:length:length]
+	return c, b[length:], nil
+}

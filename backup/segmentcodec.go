@@ -1,0 +1,129 @@
+package backup
+
+import (
+	"bytes"
+	"compress/flate"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/golang/snappy"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// A segment of format 2 is compressed. It keeps the first and last line of every object, so that a
+// release that knows only format 1 reports ErrNewer. The rest of its head is binary, because a
+// segment often holds a single change.
+const (
+	compressedLog  = objectFor + "log 2"
+	compressedLine = `{"object":"` + compressedLog + `"}` + "\n"
+)
+
+// The first byte of the body of a compressed segment.
+const (
+	codecDeflate = 'd' // smaller
+	codecSnappy  = 's' // about ten times faster
+)
+
+// A compressor holds the memory for compressing a segment.
+type compressor struct {
+	buffer  []byte
+	deflate *flate.Writer
+}
+
+var compressors = sync.Pool{New: func() any { return new(compressor) }}
+
+// encodeSegment returns the object of a segment. body is headRoom bytes, which it overwrites,
+// followed by the changes. The result does not share memory with body.
+func encodeSegment(h *logHead, body []byte, codec byte) ([]byte, error) {
+	var head []byte
+	for _, n := range []uint64{h.First, h.Last, h.LSN, h.Pos} {
+		head = binary.AppendUvarint(head, n)
+	}
+	head = binary.AppendVarint(binary.AppendVarint(head, h.From.UnixMicro()), h.To.UnixMicro())
+	plain := body[headRoom-len(head):]
+	copy(plain, head)
+
+	z := compressors.Get().(*compressor)
+	defer compressors.Put(z)
+	compressed, err := z.compress(plain, codec)
+	if err != nil {
+		return nil, err
+	}
+	object := make([]byte, headRoom, headRoom+1+len(compressed)+endLen)
+	return sealInPlace(map[string]string{"object": compressedLog}, append(append(object, codec), compressed...))
+}
+
+// compress returns the compressed form of plain, which is valid until the next call.
+func (z *compressor) compress(plain []byte, codec byte) (_ []byte, err error) {
+	if codec == codecSnappy {
+		z.buffer = slices.Grow(z.buffer[:0], snappy.MaxEncodedLen(len(plain)))
+		return snappy.Encode(z.buffer[:cap(z.buffer)], plain), nil
+	}
+	if z.deflate == nil {
+		if z.deflate, err = flate.NewWriter(nil, flate.DefaultCompression); err != nil {
+			return nil, err
+		}
+	}
+	out := bytes.NewBuffer(z.buffer[:0])
+	z.deflate.Reset(out)
+	_, err = z.deflate.Write(plain)
+	err = errors.Join(err, z.deflate.Close())
+	z.buffer = out.Bytes()
+	return z.buffer, err
+}
+
+// decodeSegment checks the object of a segment in either format, and returns its head and its
+// encoded changes.
+func decodeSegment(object []byte) (h logHead, changes []byte, err error) {
+	changes, err = unseal(object, "log", &h) // It verifies the checksum before the format.
+	if !errors.Is(err, engine.ErrNewer) || !bytes.HasPrefix(object[:len(object)-endLen], []byte(compressedLine)) {
+		return h, changes, err
+	}
+	plain, err := decompressSegment(object[len(compressedLine) : len(object)-endLen])
+	if err != nil {
+		return h, nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
+	}
+	r := bytes.NewReader(plain)
+	for _, n := range []*uint64{&h.First, &h.Last, &h.LSN, &h.Pos} {
+		if err == nil {
+			*n, err = binary.ReadUvarint(r)
+		}
+	}
+	for _, t := range []*time.Time{&h.From, &h.To} {
+		if err == nil {
+			var micros int64
+			micros, err = binary.ReadVarint(r)
+			*t = time.UnixMicro(micros).UTC()
+		}
+	}
+	if err != nil {
+		return h, nil, fmt.Errorf("%w: its head: %w", engine.ErrCorrupt, err)
+	}
+	return h, plain[len(plain)-r.Len():], nil
+}
+
+var errLongSegment = fmt.Errorf("it expands to more than %d bytes", maxLog)
+
+func decompressSegment(body []byte) ([]byte, error) {
+	if data, ok := bytes.CutPrefix(body, []byte{codecSnappy}); ok {
+		if n, err := snappy.DecodedLen(data); err == nil && n > maxLog {
+			return nil, errLongSegment
+		}
+		return snappy.Decode(nil, data)
+	}
+	data, ok := bytes.CutPrefix(body, []byte{codecDeflate})
+	if !ok {
+		return nil, errors.New("its compression is unknown")
+	}
+	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(data)), maxLog+1))
+	if len(plain) > maxLog {
+		return nil, errLongSegment
+	}
+	return plain, err
+}

@@ -1,0 +1,75 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/binary"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// ExpandSegment returns the uncompressed changes of a segment. Other objects are returned
+// unchanged.
+func ExpandSegment(object []byte) []byte {
+	if _, changes, err := decodeSegment(object); err == nil {
+		return changes
+	}
+	return object
+}
+
+func TestSegment_Formats(t *testing.T) {
+	p := packedOf(1, 2, 3)
+	p.add(&engine.Change{Number: 4, LSN: 14, Pos: 104, Time: lastTime, Bytes: bytes.Repeat([]byte("move"), 1000)})
+	changes := p.body[headRoom:]
+	first, err := seal(struct {
+		Object string `json:"object"`
+		logHead
+	}{objectFor + "log 1", p.head}, changes)
+	require.NoError(t, err)
+	objects := [][]byte{first}
+	for _, codec := range []byte{codecDeflate, codecSnappy} {
+		require.NoError(t, p.sealWith(codec))
+		assert.Less(t, len(p.object), len(changes)/4)
+		_, err := unseal(p.object, "log", new(logHead))
+		assert.ErrorIs(t, err, engine.ErrNewer, "for a reader of format 1")
+		objects = append(objects, p.object)
+	}
+	for _, object := range objects {
+		h, got, err := decodeSegment(object)
+		require.NoError(t, err)
+		assert.Equal(t, p.head, h)
+		assert.Equal(t, changes, got)
+		for i := range len(object) - 1 { // The final newline is not checked.
+			_, _, err := decodeSegment(object[:i])
+			require.ErrorIs(t, err, errIncomplete)
+			flipped := bytes.Clone(object)
+			flipped[i] ^= 1
+			_, _, err = decodeSegment(flipped)
+			require.ErrorIs(t, err, engine.ErrCorrupt)
+		}
+	}
+}
+
+// TestSegment_Invalid decodes objects that have a correct checksum and an invalid body.
+func TestSegment_Invalid(t *testing.T) {
+	for name, body := range map[string][]byte{
+		"empty":         nil,
+		"unknown codec": []byte("x"),
+		"not deflate":   []byte("d\xff"),
+		"not snappy":    []byte("s\x05\xff"),
+		"no head":       []byte("s\x00"),
+		"too long":      binary.AppendUvarint([]byte("s"), 1<<31),
+	} {
+		object, err := seal(map[string]string{"object": compressedLog}, body)
+		require.NoError(t, err)
+		_, _, err = decodeSegment(object)
+		assert.ErrorIs(t, err, engine.ErrCorrupt, name)
+	}
+	object, err := seal(map[string]string{"object": objectFor + "log 3"}, nil)
+	require.NoError(t, err)
+	_, _, err = decodeSegment(object)
+	assert.ErrorIs(t, err, engine.ErrNewer)
+}

@@ -1,0 +1,53 @@
+package backup
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// putSegment stores consecutive changes as a segment of g, and returns it.
+func putSegment(t testing.TB, to Target, g *generation, changes ...engine.Change) segment {
+	var p packed
+	for i := range changes {
+		p.add(&changes[i])
+	}
+	require.NoError(t, p.seal())
+	require.NoError(t, to.Put(t.Context(), g.object(p.name()), p.object))
+	return p.segment
+}
+
+// Resegment rewrites the logs in a bucket with the given number of changes in each segment. It
+// makes no metered requests.
+func Resegment(t testing.TB, b *Bucket, size int) {
+	m := b.Copied()
+	c := newClient(m)
+	all, err := readCatalog(t.Context(), c)
+	require.NoError(t, err)
+	for _, g := range all {
+		var log []engine.Change
+		for _, s := range g.log {
+			_, changes, err := g.readSegment(t.Context(), c, &s)
+			require.NoError(t, err)
+			log = append(log, slices.DeleteFunc(changes, func(one engine.Change) bool {
+				return len(log) > 0 && one.Number <= log[len(log)-1].Number
+			})...)
+			delete(m.Objects, g.object(s.name()))
+		}
+		for changes := range slices.Chunk(log, size) {
+			putSegment(t, m, g, changes...)
+		}
+	}
+	b.Lock()
+	defer b.Unlock()
+	b.Objects = m.Objects
+}
+
+// Newer returns a start object in a format that no release has written.
+func Newer([]byte) []byte {
+	b, _ := seal(&startHead{Object: objectFor + "start 999"}, nil) // The head is short and valid.
+	return b
+}

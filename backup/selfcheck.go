@@ -1,0 +1,245 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// Once per period, a continuous backup checks that its latest change can be restored. Lists reveal
+// missing objects. Corrupt ones are found by reading the period's log and a sample of the chunks.
+
+// baseline is the latest full copy, and what is known about the log since then.
+type baseline struct {
+	name   string // of the manifest; "" until it has been read or written
+	head   copyHead
+	chunks [][sha256.Size]byte
+
+	read     map[string]uint64 // the last change that was read back, by generation
+	segments int               // that were read back
+	bytes    int64             // of the changes that were read back
+	changed  bool              // one of them has taken a position, or may be an edit
+	hidden   bool              // one of them may be an edit that this process has not recorded
+	watched  bool              // this process has recorded all edits that were not read back
+	unedited uint64            // no change of this generation up to this one is an edit since the copy
+}
+
+// checkState is what a continuous backup remembers from one check to the next.
+type checkState struct {
+	turn      int    // counts the checks, from a random start
+	unwatched uint64 // the last change before the edits were recorded
+	start     []byte // the generation's start object, which a lifecycle rule may remove
+	lostStart bool
+}
+
+// check checks the backup, and reports whether a full copy is due. If not, it prunes the backup. It
+// returns an error if the target is unreachable.
+func (m *copier) check(ctx context.Context) (due bool, err error) {
+	k := m.k
+	k.mu.Lock()
+	now, last := time.Now(), k.tails.last
+	k.mu.Unlock()
+	if err := m.awaitLog(ctx, last); err != nil || k.Stats().Incomplete {
+		return err == nil, err
+	}
+	there, err := readChunks(ctx, m.c)
+	if err != nil {
+		return false, err
+	}
+	m.checks.turn++
+	f, ways, err := m.findRoutes(ctx, last)
+	if err == nil {
+		err = m.checkCopy(ctx, &ways[0], there)
+	}
+	if err == nil {
+		m.latest.hidden = m.latest.hidden || f.rolledBack(f.named(k.writer.g.name), ways[0].g)
+		due, err = m.checkLog(ctx, &ways[0])
+	}
+	if isMissing(err) {
+		m.requireRepair(err)
+	}
+	if err != nil || due || m.copyDue(f, ways) { // After an error, the copy either repairs or reports it.
+		return true, nil
+	}
+	k.mu.Lock()
+	k.stats.Checked, k.stats.CopyError = now, ""
+	k.mu.Unlock()
+	m.prune(ctx, f)
+	return false, nil
+}
+
+// requireRepair makes Stats report the backup as incomplete until the next full copy is stored.
+func (m *copier) requireRepair(why error) {
+	k := m.k
+	k.mu.Lock()
+	known := k.broken > k.copied
+	k.copied, k.broken = 0, max(k.broken, 1)
+	k.mu.Unlock()
+	m.latest.hidden = true // Keep copies replace the ones that are affected.
+	if !known {
+		k.log.Warn("a part of the continuous backup is missing or corrupt; storing a full copy to repair it; check that no lifecycle rule or other program removes its objects", "error", why)
+	}
+}
+
+// findRoutes returns the routes to a change of this generation, starting with the one from the
+// latest full copy. The error matches engine.ErrCorrupt if a part of that route is missing.
+func (m *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways []route, err error) {
+	copied := storedTime(m.k.Stats().Copy)
+	for range 2 { // A list can miss segments that are joined while it runs.
+		if f, err = newFinder(ctx, m.c); err != nil {
+			return nil, nil, err
+		}
+		g := f.named(m.k.writer.g.name)
+		m.checks.lostStart = f.starts[g] == nil && m.checks.start != nil
+		ways = f.routes(target{g: g, change: change})
+		i := slices.IndexFunc(ways, func(r route) bool { return r.copy.time.Equal(copied) })
+		if i >= 0 && ways[i].complete() && !m.checks.lostStart {
+			return f, ways[i:], nil
+		}
+	}
+	return nil, nil, fmt.Errorf("%w: the latest full copy, or a part of the log since then, is missing", engine.ErrCorrupt)
+}
+
+// rememberStart reads the start of the generation, so that restoreStart can store it again.
+func (m *copier) rememberStart(ctx context.Context) {
+	// Without it, the generation's own full copies can still be restored.
+	_ = m.c.telling(nil).read(ctx, m.k.writer.g.object(startName), maxStart, func(b []byte) error {
+		_, err := unseal(b, "start", new(startHead))
+		if err == nil {
+			m.checks.start = b
+		}
+		return err
+	})
+}
+
+// restoreStart stores the start of the generation if a check has found it missing or corrupt.
+func (m *copier) restoreStart(ctx context.Context) error {
+	if !m.checks.lostStart {
+		return nil
+	}
+	err := m.c.put(ctx, m.k.writer.g.object(startName), m.checks.start)
+	m.checks.lostStart = err != nil
+	return err
+}
+
+// checkCopy checks the full copy at the beginning of a route, given the names of the target's
+// chunks.
+func (m *copier) checkCopy(ctx context.Context, way *route, there map[string]bool) error {
+	b := &m.latest
+	if b.name == "" || m.checks.turn%mostPeriods == 0 {
+		h, chunks, err := way.g.readCopy(ctx, m.c, &way.copy)
+		if err != nil {
+			return err
+		}
+		if h.Object != copyObject { // Format 1 does not record edits.
+			h.Edited = h.Time
+		}
+		b.name, b.head, b.chunks = way.g.object(way.copy.name()), h, chunks
+	}
+	if name := b.head.missingChunk(b.chunks, there); name != "" {
+		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	}
+	var all []int
+	for i := range b.head.stored(b.chunks) {
+		all = append(all, i)
+	}
+	var sample []int
+	for n, step := 0, m.sampleStep(len(all)); n < len(all); n++ {
+		if (n+m.checks.turn)%step == 0 {
+			sample = append(sample, all[n])
+		}
+	}
+	err := m.checkChunks(ctx, sample)
+	if isMissing(err) { // Where one chunk is corrupt, others are likely to be.
+		m.requireRepair(err)
+		return errors.Join(err, m.checkChunks(ctx, all))
+	}
+	return err
+}
+
+// sampleStep returns the number of checks in which each chunk of a copy is read once. An object
+// store charges for downloads and verifies its own checksums, so a check reads only one chunk from
+// it.
+func (m *copier) sampleStep(chunks int) int {
+	o := &m.k.opt
+	if _, local := o.Target.(dir); local || strings.HasPrefix(strings.ToLower(o.URL), "file:") {
+		return min(chunks, mostPeriods)
+	}
+	return chunks
+}
+
+// checkChunks reads the chunks of the latest copy at some indexes, and marks the corrupt ones for
+// the next copy to store again.
+func (m *copier) checkChunks(ctx context.Context, indexes []int) error {
+	var corrupt error
+	err := inParallel(ctx, len(indexes), func(ctx context.Context, n int) error {
+		id := m.latest.chunks[indexes[n]]
+		_, err := readChunk(ctx, m.c, id, m.latest.head.length(indexes[n]))
+		if !isMissing(err) {
+			return err
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.sure[chunkName(id)], corrupt = false, err
+		return nil
+	})
+	return errors.Join(corrupt, err)
+}
+
+// checkLog reads the changes of a route that no earlier check has read. It stops, and returns true,
+// when the log is long enough for a full copy.
+func (m *copier) checkLog(ctx context.Context, way *route) (long bool, err error) {
+	info, err := os.Stat(m.k.path)
+	if err != nil {
+		return true, nil
+	}
+	b, limit := &m.latest, m.k.opt.longLog(info.Size())
+	if b.read == nil {
+		b.read = map[string]uint64{}
+	}
+	b.watched = true
+	for _, part := range way.log {
+		own := part.g.name == m.k.writer.g.name
+		seen := func(n uint64) bool { return n > m.checks.unwatched }
+		if !own {
+			unedited := sync.OnceValue(func() uneditedHead { return part.g.readUnedited(ctx, m.c) })
+			seen = func(n uint64) bool { return unedited().First <= n && n <= unedited().Last }
+		}
+		for next := max(part.first, b.read[part.g.name]+1); next <= part.last; {
+			changes, err := part.g.readCurrent(ctx, m.c, next)
+			if err != nil {
+				b.hidden = true
+				return false, err
+			}
+			for _, c := range changes {
+				if c.Number != next || next > part.last {
+					continue
+				}
+				group := len(c.Bytes) > 0 && c.Bytes[0] == groupChange
+				rekeyed := !group && len(c.Bytes) <= 1 // That is announced by a change without values.
+				b.hidden = b.hidden || rekeyed || group && !seen(next)
+				b.changed = b.changed || b.hidden || c.Pos > way.copy.pos || group && own && m.k.edited(next, next)
+				if own && !b.changed {
+					b.unedited = next
+				}
+				b.bytes += int64(len(c.Bytes)) + perChange
+				b.read[part.g.name] = next
+				next++
+			}
+			if b.segments++; b.segments >= mostSegments || b.changed && b.bytes >= limit || b.bytes >= max(limit, mostIdleLog) {
+				b.hidden = b.hidden || !own || !seen(next)
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,118 @@
+package savepoint
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/claim"
+	"github.com/liap-tui/savepoint/internal/erasure"
+)
+
+// owns reports whether the database may delete a segment.
+func (db *DB) owns(s *archive.Segment, h *outsideHistory) bool {
+	return db.opt.OnlyUser || s.Owner == db.tag() || s.Owner == "" && len(db.claim.Older) == 0 && h.has(s.To, s.Digest)
+}
+
+// mayOwn reports whether a segment that the database may not delete could still hold its records,
+// because the database that it was copied from, or the first release, stored the segment.
+func (db *DB) mayOwn(s *archive.Segment) bool {
+	return s.Owner == "" && db.claim.Untagged ||
+		slices.ContainsFunc(db.claim.Older, func(tag [4]byte) bool { return s.Owner == hex.EncodeToString(tag[:]) })
+}
+
+// tag returns the database's tag in hex.
+func (db *DB) tag() string { return hex.EncodeToString(db.claim.Tag[:]) }
+
+// mayBelongToOthers returns why the database must not delete data outside its file, or nil if it
+// may.
+func (db *DB) mayBelongToOthers() error {
+	const only = "if no other database needs it, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat the call"
+	switch {
+	case db.opt.OnlyUser:
+		return nil
+	case db.claim.Other != "":
+		return fmt.Errorf("this database is a copy, and %s may need it: %s", db.claim.Other, only)
+	}
+	return fmt.Errorf("it was stored by the first released version, which gave equal names to the machines of all databases: %s", only)
+}
+
+// readClaim reads the claim, which identifies the data outside the file that belongs to this
+// database. It updates the claim if the file is not the same one as at the last Open.
+func (db *DB) readClaim() {
+	if db.opt.KeyStore == nil && db.opt.Archive == nil && len(db.opt.Mirrors) == 0 {
+		return
+	}
+	var place claim.Place
+	if db.opt.Engine == nil && db.path != Memory {
+		place = claim.PlaceOf(db.path)
+	}
+	err := db.noteClaim(place)
+	if err == nil {
+		err = db.noteLocations()
+	}
+	if err != nil {
+		db.claim.Other = "another one"
+		db.log.Warn("it cannot be noted what belongs to the database outside of its file: what is there already is not deleted", "error", err)
+	}
+	if db.erasure != nil {
+		db.erasure.Belong(erasure.Owner{Tag: db.claim.Tag, Refuses: db.mayBelongToOthers})
+	}
+}
+
+// claimNewFile records that a vacuum has replaced the database's file. Otherwise the new file would
+// count as a copy after being renamed or moved to another host.
+func (db *DB) claimNewFile() {
+	c, ctx := db.claim, context.Background()
+	if c.Place.Path == "" {
+		return
+	}
+	c.Place = claim.PlaceOf(c.Place.Path)
+	old, err := db.eng.Note(ctx, noteClaim)
+	b, encoded := c.Bytes()
+	if err = errors.Join(err, encoded); err == nil {
+		_, err = db.eng.SwapNote(ctx, noteClaim, old, b)
+	}
+	if err != nil {
+		db.log.Warn("the vacuumed file counts as a copy if it is moved before its next opening", "path", db.path, "error", err)
+	}
+}
+
+func (db *DB) noteClaim(place claim.Place) error {
+	for { // Another process may update the note concurrently.
+		old, err := db.eng.Note(db.background, noteClaim)
+		if err != nil {
+			return err
+		}
+		if db.claim, err = claim.Parse(old); err != nil {
+			return err
+		}
+		if db.opt.ReadOnly {
+			return nil
+		}
+		if tag, ok := db.inheritedTag(); ok && old != nil {
+			if !db.claim.Inherit(tag, place) {
+				return nil
+			}
+		} else if !db.claim.MoveTo(place, claim.Taken) {
+			return nil
+		}
+		if old == nil {
+			err := db.eng.Scan(db.background, "", "", 1, func(string, engine.Head) error { db.claim.Untagged = true; return nil })
+			if err != nil {
+				return err
+			}
+		}
+		b, err := db.claim.Bytes()
+		if err != nil {
+			return err
+		}
+		if swapped, err := db.eng.SwapNote(db.background, noteClaim, old, b); swapped || err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// This file reads the numbers, booleans and identifiers that tables store as text.
+
+// A cell is a value of a CSV file. Unlike a JSON string, it has no type until it is used.
+type cell string
+
+// A nullCell is a cell that stands for no value, such as an empty one or NULL.
+type nullCell struct{}
+
+// numberStyle describes how a file writes numbers.
+type numberStyle struct {
+	decimal  string // "." or ",", or "" if the mapping does not specify it
+	regional bool   // the file's separator suggests that a point may group thousands
+}
+
+var (
+	plainNumber     = regexp.MustCompile(`^[+-]?([0-9]+|[0-9]*\.[0-9]+)([eE][+-]?[0-9]+)?$`)
+	thousandsGroups = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}([.,' \x{A0}\x{202F}][0-9]{3})+$`)
+	groupMark       = regexp.MustCompile(`[^0-9+-]`)
+	ambiguousNumber = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}$`)
+	scientific      = regexp.MustCompile(`^-?[0-9](?:[.,]([0-9]+))?[eE]\+([0-9]+)$`)
+	// codeLike matches what parses as a number but is more likely a code: 007, +4930123, 4E07.
+	codeLike = regexp.MustCompile(`^(\+|-?0[0-9]|[0-9]+[eE][0-9])`)
+	// floatedInteger matches an integer that has passed through a floating-point column.
+	floatedInteger = regexp.MustCompile(`^-?(0|[1-9][0-9]*)\.0$`)
+)
+
+var errNotNumber = errors.New("is not a number")
+
+const decimalHelp = `set "decimal" to "," or "." in the mapping file`
+
+// plain returns a number with a decimal point and without thousands separators.
+func (s numberStyle) plain(text string) (string, error) {
+	mark := s.decimal
+	if mark == "" {
+		if ambiguousNumber.MatchString(text) && (s.regional || strings.Contains(text, ",")) {
+			return "", errors.New("may have a decimal mark or a thousands separator: " + decimalHelp)
+		}
+		mark = "."
+		if strings.Count(text, ".") > 1 || strings.Count(text, ",") == 1 && strings.Index(text, ",") > strings.Index(text, ".") {
+			mark = ","
+		}
+	}
+	number, fraction, hasFraction := strings.Cut(text, mark)
+	if thousandsGroups.MatchString(number) {
+		number = groupMark.ReplaceAllString(number, "")
+	} else if strings.Contains(number, ".") {
+		return "", errNotNumber
+	}
+	if hasFraction {
+		number += "." + fraction
+	}
+	if !plainNumber.MatchString(number) {
+		return "", errNotNumber
+	}
+	return number, nil
+}
+
+// number returns an int64, a uint64 or a float64.
+func (s numberStyle) number(text string) (any, error) {
+	text, err := s.plain(strings.TrimSpace(text))
+	if err != nil {
+		return nil, err
+	}
+	n, err := numberOf(text)
+	if err != nil {
+		return nil, errors.New("is too large")
+	}
+	return n, nil
+}
+
+// integer returns an int64 or a uint64. It accepts 12.0, but not a number that has lost digits.
+func (s numberStyle) integer(text string) (any, error) {
+	text, err := s.plain(strings.TrimSpace(text))
+	if err != nil {
+		return nil, err
+	}
+	if isRounded(text) {
+		return nil, errRounded
+	}
+	if digits, fraction, ok := strings.Cut(text, "."); ok && strings.Trim(fraction, "0") == "" && digits != "" {
+		text = digits
+	}
+	n, err := numberStyle{decimal: "."}.number(text)
+	if f, ok := n.(float64); ok {
+		if !isExactInteger(f) {
+			return nil, errors.New("is not an integer")
+		}
+		return int64(f), nil
+	}
+	return n, err
+}
+
+// isExactInteger reports whether f is an integer that no other integer is rounded to.
+func isExactInteger(f float64) bool { return f == math.Trunc(f) && math.Abs(f) < 1<<53 }
+
+var errRounded = errors.New("has lost digits, as long numbers do in a spreadsheet: export the column as text")
+
+// isRounded reports whether text is a large number in scientific notation that omits some of its
+// integer digits, such as 1.23457E+11.
+func isRounded(text string) bool {
+	part := scientific.FindStringSubmatch(text)
+	if part == nil {
+		return false
+	}
+	exponent, _ := strconv.Atoi(part[2]) // the largest int if out of range
+	return exponent >= 6 && exponent > len(part[1])
+}
+
+// boolOf reads the spellings of spreadsheets, PostgreSQL and SQLite.
+func boolOf(text string) (any, error) {
+	switch strings.ToLower(strings.TrimSpace(text)) {
+	case "true", "t", "yes", "1", "wahr", "vrai", "verdadero", "vero", "verdadeiro", "waar":
+		return true, nil
+	case "false", "f", "no", "0", "falsch", "faux", "falso", "onwaar":
+		return false, nil
+	}
+	return nil, errors.New("is not a boolean: use true or false, t or f, yes or no, 1 or 0")
+}
+
+// infer returns the number or boolean that a cell spells, or else its text.
+func (s numberStyle) infer(c cell) (any, error) {
+	text := strings.TrimSpace(string(c))
+	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
+		return boolOf(text)
+	}
+	plain, err := s.plain(text)
+	switch {
+	case errors.Is(err, errNotNumber) || codeLike.MatchString(text):
+		return string(c), nil
+	case err != nil:
+		return nil, err
+	case isRounded(plain):
+		return nil, fmt.Errorf(`%w, or list it as "number" in "types"`, errRounded)
+	case plain != text && s.decimal == "":
+		return nil, errors.New("may be a number or text: " + decimalHelp + `, or list the field as "text" in "types"`)
+	}
+	if n, err := numberOf(plain); err == nil {
+		return n, nil
+	}
+	return string(c), nil // too long for a number
+}
+
+// textOf returns a value of a line as text. Large numbers have no exponent.
+func textOf(v any) string {
+	switch v := v.(type) {
+	case string:
+		return v
+	case cell:
+		return string(v)
+	case exponential:
+		return textOf(v.value)
+	case float64:
+		if size := math.Abs(v); size >= 1 && size < 1e21 {
+			return strconv.FormatFloat(v, 'f', -1, 64)
+		}
+	case map[string]any, []any:
+		return fmt.Sprint(withPlainNumbers(v))
+	}
+	return fmt.Sprint(v)
+}
+
+// identifierOf returns a value as part of an ID, an actor or a seq. It rejects numbers that have
+// lost digits, because two games might then share an ID.
+func identifierOf(v any) (string, error) {
+	text := textOf(v)
+	switch v := v.(type) {
+	case exponential:
+		if isRounded(v.text) {
+			return "", errRounded
+		}
+		return identifierOf(v.value)
+	case float64:
+		if math.Abs(v) >= 1<<53 {
+			return "", errors.New("is too large for a floating-point number to be exact: export it as text or as an integer")
+		}
+	case cell:
+		if text = strings.TrimSpace(text); floatedInteger.MatchString(text) {
+			return strings.TrimSuffix(text, ".0"), nil
+		}
+	}
+	if isRounded(text) {
+		return "", errRounded
+	}
+	return text, nil
+}

@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// misleads reports whether r is a C1 or bidirectional control character. Terminals act on the
+// former, and the latter reorder the rest of a line.
+func misleads(r rune) bool {
+	return r >= 0x80 && (r <= 0x9f || unicode.Is(unicode.Bidi_Control, r))
+}
+
+// appendEscaped appends text with those characters written as \uXXXX, which keeps the value of a
+// JSON string.
+func appendEscaped(dst, text []byte) []byte {
+	start := 0
+	for i := 0; i < len(text); {
+		if text[i] < utf8.RuneSelf {
+			i++
+			continue
+		}
+		r, n := utf8.DecodeRune(text[i:])
+		if misleads(r) {
+			dst, start = fmt.Appendf(append(dst, text[start:i]...), `\u%04x`, r), i+n
+		}
+		i += n
+	}
+	return append(dst, text[start:]...)
+}
+
+// An escaper applies appendEscaped to the output of every command.
+type escaper struct {
+	w       io.Writer
+	partial []byte // the start of a character that the next write completes
+	buf     []byte
+}
+
+func (e *escaper) Write(p []byte) (int, error) {
+	text := p
+	if len(e.partial) > 0 {
+		text = append(e.partial, p...)
+	}
+	end := len(text)
+	for i := max(0, end-utf8.UTFMax+1); i < end; i++ {
+		if !utf8.FullRune(text[i:]) {
+			end = i
+		}
+	}
+	e.buf, e.partial = appendEscaped(e.buf[:0], text[:end]), append([]byte(nil), text[end:]...)
+	if _, err := e.w.Write(e.buf); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// printable makes s safe to print on one line.
+func printable(s string) string {
+	if strings.ContainsFunc(s, misleads) {
+		s = string(appendEscaped(nil, []byte(s)))
+	}
+	return strings.Map(func(r rune) rune {
+		if r == '\t' {
+			return ' '
+		}
+		if unicode.IsControl(r) {
+			return '?'
+		}
+		return r
+	}, s)
+}
+
+// printableLines is like printable, but keeps line breaks.
+func printableLines(s string) string {
+	lines := strings.Split(s, "\n")
+	for i := range lines {
+		lines[i] = printable(lines[i])
+	}
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,265 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/erasure"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/sealing"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// external reports on what a file needs and does not contain: the keys of its erasable machines,
+// and its archived records.
+type external struct {
+	Missing   []lack
+	Unchecked []string // what could not be checked, and why
+}
+
+// A lack is a key or a range of archived records that a machine refers to and cannot get.
+type lack struct {
+	Kind, ID string
+	Part     string // partKey or partArchive
+	Why      string
+
+	number    uint64 // the engine's number of the machine, which a purge does not reuse
+	unchecked bool   // the part may exist, and Why describes all such machines
+}
+
+const (
+	partKey     = "key"
+	partArchive = "archive"
+
+	noKeyStore = "erasable, and not checked because no key store was given (-key-store or KEY_STORE_URL)"
+	noArchive  = "archived, and not checked because there is no archive (BACKUP_URL, or the directory <file.db>.archive)"
+	notMarked  = "compacted by a release that did not record whether it archived the records, and no archive has them"
+
+	lookups   = 32   // concurrent requests to the archive and the key store
+	headsPage = 4096 // machines that are looked up between two reads of the heads
+	mostNamed = 20   // machines listed in human-readable output
+)
+
+func (l lack) name() string { return l.Kind + "/" + l.ID }
+
+// An externalCheck looks for the keys and the archived records of machines.
+type externalCheck struct {
+	keys    keystore.Store  // nil if none was given
+	archive archive.Archive // nil if there is none
+	sealed  *sealing.Keys
+	done    progress
+}
+
+func newExternalCheck(o *savepoint.Options, a archive.Archive) (*externalCheck, error) {
+	sealed, err := sealing.New(o.Encryption)
+	return &externalCheck{keys: o.KeyStore, archive: a, sealed: sealed, done: progress{noun: "machine"}}, err
+}
+
+// all checks every machine of a store. After an error it returns what it has found so far.
+func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (found []lack, err error) {
+	defer k.done.show(c)()
+	for after, n := "", headsPage; n == headsPage && err == nil; {
+		var machines []string
+		n = 0
+		err = store.Scan(ctx, "", after, headsPage, func(machine string, head engine.Head) error {
+			after, n = machine, n+1
+			if h := new(record.Head); head.Err != nil || h.Parse(head.Bytes, machine) != nil || h.Base > 0 {
+				machines = append(machines, machine)
+			}
+			return nil
+		})
+		if err == nil {
+			err = parallel.Do(ctx, lookups, len(machines), func(i int) (*lack, error) { return k.machine(ctx, store, machines[i]) },
+				func(_ int, l *lack, err error) error {
+					if l != nil {
+						found = append(found, *l)
+					}
+					return err
+				})
+		}
+		k.done.done.Add(int64(n))
+	}
+	return found, err
+}
+
+// confirm drops the findings that a later state of the database does not share. A purge or a
+// redaction deletes keys and segments before that state exists.
+func (k *externalCheck) confirm(ctx context.Context, later engine.Engine, found []lack) (confirmed []lack, err error) {
+	err = parallel.Do(ctx, lookups, len(found), func(i int) (bool, error) {
+		l := found[i]
+		if l.unchecked {
+			return true, nil
+		}
+		machine := record.MachineKey(l.Kind, l.ID)
+		if head, err := (machinelog.Log{Source: later, Key: machine}).Head(ctx); err == nil && head.Number != l.number {
+			return false, nil
+		}
+		if l.Part == partKey { // A running server may still have the key in memory.
+			return true, nil
+		}
+		again, err := k.machine(ctx, later, machine)
+		return again != nil, err
+	}, func(i int, still bool, err error) error {
+		if still {
+			confirmed = append(confirmed, found[i])
+		}
+		return err
+	})
+	return confirmed, err
+}
+
+// machine returns what a machine lacks, or nil. It ignores corruption in the file, which other
+// checks report. An error means that the key store or the archive could not be read.
+func (k *externalCheck) machine(ctx context.Context, store engine.Engine, machine string) (*lack, error) {
+	log := machinelog.Log{Source: store, Key: machine}
+	head, err := log.Head(ctx)
+	l := &lack{Part: partKey, number: head.Number}
+	l.Kind, l.ID, _ = record.SplitMachineKey(machine)
+	if errors.Is(err, keystore.ErrNoKey) { // A running server has looked for it.
+		l.Why = err.Error()
+		return l, nil
+	}
+	if err != nil || head.Number == 0 {
+		return nil, unlessCorrupt(err)
+	}
+	keys := erasure.New(store, k.keys, true)
+	if id, erasable := record.SecretOfHead(head.Bytes); erasable {
+		if k.keys == nil {
+			l.Why, l.unchecked = noKeyStore, true
+			return l, nil
+		}
+		log.Source = keys
+		if head, err = log.Head(ctx); errors.Is(err, keystore.ErrNoKey) {
+			if secret, err := erasure.Finder(k.keys)(ctx, machine, id); err != nil {
+				return nil, markOutage(err)
+			} else if secret == nil {
+				l.Why = "its key is missing from the key store, or corrupt, so it cannot be read"
+				return l, nil
+			}
+			head, err = log.Head(ctx) // The key store has recovered.
+		}
+	}
+	var h record.Head
+	if err != nil || h.Parse(head.Bytes, machine) != nil || h.Base == 0 {
+		return nil, unlessCorrupt(err)
+	}
+	base, err := log.Snapshot(ctx, h.Base)
+	if err != nil || base == nil {
+		return nil, unlessCorrupt(err)
+	}
+	l.Part = partArchive
+	return k.segments(ctx, keys, l, base)
+}
+
+func unlessCorrupt(err error) error {
+	if errors.Is(err, engine.ErrDamaged) {
+		return nil
+	}
+	return err
+}
+
+// segments reads a machine's archived segments, from the base of its log backward. If one is
+// missing, it completes l and returns it.
+func (k *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *lack, base *record.Snapshot) (*lack, error) {
+	machine := record.MachineKey(l.Kind, l.ID)
+	for base.Removed == record.Archived || base.Removed == record.Unmarked && base.Reason == record.SnapshotCompacted {
+		to := base.Seq
+		var s *archive.Segment
+		err := archive.ErrNotFound
+		if k.archive != nil {
+			s, err = k.archive.Get(ctx, l.Kind, l.ID, to, fmt.Sprintf("%x", base.Digest))
+		}
+		switch {
+		case errors.Is(err, archive.ErrNotFound) && base.Removed == record.Unmarked:
+			l.Why, l.unchecked = notMarked, true
+			return l, nil
+		case k.archive == nil:
+			l.Why, l.unchecked = noArchive, true
+			return l, nil
+		case errors.Is(err, archive.ErrNotFound):
+			l.Why = fmt.Sprintf("its records up to %d are missing from the archive", to)
+			return l, nil
+		case err != nil && !errors.Is(err, engine.ErrCorrupt):
+			return nil, fmt.Errorf("the archive: %w", markOutage(err))
+		case err == nil:
+			err = k.sealed.OpenSegment(s)
+		}
+		if err == nil && record.Encrypted(s.Base) && k.keys == nil {
+			l.Why, l.unchecked = noKeyStore, true
+			return l, nil
+		}
+		if err == nil {
+			s.Base, err = keys.OpenSnapshot(ctx, machine, s.Base)
+		}
+		if err == nil {
+			err = base.Parse(s.Base, machine)
+		}
+		if err == nil && base.Seq >= to {
+			err = fmt.Errorf("the segment begins after record %d", base.Seq)
+		}
+		if err != nil {
+			l.Why = fmt.Sprintf("its archived records up to %d cannot be read: %v", to, err)
+			return l, nil
+		}
+	}
+	return nil, nil
+}
+
+// add adds findings to the report. Machines that were not checked for the same reason share a line.
+func (x *external) add(found []lack) {
+	slices.SortFunc(found, func(a, b lack) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
+	names := map[string][]string{}
+	for _, l := range found {
+		if l.unchecked {
+			names[l.Why] = append(names[l.Why], l.name())
+		} else {
+			x.Missing = append(x.Missing, l)
+		}
+	}
+	for _, why := range []string{noKeyStore, noArchive, notMarked} {
+		all := names[why]
+		n := len(all)
+		if n > mostNamed {
+			all = append(all[:mostNamed], "...")
+		}
+		if n > 0 {
+			x.Unchecked = append(x.Unchecked, fmt.Sprintf("%s %s: %s", count(n, "machine"), why, strings.Join(all, " ")))
+		}
+	}
+}
+
+// skip records that the check did not take place, or did not finish.
+func (x *external) skip(why error) {
+	x.Unchecked = append(x.Unchecked, "keys and archived records were not checked completely: "+withoutSecrets(why.Error()))
+}
+
+// print prints the report to standard error.
+func (x *external) print(c *call) {
+	for i, l := range x.Missing {
+		if i == mostNamed {
+			c.note("and %d more, which -json lists", len(x.Missing)-i)
+			break
+		}
+		c.note("%s: %s", l.name(), l.Why)
+	}
+	for _, text := range x.Unchecked {
+		c.note("%s", text)
+	}
+}
+
+// verdict returns an error if something is missing.
+func (x *external) verdict() error {
+	if len(x.Missing) == 0 {
+		return nil
+	}
+	return foundf("keys or archived records of %s are missing: unless they were purged since, bring back the key store or the archive", count(len(x.Missing), "machine"))
+}

@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"regexp"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// lineLimits holds the maximum stored sizes of an event and a state.
+type lineLimits struct{ event, state int }
+
+func limitsOf(o *savepoint.Options) lineLimits {
+	l := lineLimits{event: 1 << 20, state: 64 << 20}
+	if o.MaxEvent > 0 {
+		l.event = o.MaxEvent
+	}
+	if o.MaxState > 0 {
+		l.state = o.MaxState
+	}
+	return l
+}
+
+// JSON may be larger than the stored form by these factors. Small times, bytes and keys grow the
+// most.
+const (
+	eventInJSON = 12
+	stateInJSON = 2
+)
+
+// wholeState matches a line that contains a full state. It cannot match inside a string, where the
+// quotes would be escaped.
+var wholeState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + snapshotName + `)"`)
+
+// longest returns the size limit of a line that starts with begin.
+func (l lineLimits) longest(begin []byte) int {
+	if wholeState.Match(begin) {
+		return l.longestState()
+	}
+	return eventInJSON * l.event
+}
+
+// longestState returns the size limit of a line with a full state.
+func (l lineLimits) longestState() int { return max(eventInJSON*l.event, stateInJSON*l.state) }
+
+// eventValues returns how many values and keys a line without a full state may have.
+func (l lineLimits) eventValues() int { return 2 * l.event }
+
+// object parses a line, which must be a JSON object.
+func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
+	text := bytes.TrimSpace(line)
+	if text[0] != '{' {
+		what := fmt.Sprintf("it begins with %.20q", text)
+		if d == exportJSON {
+			what += "; CSV and PGN need a mapping file (-map)"
+		}
+		if text[0] == '[' {
+			what = `it is a list: "jq -c .[]" puts its elements into lines`
+		}
+		return nil, fmt.Errorf("it is no JSON object: %s", what)
+	}
+	r := jsonReader{dialect: d, left: l.eventValues(), perField: l.eventValues()}
+	if len(text) > l.event && wholeState.Match(text[:min(len(text), 64<<10)]) {
+		// The line may have two states: its own and the machine's first. Unresolved marks count
+		// too.
+		r.perField = codec.MaxElements + 4*deepest
+		r.left = max(2*r.perField+l.event/4, l.state/8, r.left)
+	}
+	v, err := r.parse(text)
+	if err == nil {
+		v, err = r.literal(v)
+	}
+	if errors.Is(err, savepoint.ErrTooLarge) {
+		return nil, err
+	}
+	if err != nil {
+		if len(text) < 3 || errors.Is(err, errIncomplete) {
+			return nil, fmt.Errorf(`%w: the input may be truncated; if an object is in several lines, "jq -c ." puts it into one`, err)
+		}
+		return nil, fmt.Errorf("it is no JSON object: %w", err)
+	}
+	return v.(map[string]any), nil
+}

@@ -1,0 +1,248 @@
+package cli
+
+import (
+	"cmp"
+	"encoding"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// This file builds the data of a mapped event, with values of the types that its fields have.
+
+// A gap is a field that the mapping names and a line does not have.
+type gap struct {
+	name string
+	zero bool // the event would get a zero that cannot be told from a real one
+}
+
+// filled returns a value of the mapping's data with the row's fields in place of their names. t
+// is the Go type that it will be decoded into, or nil. required is false where a value can be
+// omitted. The result is nil for a missing field, and for an object with only missing fields.
+func (r *row) filled(template any, t reflect.Type, required bool) any {
+	required = required && t != nil && !canBeNil(t)
+	switch template := template.(type) {
+	case string:
+		return r.filledText(template, t, required)
+	case map[string]any:
+		doc, gaps := make(map[string]any, len(template)), len(r.gaps)
+		for _, name := range slices.Sorted(maps.Keys(template)) {
+			member, isField := memberType(t, name)
+			if v := r.filled(template[name], member, isField); v != nil {
+				doc[name] = v
+				if isField && member == nil {
+					r.fail(fmt.Errorf("the mapping file sets %q in the event %q, but %v has only the fields %s",
+						name, r.entry.Event, shapeOf(t), quoted(slices.Sorted(maps.Keys(codec.FieldTypes(shapeOf(t)))))))
+				}
+			}
+		}
+		if len(doc) > 0 || len(template) == 0 {
+			return doc
+		}
+		for i := gaps; i < len(r.gaps) && t != nil && canBeNil(t); i++ {
+			r.gaps[i].zero = false
+		}
+		return nil
+	case []any:
+		list := make([]any, len(template))
+		for i, e := range template {
+			list[i] = r.filled(e, elementType(t), true)
+		}
+		return list
+	}
+	return template
+}
+
+func (r *row) filledText(template string, t reflect.Type, required bool) any {
+	name := soleField(template)
+	if name == "" {
+		text, missing := r.expand(template, asText)
+		if missing == "" {
+			return text
+		}
+		r.gaps = append(r.gaps, gap{missing, required})
+		return nil
+	}
+	v, present := r.field(name)
+	if v != nil {
+		return r.converted(name, v, t)
+	}
+	// A null is acceptable for a string, where it means "". Otherwise, only JSON can state on
+	// purpose that a field is nil.
+	isString := zeroOf(t).Kind() == reflect.String
+	if !present || !isString && (required || r.isTable) {
+		r.gaps = append(r.gaps, gap{name, required})
+	}
+	return nil
+}
+
+// reportGaps fails if a strict event would get a false zero, and counts the other gaps.
+func (r *row) reportGaps(strict bool) {
+	for i, g := range r.gaps {
+		switch {
+		case r.isOptional(g.name):
+		case g.zero && strict:
+			r.fail(fmt.Errorf(`it has no value for {%s}, so the event %q would get a zero: correct the line, or list the field in "optional" in the mapping file if zero is right`,
+				g.name, r.entry.Event))
+		case !slices.ContainsFunc(r.gaps[:i], func(earlier gap) bool { return earlier.name == g.name }):
+			r.lacking[g.name] = cmp.Or(r.lacking[g.name], &tally{})
+			r.lacking[g.name].add(r.number)
+		}
+	}
+}
+
+// converted returns a copy of v, the value of the named field, as a document for the type t.
+func (r *row) converted(name string, v any, t reflect.Type) any {
+	size := 0
+	if isText(v) {
+		size = len(textOf(v))
+	}
+	if !r.grow(size) || v == nil {
+		return nil
+	}
+	part := func(step string, v any, t reflect.Type) any {
+		r.inside = append(r.inside, step)
+		v = r.converted(name, v, t)
+		r.inside = r.inside[:len(r.inside)-1]
+		return v
+	}
+	switch v := v.(type) {
+	case map[string]any:
+		if len(r.inside) == 0 {
+			r.findAbsentMembers(name, v, shapeOf(t))
+		}
+		doc := make(map[string]any, len(v))
+		for key, e := range v {
+			member, _ := memberType(t, key)
+			r.grow(len(key))
+			doc[key] = part(key, e, member)
+		}
+		return doc
+	case []any:
+		list := make([]any, len(v))
+		for i, e := range v {
+			list[i] = part(strconv.Itoa(i), e, elementType(t))
+		}
+		return list
+	}
+	if isContainer(shapeOf(t)) && startsLikeJSON(v) {
+		return r.convertedJSON(name, v, t)
+	}
+	scalar, err := r.scalar(name, v, pointedTo(t))
+	r.failValue(name, v, err)
+	return scalar
+}
+
+// convertedJSON is like converted for text that contains JSON.
+func (r *row) convertedJSON(name string, text any, t reflect.Type) any {
+	doc, err := r.parse(name, textOf(text))
+	r.fail(err)
+	return r.converted(name, doc, t)
+}
+
+// findAbsentMembers records a gap for each field of a struct that an object lacks. They are not
+// errors, because many encoders omit zeros.
+func (r *row) findAbsentMembers(name string, object map[string]any, t reflect.Type) {
+	if t == nil || t.Kind() != reflect.Struct || codec.DocumentsOnly[t] {
+		return
+	}
+	for member, t := range codec.FieldTypes(t) {
+		if object[member] == nil && !canBeNil(t) {
+			r.gaps = append(r.gaps, gap{name: name + "." + member})
+		}
+	}
+}
+
+// scalar converts a value other than an object or an array.
+func (r *row) scalar(name string, v any, t reflect.Type) (any, error) {
+	c, isCell := v.(cell)
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		at, err := timeIn(v, r.TimeFormat)
+		if r.fail(withFormatHelp(err)); at.IsZero() && !strings.HasPrefix(textOf(v), "0001-") {
+			return nil, errors.New("is not a time")
+		}
+		return at, nil
+	case isCell && t != nil && codec.HasOwnEncoding(t):
+		if value, ok := reflect.New(t).Interface().(encoding.TextUnmarshaler); ok {
+			if err := value.UnmarshalText([]byte(strings.TrimSpace(string(c)))); err != nil {
+				return nil, fmt.Errorf("is not a valid %v: %w", t, err)
+			}
+			return codec.Normalize(value)
+		}
+	}
+	switch zero := zeroOf(shapeOf(t)); {
+	case zero.Kind() == reflect.String:
+		if isCell && isRounded(string(c)) {
+			return nil, errRounded
+		}
+		return textOf(v), nil
+	case zero.Kind() == reflect.Bool:
+		return boolOf(textOf(v))
+	case zero.CanFloat():
+		return r.asNumber(v)
+	case zero.CanInt() || zero.CanUint():
+		if isText(v) {
+			return r.numbers.integer(textOf(v))
+		}
+	case isCell && zero.IsValid() && zero.Kind() != reflect.Interface:
+		return string(c), nil
+	case isCell:
+		return r.infer(name, c)
+	}
+	return withPlainNumbers(v), nil
+}
+
+func (r *row) asNumber(v any) (any, error) {
+	if isText(v) {
+		return r.numbers.number(textOf(v))
+	}
+	return withPlainNumbers(v), nil
+}
+
+// An inferredField is a column as one entry of the mapping uses it.
+type inferredField struct {
+	entry *mappedEvent
+	name  string
+}
+
+// An inferredType is the type of the first value of an inferredField.
+type inferredType struct {
+	name string
+	line int
+}
+
+// infer converts a cell for a field without a Go type. All values of the field must turn out to
+// have the same type: a column with 007 and 123 contains codes, and one with 5 and n/a an error.
+func (r *row) infer(name string, c cell) (any, error) {
+	v, err := r.numbers.infer(c)
+	if err != nil {
+		return nil, err
+	}
+	if startsLikeJSON(c) {
+		v = r.convertedJSON(name, c, nil)
+	}
+	now := inferredType{"a number", r.number}
+	switch v.(type) {
+	case string:
+		now.name = "text"
+	case bool:
+		now.name = "a boolean"
+	case map[string]any, []any:
+		now.name = "JSON"
+	}
+	field := inferredField{r.entry, name}
+	first := cmp.Or(r.inferred[field], now)
+	if r.inferred[field] = first; first.name != now.name && r.Types[name] != "any" {
+		return nil, fmt.Errorf(`is %s, but line %d has %s there: correct the value, or list the field as "text" or "any" in "types" in the mapping file`,
+			now.name, first.line, first.name)
+	}
+	return v, nil
+}

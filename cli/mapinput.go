@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/csvfile"
+	"github.com/liap-tui/savepoint/internal/textfile"
+)
+
+// This file reads the input of a mapping in each of its forms.
+
+// An object is a JSON line, a CSV row or a part of a chess game.
+type object struct {
+	number int // of the line
+	fields map[string]any
+}
+
+// objects reads the input in the mapping's form, or else in the form that its start suggests.
+func (p *mapper) objects(in io.Reader) iter.Seq2[object, error] {
+	if p.Form == "pgn" {
+		return pgnObjects(in)
+	}
+	text := bufio.NewReader(textfile.NewReader(in))
+	first, err := firstCharacter(text)
+	switch {
+	case errors.Is(err, io.EOF):
+		return func(func(object, error) bool) {}
+	case err != nil && !errors.Is(err, bufio.ErrBufferFull):
+		return func(yield func(object, error) bool) { yield(object{number: 1}, err) }
+	case p.Form == "csv", p.Form == "" && err == nil && first != '{' && first != '[':
+		return p.csvObjects(text)
+	}
+	return jsonObjects(text, p.limits)
+}
+
+// firstCharacter returns the first byte that is not white space, without consuming anything.
+func firstCharacter(in *bufio.Reader) (byte, error) {
+	for n := 1; ; n++ {
+		head, err := in.Peek(n)
+		if err != nil {
+			return 0, err
+		}
+		if len(bytes.TrimSpace(head[n-1:])) > 0 {
+			return head[n-1], nil
+		}
+	}
+}
+
+func jsonObjects(in io.Reader, limits lineLimits) iter.Seq2[object, error] {
+	return func(yield func(object, error) bool) {
+		for text, err := range textfile.Lines(in, limits.longest) {
+			o := object{number: text.Number}
+			if err == nil {
+				o.fields, err = limits.object(text.Text, foreignJSON)
+			}
+			if !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
+func (p *mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
+	return func(yield func(object, error) bool) {
+		table := csvfile.NewReader(in, p.limits.longest(nil))
+		if err := p.readHeader(table); err != nil {
+			yield(object{number: table.Line}, err)
+			return
+		}
+		for {
+			row, err := table.Read()
+			if errors.Is(err, io.EOF) {
+				return
+			}
+			o := object{table.Line, make(map[string]any, len(row))}
+			for name, text := range row {
+				if o.fields[name] = cell(text); slices.Contains(p.Null, strings.TrimSpace(text)) {
+					o.fields[name] = nullCell{}
+				}
+			}
+			if !yield(o, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// readHeader finds the header of a table, which must have the columns that the mapping needs.
+func (p *mapper) readHeader(table *csvfile.Reader) error {
+	var columns []string
+	for _, name := range p.names {
+		columns = slices.AppendSeq(columns, prefixes(name))
+	}
+	err := table.ReadHeader(columns)
+	if errors.Is(err, csvfile.ErrNoHeader) {
+		err = fmt.Errorf("no CSV header with the mapping's fields is in the first lines: add a row of column names for %s", shorten(braced(p.names), 200))
+		if p.Form == "" {
+			err = fmt.Errorf("it is no JSON object, and %w", err)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range p.names {
+		if !p.isOptional(name) && !slices.ContainsFunc(slices.Collect(prefixes(name)), table.Has) {
+			return fmt.Errorf(`the header has no column for {%s}, only %s: correct the name, or list it in "optional"`,
+				name, shorten(fmt.Sprintf("%q", table.Header()), 200))
+		}
+	}
+	p.isTable, p.titles = true, table.Titles
+	p.numbers.regional = table.Separator == ';' || table.Separator == '\t'
+	return nil
+}

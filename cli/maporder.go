@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+// An orderChecker rejects logs whose lines are not in the order in which they happened.
+type orderChecker struct {
+	tolerance *time.Duration // nil if the mapping does not specify one
+	games     map[string]*gameOrder
+	late      tally // lines that were accepted although their time went backwards
+}
+
+// gameOrder describes the lines of one machine so far.
+type gameOrder struct {
+	firstSeq, seq uint64
+	seqLine       int
+	first, latest int64 // times, in microseconds
+	latestLine    int   // 0 until a line has a time
+}
+
+// jitter is how far the clocks of a server's threads or hosts are assumed to disagree.
+const jitter = time.Second
+
+const toleranceHelp = `if the lines are in the right order, set "time_tolerance" in the mapping file, for example to "5s"`
+
+// check returns an error if l belongs before an earlier line of its machine.
+func (c *orderChecker) check(l *importedLine) error {
+	g := c.games[l.id]
+	if g == nil {
+		g = &gameOrder{}
+		c.games[l.id] = g
+	}
+	switch {
+	case l.Seq == 0:
+	case l.Seq == g.seq, l.Seq == g.firstSeq:
+		return errTwice(l)
+	case l.Seq < g.seq:
+		return fmt.Errorf("seq %d of %s/%s follows seq %d on line %d: sort the lines by seq, lowest first, or add a field to the id if they are two histories",
+			l.Seq, l.kind, l.id, g.seq, g.seqLine)
+	}
+	g.firstSeq = cmp.Or(g.firstSeq, l.Seq)
+	g.seq, g.seqLine = l.Seq, l.number
+	if !l.timed {
+		return nil
+	}
+	if g.latestLine == 0 {
+		g.first, g.latest = l.Time, l.Time
+	}
+	back := timeOf(g.latest).Sub(timeOf(l.Time))
+	switch {
+	case back <= 0:
+		g.latest, g.latestLine = l.Time, l.number
+	case c.tolerance != nil && back <= *c.tolerance:
+	case l.Seq > 0, c.tolerance == nil && back <= jitter && l.Time >= g.first:
+		// A reversed log goes back beyond its first line, however close its times are.
+		c.late.add(l.number)
+	default:
+		return fmt.Errorf("its time is %v before line %d of %s/%s: sort the log, oldest line first; %s", back, g.latestLine, l.kind, l.id, toleranceHelp)
+	}
+	return nil
+}

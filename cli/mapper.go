@@ -1,0 +1,218 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/pgn"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/settings"
+)
+
+// A mapper turns the lines of another program into records, in one pass over the input.
+type mapper struct {
+	*mapping
+	limits   lineLimits
+	kind     registrar
+	nearKind string // if the mapping's kind is unknown, a similar kind that the application has
+	isTable  bool   // the input is CSV
+	numbers  numberStyle
+	order    orderChecker
+
+	inferred map[inferredField]inferredType
+
+	// For warn.
+	unseen   []string                  // fields that no line has had so far
+	lacking  map[string]*tally         // lines without a field that their record would have included
+	unmapped map[*mappedEvent][]string // for each entry that was used, the fields that it leaves zero
+	titles   int                       // lines above the header of a table
+}
+
+// A tally counts lines and remembers the first.
+type tally struct{ lines, first int }
+
+func (t *tally) add(line int) { t.lines, t.first = t.lines+1, cmp.Or(t.first, line) }
+
+func (t *tally) String() string {
+	return fmt.Sprintf("%s (first on line %d)", count(t.lines, "line"), t.first)
+}
+
+func newMapper(m *mapping, kinds []registrar, limits lineLimits) *mapper {
+	p := &mapper{mapping: m, limits: limits, kind: typedKind[savepoint.Doc]{document.Kind(m.Kind)}, numbers: numberStyle{decimal: m.Decimal},
+		order:    orderChecker{tolerance: m.tolerance, games: map[string]*gameOrder{}},
+		inferred: map[inferredField]inferredType{}, lacking: map[string]*tally{}, unmapped: map[*mappedEvent][]string{},
+		unseen: slices.DeleteFunc(slices.Clone(m.names), m.isOptional)}
+	var names []string
+	for _, k := range kinds {
+		if names = append(names, k.names()...); slices.Contains(k.names(), m.Kind) {
+			p.kind = k
+		}
+	}
+	if !slices.Contains(names, m.Kind) {
+		p.nearKind = settings.Nearest(m.Kind, names)
+	}
+	return p
+}
+
+// lines returns the records for the input. A line that the mapping skips has no Name.
+func (p *mapper) lines(in io.Reader) iter.Seq2[*importedLine, error] {
+	return func(yield func(*importedLine, error) bool) {
+		for o, err := range p.objects(in) {
+			l := &importedLine{kind: p.Kind, number: o.number, mapped: true}
+			if err == nil {
+				err = p.newRow(o).fill(l)
+			}
+			if err == nil && l.Name != "" {
+				err = p.order.check(l)
+			}
+			if !yield(l, err) {
+				return
+			}
+		}
+	}
+}
+
+// fill sets l from the first entry of the mapping that matches the row.
+func (r *row) fill(l *importedLine) error {
+	r.unseen = slices.DeleteFunc(r.unseen, func(name string) bool {
+		v, present, _ := r.lookup(name)
+		return v != nil || present
+	})
+	for n := range r.Events {
+		if r.entry = &r.Events[n]; !r.matches() && r.err == nil {
+			continue
+		}
+		if r.entry.Event == "" || r.err != nil {
+			return r.err
+		}
+		l.Name, l.id = r.entry.Event, r.identifier(r.ID)
+		l.Actor = r.identifier(cmp.Or(r.entry.Actor, r.Actor))
+		r.requireID(l)
+		r.setSeq(l)
+		r.setTime(l)
+		t := r.eventType()
+		if t == nil && r.nearKind != "" {
+			return fmt.Errorf("the program has no kind %q: is it %s?", r.Kind, r.nearKind)
+		}
+		if _, used := r.unmapped[r.entry]; !used {
+			r.unmapped[r.entry] = unmappedFields(r.entry.Data.any, t)
+		}
+		l.event = r.filled(r.entry.Data.any, t, false)
+		r.reportGaps(!codec.DocumentsOnly[t])
+		return r.err
+	}
+	return errors.New("no event of the mapping file is for it: add one, without \"event\" if such lines are to be left out")
+}
+
+// eventType returns the Go type of the row's event, or nil if it is unknown.
+func (r *row) eventType() reflect.Type {
+	if r.entry.Event == record.Replaced {
+		return r.kind.typeOf("")
+	}
+	return pointedTo(r.kind.typeOf(r.entry.Event))
+}
+
+// matches reports whether the row meets the conditions of r.entry.
+func (r *row) matches() bool {
+	for _, name := range r.entry.conditions {
+		have, _ := r.field(name)
+		if want := r.entry.If[name].any; have == nil || want != "*" && !r.equal(have, want) {
+			return false
+		}
+	}
+	return true
+}
+
+// equal compares a value with a condition. A cell is read as the type of the condition.
+func (r *row) equal(have, want any) bool {
+	if c, ok := have.(cell); ok {
+		switch want.(type) {
+		case bool:
+			have, _ = boolOf(string(c))
+		case int64, uint64, float64:
+			have, _ = r.numbers.number(string(c))
+		default:
+			have = strings.TrimSpace(string(c))
+		}
+	}
+	return textOf(have) == textOf(want)
+}
+
+func (r *row) requireID(l *importedLine) {
+	if l.id == "" && r.Form == "pgn" {
+		r.fail(fmt.Errorf(`the game that begins here has nothing for the id %s: give it a head with a tag such as [White "Ann"], which a mapping calls {tags.White}, or remove it if it is text after the end of a game`, r.ID))
+	} else if l.id == "" {
+		r.fail(fmt.Errorf("it has nothing for the id %s", r.ID))
+	}
+}
+
+func (r *row) setSeq(l *importedLine) {
+	if r.Seq == "" {
+		return
+	}
+	text := r.identifier(r.Seq)
+	seq, err := strconv.ParseUint(text, 10, 62)
+	if l.Seq = seq; err != nil || seq == 0 {
+		r.fail(fmt.Errorf("seq %s is no number of a record: it is %s, and must be an integer from 1 up", r.Seq, shortly(text)))
+	}
+}
+
+func (r *row) setTime(l *importedLine) {
+	v, name := any(nil), soleField(r.Time)
+	if name != "" {
+		v, _ = r.field(name)
+	} else if text, missing := r.expand(r.Time, asText); missing == "" {
+		v = text
+	} else {
+		name = missing
+	}
+	if name != "" && (v == nil || v == "") {
+		if r.isTable && !r.isOptional(name) { // such as a row of totals
+			r.fail(fmt.Errorf(`it has no value for the time {%s}: remove the row if it is not an event, or list the field in "optional" in the mapping file`, name))
+		}
+		r.gaps = append(r.gaps, gap{name: name})
+	}
+	t, err := timeIn(v, r.TimeFormat)
+	r.fail(withFormatHelp(err))
+	l.Time, l.timed = t.UnixMicro(), !t.IsZero()
+}
+
+// warn reports what may have gone wrong in an import that succeeded.
+func (p *mapper) warn(c *call) {
+	if p.titles > 0 {
+		c.note("skipped %s above the CSV header", count(p.titles, "line"))
+	}
+	if len(p.unseen) > 0 {
+		help := ""
+		if p.Form == "pgn" {
+			help = "; a game has " + strings.Join(pgn.Fields, ", ") + ", and a tag is {tags.White}"
+		}
+		c.note("the mapping file names fields that no line had: %s%s", braced(p.unseen), help)
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.lacking)) {
+		if !slices.Contains(p.unseen, name) {
+			c.note(`{%s} was missing on %s: if that is expected, list it in "optional" in the mapping file`, name, p.lacking[name])
+		}
+	}
+	for n := range p.Events {
+		if e := &p.Events[n]; len(p.unmapped[e]) > 0 {
+			c.note(`the mapping file sets no value for %s of the event %q, so zero was stored: if that is right, write the zero in "data"`, quoted(p.unmapped[e]), e.Event)
+		}
+	}
+	if late := &p.order.late; late.lines > 0 {
+		c.note("the time went backwards on %s, and the order of the lines was kept: %s", late, toleranceHelp)
+	}
+}
+
+func braced(names []string) string { return "{" + strings.Join(names, "}, {") + "}" }

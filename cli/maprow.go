@@ -1,0 +1,204 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// This file looks up the fields that a mapping names in braces.
+
+// A row is a line of the input while it is being mapped. Its methods record the first error in err.
+type row struct {
+	*mapper
+	object
+	entry *mappedEvent
+	err   error
+	gaps  []gap
+
+	inside []string // the path within the field that is being converted
+
+	decoded    map[string]any // the JSON in text fields, by field name
+	valuesLeft int            // for all JSON in text fields
+
+	values, bytes int // in the record, where a mapping may repeat a field many times
+}
+
+func (p *mapper) newRow(o object) *row {
+	return &row{mapper: p, object: o, valuesLeft: p.limits.eventValues()}
+}
+
+func (r *row) fail(err error) { r.err = cmp.Or(r.err, err) }
+
+// failValue records what is wrong with the value of a field, unless err is nil.
+func (r *row) failValue(name string, v any, err error) {
+	if err == nil || r.err != nil {
+		return
+	}
+	if e, ok := v.(exponential); ok {
+		v = e.text
+	}
+	name = shorten(strings.Join(append([]string{name}, r.inside...), "."), 200)
+	r.fail(fmt.Errorf("{%s} is %s, which %w", name, shortly(textOf(v)), err))
+}
+
+// grow accounts for one more value or key in the record, and reports whether the row has no error.
+func (r *row) grow(bytes int) bool {
+	r.values, r.bytes = r.values+1, r.bytes+bytes
+	if r.err == nil && (r.values > codec.MaxElements || r.bytes > r.limits.longestState()) {
+		r.err = fmt.Errorf("%w: the mapping turns the line into more data than a record can hold", savepoint.ErrTooLarge)
+	}
+	return r.err == nil
+}
+
+// prefixes returns "a", "a.b" and "a.b.c" for "a.b.c".
+func prefixes(name string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for i := range len(name) {
+			if name[i] == '.' && !yield(name[:i]) {
+				return
+			}
+		}
+		yield(name)
+	}
+}
+
+// field returns the value of a field, converted if the mapping lists its type. It returns nil
+// for a null, and also false if the line does not have the field.
+func (r *row) field(name string) (v any, present bool) {
+	v, present, err := r.lookup(name)
+	if r.fail(err); v == nil {
+		return nil, present
+	}
+	converted := v
+	switch r.Types[name] {
+	case "text":
+		converted = textOf(v)
+	case "number":
+		converted, err = r.asNumber(v)
+	case "boolean":
+		converted, err = boolOf(textOf(v))
+	}
+	r.failValue(name, v, err)
+	return converted, true
+}
+
+// lookup follows a name through objects, arrays, and text that contains JSON. The name of a
+// top-level field may itself contain dots.
+func (r *row) lookup(name string) (v any, present bool, err error) {
+	from := 0
+	for path := range prefixes(name) {
+		step := path[from:]
+		switch in := v.(type) {
+		case nil:
+			if v, present = r.fields[path]; !present {
+				continue
+			}
+		case map[string]any:
+			v, present = in[step]
+		case []any:
+			n, err := strconv.Atoi(step)
+			if v, present = nil, err == nil && n >= 0 && n < len(in); present {
+				v = in[n]
+			}
+		default:
+			return nil, false, nil
+		}
+		if v == nil || v == (nullCell{}) {
+			return nil, present && path == name, nil
+		}
+		if r.Types[path] == "json" || r.containers[path] && r.Types[path] != "text" && startsLikeJSON(v) {
+			if v, err = r.decode(path, v); v == nil {
+				return nil, path == name, err
+			}
+		}
+		from = len(path) + 1
+	}
+	return v, present, nil
+}
+
+// jsonStart does not match text such as "[admin] hello".
+var jsonStart = regexp.MustCompile(`^\s*(\{|\[\s*([-0-9"\[\]{]|true|false|null))`)
+
+func startsLikeJSON(v any) bool { return isText(v) && jsonStart.MatchString(textOf(v)) }
+
+func isText(v any) bool {
+	switch v.(type) {
+	case string, cell:
+		return true
+	}
+	return false
+}
+
+// decode parses the JSON in a text field, once per row. It returns other values unchanged.
+func (r *row) decode(name string, v any) (doc any, err error) {
+	if !isText(v) {
+		return v, nil
+	}
+	if doc = r.decoded[name]; doc == nil {
+		if doc, err = r.parse(name, textOf(v)); r.decoded == nil {
+			r.decoded = map[string]any{}
+		}
+		r.decoded[name] = doc
+	}
+	return doc, err
+}
+
+// parse parses JSON that is held in the named field.
+func (r *row) parse(name, text string) (any, error) {
+	parser := jsonReader{dialect: foreignJSON, left: r.valuesLeft, perField: r.valuesLeft}
+	doc, err := parser.parse([]byte(text))
+	if err != nil {
+		return nil, fmt.Errorf(`{%s} is text that cannot be read as JSON: %w; if it is plain text, list it as "text" in "types"`, name, err)
+	}
+	r.valuesLeft = parser.left
+	return doc, nil
+}
+
+var fieldInText = regexp.MustCompile(`\{[^{}]+\}`)
+
+// soleField returns the name in a template that is nothing but one field, and otherwise "".
+func soleField(template string) string {
+	if template == "" || fieldInText.FindString(template) != template {
+		return ""
+	}
+	return template[1 : len(template)-1]
+}
+
+// expand replaces the fields in a template. If one has no value, it returns that field's name.
+func (r *row) expand(template string, format func(any) (string, error)) (text, missing string) {
+	text = fieldInText.ReplaceAllStringFunc(template, func(name string) string {
+		name = name[1 : len(name)-1]
+		v, _ := r.field(name)
+		if v == nil || r.err != nil {
+			missing = cmp.Or(missing, name)
+			return ""
+		}
+		part := textOf(v)
+		if r.Types[name] != "text" {
+			var err error
+			part, err = format(v)
+			r.failValue(name, v, err)
+		}
+		r.grow(len(part))
+		return part
+	})
+	if missing != "" {
+		return "", missing
+	}
+	return text, ""
+}
+
+func asText(v any) (string, error) { return textOf(v), nil }
+
+// identifier expands the template of an ID, an actor or a seq. It returns "" if a field is missing.
+func (r *row) identifier(template string) string {
+	text, _ := r.expand(template, identifierOf)
+	return text
+}

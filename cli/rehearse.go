@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/rehearsal"
+)
+
+func rehearseVerb() *verb {
+	var b continuous
+	return &verb{name: "rehearse", args: "<file.db>", group: checks, about: "try this release on the machines in play", opens: true,
+		text: `
+Replay the machines in play with this program's kinds, before you deploy it.
+This finds a changed Apply, a stricter Validate, a failing migration, a panic
+and a missing kind. The database is not changed. Corrupt machines are skipped.
+
+If a server has the file open, it writes the machines in play to a temporary
+file next to it; this needs ADMIN_SOCKET=true. With -from, or if the file does
+not exist and a backup is configured, the latest moment of the continuous backup
+is restored to a temporary file.
+
+The exit status is 1 if there are problems. With the continuous backup, it is 4
+if there is no backup yet, and 5 if the store does not answer.`,
+		flags: b.flag,
+		run: func(ctx context.Context, c *call) error {
+			if len(c.kinds) == 0 {
+				return errors.New("this command contains no kinds to rehearse: run it from your own binary, whose main function calls cli.Main(cli.Kind(yourKind))")
+			}
+			o, err := c.settings()
+			if err != nil {
+				return err
+			}
+			_, err = os.Stat(c.args[0])
+			configured := o.Backup.URL != "" || o.Backup.Directory != "" || o.Backup.Target != nil
+			if b.from != "" || configured && errors.Is(err, fs.ErrNotExist) {
+				return withBackupStatus(b.rehearse)(ctx, c)
+			}
+			return c.read(ctx, func(d *database) error {
+				if d.live != nil {
+					return c.rehearseLive(ctx, d)
+				}
+				return c.rehearse(ctx, d, "file")
+			})
+		}}
+}
+
+// rehearse runs the rehearsal on the latest state in the backup.
+func (b *continuous) rehearse(ctx context.Context, c *call) error {
+	if err := b.open(c); err != nil {
+		return err
+	}
+	stop := b.read.progress().show(c)
+	defer stop()
+	several := func(generation string) { c.note("the backup has several histories; using %s", generation) }
+	return b.withLatest(ctx, several, func(path string, r backup.Restored) error {
+		stop()
+		c.note("using the continuous backup as of %s", exactly(r.Moment.Time))
+		return c.rehearseCopy(ctx, path, "backup")
+	})
+}
+
+// rehearseLive rehearses on a copy that the running server writes. The copy is next to the file,
+// because the server may have its own /tmp.
+func (c *call) rehearseLive(ctx context.Context, d *database) error {
+	dir, err := atomicfile.NewTempDir(filepath.Dir(c.args[0]))
+	if err != nil {
+		return err
+	}
+	defer dir.Remove()
+	atomicfile.Belong(dir.Path, c.args[0])
+	path := filepath.Join(dir.Path, "extract.db")
+	err = d.live.Extract(ctx, path)
+	if errors.Is(err, savepoint.ErrUnsupported) {
+		c.note("the server uses an older savepoint: it copies the entire file, and the latest moves are replayed but not compared")
+		_, err = d.live.Backup(ctx, path, engine.BackupOptions{})
+	}
+	if err != nil {
+		return err
+	}
+	return c.rehearseCopy(ctx, path, "server")
+}
+
+func (c *call) rehearseCopy(ctx context.Context, path, source string) error {
+	d, err := c.open(ctx, path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.rehearse(ctx, d, source), d.Close())
+}
+
+// rehearse registers the application's kinds, rehearses them, and prints the findings.
+func (c *call) rehearse(ctx context.Context, d *database, source string) error {
+	var rep rehearsal.Report
+	var rejected rehearsal.Problems
+	var names []string // of the rejected kinds
+	for _, k := range c.kinds {
+		_, err := k.register(d.DB)
+		reasons := []error{err}
+		if e, ok := errors.AsType[*savepoint.KindError](err); ok {
+			reasons = nil
+			for _, p := range e.Problems {
+				reasons = append(reasons, errors.New(p))
+			}
+		} else if err == nil {
+			continue
+		} else if !errors.Is(err, savepoint.ErrNewer) {
+			return err
+		}
+		names = append(names, k.names()...)
+		for _, why := range reasons {
+			rejected = append(rejected, rehearsal.Problem{Kind: k.names()[0], Err: fmt.Errorf("cannot be registered: %w", why)})
+		}
+	}
+	if err := d.Rehearse(rehearsal.WithReport(ctx, &rep)); err != nil && !errors.As(err, new(rehearsal.Problems)) {
+		return err
+	}
+	// Rehearse reports a rejected kind as missing, so replace those problems.
+	rep.Problems = append(rejected, slices.DeleteFunc(rep.Problems, func(p rehearsal.Problem) bool { return slices.Contains(names, p.Kind) })...)
+	c.printRehearsal(&rep, source)
+	if n := len(rep.Problems); n > 0 {
+		return foundf("the rehearsal found %s", count(n, "problem"))
+	}
+	if rep.Uncompared > 0 {
+		c.note("the latest moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", count(rep.Uncompared, "machine"))
+	}
+	if rep.Machines == 0 {
+		c.note("nothing was replayed, because no readable machine is in play")
+	}
+	return nil
+}
+
+// A finding is a problem or a skipped machine, as it is printed.
+type finding struct {
+	Kind    string `json:"kind"`
+	ID      string `json:"id,omitempty"`
+	Problem string `json:"problem"`
+}
+
+func findingsOf(problems []rehearsal.Problem) []finding {
+	all := []finding{}
+	for _, p := range problems {
+		all = append(all, finding{p.Kind, p.ID, withoutSecrets(strings.ReplaceAll(p.Err.Error(), "savepoint: ", ""))})
+	}
+	return all
+}
+
+func (f finding) String() string {
+	name := f.Kind
+	if f.ID != "" {
+		name += "/" + f.ID
+	}
+	return printable(name + ": " + f.Problem)
+}
+
+func (c *call) printRehearsal(rep *rehearsal.Report, source string) {
+	problems, skipped := findingsOf(rep.Problems), findingsOf(rep.Skipped)
+	if c.json {
+		c.printJSON(map[string]any{"source": source, "machines": rep.Machines, "uncompared": rep.Uncompared, "problems": problems, "skipped": skipped})
+		return
+	}
+	for _, f := range skipped {
+		fmt.Fprintln(c.out, "skipped", f)
+	}
+	for _, f := range problems {
+		fmt.Fprintln(c.out, f)
+	}
+	fmt.Fprintf(c.out, "rehearsed %s in play: %s, %s skipped\n", count(rep.Machines, "machine"), count(len(problems), "problem"), thousands(len(skipped)))
+}

@@ -1,0 +1,231 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/backup"
+)
+
+// continuous holds the -from flag of the commands that use a continuous backup, and the backup that
+// the flag names.
+type continuous struct {
+	from string
+	only bool // if the directory contains only one backup, use it whatever its name
+
+	// These are set by open.
+	target   backup.Target
+	settings *savepoint.Options // with the backup's URL or archive in place of the configured ones
+	read     *meteredTarget
+}
+
+func (b *continuous) flag(f *flag.FlagSet) {
+	f.StringVar(&b.from, "from", "", "the `directory` or URL of the continuous backup; default: BACKUP_URL or BACKUP_DIRECTORY, or the setting in -config")
+}
+
+// open finds the continuous backup of the file that the first argument names. It takes no lease.
+func (b *continuous) open(c *call) (err error) {
+	if b.settings, err = c.settings(); err != nil {
+		return err
+	}
+	o := b.settings
+	t := o.Backup.Target
+	switch b.from = cmp.Or(b.from, o.Backup.URL, o.Backup.Directory); {
+	case isURL(b.from):
+		o.Backup.URL = b.from
+		if t, err = targetOf(o, c.args[0]); err != nil {
+			return markOutage(err)
+		}
+	case b.from != "":
+		dir, err := b.directory(c, filepath.Base(c.args[0]))
+		if err != nil {
+			return err
+		}
+		if t = backup.Dir(dir); o.Archive == nil && isDir(dir, "archive") { // It was written through a file URL.
+			o.Archive = archive.Dir(filepath.Join(dir, "archive"))
+		}
+	case t == nil:
+		return wrongf("%s: name the directory or the URL of the backup with -from", c.verb.name)
+	}
+	b.read = &meteredTarget{Target: t}
+	b.target = b.read
+	if p, ok := t.(pager); ok {
+		b.target = pagedTarget{b.read, p}
+	}
+	return nil
+}
+
+func isDir(path ...string) bool {
+	info, err := os.Stat(filepath.Join(path...))
+	return err == nil && info.IsDir()
+}
+
+// directory returns the backup of the database with a file name. The flag's directory contains one
+// backup for each database, or is one itself.
+func (b *continuous) directory(c *call, name string) (string, error) {
+	if isDir(b.from, "generations") {
+		return b.from, nil
+	}
+	if isDir(b.from, name) {
+		return filepath.Join(b.from, name), nil
+	}
+	entries, err := os.ReadDir(b.from)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", outageError{fmt.Errorf("the directory %s does not exist: check its name, or mount its disk", b.from)}
+	}
+	if err != nil {
+		return "", err
+	}
+	var names []string
+	for _, e := range entries {
+		if isDir(b.from, e.Name(), "generations") {
+			names = append(names, filepath.Join(b.from, e.Name()))
+		}
+	}
+	if len(names) == 0 { // Package backup tells an empty directory from the remains of a backup.
+		return b.from, nil
+	}
+	if b.only && len(names) == 1 {
+		c.note("this is the backup in %s", names[0])
+		return names[0], nil
+	}
+	return "", wrongf("%s has no backup with the name of %s: name one with -from: %s", b.from, name, strings.Join(names, " "))
+}
+
+// list returns the generations of the backup. If there is no backup yet, the error matches
+// backup.ErrEmpty.
+func (b *continuous) list(ctx context.Context) ([]backup.Generation, error) {
+	all, err := backup.List(ctx, b.target)
+	if err != nil || slices.ContainsFunc(all, func(g backup.Generation) bool { return len(g.Copies) > 0 }) {
+		return all, err
+	}
+	// Only a restore can tell a backup that never had a full copy from one that has lost them all.
+	err = b.withLatest(ctx, nil, func(string, backup.Restored) error { return nil })
+	switch {
+	case errors.Is(err, backup.ErrEmpty):
+		return nil, backup.ErrEmpty
+	case isBroken(err) && len(all) > 0:
+		return all, nil
+	}
+	return all, err
+}
+
+// restore is backup.Restore with the keys of the settings.
+func (b *continuous) restore(ctx context.Context, path string, when backup.Moment) (backup.Restored, error) {
+	return backup.Restore(ctx, b.target, path, when, b.settings.Encryption)
+}
+
+// withLatest restores the latest state to a temporary file, and calls fn with its path. If there
+// are several histories, it uses the one that began last, and reports that to several.
+func (b *continuous) withLatest(ctx context.Context, several func(generation string), fn func(path string, r backup.Restored) error) error {
+	dir, err := os.MkdirTemp("", "savepoint-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "latest.db")
+	restored, err := b.restore(ctx, path, backup.Moment{})
+	if e, ok := errors.AsType[*backup.HistoriesError](err); ok && several != nil {
+		last := e.Histories[0].Newest.Generation
+		several(last)
+		restored, err = b.restore(ctx, path, backup.Moment{Generation: last})
+	}
+	if err != nil {
+		return err
+	}
+	return fn(path, restored)
+}
+
+// externalCheck returns a check against the backup's own archive or, if it has none, the archive
+// next to the file at path.
+func (b *continuous) externalCheck(path string) (*externalCheck, error) {
+	a, err := namedArchive(b.settings)
+	if err != nil {
+		return nil, err
+	}
+	if local, exists := localArchive(path); a == nil && exists {
+		a = local
+	}
+	return newExternalCheck(b.settings, a)
+}
+
+// A meteredTarget counts what is read from a backup, and marks the errors of an outage. Only the
+// number of objects is known in advance, so their total size is extrapolated.
+type meteredTarget struct {
+	backup.Target
+	bytes, objects, expected atomic.Int64
+}
+
+// Expect is called by backup.Restore and backup.Check.
+func (t *meteredTarget) Expect(objects int) { t.expected.Store(t.objects.Load() + int64(objects)) }
+
+// progress returns how much has been read.
+func (t *meteredTarget) progress() *progress {
+	return &progress{look: func() (done, total int64) {
+		done, read, expected := t.bytes.Load(), t.objects.Load(), t.expected.Load()
+		if read > 0 && expected > 0 {
+			total = int64(float64(done) / float64(read) * float64(max(read, expected)))
+		}
+		return done, total
+	}}
+}
+
+// Get implements backup.Target.
+func (t *meteredTarget) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	r, err := t.Target.Get(ctx, name)
+	if r != nil {
+		t.objects.Add(1)
+		r = objectReader{countedReader{r, &t.bytes}}
+	}
+	return r, markOutage(err)
+}
+
+// List implements backup.Target.
+func (t *meteredTarget) List(ctx context.Context, prefix string) ([]string, error) {
+	names, err := t.Target.List(ctx, prefix)
+	return names, markOutage(err)
+}
+
+// Delete implements backup.Target.
+func (t *meteredTarget) Delete(ctx context.Context, name string) error {
+	return markOutage(t.Target.Delete(ctx, name))
+}
+
+// An objectReader marks the error of a download that breaks off.
+type objectReader struct{ io.ReadCloser }
+
+func (r objectReader) Read(b []byte) (int, error) {
+	n, err := r.ReadCloser.Read(b)
+	if err != io.EOF {
+		err = markOutage(err)
+	}
+	return n, err
+}
+
+// A pager is a backup.Target that lists in pages.
+type pager interface {
+	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
+}
+
+// A pagedTarget is a meteredTarget around a pager.
+type pagedTarget struct {
+	*meteredTarget
+	pages pager
+}
+
+func (t pagedTarget) ListPage(ctx context.Context, prefix, token string) ([]string, string, error) {
+	names, next, err := t.pages.ListPage(ctx, prefix, token)
+	return names, next, markOutage(err)
+}

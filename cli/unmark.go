@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// unmark returns the value that a mark such as {"$time": ...} stands for.
+func unmark(mark string, v any) (any, error) {
+	text, _ := v.(string)
+	fields, isMap := v.(map[string]any)
+	switch {
+	case mark == "$bytes":
+		return base64.StdEncoding.DecodeString(text)
+	case mark == "$text":
+		b, err := base64.StdEncoding.DecodeString(text)
+		return string(b), err
+	case mark == "$time":
+		return parseStamp(text)
+	case mark == "$float":
+		return strconv.ParseFloat(text, 64)
+	case mark == "$map" && isMap:
+		return fields, nil
+	case mark == "$texts" && isMap:
+		texts := make(map[string]any, len(fields))
+		for name, e := range fields {
+			key, err := base64.StdEncoding.DecodeString(name)
+			if err != nil {
+				return nil, err
+			}
+			texts[string(key)] = e
+		}
+		return texts, nil
+	case mark == "$numbered" && isMap:
+		return numbered(fields)
+	}
+	return nil, fmt.Errorf("%s is no mark of a value: put the object that has it into {\"$map\": ...}", mark)
+}
+
+// numbered converts the keys of a map to integers.
+func numbered(fields map[string]any) (any, error) {
+	numbers, large := map[int64]any{}, map[uint64]any{}
+	for name, v := range fields {
+		if n, err := strconv.ParseInt(name, 10, 64); err == nil {
+			numbers[n] = v
+		}
+		if n, err := strconv.ParseUint(name, 10, 64); err == nil {
+			large[n] = v
+		}
+	}
+	switch len(fields) {
+	case len(numbers):
+		return numbers, nil
+	case len(large):
+		return large, nil
+	}
+	return nil, errors.New("$numbered has a key that is no number")
+}
+
+// parseStamp reads a time as export prints it. The year may have any number of digits, and a sign.
+func parseStamp(text string) (time.Time, error) {
+	t, err := time.Parse(time.RFC3339Nano, text)
+	if err == nil {
+		return t.UTC(), nil
+	}
+	if end := strings.IndexByte(text[min(1, len(text)):], '-') + 1; end > 1 {
+		if year, wrong := strconv.Atoi(text[:end]); wrong == nil && (year < 0 || year > 9999) {
+			like := 2000 + (year%400+400)%400 // this year has the same calendar
+			if t, err = time.Parse(time.RFC3339Nano, strconv.Itoa(like)+text[end:]); err == nil {
+				return t.AddDate(year-like, 0, 0).UTC(), nil
+			}
+		}
+	}
+	return t, fmt.Errorf("%q is no time: use a form such as 2026-12-21T08:30:00Z", text)
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"flag"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/offsite"
+	"github.com/liap-tui/savepoint/internal/settings"
+)
+
+var (
+	// urlStart also matches a URL whose slashes were cleaned like a path's, but no Windows drive.
+	urlStart  = regexp.MustCompile(`^["' ]*[A-Za-z][A-Za-z0-9+.-]+:/`)
+	urlInText = regexp.MustCompile(`:/[^\s"]+`)
+	pathArg   = regexp.MustCompile(`\w\.\w|directory`)
+)
+
+func isURL(place string) bool { return strings.Contains(place, "://") || urlStart.MatchString(place) }
+
+// rejectURLs returns an error if an argument or a flag that names a file is a URL.
+func (c *call) rejectURLs(f *flag.FlagSet, about string) (err error) {
+	reject := func(name, value string) {
+		if err == nil && isURL(value) {
+			err = wrongf("%s%s takes a path, not a URL: a backup's URL goes in -from or BACKUP_URL, and a key store's in -key-store or KEY_STORE_URL", about, name)
+		}
+	}
+	for i, name := range strings.Fields(c.verb.args) {
+		if pathArg.MatchString(name) {
+			reject(name, c.arg(i))
+		}
+	}
+	f.Visit(func(one *flag.Flag) {
+		if kind, _ := flag.UnquoteUsage(one); kind == "file" {
+			reject("-"+one.Name, one.Value.String())
+		}
+	})
+	return err
+}
+
+// withoutSecrets hides the credentials in the URLs of a message, which may quote any argument.
+func withoutSecrets(text string) string {
+	return urlInText.ReplaceAllStringFunc(text, func(url string) string {
+		if strings.HasPrefix(url, ":///") {
+			return url
+		}
+		if !strings.HasPrefix(url, "://") {
+			return ":/" + strings.TrimPrefix(settings.Redact("://"+url[len(":/"):]), "://")
+		}
+		return settings.Redact(url)
+	})
+}
+
+// targetOf returns the continuous backup that the settings name for the file at path, or nil.
+func targetOf(o *savepoint.Options, path string) (backup.Target, error) {
+	if o.Backup.URL == "" {
+		return o.Backup.WithDefaults(path).Target, nil
+	}
+	t, err := backup.At(o.Backup.URL)
+	if err != nil {
+		return nil, fmt.Errorf("the backup's URL: %w", err)
+	}
+	return t, nil
+}
+
+// localArchive returns the archive directory next to the file at path, and whether it exists.
+func localArchive(path string) (a archive.Archive, exists bool) {
+	return archive.Dir(path + ".archive"), isDir(path + ".archive")
+}
+
+// archiveOf returns the archive of the file at path, or nil if there is none. A directory next to
+// the file takes precedence over the backup's URL until a server has moved it there.
+func archiveOf(o *savepoint.Options, path string) (archive.Archive, error) {
+	if local, exists := localArchive(path); exists && o.Archive == nil {
+		return local, nil
+	}
+	return namedArchive(o)
+}
+
+// namedArchive returns the archive that the settings name, or nil if they name none.
+func namedArchive(o *savepoint.Options) (archive.Archive, error) {
+	if o.Archive != nil || o.Backup.URL == "" {
+		return o.Archive, nil
+	}
+	a, err := offsite.Archive(o.Backup.URL)
+	if err != nil {
+		return nil, fmt.Errorf("the backup's URL: %w", err)
+	}
+	return a, nil
+}

@@ -1,0 +1,169 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
+)
+
+func backupsValidateVerb() *verb {
+	var b continuous
+	return &verb{name: "backups validate", args: "<file.db>", group: copies, about: "read the whole continuous backup, and check it", opens: true, flags: b.flag,
+		text: `
+Read the entire continuous backup of a database, and compare it with what was
+written. Then restore its latest state to a temporary file in TMPDIR, and check
+that the key store and the archive contain everything that state refers to. Run
+it once a week, with -keys and -key-store if the server uses them.` + backupStatuses,
+		run: withBackupStatus(func(ctx context.Context, c *call) error {
+			if err := b.open(c); err != nil {
+				return err
+			}
+			v := validation{c: c, b: &b}
+			if err := v.run(ctx); err != nil {
+				return err
+			}
+			return v.report()
+		})}
+}
+
+// A validation is one run of "backups validate". Its exported fields are printed as JSON.
+type validation struct {
+	backup.Checked
+	External external
+
+	c       *call
+	b       *continuous
+	foreign bool // the backup belongs to a different database than the file
+}
+
+func (v *validation) run(ctx context.Context) error {
+	generations, err := v.b.list(ctx)
+	if err != nil && !isBroken(err) { // checkLatest reports that.
+		return err
+	}
+	stop := v.b.read.progress().show(v.c)
+	v.Checked, err = backup.Check(ctx, v.b.target)
+	stop()
+	if err == nil {
+		err = v.compareWithFile(ctx, generations)
+	}
+	if err != nil {
+		return err
+	}
+	switch err = v.checkLatest(ctx); {
+	case isBroken(err):
+		if v.OK() {
+			v.Problems = append(v.Problems, backup.Problem{Object: "generations", Why: err})
+		}
+	case errors.Is(err, savepoint.ErrKey):
+		v.External.skip(fmt.Errorf("%w: pass -keys, or set ENCRYPTION_KEY_FILE", err))
+	case errors.Is(err, savepoint.ErrDiskFull):
+		v.External.skip(fmt.Errorf("%w: set TMPDIR to a directory with room for the database", err))
+	default:
+		return err
+	}
+	return nil
+}
+
+// compareWithFile checks whether the backup, however intact, would bring back the file.
+func (v *validation) compareWithFile(ctx context.Context, generations []backup.Generation) error {
+	d, err := v.c.open(ctx, v.c.args[0])
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			v.c.note("whether it is the backup of this file is not known: %v", err)
+		}
+		return nil
+	}
+	last, err := lastPosition(ctx, d)
+	v.foreign = ofAnother(generations, d.OpenReport().Identity.ID)
+	current := func(g backup.Generation) bool { return g.Newest != nil && g.Newest.Pos >= last }
+	if !v.foreign && d.live == nil && last > 0 && !slices.ContainsFunc(generations, current) {
+		v.c.note("the file has records up to position %s, and the backup does not: %s", thousands(last), backupCatchesUp)
+	}
+	return errors.Join(err, d.Close())
+}
+
+// purgeLag is how long a purge may take to reach the backup, in addition to Options.Backup.Delay.
+const purgeLag = 3 * time.Second
+
+// checkLatest restores the latest state, and looks for the keys and archived records that it needs.
+func (v *validation) checkLatest(ctx context.Context) error {
+	k, err := v.b.externalCheck(v.c.args[0])
+	if err != nil {
+		return err
+	}
+	var found []lack
+	var pos uint64
+	inLatest := func(fn func(engine.Engine) error) error {
+		stop := v.b.read.progress().show(v.c)
+		defer stop()
+		return v.b.withLatest(ctx, func(generation string) {
+			v.c.warn("the backup has several histories, so a restore needs -generation; keys and archived records are checked for " + generation)
+		}, func(path string, r backup.Restored) error {
+			stop()
+			pos = r.Moment.Pos
+			return readStore(path, v.b.settings, fn)
+		})
+	}
+	err = inLatest(func(store engine.Engine) (err error) {
+		found, err = k.all(ctx, v.c, store)
+		return err
+	})
+	confirm := func(later engine.Engine) error {
+		confirmed, err := k.confirm(ctx, later, found)
+		if err == nil {
+			found = confirmed
+		}
+		return err
+	}
+	// The file reflects every purge, unless it is older than the backup. If the file cannot be
+	// used, wait for the backup to catch up.
+	if err == nil && slices.ContainsFunc(found, func(l lack) bool { return !l.unchecked }) && v.inFile(ctx, pos, confirm) != nil {
+		select {
+		case <-time.After(v.b.settings.Backup.Delay + purgeLag):
+			err = inLatest(confirm)
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	v.External.add(found)
+	return err
+}
+
+// inFile calls fn with the store of the file, if that has reached a position of the backup.
+func (v *validation) inFile(ctx context.Context, pos uint64, fn func(engine.Engine) error) error {
+	return v.c.read(ctx, func(d *database) error {
+		if last, err := lastPosition(ctx, d); err != nil || last < pos || v.foreign {
+			return errors.New("the file does not contain the backup's latest state")
+		}
+		return fn(d.store)
+	})
+}
+
+func (v *validation) report() error {
+	c := v.c
+	if c.json {
+		c.printJSON(v)
+	} else {
+		for _, p := range v.Problems {
+			fmt.Fprintln(c.out, printable(p.String()))
+		}
+		fmt.Fprintf(c.out, "%s, %s and %s of changes read, %s: %s\n", count(v.Copies, "full backup"), count(v.Chunks, "chunk"),
+			count(v.Segments, "segment"), size(v.Bytes), count(len(v.Problems)+len(v.External.Missing), "problem"))
+	}
+	v.External.print(c)
+	switch {
+	case !v.OK():
+		return foundf("parts of the backup are damaged or missing")
+	case v.foreign:
+		return foundf("this is the backup of another database: if %s has replaced a lost file, stop its server, move it aside and restore; otherwise give it a different backup location", c.args[0])
+	}
+	return v.External.verdict()
+}

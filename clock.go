@@ -1,0 +1,45 @@
+package savepoint
+
+import (
+	"fmt"
+	"math"
+	"time"
+)
+
+// timeOfRecords returns the timestamp for a write's records, in stored form. It comes from
+// Options.Now. If that is time.Now, the earlier clock reading in read is reused, unless the machine
+// has a later record, so the reuse never makes a machine's times go backward.
+func (db *DB) timeOfRecords(m *machine, read time.Time) (int64, error) {
+	if db.opt.wallClock && !read.IsZero() {
+		if now, err := storedNow(read); err == nil && now >= m.h.Updated {
+			return now, nil
+		}
+	}
+	return storedNow(db.opt.Now())
+}
+
+// storedNow converts a result of Options.Now to its stored form. It returns an error if the time is
+// out of range.
+func storedNow(t time.Time) (int64, error) {
+	us := t.UnixMicro()
+	if time.UnixMicro(us).Unix() != t.Unix() {
+		return 0, fmt.Errorf("the time %v of Options.Now cannot be stored: use one within 290,000 years of 1970", t)
+	}
+	return us, nil
+}
+
+// micros converts a time to its stored form, microseconds since 1970. A time that is out of range
+// is clamped.
+func micros(t time.Time) int64 {
+	us := t.UnixMicro()
+	switch sec := t.Unix(); {
+	case time.UnixMicro(us).Unix() == sec:
+		return us
+	case sec > 0:
+		return math.MaxInt64
+	}
+	return math.MinInt64
+}
+
+// stored converts stored microseconds to a time in UTC.
+func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }

@@ -1,0 +1,186 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/succession"
+)
+
+// Close calls [DB.Shutdown] with a timeout of 30 seconds. It may be called more than once.
+func (db *DB) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeWait)
+	defer cancel()
+	return db.Shutdown(ctx)
+}
+
+// closeWait is how long Close waits for queued writes.
+const closeWait = 30 * time.Second
+
+// Shutdown makes all writes durable, stores the snapshots that the kinds' policies require at
+// close, and closes the file. It takes snapshots only of machines in memory. For any other machine
+// that was written to, it stores a digest of the state, which [Store.Verify] compares. Shutdown may
+// be called more than once.
+//
+// Shutdown does most of this work while reads and writes still succeed. It spends at most half of
+// ctx's time that way, however busy the writers are, and then rejects new calls with ErrClosed and
+// stores the rest. A machine that is written to in the meantime can get up to three closing
+// snapshots.
+//
+// If ctx is done first, Shutdown returns an error and skips the remaining work. Acknowledged writes
+// are not lost, but other writes from Go may be. The file is closed once the running callbacks and
+// the current commit have finished, and the next Open may find that it was not closed cleanly.
+//
+// With a continuous backup, nil also means that everything can be restored from it. Shutdown waits
+// for the backup's target for at most 5 seconds, after which the error matches backup.ErrBehind:
+// the file is closed and complete, and the next Open completes the backup.
+//
+// In a callback Shutdown returns ErrNested and does nothing.
+func (db *DB) Shutdown(ctx context.Context) error {
+	if err := db.callbacks.Check(); err != nil {
+		return err
+	}
+	if err := db.closing.Acquire(ctx, db.callbacks, callback.Library); err != nil {
+		return outwardf("wait for another Close of %s: %w", db.path, err)
+	}
+	defer db.closing.Release()
+	if db.closed.Load() {
+		return nil
+	}
+	leaving := succession.LeavingOf(ctx)
+	errs := []error{db.prepareClose(ctx, leaving != nil)}
+	db.beginOutage(ctx)
+	if leaving != nil && leaving.LastCall != nil {
+		if err := leaving.LastCall(); err != nil {
+			return err
+		}
+	}
+	db.closed.Store(true)
+	defer db.logs.Flush(ctx)
+	defer db.hooks.flush(ctx)
+	db.verification.end(ctx)
+	db.late.close()
+	if db.writable() == nil {
+		errs = append(errs, db.flushMachines(ctx, db.unsettled()), db.lastSnapshots(ctx, db.unsettled()), db.storeSums(ctx))
+	}
+	db.endUpkeep(ctx, leaving != nil)
+	db.closeMirrors(ctx)
+	db.cancel()
+	db.cache.close()
+	ended := make(chan error, 1)
+	go func() { // The committer may still be using the engine when ctx is done.
+		db.queue.Close()
+		db.closeAdmin()
+		db.awaitTasks()
+		db.abandonAll(ctx)
+		db.callbacks.End()
+		ended <- db.closeEngine(ctx, leaving)
+	}()
+	select {
+	case err := <-ended:
+		db.endCommits()
+		if err != nil {
+			errs = append(errs, fmt.Errorf("close %s: %w", db.path, err))
+		}
+	case <-ctx.Done():
+		time.AfterFunc(commitGrace, db.endCommits) // A responsive store still gets the queued writes.
+		errs = append(errs, fmt.Errorf("close %s: writes are still running, and the database is closed after them: %w", db.path, context.Cause(ctx)))
+	}
+	return outward(errors.Join(errs...))
+}
+
+// closeEngine closes the engine and the continuous backup. A successor gets the file first.
+func (db *DB) closeEngine(ctx context.Context, leaving *succession.Leaving) error {
+	if leaving == nil {
+		behind := db.closeContinuous(ctx)
+		db.leaveBackup()
+		return errors.Join(db.eng.Close(), behind)
+	}
+	if file := db.fileEngine(); file != nil {
+		file.KeepSpace()
+	}
+	err := db.eng.Close()
+	if leaving.Released != nil {
+		leaving.Released()
+	}
+	behind := db.closeContinuous(ctx)
+	if db.site != nil {
+		db.site.PassOn()
+	}
+	return errors.Join(err, behind)
+}
+
+// commitGrace is how long the engine may keep committing queued writes after Shutdown's ctx is
+// done.
+const commitGrace = time.Second
+
+// lastSnapshots stores a snapshot of each machine whose policy requires one at close, and a digest
+// of the state of the others. Machines that were only read get no snapshot: an older or faulty
+// release may have read them, and the next one needs them unchanged.
+func (db *DB) lastSnapshots(ctx context.Context, machines []*machine) error {
+	return db.writeAll(ctx, machines, true, func(m *machine) (*Ack, error) {
+		if !m.tryAcquire() { // the machine is in use
+			return nil, nil
+		}
+		due := dueAtClose(m)
+		m.release()
+		if !due {
+			return nil, nil
+		}
+		return db.write(ctx, request{m.kind.at(m.id), opFlush, defaultWriteOptions}, func(d *draft) error {
+			switch {
+			case !d.m.exists():
+				return nil
+			case d.m.snapshotAtClose():
+				return d.snapshot(record.SnapshotClose, nil)
+			case d.m.sumAtClose():
+				return d.encodeState()
+			}
+			return nil
+		}), nil
+	})
+}
+
+// unsettled returns the machines for which Shutdown may have work: those that are in use, have
+// writes that are not durable, or lack their closing snapshot or digest.
+func (db *DB) unsettled() []*machine {
+	return slices.DeleteFunc(db.cache.machines(), func(m *machine) bool {
+		if !m.tryAcquire() {
+			return false
+		}
+		defer m.release()
+		return m.idle() && m.durable.Load() == m.seq && !dueAtClose(m)
+	})
+}
+
+// dueAtClose reports whether a locked machine lacks its closing snapshot or digest.
+func dueAtClose(m *machine) bool {
+	return m.known && !m.failed.Load() && m.exists() && !m.kind.upcasts(m.h.Version) && (m.snapshotAtClose() || m.sumAtClose())
+}
+
+// awaitTasks waits for the background tasks. It first waits for any running Register, which may
+// start one. A later Register finds the database closed and starts none.
+func (db *DB) awaitTasks() {
+	if db.kinds.registering.Acquire(context.Background(), db.callbacks, callback.Library) == nil {
+		db.kinds.registering.Release()
+	}
+	db.tasks.Wait()
+	db.upkeep.running.Wait()
+}
+
+// abandonAll fails the unsaved writes of all machines.
+func (db *DB) abandonAll(ctx context.Context) {
+	why := db.writable()
+	if why == nil {
+		why = ErrClosed
+	}
+	why = fmt.Errorf("%w: the write was not stored", why)
+	for _, m := range db.unsettled() {
+		db.abandon(ctx, m.kind, m.id, why)
+	}
+}

@@ -1,0 +1,539 @@
+package savepoint
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"math"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/settings"
+	"github.com/liap-tui/savepoint/mirror"
+)
+
+// Sources returns a table of all options. It shows the value that Open uses for each, and where the
+// value comes from: a default, a preset, a line in a file, an environment variable or your code.
+func (o *Options) Sources() string {
+	if o == nil {
+		o = &Options{}
+	}
+	given, used := o.texts(), o.withDefaults()
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	for name, v := range used.fields() {
+		from := "default"
+		if given[name] != "" {
+			from = "program"
+		}
+		for _, s := range o.origins {
+			if s.field == name && s.value == given[name] {
+				from = s.from
+			}
+		}
+		text := fieldText(v)
+		if text == "" {
+			text = "-"
+		}
+		if v.Kind() == reflect.Bool {
+			text = strconv.FormatBool(v.Bool())
+		}
+		if lost, err := kindnote.AcceptsLoss(); name == "AcceptLostFields" && lost && err == nil {
+			text, from = "true", "variable "+kindnote.AcceptVariable
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", name, text, from)
+	}
+	_ = w.Flush() // a Builder returns no error
+	return b.String()
+}
+
+// FromEnv returns a copy of base with the environment variables below applied; a nil base means the
+// zero Options. A variable that is empty or unset changes nothing. All invalid values are reported
+// in a single error that names their variables.
+//
+//	PERSISTENCE_STRATEGY            snapshot_only, event_sourced, hybrid or versioned
+//	SNAPSHOT_INTERVAL_SECONDS       Snapshot.Every
+//	MAX_SNAPSHOTS_PER_STATE         Snapshot.Keep
+//	SNAPSHOT_COMPRESSION            true or false: NoCompression
+//	SNAPSHOT_RETENTION_DAYS         Snapshot.MaxAge
+//	SNAPSHOT_STORES                 Mirrors: directories, separated as in PATH
+//	MAX_EVENTS_PER_STATE            Retention.MaxRecords
+//	EVENT_COMPACT_THRESHOLD         Retention.Batch
+//	EVENT_RETENTION_DAYS            Retention.MaxAge
+//	COMPLETED_GAME_RETENTION_HOURS  Retention.ArchiveAfter
+//	CACHE_ENABLED                   true or false: Cache.Off
+//	CACHE_SIZE                      Cache.Machines
+//	CACHE_TTL_SECONDS               Cache.TTL
+//	SCRUB_INTERVAL_HOURS            ScrubEvery
+//	ENCRYPTION_KEY_FILE             Encryption: the keys in this file
+//	ENCRYPTION_HIDE_IDS             true or false: HideIDs
+//	ENCRYPTION_PLAIN_ARCHIVE        true or false: PlainArchive
+//	OUTSIDE_ONLY_USER               true or false: OnlyUser
+//	ADMIN_SOCKET                    true or false: Admin
+//	VACUUM_AT_OPEN                  VacuumAtOpen
+//	LOCK_TIMEOUT_SECONDS            LockTimeout
+//	KEY_STORE_URL                   KeyStoreURL
+//	BACKUP_URL                      Backup.URL
+//	BACKUP_LEASE_SECONDS            Backup.Lease; off for no lease
+//	BACKUP_STRICT                   true or false: Backup.Strict
+//	BACKUP_DELAY_SECONDS            Backup.Delay
+//	BACKUP_DIRECTORY                Backup.Directory
+//	BACKUP_INTERVAL_SECONDS         Backup.Every
+//	BACKUP_RETENTION_DAYS           Backup.KeepFor
+//	RECOVERY_ENABLED, AUTO_RECOVERY false in either: NoRecoverAll
+//
+// Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. No variable disables
+// rebuilding a machine when it is used. docs/CONFIG.md describes each variable.
+func FromEnv(base *Options) (*Options, error) {
+	var found []settings.Setting
+	for _, s := range configurable {
+		if text := os.Getenv(s.variable); text != "" {
+			found = append(found, settings.Setting{Key: s.key, Text: text})
+		}
+	}
+	return configure(base, found, func(s *settings.Setting) string {
+		i := slices.IndexFunc(configurable, func(c setting) bool { return c.key == s.Key })
+		return "variable " + configurable[i].variable
+	})
+}
+
+// FromFile returns a copy of base with the settings of a JSON file applied; a nil base means the
+// zero Options. docs/CONFIG.md lists the settings. An unknown setting or an invalid value is an
+// error that names its line. The file may be at most 64 KiB.
+//
+// To let the environment override the file, and your code override both, use this order:
+//
+//	opts, err := savepoint.FromFile("savepoint.json", nil)
+//	opts, err = savepoint.FromEnv(opts)
+//	opts.Logger = slog.Default()
+func FromFile(path string, base *Options) (*Options, error) {
+	file, err := settings.ReadFile(path)
+	if err != nil {
+		return nil, outwardf("settings: %w", err)
+	}
+	found, err := settings.Parse(file)
+	if err != nil {
+		return nil, outwardf("settings: %s: %w", path, err)
+	}
+	return configure(base, found, func(s *settings.Setting) string { return fmt.Sprintf("%s, line %d", path, s.Line) })
+}
+
+// configure returns a copy of base with the settings from one source applied. from returns the
+// exact location of a setting.
+func configure(base *Options, found []settings.Setting, from func(*settings.Setting) string) (*Options, error) {
+	var o Options
+	if base != nil {
+		o = *base
+		o.origins = slices.Clone(o.origins)
+	}
+	c := configuration{o: &o, all: found}
+	var errs []error
+	for _, first := range []bool{true, false} { // Apply the preset first, so that the other settings override it.
+		for i := range found {
+			s := &found[i]
+			if (s.Key == "preset") != first || s.Is == settings.Null {
+				continue
+			}
+			before := o.texts()
+			sets, err := c.apply(s)
+			if err != nil {
+				errs = append(errs, fmt.Errorf("%s: %s%w", from(s), named(s), err))
+				continue
+			}
+			o.note(before, sets, from(s))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return nil, outward(err)
+	}
+	return &o, nil
+}
+
+// setting is an option that a file or the environment can set.
+type setting struct {
+	key      string // in a file
+	variable string // in the environment; "" if it is in files only
+	field    string // of Options
+	set      func(o *Options, text string) error
+}
+
+// configurable lists the settings in the order of docs/CONFIG.md.
+var configurable = []setting{
+	{"strategy", "PERSISTENCE_STRATEGY", "Strategy", func(o *Options, text string) error {
+		i := slices.Index(strategyNames[:], text)
+		if i < 1 {
+			return fmt.Errorf("use one of %q", strategyNames[1:])
+		}
+		o.Strategy = Strategy(i)
+		return nil
+	}},
+	{"snapshot.interval", "SNAPSHOT_INTERVAL_SECONDS", "Snapshot.Every", lasting(time.Second, func(o *Options) *time.Duration { return &o.Snapshot.Every })},
+	{"snapshot.max_per_state", "MAX_SNAPSHOTS_PER_STATE", "Snapshot.Keep", numbered(func(o *Options) *int { return &o.Snapshot.Keep })},
+	{"snapshot.compression", "SNAPSHOT_COMPRESSION", "NoCompression", switched(func(o *Options) *bool { return &o.NoCompression })},
+	{"snapshot.retention_days", "SNAPSHOT_RETENTION_DAYS", "Snapshot.MaxAge", lasting(24*time.Hour, func(o *Options) *time.Duration { return &o.Snapshot.MaxAge })},
+	{"snapshot.stores", "SNAPSHOT_STORES", "Mirrors", nil}, // a list: configuration.mirrors
+	{"event_sourcing.max_events", "MAX_EVENTS_PER_STATE", "Retention.MaxRecords", numbered(func(o *Options) *int { return &o.Retention.MaxRecords })},
+	{"event_sourcing.compact_after", "EVENT_COMPACT_THRESHOLD", "Retention.Batch", numbered(func(o *Options) *int { return &o.Retention.Batch })},
+	{"event_sourcing.retention_days", "EVENT_RETENTION_DAYS", "Retention.MaxAge", lasting(24*time.Hour, func(o *Options) *time.Duration { return &o.Retention.MaxAge })},
+	{"event_sourcing.archive_after_hours", "COMPLETED_GAME_RETENTION_HOURS", "Retention.ArchiveAfter", lasting(time.Hour, func(o *Options) *time.Duration { return &o.Retention.ArchiveAfter })},
+	{"cache.enabled", "CACHE_ENABLED", "Cache.Off", switched(func(o *Options) *bool { return &o.Cache.Off })},
+	{"cache.size", "CACHE_SIZE", "Cache.Machines", numbered(func(o *Options) *int { return &o.Cache.Machines })},
+	{"cache.ttl", "CACHE_TTL_SECONDS", "Cache.TTL", lasting(time.Second, func(o *Options) *time.Duration { return &o.Cache.TTL })},
+	{"scrub.interval_hours", "SCRUB_INTERVAL_HOURS", "ScrubEvery", lasting(time.Hour, func(o *Options) *time.Duration { return &o.ScrubEvery })},
+	{"encryption.key_file", "ENCRYPTION_KEY_FILE", "Encryption", func(o *Options, text string) error {
+		o.Encryption = encryption.File(text)
+		return checkPath(text)
+	}},
+	{"encryption.hide_ids", "ENCRYPTION_HIDE_IDS", "HideIDs", whether(func(o *Options) *bool { return &o.HideIDs })},
+	{"encryption.plain_archive", "ENCRYPTION_PLAIN_ARCHIVE", "PlainArchive", whether(func(o *Options) *bool { return &o.PlainArchive })},
+	{"outside.only_user", "OUTSIDE_ONLY_USER", "OnlyUser", whether(func(o *Options) *bool { return &o.OnlyUser })},
+	{"admin.socket", "ADMIN_SOCKET", "Admin", whether(func(o *Options) *bool { return &o.Admin })},
+	{"vacuum.at_open", "VACUUM_AT_OPEN", "VacuumAtOpen", func(o *Options, text string) (err error) {
+		if o.VacuumAtOpen, err = strconv.ParseFloat(text, 64); err != nil || !(o.VacuumAtOpen > 0 && o.VacuumAtOpen <= 1) {
+			o.VacuumAtOpen, err = 0, errors.New("use a share above 0 and up to 1, such as 0.5")
+		}
+		return err
+	}},
+	{"lock.timeout", "LOCK_TIMEOUT_SECONDS", "LockTimeout", lasting(time.Second, func(o *Options) *time.Duration { return &o.LockTimeout })},
+	{"key_store.url", "KEY_STORE_URL", "KeyStoreURL", func(o *Options, text string) error { o.KeyStoreURL = text; return checkURL(text) }},
+	{"backup.url", "BACKUP_URL", "Backup.URL", func(o *Options, text string) error { o.Backup.URL = text; return checkURL(text) }},
+	{"backup.lease", "BACKUP_LEASE_SECONDS", "Backup.Lease", func(o *Options, text string) error {
+		if text == "off" {
+			o.Backup.Lease = -1
+			return nil
+		}
+		if err := lasting(time.Second, func(o *Options) *time.Duration { return &o.Backup.Lease })(o, text); err != nil {
+			return fmt.Errorf("%w, or off", err)
+		}
+		return nil
+	}},
+	{"backup.strict", "BACKUP_STRICT", "Backup.Strict", whether(func(o *Options) *bool { return &o.Backup.Strict })},
+	{"backup.delay", "BACKUP_DELAY_SECONDS", "Backup.Delay", func(o *Options, text string) error {
+		n, err := parseWhole(text)
+		if err != nil || n > 30 {
+			return errors.New("use a number of seconds from 1 to 30")
+		}
+		o.Backup.Delay = time.Duration(n) * time.Second
+		return nil
+	}},
+	{"backup.directory", "BACKUP_DIRECTORY", "Backup.Directory", func(o *Options, text string) error { o.Backup.Directory = text; return checkPath(text) }},
+	{"backup.interval", "BACKUP_INTERVAL_SECONDS", "Backup.Every", lasting(time.Second, func(o *Options) *time.Duration { return &o.Backup.Every })},
+	{"backup.retention_days", "BACKUP_RETENTION_DAYS", "Backup.KeepFor", lasting(24*time.Hour, func(o *Options) *time.Duration { return &o.Backup.KeepFor })},
+	{"recovery.enabled", "RECOVERY_ENABLED", "NoRecoverAll", switched(func(o *Options) *bool { return &o.NoRecoverAll })},
+	{"recovery.auto_recover", "AUTO_RECOVERY", "NoRecoverAll", switched(func(o *Options) *bool { return &o.NoRecoverAll })},
+}
+
+// named formats a setting and its value for an error message.
+func named(s *settings.Setting) string {
+	if s.Is == settings.List {
+		list := make([]string, len(s.List))
+		for i := range list {
+			list[i] = settings.Redact(s.List[i])
+		}
+		return fmt.Sprintf("%s is %q: ", s.Key, list)
+	}
+	return fmt.Sprintf("%s is %q: ", s.Key, settings.Redact(s.Text))
+}
+
+// configuration applies the settings from one source.
+type configuration struct {
+	o   *Options
+	all []settings.Setting
+
+	recovery bool // one of the two recovery settings has been applied
+}
+
+// apply applies a setting. sets names the field that the setting always assigns, if there is one.
+func (c *configuration) apply(s *settings.Setting) (sets string, err error) {
+	switch s.Key {
+	case "preset":
+		p, err := Preset(s.Text)
+		if err != nil {
+			return "", fmt.Errorf("use one of %q", presetNames())
+		}
+		c.o.Strategy, c.o.Snapshot, c.o.Retention, c.o.Cache = p.Strategy, p.Snapshot, p.Retention, p.Cache
+		return "", nil
+	case "recovery.strategies":
+		return "RecoverPartial", c.recoveryStrategies(s)
+	case "event_sourcing.enabled":
+		return "", c.eventSourcing(s)
+	case "snapshot.stores":
+		return "Mirrors", c.mirrors(s)
+	case "event_sourcing.stores":
+		if len(s.List) == 0 && s.Text == "" {
+			return "", nil
+		}
+		return "", errors.New("there are no further stores for events, all are in the database's file: remove it")
+	}
+	i := slices.IndexFunc(configurable, func(known setting) bool { return known.key == s.Key })
+	if i < 0 {
+		return "", errors.New(unknownSetting(s.Key))
+	}
+	if s.Is == settings.List {
+		return "", errors.New("use a single value, not a list")
+	}
+	sets = configurable[i].field
+	off := c.recovery && c.o.NoRecoverAll
+	err = configurable[i].set(c.o, s.Text)
+	if sets == "NoRecoverAll" {
+		c.recovery = true
+		c.o.NoRecoverAll = c.o.NoRecoverAll || off // either of the two switches it off
+	}
+	return sets, err
+}
+
+func unknownSetting(key string) string {
+	known := []string{"preset", "event_sourcing.enabled", "event_sourcing.stores", "recovery.strategies"}
+	for _, s := range configurable {
+		known = append(known, s.key)
+	}
+	if slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") }) {
+		return `it is a group: put its settings in {}, as in {"cache": {"size": 1000}}`
+	}
+	if near := settings.Nearest(key, known); near != "" {
+		return "there is no such setting: is it " + near + "?"
+	}
+	slices.Sort(known)
+	return "there is no such setting: use one of " + strings.Join(known, ", ")
+}
+
+// mirrors sets Options.Mirrors from a list of directories. A bare name is rejected, because it
+// would depend on the working directory, and because "memory" or "filesystem" is not meant as a
+// directory.
+func (c *configuration) mirrors(s *settings.Setting) error {
+	paths := s.List
+	if strings.Contains(s.Text, "://") { // SplitList would cut it at the colon.
+		return errURLForPath
+	}
+	if s.Is != settings.List {
+		paths = filepath.SplitList(s.Text)
+	}
+	var all []mirror.Mirror
+	for _, path := range paths {
+		if !strings.ContainsAny(path, `/\`) {
+			return fmt.Errorf("%q is no path of a directory: use one such as /mnt/other/games, or remove it", path)
+		}
+		if err := checkPath(path); err != nil {
+			return err
+		}
+		all = append(all, mirror.Dir(path))
+	}
+	c.o.Mirrors = all
+	return nil
+}
+
+var errURLForPath = errors.New("this setting takes a path, not a URL: only BACKUP_URL and KEY_STORE_URL take one")
+
+// checkURL returns an error if the text of a setting is not shaped like a URL.
+func checkURL(text string) error {
+	switch scheme, _, ok := strings.Cut(text, "://"); {
+	case text == "":
+		return nil
+	case strings.TrimSpace(text) != text || strings.ContainsAny(scheme, `"'`):
+		return errors.New("remove the quotes or spaces around the URL")
+	case !ok:
+		return errors.New("use a URL such as s3://bucket/games or file:///mnt/backup/games")
+	}
+	return nil
+}
+
+// checkPath rejects a value that is unlikely to be the intended path, such as one with a tilde or
+// quotes. No shell has expanded or unquoted it.
+func checkPath(path string) error {
+	switch first := path[:min(1, len(path))]; {
+	case strings.Contains(path, "://"):
+		return errURLForPath
+	case first == "~":
+		return fmt.Errorf("%q begins with ~, which only a shell replaces: write the whole path", path)
+	case first == `"` || first == "'":
+		return fmt.Errorf("%q has quotes around it, which belong to the name here: remove them", path)
+	case strings.TrimSpace(path) != path || strings.ContainsFunc(path, unicode.IsControl):
+		return fmt.Errorf("%q has a blank or a line end at its begin or end: remove it", path)
+	}
+	if before, after, ok := strings.Cut(path, ","); ok && before != "" {
+		if after = strings.TrimSpace(after); after != "" && (strings.ContainsAny(after[:1], `/\~.`) || filepath.VolumeName(after) != "") {
+			return fmt.Errorf("%q are several paths with commas between them: put %q between them, or use a list in a file", path, string(filepath.ListSeparator))
+		}
+	}
+	return nil
+}
+
+// eventSourcing selects a strategy that does or does not store events, unless the same file sets
+// the strategy.
+func (c *configuration) eventSourcing(s *settings.Setting) error {
+	on, err := strconv.ParseBool(s.Text)
+	if err != nil {
+		return errTrueOrFalse
+	}
+	if i := slices.IndexFunc(c.all, func(o settings.Setting) bool { return o.Key == "strategy" && o.Is != settings.Null }); i >= 0 {
+		if name := c.all[i].Text; on == (name == SnapshotOnly.String()) {
+			return fmt.Errorf("strategy is %s in line %d: remove one of them", name, c.all[i].Line)
+		}
+		return nil
+	}
+	if !on {
+		c.o.Strategy = SnapshotOnly
+	} else if c.o.Strategy == SnapshotOnly {
+		c.o.Strategy = Hybrid
+	}
+	return nil
+}
+
+// recoveryStrategies accepts the list of ways to rebuild a machine, whose order is fixed. The last
+// one discards records, so it is enabled only if it is listed.
+func (c *configuration) recoveryStrategies(s *settings.Setting) error {
+	if s.Is != settings.List {
+		return errors.New(`use a list: ["latest", "snapshot"]`)
+	}
+	order := []string{"latest", "snapshot", "before_error"}
+	at := -1
+	for _, name := range s.List {
+		i := slices.Index(order, strings.ToLower(name))
+		switch {
+		case i < 0:
+			return fmt.Errorf("%q is none of %q; other points are for Store.Recover, which a program calls", name, order)
+		case i <= at:
+			return fmt.Errorf("the order is always %q: put %q in its place", order, name)
+		}
+		at = i
+	}
+	c.o.RecoverPartial = at == 2
+	return nil
+}
+
+// parseWhole parses a positive integer.
+func parseWhole(text string) (int64, error) {
+	n, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || n < 1 {
+		return 0, fmt.Errorf("use a whole number from 1 to %d, written in digits only", math.MaxInt32)
+	}
+	return n, nil
+}
+
+// numbered returns the setter for an integer field.
+func numbered(field func(o *Options) *int) func(*Options, string) error {
+	return func(o *Options, text string) error {
+		n, err := parseWhole(text)
+		if err == nil {
+			*field(o) = int(n)
+		}
+		return err
+	}
+}
+
+// lasting returns the setter for a duration field that is given as a number of units.
+func lasting(unit time.Duration, field func(o *Options) *time.Duration) func(*Options, string) error {
+	return func(o *Options, text string) error {
+		n, err := parseWhole(text)
+		if err == nil && n > int64(1<<63-1)/int64(unit) {
+			err = fmt.Errorf("use at most %d", int64(1<<63-1)/int64(unit))
+		}
+		if err == nil {
+			*field(o) = time.Duration(n) * unit
+		}
+		return err
+	}
+}
+
+var errTrueOrFalse = errors.New("use true or false")
+
+// whether returns the setter for a boolean field.
+func whether(field func(o *Options) *bool) func(*Options, string) error {
+	return func(o *Options, text string) error {
+		on, err := strconv.ParseBool(text)
+		if err != nil {
+			return errTrueOrFalse
+		}
+		*field(o) = on
+		return nil
+	}
+}
+
+// switched returns the setter for a boolean field that disables a feature. It stores the opposite
+// of the setting.
+func switched(off func(o *Options) *bool) func(*Options, string) error {
+	return func(o *Options, text string) error {
+		on, err := strconv.ParseBool(text)
+		if err != nil {
+			return errTrueOrFalse
+		}
+		*off(o) = !on
+		return nil
+	}
+}
+
+// origin records where the value of a field comes from.
+type origin struct {
+	field string // "Snapshot.Every"
+	value string // the field's value at that time
+	from  string
+}
+
+// texts returns the nonzero fields as strings, by name.
+func (o *Options) texts() map[string]string {
+	texts := map[string]string{}
+	for name, v := range o.fields() {
+		if text := fieldText(v); text != "" {
+			texts[name] = text
+		}
+	}
+	return texts
+}
+
+// note records from as the origin of the field named by sets, and of every field that differs from
+// before.
+func (o *Options) note(before map[string]string, sets, from string) {
+	for name, v := range o.fields() {
+		if text := fieldText(v); name == sets || text != before[name] {
+			o.origins = append(o.origins, origin{name, text, from})
+		}
+	}
+}
+
+// fields yields the exported fields, and those of the structs in them, as "Snapshot.Every".
+func (o *Options) fields() iter.Seq2[string, reflect.Value] {
+	return func(yield func(string, reflect.Value) bool) {
+		v := reflect.ValueOf(o).Elem()
+		for i := range v.NumField() {
+			f := v.Type().Field(i)
+			if !f.IsExported() {
+				continue
+			}
+			if f.Type.Kind() != reflect.Struct {
+				if !yield(f.Name, v.Field(i)) {
+					return
+				}
+				continue
+			}
+			for j := range f.Type.NumField() {
+				if !yield(f.Name+"."+f.Type.Field(j).Name, v.Field(i).Field(j)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// fieldText formats the value of a field for display. It returns "" for the zero value.
+func fieldText(v reflect.Value) string {
+	switch {
+	case v.IsZero():
+		return ""
+	case v.Kind() == reflect.Func, v.Kind() == reflect.Interface, v.Kind() == reflect.Pointer, v.Kind() == reflect.Slice:
+		return "set"
+	case v.CanInt() && v.Int() < 0:
+		return "off"
+	case v.Type() == reflect.TypeFor[Switch]():
+		return "on"
+	}
+	return settings.Redact(fmt.Sprint(v.Interface()))
+}

@@ -1,0 +1,240 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/timers"
+)
+
+// Downtime returns how long no server has run since the given time. Add it in [Kind.Timer], so that
+// a deploy or a crash costs the players none of their time:
+//
+//	return s.Updated.Add(30*time.Second + db.Downtime(s.Updated)), Passed{}
+//
+// A server is a process that calls [Store.RunTimers], so running a command-line tool does not end
+// an outage. An outage begins when a server stops its timers or closes the database, and ends at
+// the next server's first RunTimers. Times come from Options.Now.
+//
+// When in doubt, the result is too long rather than too short. After a crash, an expired lease or a
+// restore, the outage begins at the server's last record, or when its timers started if it wrote
+// none; kinds under SnapshotOnly have no records. A release of savepoint that lacks Downtime does
+// not count as a server.
+//
+// Downtime takes no lock and does no I/O, and its result is constant once timers are running.
+// Timer, Check and views may call it. Apply must not, because a replay would get a different
+// result: pass the duration in the event instead. For package keep, see its Store.RunTimers.
+//
+// The result is 0 until a kind with a Timer is registered, and always with Options.Shared, where
+// other processes serve while one restarts. With Options.ReadOnly it covers only the outages that
+// had ended by then. It is also 0 if db is nil, so that you can declare a Kind without a database
+// for packages cli and savepointtest.
+func (db *DB) Downtime(since time.Time) time.Duration {
+	if db == nil {
+		return 0
+	}
+	if !db.downtime.used.Load() {
+		db.downtime.used.Store(true)
+	}
+	if outages := db.downtime.outages.Load(); outages != nil {
+		return outages.Since(since)
+	}
+	return 0
+}
+
+// creditSince returns by how much the outages after a time may have moved a timer, in microseconds.
+// It is 0 for an application that does not use Downtime. Call Kind.Timer first.
+func (db *DB) creditSince(at int64) int64 {
+	if !db.downtime.used.Load() {
+		return 0
+	}
+	return db.Downtime(stored(at)).Microseconds()
+}
+
+// downtime tracks when no server ran.
+type downtime struct {
+	outages atomic.Pointer[timers.Outages] // nil until the note is read
+	used    atomic.Bool                    // Downtime has been called
+	storing pace.Mutex                     // held while the note is prepared and stored
+
+	mu      pace.Mutex
+	stored  downtimeNote // by the previous server
+	serving bool         // RunTimers has been called
+	running int          // calls of RunTimers that have not returned
+	stopped int64        // when the last one returned
+}
+
+// downtimeNote is what a server stores when its timers start and when it closes the database.
+type downtimeNote struct {
+	Outages timers.Outages
+	Up      int64  // the last time at which the server is known to have run, in Unix microseconds
+	Era     uint64 // the ID of the era in which it wrote its records
+
+	lastRecord int64 // the time of the last of those records, or 0
+}
+
+// loadDowntime reads the outages, unless it has already done so. Until timers start, the current
+// outage counts as having ended now.
+func (db *DB) loadDowntime(ctx context.Context) error {
+	d := &db.downtime
+	if db.opt.Shared || d.outages.Load() != nil {
+		return nil
+	}
+	note, err := db.readDowntimeNote(ctx)
+	if err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.outages.Load() == nil {
+		d.stored = note
+		db.endOutage()
+	}
+	return nil
+}
+
+// endOutage publishes the stored outages and the one that ends now. The caller holds downtime.mu.
+func (db *DB) endOutage() {
+	note := &db.downtime.stored
+	outages := note.Outages
+	if !db.opt.ReadOnly && (note.Up != 0 || note.lastRecord != 0) {
+		outages = outages.Ended(micros(db.opt.Now()), note.Up, note.lastRecord)
+	}
+	db.downtime.outages.Store(&outages)
+}
+
+// readDowntimeNote returns the stored note. It treats an unreadable note as missing, because timers
+// must run without it.
+func (db *DB) readDowntimeNote(ctx context.Context) (note downtimeNote, err error) {
+	value, err := db.eng.Note(ctx, record.NoteDowntime)
+	if errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
+		return note, errors.Join(err, context.Cause(ctx))
+	}
+	if err == nil && value != nil {
+		err = codec.Unmarshal(value, &note)
+	}
+	if err != nil {
+		db.log.Warn("earlier outages cannot be read, so Downtime counts only the time since the last record", "error", err)
+		note = downtimeNote{}
+	}
+	if !db.opt.ReadOnly {
+		after, last := db.positionsOfServer(&note)
+		note.lastRecord, err = db.timeOfLastRecord(ctx, after, last)
+	}
+	if errors.Is(err, ErrUnavailable) {
+		return note, err
+	}
+	return note, context.Cause(ctx) // Without the record, the outage begins at Up.
+}
+
+// positionsOfServer returns the range of positions that the server which stored a note has written.
+// Later records come from tools. Without a note, any record may be a server's.
+func (db *DB) positionsOfServer(note *downtimeNote) (after, last uint64) {
+	i := slices.IndexFunc(db.eras, func(e engine.Era) bool { return e.ID == note.Era })
+	switch {
+	case note.Up == 0:
+		return 0, db.upkeep.opened
+	case i < 0:
+		return 0, 0
+	case i == len(db.eras)-1:
+		return db.eras[i].After, db.upkeep.opened
+	}
+	return db.eras[i].After, db.eras[i+1].After
+}
+
+// timeOfLastRecord returns the time of the last readable record in a range of positions, or 0.
+func (db *DB) timeOfLastRecord(ctx context.Context, after, last uint64) (at int64, err error) {
+	const tries = 16 // The last records may be corrupt or erased.
+	q, ok := contract.As[engine.Querier](db.eng)
+	if !ok || after >= last {
+		return 0, nil
+	}
+	err = q.Query(ctx, engine.Query{After: after, Before: last + 1, Newest: true, Limit: tries}, func(r engine.Record) error {
+		var env record.Envelope
+		if r.Err != nil || r.Pos <= after || r.Pos > last || env.Parse(r.Bytes, nil) != nil {
+			return nil
+		}
+		at = env.Time
+		return engine.Stop
+	})
+	return at, err
+}
+
+// beginUptime makes this process a server. The first call ends the outage and stores the note in
+// the background. If the process dies before that, the next server sees one longer outage. Each
+// successful call must be followed by endUptime.
+func (db *DB) beginUptime(ctx context.Context) error {
+	if err := db.loadDowntime(ctx); err != nil {
+		return err
+	}
+	d := &db.downtime
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.running++; !d.serving && !db.opt.Shared {
+		d.serving = true
+		db.endOutage()
+		db.upkeep.start(db, upkeepTask{nil, "store the downtime"}, db.storeDowntime)
+	}
+	return nil
+}
+
+func (db *DB) endUptime() {
+	d := &db.downtime
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.running--; d.running == 0 && d.serving {
+		d.stopped = micros(db.opt.Now())
+	}
+}
+
+// storeDowntime stores the outages, and until when this server has run.
+func (db *DB) storeDowntime(ctx context.Context) error {
+	d := &db.downtime
+	d.storing.Lock()
+	defer d.storing.Unlock()
+	if db.writable() != nil {
+		return nil
+	}
+	d.mu.Lock()
+	note := downtimeNote{Outages: *d.outages.Load(), Up: d.stopped}
+	if d.running > 0 {
+		note.Up = micros(db.opt.Now())
+	}
+	d.mu.Unlock()
+	if len(db.eras) > 0 {
+		note.Era = db.eras[len(db.eras)-1].ID
+	}
+	value, err := codec.Marshal(&note)
+	if err != nil {
+		return err
+	}
+	return db.setNote(ctx, record.NoteDowntime, value)
+}
+
+// beginOutage records that a server has run until now. Shutdown calls it while writes still
+// succeed. Those writes need no second note, since the next server also looks at the last record.
+func (db *DB) beginOutage(ctx context.Context) {
+	db.downtime.mu.Lock()
+	serving := db.downtime.serving
+	db.downtime.mu.Unlock()
+	if !serving || ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, upkeepAtClose)
+	defer cancel()
+	db.tasks.Go(func() { // A commit that hangs must not keep Shutdown beyond its deadline.
+		defer cancel()
+		if err := db.storeDowntime(ctx); err != nil {
+			db.log.Warn("the time of the shutdown was not stored, so Downtime will count from the last record", "error", err)
+		}
+	})
+	<-ctx.Done()
+}

@@ -1,0 +1,131 @@
+package savepoint
+
+import (
+	"context"
+	"crypto/rand"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/erasure"
+)
+
+// KeyUse reports how much of the file is encrypted with each key of [Options.Encryption], ordered
+// by key ID. ID 0 stands for data that could be encrypted but is not. You can retire a key once it
+// is needed neither by the file nor by any backup, archive or mirror that you want to keep.
+//
+// Like [DB.Buckets], KeyUse reads the entire file and also works on a read-only database. The error
+// is ErrUnsupported if the engine does not support encryption.
+func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
+	return db.keys("key use of", func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) })
+}
+
+// Rekey switches to the current key of [Options.Encryption] for all further writes. It then uses
+// that key to encrypt all data in the file that is encrypted with an earlier key or not at all.
+// Reads and writes continue in the meantime. Rekey returns the final result of [DB.KeyUse]; the
+// file no longer needs any key that is not listed there. If Rekey fails or ctx is done, call it
+// again to resume.
+//
+// Archives and mirrors are not re-encrypted and still need the earlier keys. Freed pages and the
+// journal still hold old data until they are reused, or until [DB.Vacuum]. A backup contains none
+// of that old data.
+//
+// The error matches ErrKey if Options.Encryption is not set or has no current key, and
+// ErrUnsupported if the engine does not support encryption.
+func (db *DB) Rekey(ctx context.Context) ([]engine.KeyUse, error) {
+	return db.keys("encrypt", func(r engine.Rekeyer) ([]engine.KeyUse, error) {
+		use, err := r.Rekey(ctx)
+		if err == nil {
+			err = db.outside.Renew()
+		}
+		return use, err
+	})
+}
+
+func (db *DB) keys(doing string, call func(engine.Rekeyer) ([]engine.KeyUse, error)) ([]engine.KeyUse, error) {
+	if db.closed.Load() {
+		return nil, ErrClosed
+	}
+	r, ok := contract.As[engine.Rekeyer](db.eng)
+	if !ok {
+		return nil, outwardf("%s %s: %w: the engine does not encrypt", doing, db.path, ErrUnsupported)
+	}
+	use, err := call(r)
+	if err != nil {
+		return nil, outwardf("%s %s: %w", doing, db.path, err)
+	}
+	return use, nil
+}
+
+// encryptMachines wraps the engine in the layer that encrypts machines of erasable kinds. It does
+// nothing without a key store.
+func (db *DB) encryptMachines(path string) {
+	if db.opt.KeyStore != nil {
+		db.erasure = erasure.New(db.eng, db.opt.KeyStore, db.opt.Engine == nil && path != Memory)
+		db.eng = db.erasure
+	}
+}
+
+// newSalt returns a salt for a record of an erasable machine. Without it, the digest of the
+// records, which is part of every head token, could be used to confirm a guess at the contents of a
+// short record.
+func newSalt() []byte {
+	b := make([]byte, 16)
+	rand.Read(b)
+	return b
+}
+
+// sealSnapshot encrypts a snapshot, as configured, for storage outside the file.
+func (db *DB) sealSnapshot(machine string, b []byte) []byte {
+	if db.erasure != nil {
+		b = db.erasure.SealSnapshot(machine, b)
+	}
+	return db.outside.SealSnapshot(machine, b)
+}
+
+// openSnapshot reverses sealSnapshot.
+func (db *DB) openSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
+	b, err := db.outside.OpenSnapshot(machine, b)
+	if err != nil || db.erasure == nil {
+		return b, err
+	}
+	return db.erasure.OpenSnapshot(ctx, machine, b)
+}
+
+// sealSegment encrypts a segment, as configured, for the archive.
+func (db *DB) sealSegment(s *archive.Segment) *archive.Segment {
+	if db.erasure != nil {
+		s = db.sealRecords(s)
+	}
+	if db.opt.PlainArchive {
+		return s
+	}
+	return db.outside.SealSegment(s)
+}
+
+// sealRecords encrypts the records of an erasable machine.
+func (db *DB) sealRecords(s *archive.Segment) *archive.Segment {
+	sealed, key := *s, keyOf(s.Kind, s.ID)
+	sealed.Base = db.erasure.SealSnapshot(key, s.Base)
+	sealed.Records = make([]archive.Record, len(s.Records))
+	for i, r := range s.Records {
+		r.Bytes = db.erasure.SealEvent(key, r.Seq, r.Bytes)
+		sealed.Records[i] = r
+	}
+	return &sealed
+}
+
+// openSegment decrypts a segment from the archive.
+func (db *DB) openSegment(ctx context.Context, s *archive.Segment) (err error) {
+	if err := db.outside.OpenSegment(s); err != nil || db.erasure == nil {
+		return err
+	}
+	key := keyOf(s.Kind, s.ID)
+	s.Base, err = db.erasure.OpenSnapshot(ctx, key, s.Base)
+	for i := range s.Records {
+		if r := &s.Records[i]; err == nil {
+			r.Bytes, err = db.erasure.OpenEvent(ctx, key, r.Seq, r.Bytes)
+		}
+	}
+	return err
+}

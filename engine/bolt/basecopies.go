@@ -1,0 +1,151 @@
+package bolt
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// damagedBases tracks the snapshots that had to be read from their copies. A log cannot be replayed
+// without its base, so the bases bucket holds a copy of each pinned snapshot, which has the same
+// key and is stored and removed with it. A corrupt snapshot is read from its copy, and rewritten by
+// its machine's next write.
+type damagedBases struct {
+	mu    sync.Mutex
+	found map[uint64][]uint64 // seqs by machine number
+}
+
+func (d *damagedBases) add(number, seq uint64) (first bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if slices.Contains(d.found[number], seq) {
+		return false
+	}
+	if d.found == nil {
+		d.found = map[uint64][]uint64{}
+	}
+	d.found[number] = append(d.found[number], seq)
+	return true
+}
+
+// take returns the seqs of a machine's corrupt snapshots, and forgets them.
+func (d *damagedBases) take(number uint64) []uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	seqs := d.found[number]
+	delete(d.found, number)
+	return seqs
+}
+
+// readBase reads the copy of a pinned snapshot. The caller owns the result.
+func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h format.Header, text []byte, err error) {
+	if !tx.bases.there() {
+		return h, nil, fmt.Errorf("it has no copy")
+	}
+	var j format.Joiner
+	h, payload, err := joinPieces(&tx.bases, &j, number, seq, limit)
+	switch {
+	case err != nil:
+		return h, nil, err
+	case h.Type != format.TypeSnapshot || h.Number != number || h.Seq != seq:
+		return h, nil, fmt.Errorf("its copy is a %s %d of machine number %d", h.Type, h.Seq, h.Number)
+	case h.Codec != format.Shared:
+		text, _, err = format.Decode(nil, h.Codec, payload, h.Raw)
+		return h, bytes.Clone(text), err
+	}
+	b.readAll(tx)
+	id, err := format.DictionaryID(payload)
+	d, ok := b.known.Load(id)
+	if err != nil || !ok {
+		return h, nil, fmt.Errorf("the dictionary of its copy is missing")
+	}
+	text, _, err = d.(*format.Dictionary).Decode(nil, payload, h.Raw)
+	return h, text, err
+}
+
+// copyOfBase returns the copy of a corrupt snapshot, provided that the machine's snapshots have not
+// changed since the load began.
+func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
+	e := l.e
+	err = e.view(func(tx *txn) error {
+		h, err := parseHead(tx.machines.get([]byte(l.key)), []byte(l.key), e.opt.maxValue())
+		if l.headErr == nil && (err != nil || h.number != l.number || h.edits != l.fileHead.edits) {
+			return engine.ErrChanged
+		}
+		_, text, err = e.dictionaries.readBase(tx, l.number, seq, e.opt.maxValue())
+		return err
+	})
+	if err == nil {
+		l.noteCopy(seq)
+	}
+	return text, err
+}
+
+// noteCopy reports a base that was read from its copy, so that it is repaired.
+func (l *loader) noteCopy(seq uint64) {
+	if l.e.checks.bases.add(l.number, seq) {
+		l.e.opt.logger.Warn("a base is damaged or lost, and was read from its copy: the next write of the machine stores it again", "file", l.e.path, "machine", l.key, "seq", seq)
+	}
+}
+
+// repairBases rewrites the corrupt bases of a machine from their copies.
+func repairBases(b *batch, m *machineState) error {
+	number := m.head.number
+	if number == 0 || number != m.before.number {
+		return nil
+	}
+	for _, seq := range b.dictionaries.e.checks.bases.take(number) {
+		h, text, err := b.dictionaries.readBase(b.buckets.tx, number, seq, b.opt.maxValue())
+		if err != nil {
+			continue // it was dropped in the meantime
+		}
+		if _, err := b.buckets.remove(&b.buckets.tx.snapshots, number, seq, seq); err != nil {
+			return err
+		}
+		if err := b.buckets.put(&b.buckets.tx.snapshots, h, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copiedBases limits the total size of the copies that a format upgrade creates, so that the
+// upgrade does not take much longer than reading the file. The remaining machines get a copy with
+// their next base.
+const copiedBases = 64 << 20
+
+// copyBases stores copies of the pinned snapshots in a file that has none yet.
+func copyBases(b *batch, tx *txn) error {
+	type key struct{ number, seq uint64 }
+	var pinned []key
+	size := 0
+	cur := tx.snapshots.cursor()
+	for k, v := cur.first(); k != nil && size < copiedBases; k, v = cur.next() {
+		number, seq, piece, ok := splitValueKey(k)
+		if !ok || piece > 0 || len(v) < format.HeaderLen || format.PeekHeader(v).Codec == format.Shared { // a base has no dictionary
+			continue
+		}
+		pinned = append(pinned, key{number, seq})
+		size += len(v)
+	}
+	var j format.Joiner
+	for _, k := range pinned {
+		h, payload, err := joinPieces(&tx.snapshots, &j, k.number, k.seq, b.opt.maxValue())
+		if err != nil || h.Type != format.TypeSnapshot || h.Number != k.number || h.Seq != k.seq {
+			continue // reading the machine reports it
+		}
+		text, _, err := format.Decode(nil, h.Codec, payload, h.Raw)
+		if err != nil || !record.Pinned(text) {
+			continue
+		}
+		if err := b.buckets.put(&tx.bases, h, text); err != nil {
+			return err
+		}
+	}
+	return nil
+}

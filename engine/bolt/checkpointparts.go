@@ -1,0 +1,228 @@
+package bolt
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+const (
+	// partMachines limits the number of pages that one part modifies, and thus how long it keeps
+	// the disk busy.
+	partMachines = 256
+	partBytes    = 4 << 20 // likewise, in uncompressed bytes of events and snapshots
+	// partPause is the delay between two parts. Programs that copy the file also depend on it; see
+	// copyHold.
+	partPause = 5 * time.Millisecond
+	// yieldEvery is the number of groups or machines that the checkpointer processes before it
+	// yields to other goroutines. The runtime would otherwise let it run for 10 ms.
+	yieldEvery = 16
+)
+
+// checkpointParts stores the events and new snapshots of a checkpoint, machine by machine, and
+// leaves everything else to storeRest. It looks up a machine's events in the groups only when it
+// stores them, so a checkpoint needs little memory beyond the groups themselves.
+type checkpointParts struct {
+	j         *journalWriter
+	frozen    []*generation     // the groups
+	last      uint64            // the LSN of the latest group
+	left      []*machineState   // machines whose events and snapshots are not stored yet, by number
+	snapshots []pendingSnapshot // the snapshots of those machines, in the same order
+	refs      []entryRef        // one machine's writes, latest first
+	write     format.StepWrite
+	pending   []pendingEvent // one machine's events
+}
+
+// begin adds the groups to the engine's batch.
+func (p *checkpointParts) begin(entries []journalEntry) error {
+	j, e, b := p.j, p.j.e, &p.j.e.batch
+	p.last, b.changes.groups = entries[len(entries)-1].lsn, entries
+	if err := e.view(func(tx *txn) error { return j.replay(tx, entries) }); err != nil {
+		if errors.Is(err, engine.ErrCorrupt) { // a page is corrupt, so later checkpoints would fail too
+			e.halt(err)
+		}
+		return err
+	}
+	for _, m := range b.ledger.touched {
+		m.before.bytes = nil // only valid during the transaction
+	}
+	b.ledger.tx, b.buckets.tx = nil, nil
+	p.left = slices.SortedFunc(slices.Values(b.ledger.touched), func(a, b *machineState) int { return cmp.Compare(a.head.number, b.head.number) })
+	for _, s := range b.changes.snapshots {
+		if s.unread() {
+			p.snapshots = append(p.snapshots, s)
+		}
+	}
+	b.changes.snapshots = slices.DeleteFunc(b.changes.snapshots, func(s pendingSnapshot) bool { return s.unread() })
+	slices.SortStableFunc(p.snapshots, func(a, b pendingSnapshot) int { return cmp.Compare(a.number, b.number) })
+	return nil
+}
+
+// store stores the events and snapshots, in one transaction per part. If they fit in a single part,
+// it leaves them to storeLast. After an error, the file contains some of them, as recorded in
+// ahead.
+func (p *checkpointParts) store() error {
+	bytes := int64(0)
+	for _, gen := range p.frozen {
+		bytes += gen.bytes
+	}
+	if len(p.left) <= p.machines() && bytes <= partBytes {
+		return nil
+	}
+	defer p.j.throttle.setLeft(0)
+	for all := float64(len(p.left)); len(p.left) > 0; {
+		if err := p.next(); err != nil {
+			return err
+		}
+		p.j.throttle.setLeft(float64(len(p.left)) / all)
+		p.pause()
+	}
+	return nil
+}
+
+// machines returns the number of machines to store in the next part. bbolt writes the free list
+// with every part, so a longer list calls for fewer parts, to keep it a small share of what is
+// written. The list grows while copyHold preserves pages.
+func (p *checkpointParts) machines() int {
+	e := p.j.e
+	return max(e.opt.partMachines, 4*e.handle.db.Stats().FreelistInuse/int(e.handle.pageSize()))
+}
+
+// next stores the next part.
+func (p *checkpointParts) next() error {
+	j, e, b := p.j, p.j.e, &p.j.e.batch
+	defer b.buckets.end()
+	var machines, snapshots int
+	var done ahead
+	err := e.update(func(tx *txn) (err error) {
+		if machines, snapshots, err = p.storeSome(tx, p.machines(), partBytes); err != nil {
+			return err
+		}
+		done = ahead{p.last, p.left[machines-1].head.number}
+		return putJournalStateAhead(tx, j.journal.Load().State().Checkpointed, j.place.salt, done)
+	})
+	if err == nil {
+		j.ahead, p.left, p.snapshots = done, p.left[machines:], p.snapshots[snapshots:]
+	}
+	return err
+}
+
+// storeLast stores the remaining machines.
+func (p *checkpointParts) storeLast(tx *txn) error {
+	_, _, err := p.storeSome(tx, len(p.left), math.MaxInt)
+	return err
+}
+
+// storeSome stores the events and snapshots of the next machines, until it reaches the given number
+// of machines (most) or of bytes. It returns the numbers of machines and snapshots stored.
+func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapshots int, err error) {
+	b := &p.j.e.batch
+	b.buckets.tx = tx
+	fillPages(tx, p.left[:min(most, len(p.left))], math.MaxUint64)
+	for ; machines < min(most, len(p.left)) && bytes > 0; machines++ {
+		m := p.left[machines]
+		if err := p.find(m); err != nil {
+			return 0, 0, err
+		}
+		for i := range p.pending {
+			bytes -= len(p.pending[i].entry.Bytes)
+		}
+		if err := b.blocks.storeMachine(p.pending); err != nil {
+			return 0, 0, err
+		}
+		for ; snapshots < len(p.snapshots) && p.snapshots[snapshots].m == m; snapshots++ {
+			bytes -= len(p.snapshots[snapshots].bytes)
+		}
+	}
+	return machines, snapshots, b.storeSnapshots(p.snapshots[:snapshots])
+}
+
+// find sets pending to the events of a machine.
+func (p *checkpointParts) find(m *machineState) error {
+	p.refs, p.pending = p.refs[:0], p.pending[:0]
+	for _, gen := range slices.Backward(p.frozen) {
+		for at := gen.last(m.key); at != noWrite; at = gen.writes.at(at).before {
+			p.refs = append(p.refs, gen.ref(at))
+		}
+	}
+	w := &p.write
+	for _, ref := range slices.Backward(p.refs) {
+		if err := w.Parse(ref.write); err != nil {
+			return err
+		}
+		for i := range w.Events {
+			back := uint64(len(w.Events) - 1 - i)
+			p.pending = append(p.pending, pendingEvent{m, w.Number, w.Kind, w.Schema,
+				format.Entry{Seq: w.Seq - back, Pos: w.Pos - back, Time: w.Events[i].Time, Bytes: w.Events[i].Bytes}})
+		}
+	}
+	return nil
+}
+
+// pause sleeps between two parts, leaving the disk free to write groups. It does not sleep if the
+// journal is so small that it will soon be full, or if the checkpoint is falling behind.
+func (p *checkpointParts) pause() {
+	if !p.j.grows() && p.j.throttle.lag(p.j) < 0 {
+		p.j.pause(1)
+	}
+}
+
+// ahead records which data from groups after the checkpointed LSN is already in the buckets: the
+// events and new snapshots of all groups up to lsn, for the machines with numbers up to number. The
+// heads and the index do not refer to that data yet, so readers still find it in the memtable.
+type ahead struct{ lsn, number uint64 }
+
+const (
+	// The journal's state has at most one of these fields. All numbers in them are 8 bytes,
+	// big-endian. fieldAhead contains lsn and number. fieldOlderSalt contains the same, followed by
+	// the salt of the older records and the LSN of the last record with that salt.
+	fieldAhead     = 6
+	fieldOlderSalt = 8
+	aheadLen       = 16
+	olderSaltLen   = 16
+)
+
+// append appends the fields of the journal's state.
+func (a ahead) append(b []byte) []byte {
+	if a.lsn == 0 {
+		return format.AppendNoFields(b)
+	}
+	return format.AppendField(b, fieldAhead, a.numbers())
+}
+
+func (a ahead) numbers() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.lsn), a.number)
+}
+
+// parseAhead reads an ahead from a journal state that parseJournalState accepts.
+func parseAhead(tx *txn) (a ahead, err error) {
+	stored := tx.counters.get(countersJournal)
+	if stored == nil {
+		return a, nil
+	}
+	_, payload, err := format.ParseValue(stored, longestMeta)
+	if err != nil {
+		return a, err
+	}
+	return aheadIn(payload)
+}
+
+// aheadIn reads an ahead from the payload of a journal state, which must be at least
+// journalStateLen bytes long.
+func aheadIn(payload []byte) (a ahead, err error) {
+	b, err := format.Field(payload[journalStateLen:], fieldAhead, fieldOlderSalt)
+	if err != nil || b == nil {
+		return a, err
+	}
+	if len(b) != aheadLen && len(b) != aheadLen+olderSaltLen {
+		return a, fmt.Errorf("what the buckets have of the journal takes %d bytes", len(b))
+	}
+	return ahead{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, nil
+}

@@ -1,0 +1,100 @@
+package bolt
+
+import (
+	"errors"
+	"fmt"
+	"os"
+)
+
+// Close releases the file. Unless writing has stopped, it first checkpoints the journal, marks the
+// file as closed, and truncates the free pages at the end of the file. It waits for calls that are
+// inside bbolt. The error matches engine.ErrStopped if the path no longer refers to the file.
+func (e *Engine) Close() error {
+	e.vacuums.stop()
+	e.writing.Lock()
+	defer e.writing.Unlock()
+	if e.closed { // closed is set under this lock
+		return nil
+	}
+	e.copies.end()
+	if e.journal != nil {
+		e.journal.checkpointer.stop()
+	}
+	err := e.markClosed()
+	shorten := err == nil && !e.keepSpace.Load()
+	if shorten {
+		shrinkJournal(e)
+	}
+	e.open.Lock()
+	defer e.open.Unlock()
+	if shorten && e.writable() == nil {
+		giveBack(e)
+	}
+	e.closed = true
+	return errors.Join(err, e.letGo())
+}
+
+// markClosed checkpoints the journal and marks the file as closed, in one transaction. It does
+// nothing if the file cannot be written.
+func (e *Engine) markClosed() (err error) {
+	if e.opt.readOnly {
+		return nil
+	}
+	if err := e.findable(); err != nil {
+		return err
+	}
+	if e.writableErr() != nil {
+		return nil
+	}
+	mark := func(tx *txn) error {
+		return errors.Join(tx.removeSpare(), putMark(tx, markClosed, e.opt.version, e.file))
+	}
+	if e.opt.copied {
+		mark = func(tx *txn) error { return markCopied(e, tx) }
+	}
+	if e.journal != nil {
+		if _, all := e.memtable.sizes(); all.bytes > maxKept { // a single transaction would use too much memory
+			err = e.journal.checkpointInParts()
+		}
+		if err == nil {
+			err = e.journal.checkpoint(mark)
+		}
+	} else {
+		err = e.update(mark)
+	}
+	if err != nil {
+		return fmt.Errorf("mark %s as closed: %w", e.path, err)
+	}
+	return nil
+}
+
+// letGo releases the resources that Open acquired. If the handle is dead, it unlocks and closes the
+// file without calling bbolt.
+func (e *Engine) letGo() error {
+	e.copies.end()
+	if e.disk != nil {
+		e.disk.Close()
+	}
+	if e.journal != nil {
+		e.journal.close()
+	}
+	if e.memtable != nil {
+		e.memtable.reset()
+		e.memtable.kept.drop()
+	}
+	if e.handle != nil && e.dead.Load() == nil {
+		err := guarded(e.handle.close)
+		if _, panicked := errors.AsType[*panicError](err); !panicked {
+			return err
+		}
+		e.die("close", err)
+	}
+	if e.file == nil {
+		return nil
+	}
+	unlockFile(e.file)
+	if err := e.file.Close(); err != nil && !errors.Is(err, os.ErrClosed) {
+		return err
+	}
+	return nil
+}

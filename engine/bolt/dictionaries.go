@@ -1,0 +1,320 @@
+package bolt
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+// dictionaries holds the compression dictionaries for snapshots. Snapshots of one kind have most of
+// their bytes in common, but each is too short to compress well by itself.
+//
+//  1. A dictionary contains only bytes that snapshots of at least two machines have in common, so
+//     that no data unique to a purged machine stays in the file.
+//  2. It is stored in the same transaction as the first snapshots that use it, and is never changed
+//     or removed. Every transaction that reads such a snapshot can therefore read its dictionary,
+//     and the cache known, whose keys are computed from the dictionaries' bytes, is never stale.
+//  3. It is stored twice, in two buckets, because one wrong byte in it would corrupt many machines.
+//     Open repairs one copy from the other.
+//  4. A pinned snapshot is stored without a dictionary, so that machines with events can be rebuilt
+//     from it even if a dictionary is lost.
+//  5. A kind gets a new dictionary when that saves at least 10%. The older ones are kept.
+type dictionaries struct {
+	e       *Engine
+	keys    *format.Keyring
+	known   sync.Map            // ID -> *format.Dictionary
+	samples map[uint32]*samples // by kind; used in write transactions only
+}
+
+// choose returns the dictionary for each kind among the snapshots to be stored. If there are enough
+// samples and they yield a better dictionary than the kind's current one, it stores the new one
+// first.
+func (b *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map[uint32]*format.Dictionary, error) {
+	if len(snapshots) == 0 || w.opt.noCompression {
+		return nil, nil
+	}
+	counts := map[uint32]int{}
+	for i := range snapshots {
+		if !snapshots[i].drop {
+			counts[snapshots[i].kind]++
+		}
+	}
+	chosen := map[uint32]*format.Dictionary{}
+	for kind, n := range counts {
+		s := b.samplesOf(kind, w.opt.dictionaryDue)
+		s.sample(snapshots, kind, max(1, n/(4*sampledMachines)))
+		d, generations := b.newest(w.tx, kind)
+		if s.ready() && generations < maxDictionaries {
+			b.readAll(w.tx) // a new dictionary must not reuse an ID
+			if better := s.better(d); better != nil && b.learn(better) {
+				d = better
+				if err := b.put(w, kind, generations+1, d); err != nil {
+					return nil, err
+				}
+			}
+		}
+		if d != nil {
+			chosen[kind] = d
+		}
+	}
+	return chosen, nil
+}
+
+// samplesOf returns the samples of a kind. If the kind has none yet, its first dictionary is built
+// after due snapshots.
+func (b *dictionaries) samplesOf(kind uint32, due int) *samples {
+	if b.samples == nil {
+		b.samples = map[uint32]*samples{}
+	}
+	s := b.samples[kind]
+	if s == nil {
+		s = &samples{due: due}
+		b.samples[kind] = s
+	}
+	return s
+}
+
+// newest returns the latest intact dictionary of a kind, or nil if there is none, and the number of
+// dictionaries that have been created for the kind.
+func (b *dictionaries) newest(tx *txn, kind uint32) (d *format.Dictionary, generations uint32) {
+	for _, t := range []*tree{&tx.dictionaries, &tx.copies} {
+		cur := t.cursor()
+		for k, v := cur.before(dictionaryKey(kind, ^uint32(0))); len(k) == dictionaryKeyLen && binary.BigEndian.Uint32(k) == kind; k, v = cur.prev() {
+			n := binary.BigEndian.Uint32(k[4:])
+			if len(v) >= format.HeaderLen && format.PeekHeader(v).Seq == uint64(n) { // otherwise the key is corrupt
+				generations = max(generations, n)
+				break
+			}
+		}
+	}
+	for n := generations; n > 0; n-- {
+		if d, err := b.get(tx, dictionaryKey(kind, n)); err == nil {
+			return d, generations
+		}
+	}
+	return nil, generations
+}
+
+// get reads a dictionary or its copy.
+func (b *dictionaries) get(tx *txn, k []byte) (*format.Dictionary, error) {
+	d, err := b.parse(k, tx.dictionaries.get(k))
+	if err != nil && tx.copies.there() {
+		if d, err2 := b.parse(k, tx.copies.get(k)); err2 == nil {
+			return d, nil
+		}
+	}
+	return d, err
+}
+
+// parse parses v, the dictionary stored under k, and adds it to the known ones. v is nil if the
+// dictionary is missing.
+func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
+	if v == nil {
+		return nil, fmt.Errorf("dictionary %x is missing", k)
+	}
+	h, payload, err := format.ParseSealed(v, format.LongestDictionary)
+	if err == nil {
+		payload, _, err = b.keys.Open(nil, &h, payload)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("dictionary %x: %w", k, err)
+	case h.Type != format.TypeDictionary || h.Flags != 0 || len(k) != dictionaryKeyLen ||
+		h.Kind != binary.BigEndian.Uint32(k) || h.Seq != uint64(binary.BigEndian.Uint32(k[4:])):
+		return nil, fmt.Errorf("dictionary %x: the value is %s %d of kind %d", k, h.Type, h.Seq, h.Kind)
+	}
+	text, _, err := format.Decode(nil, h.Codec, payload, h.Raw)
+	if err != nil {
+		return nil, fmt.Errorf("dictionary %x: %w", k, err)
+	}
+	if d, ok := b.known.Load(keySum(text)); ok && bytes.Equal(d.(*format.Dictionary).Bytes(), text) {
+		return d.(*format.Dictionary), nil
+	}
+	d, err := format.NewDictionary(bytes.Clone(text))
+	if err == nil && !b.learn(d) {
+		err = fmt.Errorf("another dictionary has the id %08x too", d.ID())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("dictionary %x: %w", k, err)
+	}
+	return d, nil
+}
+
+// learn adds a dictionary to the known ones. It returns false if a different dictionary has the
+// same ID.
+func (b *dictionaries) learn(d *format.Dictionary) (ok bool) {
+	have, _ := b.known.LoadOrStore(d.ID(), d)
+	return bytes.Equal(have.(*format.Dictionary).Bytes(), d.Bytes())
+}
+
+// put stores a dictionary in both buckets.
+func (b *dictionaries) put(w *bucketWriter, kind, generation uint32, d *format.Dictionary) error {
+	key := dictionaryKey(kind, generation)
+	h := format.Header{Type: format.TypeDictionary, Kind: kind, Number: uint64(d.ID()), Seq: uint64(generation)}
+	if w.tx.cipher() != nil {
+		h.Number = 0 // the ID is a checksum of the plaintext
+	}
+	text := w.encode(&h, d.Bytes(), nil)
+	value := w.tx.cipher().AppendValue(nil, h, text, nil)
+	return errors.Join(w.tx.dictionaries.put(key, value), w.tx.copies.put(key, value))
+}
+
+// dictionaryKeyLen is the length of a key in the dictionaries and copies buckets: the kind's number
+// (4 bytes), and the dictionary's number within the kind, starting at 1 (4 bytes).
+const dictionaryKeyLen = 8
+
+func dictionaryKey(kind, generation uint32) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, kind), generation)
+}
+
+// forget removes the sample of a machine that is purged.
+func (b *dictionaries) forget(number uint64) {
+	for _, s := range b.samples {
+		s.of = slices.DeleteFunc(s.of, func(have machineSample) bool { return have.number == number })
+	}
+}
+
+// decode decodes a payload that was encoded with one of the file's
+// dictionaries. The scratch buffer is used as in [format.Decode].
+func (b *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, newScratch []byte, err error) {
+	id, err := format.DictionaryID(payload)
+	if err != nil {
+		return nil, scratch, err
+	}
+	d, ok := b.known.Load(id)
+	if !ok {
+		if err := b.e.view(func(tx *txn) error { b.readAll(tx); return nil }); err != nil {
+			return nil, scratch, err
+		}
+		if d, ok = b.known.Load(id); !ok {
+			return nil, scratch, fmt.Errorf("its dictionary %08x is missing or damaged", id)
+		}
+	}
+	return d.(*format.Dictionary).Decode(scratch, payload, raw)
+}
+
+// readAll adds all intact dictionaries of the file to the known ones.
+func (b *dictionaries) readAll(tx *txn) {
+	for _, t := range []*tree{&tx.dictionaries, &tx.copies} {
+		if !t.there() {
+			continue
+		}
+		cur := t.cursor()
+		for k, v := cur.first(); k != nil; k, v = cur.next() {
+			b.parse(k, v) // a corrupt one may have an intact copy; if not, decode reports it
+		}
+	}
+}
+
+// repairCopies rewrites each missing or corrupt copy of a dictionary from the other copy, and
+// returns the number of copies written.
+func (b *dictionaries) repairCopies(tx *txn) (repaired int, err error) {
+	for _, pair := range [][2]*tree{{&tx.dictionaries, &tx.copies}, {&tx.copies, &tx.dictionaries}} {
+		from, to := pair[0], pair[1]
+		var keys [][]byte
+		cur := from.cursor()
+		for k, v := cur.first(); k != nil; k, v = cur.next() {
+			if _, err := b.parse(k, v); err != nil {
+				continue
+			}
+			if _, err := b.parse(k, to.get(k)); err != nil {
+				keys = append(keys, bytes.Clone(k))
+			}
+		}
+		for _, k := range keys {
+			if err := to.put(k, bytes.Clone(from.get(k))); err != nil {
+				return repaired, err
+			}
+			repaired++
+		}
+	}
+	return repaired, nil
+}
+
+// samples holds the snapshots of one kind from which a dictionary is built.
+type samples struct {
+	seen int // number of snapshots since the file was opened
+	due  int // value of seen at which the next dictionary is built
+	next int // index of the sample that is replaced next
+	of   []machineSample
+}
+
+type machineSample struct {
+	number uint64 // of the machine
+	bytes  []byte // the start of its latest sampled snapshot
+}
+
+const (
+	sampledMachines = 16      // maximum number of samples
+	fewestMachines  = 4       // minimum number of samples for a dictionary
+	sampleBytes     = 4 << 10 // maximum length of a sample
+	firstDue        = 16      // default number of snapshots before the first dictionary
+	laterDue        = 2       // factor for the number of snapshots before the next one
+	maxDictionaries = 32      // of a kind
+)
+
+// sample samples the snapshots of a kind at intervals of each, and retains only the latest sample
+// per machine. It skips snapshots at seq 0, because the state of a new machine is not
+// representative.
+func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
+	n := 0
+	for i := range all {
+		snap := &all[i]
+		if snap.drop || snap.kind != kind || snap.seq == 0 || len(snap.bytes) > format.LongestShared {
+			continue
+		}
+		s.seen++
+		if n++; n%each != 0 {
+			continue
+		}
+		at := slices.IndexFunc(s.of, func(have machineSample) bool { return have.number == snap.number })
+		switch {
+		case at >= 0:
+		case len(s.of) < sampledMachines:
+			at = len(s.of)
+			s.of = append(s.of, machineSample{})
+		default:
+			at = s.next % len(s.of)
+			s.next = at + 1
+		}
+		s.of[at].number = snap.number
+		s.of[at].bytes = append(s.of[at].bytes[:0], snap.bytes[:min(len(snap.bytes), sampleBytes)]...)
+	}
+}
+
+func (s *samples) ready() bool { return s.seen >= s.due && len(s.of) >= fewestMachines }
+
+// better returns a dictionary built from the samples, or nil if it does not make them at least 10%
+// smaller than the dictionary than does. than may be nil.
+func (s *samples) better(than *format.Dictionary) *format.Dictionary {
+	s.due = s.seen * laterDue
+	var payloads [][]byte
+	for i := range s.of {
+		payloads = append(payloads, s.of[i].bytes)
+	}
+	d, err := format.NewDictionary(format.Common(payloads, format.LongestDictionary))
+	if err != nil { // the samples have too few bytes in common
+		return nil
+	}
+	encode := format.Encode
+	if than != nil {
+		encode = than.Encode
+	}
+	before, after := 0, 0
+	var scratch, encoded []byte
+	for _, p := range payloads {
+		encoded, _, scratch = encode(scratch, p)
+		before += len(encoded)
+		encoded, _, scratch = d.Encode(scratch, p)
+		after += len(encoded)
+	}
+	if after*10 > before*9 {
+		return nil
+	}
+	return d
+}

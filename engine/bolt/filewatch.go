@@ -1,0 +1,149 @@
+package bolt
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+)
+
+// fileName tracks the path at which the next Open must find the file. A file that is removed,
+// renamed or replaced while it is open can still be written, but a process that opens the path
+// later would see none of those writes. Each write is therefore acknowledged only after checking
+// that the path still refers to the file.
+//
+// The path may be a symbolic link. It is absolute, so it does not depend on the working directory.
+// Code that deliberately replaces the file calls keep again, while holding all the locks under
+// which writes are acknowledged.
+type fileName struct {
+	path   string
+	file   *os.File
+	id     fileID // identifies file
+	log    *slog.Logger
+	size   atomic.Int64 // a lower bound on the file's size
+	unseen atomic.Bool  // a stat of the path has failed, and that was logged
+}
+
+// keep records f as the file that must stay at path.
+func (n *fileName) keep(path string, f *os.File) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if n.path, err = filepath.Abs(path); err != nil {
+		return err
+	}
+	n.file, n.id = f, idOf(info)
+	return nil
+}
+
+// check returns the reason why the next Open would not find the file, or nil if it would. It costs
+// one system call.
+func (n *fileName) check() error {
+	if n.id.isAt(n.path, n.size.Load()) { // load the size first, because it only grows
+		return nil
+	}
+	return n.lost()
+}
+
+// lost is the slow path of check. A path that cannot be examined, because a directory's permissions
+// have changed or a network is down, says nothing about the file. The file then counts as found as
+// long as it has any name.
+func (n *fileName) lost() error {
+	least := n.size.Load()
+	open, err := n.file.Stat()
+	if err != nil {
+		return fmt.Errorf("%s cannot be found: %w", n.path, err)
+	}
+	at, err := os.Stat(n.path)
+	switch linked := idOf(open).linked(&n.id); {
+	case err == nil && os.SameFile(at, open) && open.Size() < least:
+		return fmt.Errorf("%s was cut off at %d of %d bytes", n.path, open.Size(), least)
+	case err == nil && os.SameFile(at, open) && linked: // the file system has changed its inode number
+		return nil
+	case err == nil && os.SameFile(at, open): // through a bind mount or a descriptor
+		return fmt.Errorf("%s was removed", n.path)
+	case err == nil && linked:
+		return fmt.Errorf("%s is another file now; the open one is at %s", n.path, n.now())
+	case err == nil:
+		return fmt.Errorf("%s was replaced by another file", n.path)
+	case !linked:
+		return fmt.Errorf("%s was removed", n.path)
+	case leadsNowhere(err):
+		return fmt.Errorf("%s was renamed; it is at %s", n.path, n.now())
+	}
+	if !n.unseen.Swap(true) {
+		n.log.Warn("the path of the file cannot be looked at: it is not known whether the next Open finds the file", "file", n.path, "error", err)
+	}
+	return nil
+}
+
+// now returns the path of the open file, as far as the system reports it.
+func (n *fileName) now() string {
+	at, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", n.file.Fd()))
+	if err == nil && !strings.HasSuffix(at, " (deleted)") {
+		return at
+	}
+	return "another path"
+}
+
+// newestPage remembers the bytes of the latest transaction's meta page. If the file's bytes differ,
+// another program has overwritten the file, for example by copying a backup over a database that is
+// in use. Any further write would then be lost or would corrupt the file.
+type newestPage struct {
+	path string                // for errors
+	tx   atomic.Uint64         // the page's transaction ID
+	gone atomic.Pointer[error] // the error that check returned on finding the file overwritten
+	mu   sync.Mutex
+	meta *pagecheck.Meta // nil before the first transaction
+	have [pagecheck.MetaEnd]byte
+}
+
+// follow records the meta page after a transaction. The next transaction writes the other meta
+// page, so this one stays in the file until follow is called again. If the previous page is gone,
+// the file was overwritten during the transaction; follow then changes nothing, and check reports
+// the problem from then on.
+func (p *newestPage) follow(f *os.File) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.compare(f) == nil {
+		metas := pagecheck.ReadMetas(f)
+		if p.meta = metas.Newest(); p.meta != nil {
+			p.tx.Store(p.meta.Tx)
+		}
+	}
+}
+
+// check returns an error if the file no longer contains the page. It costs one system call.
+func (p *newestPage) check(f *os.File) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	err := p.compare(f)
+	if errors.Is(err, errOverwritten) {
+		p.gone.CompareAndSwap(nil, &err)
+	}
+	return err
+}
+
+var errOverwritten = errors.New("another program has written over")
+
+// compare implements check. The caller must hold mu.
+func (p *newestPage) compare(f *os.File) error {
+	if p.meta == nil {
+		return nil
+	}
+	if _, err := f.ReadAt(p.have[:], p.meta.At); err != nil {
+		return fmt.Errorf("%s cannot be read: %w", p.path, err)
+	}
+	if !bytes.Equal(p.have[:], p.meta.Raw[:]) {
+		return fmt.Errorf("%w %s", errOverwritten, p.path)
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package bolt
+
+import (
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// headCache caches recently written machines, with one memtableMachine per key. It has two halves:
+// when the active half is full, the frozen half is dropped and the active half becomes the frozen
+// one. Only the committer changes heads, so the cache is never stale.
+type headCache struct {
+	active, frozen map[string]*memtableMachine
+	epoch          uint64 // increases whenever machines are dropped
+	group          uint64 // the number of the group being committed
+}
+
+// memtableMachine is what the committer knows about a machine: its head without the caller's bytes,
+// and its index in a generation of the memtable.
+type memtableMachine struct {
+	head       storedHead
+	generation uint64 // 0 = not in any generation
+	at         int32  // index in generation.newest
+
+	cache *headCache
+	epoch uint64        // the epoch in which it was put into the active half; 0 = never
+	group uint64        // the last group that it was part of
+	state *machineState // its state in that group
+}
+
+const headsKept = 16 << 10 // in each half
+
+// known returns the machine that an earlier group saved in memo. It returns nil if that entry has
+// been evicted, because the cache may now have a different entry for the same key.
+func (c *headCache) known(memo *engine.Memo) *memtableMachine {
+	if memo == nil {
+		return nil
+	}
+	m, _ := memo.Known.(*memtableMachine)
+	if m == nil || m.cache != c || m.group != c.group && !c.has(m) {
+		return nil
+	}
+	return m
+}
+
+// has reports whether the machine is in one of the halves.
+func (c *headCache) has(m *memtableMachine) bool { return m.epoch > 0 && m.epoch+1 >= c.epoch }
+
+// get returns a machine, or nil.
+func (c *headCache) get(machine string) *memtableMachine {
+	if m := c.active[machine]; m != nil {
+		return m
+	}
+	return c.frozen[machine]
+}
+
+// put adds a machine, or keeps it from being dropped.
+func (c *headCache) put(machine string, m *memtableMachine) {
+	if m.epoch == c.epoch && c.active != nil {
+		return
+	}
+	if c.active == nil || len(c.active) >= headsKept {
+		c.active, c.frozen = make(map[string]*memtableMachine, headsKept/4), c.active
+		c.epoch++
+	}
+	m.epoch = c.epoch
+	c.active[machine] = m
+}
+
+// clear drops all machines.
+func (c *headCache) clear() {
+	c.active, c.frozen = nil, nil
+	c.epoch += 2
+}

@@ -1,0 +1,343 @@
+package bolt
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/advice"
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+// journalState describes the journal of an open file: its location, and the LSN up to which it is
+// checkpointed.
+type journalState struct {
+	id           journal.ID // of the file
+	there        bool       // the file has a journal
+	root         uint64     // the page that holds it
+	checkpointed uint64     // LSN of the latest group in the buckets
+	ahead        ahead      // the parts of later groups that are already in the buckets
+	salt         journal.Salt
+	lost         error // why the state or the head must be recreated; nil if both are intact
+
+	place  journal.Range // as if all pieces followed the first one
+	head   journal.Head
+	pieces pieces
+
+	value []byte // zeroed buffer for one piece of a journal that is not in the file yet; released by free
+}
+
+// read locates the journal and reads its state. If the file was closed cleanly, the journal is
+// empty and a corrupt state can be recreated. Otherwise a corrupt state is an error, because it is
+// impossible to tell which journal records are newer than the buckets.
+func (s *journalState) read(tx *txn, clean bool) (err error) {
+	s.root, s.there = tx.journalRoot()
+	if s.checkpointed, s.salt, err = parseJournalState(tx); err == nil {
+		s.ahead, err = parseAhead(tx)
+	}
+	switch {
+	case errors.Is(err, format.ErrNewer):
+		return fmt.Errorf("%w: the state of the journal: %w", engine.ErrNewer, err)
+	case err != nil && s.there && !clean:
+		return fmt.Errorf("%w: the state of the journal: %w: the file was not closed, so the journal may hold writes that were acknowledged, "+
+			"and without its state they cannot be told from older ones: %w", engine.ErrCorrupt, err, advice.ErrSalvage)
+	case !s.there && tx.counters.get(countersJournal) != nil && !clean:
+		return fmt.Errorf("%w: the bucket of the journal is missing, and the file was not closed: the journal may hold writes that were acknowledged: %w", engine.ErrCorrupt, advice.ErrSalvage)
+	case err != nil && s.there:
+		s.lost = fmt.Errorf("the state of the journal: %w", err)
+	}
+	return nil
+}
+
+// parseJournalState returns the checkpointed LSN and the salt, both zero if the file
+// never had a journal.
+func parseJournalState(tx *txn) (checkpointed uint64, salt journal.Salt, err error) {
+	b := tx.counters.get(countersJournal)
+	if b == nil {
+		if _, there := tx.journalRoot(); there {
+			return 0, salt, errors.New("it is missing")
+		}
+		return 0, salt, nil
+	}
+	h, payload, err := format.ParseValue(b, longestMeta)
+	if err != nil {
+		return 0, salt, err
+	}
+	if h.Type != format.TypeJournal || len(payload) < journalStateLen {
+		return 0, salt, fmt.Errorf("value is a %s of %d bytes", h.Type, len(payload))
+	}
+	fields, err := format.Field(payload[journalStateLen:], fieldAhead, fieldOlderSalt)
+	if err != nil {
+		return 0, salt, err
+	}
+	salt.Own = [8]byte(payload[8:journalStateLen])
+	if len(fields) == aheadLen+olderSaltLen {
+		older := fields[aheadLen:]
+		salt.Older, salt.Until = [8]byte(older), binary.BigEndian.Uint64(older[8:])
+	}
+	return binary.BigEndian.Uint64(payload), salt, nil
+}
+
+// putJournalState stores the checkpointed LSN and the salt. The buckets must contain no part of a
+// later group.
+func putJournalState(tx *txn, checkpointed uint64, salt journal.Salt) error {
+	return putJournalStateAhead(tx, checkpointed, salt, ahead{})
+}
+
+func putJournalStateAhead(tx *txn, checkpointed uint64, salt journal.Salt, a ahead) error {
+	b := append(binary.BigEndian.AppendUint64(nil, checkpointed), salt.Own[:]...)
+	if salt.Until > checkpointed {
+		older := binary.BigEndian.AppendUint64(append(a.numbers(), salt.Older[:]...), salt.Until)
+		b = format.AppendField(b, fieldOlderSalt, older)
+	} else {
+		b = a.append(b)
+	}
+	return tx.counters.put(countersJournal, format.AppendValue(nil, &format.Header{Type: format.TypeJournal, Raw: uint32(len(b))}, b, nil))
+}
+
+// checkpointedAfter returns the checkpointed LSN once all entries are stored.
+func (s *journalState) checkpointedAfter(entries []journalEntry) uint64 {
+	if n := len(entries); n > 0 {
+		return entries[n-1].lsn
+	}
+	return s.checkpointed
+}
+
+// journalStateLen is the length of the stored state without its fields: checkpointed LSN 8,
+// salt 8, big-endian.
+const journalStateLen = 16
+
+// locate sets place, head and pieces of the journal whose page is root.
+func (s *journalState) locate(e *Engine) error {
+	info, err := e.file.Stat()
+	if err != nil {
+		return err
+	}
+	s.pieces = pieces{}
+	place, values, err := findJournal(e.file, info.Size(), s.root, e.handle.pageSize())
+	if s.place = place; err != nil {
+		return err
+	}
+	if s.head, err = journal.ReadHead(e.file, s.place); err != nil {
+		return journalError(e.path, err)
+	}
+	s.pieces = pieces{values, s.head.Start, s.size() / int64(len(values))}
+	return nil
+}
+
+// reader wraps f so that package journal sees the pieces as one contiguous range.
+func (s *journalState) reader(f io.ReaderAt) io.ReaderAt {
+	if len(s.pieces.values) == 1 {
+		return f
+	}
+	return piecesReader{f, &s.pieces}
+}
+
+// file is like reader, but for reading and writing.
+func (s *journalState) file(f journal.File) journal.File {
+	if len(s.pieces.values) == 1 {
+		return f
+	}
+	pieces := s.pieces // s may later describe another journal
+	return piecesFile{f, &pieces}
+}
+
+// find sets root, place and head of the journal that the last transaction stored.
+func (s *journalState) find(e *Engine) error {
+	if err := e.view(func(tx *txn) error { s.root, s.there = tx.journalRoot(); return nil }); err != nil {
+		return err
+	}
+	return s.locate(e)
+}
+
+// lay lays out s as a new journal of the given size, in one piece, without writing it to the file.
+// The caller must call free.
+func (s *journalState) lay(e *Engine, size int64) error {
+	segment, segments := e.opt.segmentSize(size)
+	return s.layPieces(e, segment, segments, 1)
+}
+
+// layPieces is like lay for a journal of n pieces, each with the given size and number of segments.
+// The caller must call free.
+func (s *journalState) layPieces(e *Engine, segment, segments, n int64) (err error) {
+	page := max(e.handle.pageSize(), journal.Align)
+	r := journal.Range{Offset: pagecheck.SingleAt(string(journalValue)), Page: page}
+	piece := (r.Offset+journal.HeadSize+page-1)/page*page - r.Offset + segment*segments // up to the end of a page
+	r.Length = n * piece
+	s.place, s.pieces, s.salt = r, pieces{values: make([]int64, n)}, journal.NewSalt()
+	if s.head, err = journal.NewHead(r, segment, s.id); err != nil {
+		return err
+	}
+	s.head.Segments = n * segments
+	s.value, err = mapZeros(int(piece))
+	provide(s.value)
+	return err
+}
+
+// free releases the memory that lay allocated. No transaction may still be using it.
+func (s *journalState) free() {
+	unmapZeros(s.value)
+	s.value = nil
+}
+
+// blank returns the initial content of a new journal, or of each of its pieces. last is the last
+// LSN that was assigned.
+func (s *journalState) blank(last uint64) []byte {
+	s.head.Append(s.value[:0])
+	s.head.Blank(s.value, last)
+	return s.value
+}
+
+// put stores the journal that lay prepared, replacing any existing one. The value is stored once,
+// in full, and bbolt never rewrites it.
+func (s *journalState) put(tx *txn, checkpointed uint64) error {
+	if s.there {
+		if err := tx.removeJournal(); err != nil {
+			return err
+		}
+	}
+	if err := tx.createJournal(s.blank(checkpointed)); err != nil {
+		return err
+	}
+	s.checkpointed = checkpointed
+	return putJournalState(tx, checkpointed, s.salt)
+}
+
+// putPieces is like put, but runs its own transactions and also handles a journal of several
+// pieces, with one transaction per piece. No groups may be committed concurrently.
+func (s *journalState) putPieces(e *Engine, checkpointed uint64) error {
+	n := len(s.pieces.values)
+	if n == 1 {
+		return e.update(func(tx *txn) error { return s.put(tx, checkpointed) })
+	}
+	value := s.blank(checkpointed)
+	s.checkpointed = checkpointed
+	for i := range n + 1 {
+		err := e.update(func(tx *txn) error {
+			if i < n {
+				return tx.addToSpare(i, n, value)
+			}
+			return errors.Join(tx.useSpare(), putJournalState(tx, checkpointed, s.salt))
+		})
+		if err != nil {
+			return errors.Join(err, e.update((*txn).removeSpare))
+		}
+	}
+	return nil
+}
+
+// aligned reports whether the file has a journal whose location (R2) and format allow writing to
+// it.
+func (s *journalState) aligned() bool {
+	return s.there && s.head.Writable() &&
+		!slices.ContainsFunc(s.pieces.values, func(at int64) bool { return (at+s.head.Start)%s.place.Page != 0 })
+}
+
+// size returns the journal's capacity for records, in bytes.
+func (s *journalState) size() int64 { return s.head.Segment * s.head.Segments }
+
+// records returns the ranges of the file, as start and end offsets, that hold the records.
+func (s *journalState) records() (parts [][2]int64) {
+	for _, at := range s.pieces.values {
+		parts = append(parts, [2]int64{at + s.pieces.start, at + s.pieces.start + s.pieces.length})
+	}
+	return parts
+}
+
+// journalError wraps an error of package journal so that it matches the errors of package engine.
+func journalError(path string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, journal.ErrNewer):
+		return fmt.Errorf("%w: %w", engine.ErrNewer, err)
+	case errors.Is(err, journal.ErrCorrupt), errors.Is(err, journal.ErrForeign):
+		return fmt.Errorf("%w: %s: %w", engine.ErrCorrupt, path, err)
+	}
+	return err
+}
+
+// pieces maps a journal that is spread over several ranges of the file to one contiguous range, as
+// package journal expects. Offsets before the first record are file offsets, as are all offsets of
+// a journal in one piece.
+//
+// A journal grows in pieces because commits wait while the disk is busy: up to 0.2 s for a
+// transaction that writes 40 MiB, but only a few milliseconds for one that writes a piece.
+type pieces struct {
+	values []int64 // where the value of each piece begins in the file
+	start  int64   // of the records in each value
+	length int64   // of the records in each value
+}
+
+// each splits b at piece boundaries, and calls fn with each part and its file offset.
+func (p *pieces) each(b []byte, off int64, fn func(b []byte, off int64) (int, error)) (done int, err error) {
+	for len(b) > 0 {
+		at, n := off, len(b)
+		if records := off - p.values[0] - p.start; records >= 0 && records/p.length < int64(len(p.values)) {
+			at = p.values[records/p.length] + p.start + records%p.length
+			n = int(min(int64(n), p.length-records%p.length))
+		}
+		wrote, err := fn(b[:n], at)
+		done += wrote
+		if err != nil || wrote < n {
+			return done, err
+		}
+		b, off = b[n:], off+int64(n)
+	}
+	return done, nil
+}
+
+// piecesReader reads a journal in pieces.
+type piecesReader struct {
+	io.ReaderAt
+	*pieces
+}
+
+func (r piecesReader) ReadAt(b []byte, off int64) (int, error) {
+	return r.each(b, off, r.ReaderAt.ReadAt)
+}
+
+// piecesFile reads and writes a journal in pieces.
+type piecesFile struct {
+	journal.File
+	*pieces
+}
+
+func (f piecesFile) ReadAt(b []byte, off int64) (int, error) { return f.each(b, off, f.File.ReadAt) }
+
+func (f piecesFile) WriteAt(b []byte, off int64) (int, error) { return f.each(b, off, f.File.WriteAt) }
+
+// findJournal locates the values that hold the journal by reading their leaf pages directly. Each
+// of these pages has only one key (R3).
+func findJournal(f io.ReaderAt, size int64, root uint64, page int64) (place journal.Range, values []int64, err error) {
+	defer func() {
+		if errors.Is(err, pagecheck.ErrDamaged) {
+			err = fmt.Errorf("%w: the journal's bucket: %w", engine.ErrCorrupt, err)
+		} else if err != nil {
+			err = fmt.Errorf("the journal's bucket: %w", err)
+		}
+	}()
+	roots, err := pagecheck.Buckets(f, size, page, root)
+	if err != nil {
+		return place, nil, err
+	}
+	if len(roots) == 0 {
+		roots = []uint64{root}
+	}
+	for i, root := range roots {
+		at, length, err := pagecheck.Single(f, size, page, root, string(journalValue))
+		if err == nil && i > 0 && length != place.Length {
+			err = fmt.Errorf("%w: piece %d of the journal has %d bytes, the first one %d", pagecheck.ErrDamaged, i, length, place.Length)
+		}
+		if err != nil {
+			return journal.Range{}, nil, err
+		}
+		values, place.Length = append(values, at), length
+	}
+	return journal.Range{Offset: values[0], Length: place.Length * int64(len(values)), Page: max(page, journal.Align)}, values, nil
+}

@@ -1,0 +1,139 @@
+package bolt
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+// Note reads a note.
+func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	var value []byte
+	err := e.view(func(tx *txn) error {
+		b := tx.meta.get(noteKey(name))
+		if b == nil {
+			return nil
+		}
+		payload, err := parseNote(tx, b, name, e.opt.maxValue())
+		value = append([]byte{}, payload...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return value, nil
+}
+
+// SetNote stores a note in its own transaction.
+func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
+	return e.storeNote(ctx, name, value, func(*txn) error { return nil })
+}
+
+// SwapNote stores a note in its own transaction if the note's current value is old.
+func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
+	errOther := errors.New("the note has another value")
+	err := e.storeNote(ctx, name, value, func(tx *txn) error {
+		b := tx.meta.get(noteKey(name))
+		if b == nil || old == nil {
+			if b != nil || old != nil {
+				return errOther
+			}
+			return nil
+		}
+		have, err := parseNote(tx, b, name, e.opt.maxValue())
+		if err == nil && !bytes.Equal(have, old) {
+			err = errOther
+		}
+		return err
+	})
+	if errors.Is(err, errOther) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Notes returns the names of all notes.
+func (e *Engine) Notes(ctx context.Context) ([]string, error) { return noteNames(ctx, e) }
+
+// storeNote stores a note in its own transaction, unless allowed returns an error.
+func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allowed func(*txn) error) error {
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
+	}
+	if len(name) > maxKey || len(value) > e.opt.maxStep {
+		return fmt.Errorf("%w: %w: note of %d bytes under a name of %d", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name))
+	}
+	return exclusively(e, func() error {
+		var stored []byte
+		err := e.update(func(tx *txn) error {
+			if err := allowed(tx); err != nil {
+				return err
+			}
+			if value == nil {
+				return tx.meta.remove(noteKey(name))
+			}
+			err := putNote(tx, name, value)
+			stored = bytes.Clone(tx.meta.get(noteKey(name)))
+			return err
+		})
+		if err == nil {
+			e.changes.note(e.counters.pos, name, stored)
+		}
+		return err
+	})
+}
+
+// putNote stores a note. The payload is the big-endian CRC-32C of the name, followed by the value.
+func putNote(tx *txn, name string, value []byte) error {
+	sum := keySum([]byte(name))
+	part := []byte{byte(sum >> 24), byte(sum >> 16), byte(sum >> 8), byte(sum)}
+	h := format.Header{Type: format.TypeNote, Raw: uint32(len(part) + len(value))}
+	return tx.meta.put(noteKey(name), tx.cipher().AppendValue(nil, h, part, value))
+}
+
+// parseNote decodes the note in b, which may be at most limit bytes long. The result may alias b.
+func parseNote(tx *txn, b []byte, name string, limit int) ([]byte, error) {
+	h, payload, err := format.ParseSealed(b, limit)
+	if err == nil {
+		payload, _, err = tx.keys.Open(nil, &h, payload)
+	}
+	switch sum := keySum([]byte(name)); {
+	case errors.Is(err, format.ErrNewer):
+		return nil, fmt.Errorf("%w: note %q: %w", engine.ErrNewer, name, err)
+	case err != nil:
+		return nil, fmt.Errorf("%w: note %q: %w", engine.ErrCorrupt, name, err)
+	case h.Type != format.TypeNote || len(payload) < 4:
+		return nil, fmt.Errorf("%w: note %q is a %s of %d bytes", engine.ErrCorrupt, name, h.Type, len(payload))
+	case payload[0] != byte(sum>>24) || payload[1] != byte(sum>>16) || payload[2] != byte(sum>>8) || payload[3] != byte(sum):
+		return nil, fmt.Errorf("%w: the value of note %q belongs to another name", engine.ErrCorrupt, name)
+	}
+	return payload[4:], nil
+}
+
+// noteNames returns the sorted names of all notes except the engine's own.
+func noteNames(ctx context.Context, e *Engine) (names []string, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	err = e.view(func(tx *txn) error {
+		names = nil
+		cur := tx.meta.cursor()
+		for k, _ := cur.seek([]byte(metaNote)); bytes.HasPrefix(k, []byte(metaNote)); k, _ = cur.next() {
+			if name := string(k[len(metaNote):]); name != noteIDs {
+				names = append(names, name)
+			}
+		}
+		return nil
+	})
+	return names, err
+}
+
+// noteKey returns the key of a note in bucket meta.
+func noteKey(name string) []byte { return []byte(metaNote + name) }

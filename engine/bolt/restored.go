@@ -1,0 +1,104 @@
+package bolt
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/format"
+)
+
+// fieldRestored is the field of an era that MarkRestored began. Older releases skip it, because its
+// number is odd. It contains three big-endian 8-byte numbers: the opening, the change, and the
+// file's creation time. Every Open for writing replaces that era, so the field does not survive a
+// write.
+const (
+	fieldRestored = 1
+	restoredLen   = 24
+)
+
+// restoredLockWait is how long MarkRestored waits for the lock of the file.
+const restoredLockWait = 3 * time.Second
+
+// restoredFrom identifies the change whose state a restored file has. The zero value means unknown.
+type restoredFrom struct{ opening, change uint64 }
+
+// MarkRestored begins a new era in a closed copy that [Engine.Backup] or [Apply] has written, and
+// records that the copy has exactly the state after a change of an opening. The next opening for
+// writing reports both in its [engine.Origin], so that its subscriber can continue from that
+// change. If change is 0, only the era is begun. An encrypted copy needs no keys.
+func MarkRestored(path string, opening, change uint64) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	o := config{}.withDefaults()
+	err = guarded(func() error {
+		// A child process that the application is starting holds the previous Open's lock until it
+		// executes.
+		err := lockFile(f, true)
+		for deadline := time.Now().Add(restoredLockWait); errors.Is(err, engine.ErrLocked) && time.Now().Before(deadline); {
+			time.Sleep(lockPause)
+			err = lockFile(f, true)
+		}
+		if err != nil {
+			return errors.Join(err, f.Close())
+		}
+		h, err := openHandle(path, false, &o, 0, func(string, int, os.FileMode) (*os.File, error) { return f, nil })
+		if err != nil {
+			return errors.Join(err, f.Close())
+		}
+		err = writeOnce(h, &o, func(tx *txn, _ *config) error { return restoredFrom{opening, change}.put(tx) })
+		return errors.Join(err, h.close())
+	})
+	if err != nil {
+		return fmt.Errorf("mark %s as restored: %w", path, err)
+	}
+	return nil
+}
+
+func (r restoredFrom) put(tx *txn) error {
+	id, err := parseFile(tx.meta.get(metaFile), func() bool { return false })
+	if err != nil {
+		return err
+	}
+	if parseMark(tx.meta.get(metaMark)) != markBackup {
+		return errors.New("the file is not a backup, or has been opened for writing")
+	}
+	counters, err := parseCounters(tx.counters.get(countersLast))
+	if err != nil {
+		return err
+	}
+	fields := format.AppendNoFields(nil)
+	if r.change > 0 {
+		var b []byte
+		for _, n := range []uint64{r.opening, r.change, id.made} {
+			b = binary.BigEndian.AppendUint64(b, n)
+		}
+		fields = format.AppendField(nil, fieldRestored, b)
+	}
+	_, err = beginEraWith(tx, counters.pos, fields)
+	return err
+}
+
+// readRestored returns what MarkRestored has recorded, if the file is unchanged since then. A
+// salvage keeps the eras, but changes the creation time.
+func readRestored(tx *txn, found *fileState) restoredFrom {
+	if !tx.history.there() {
+		return restoredFrom{}
+	}
+	k, v := tx.history.cursor().last()
+	era, err := parseEra(k, v)
+	if err != nil || era.After != found.counters.pos || !found.clean {
+		return restoredFrom{}
+	}
+	_, payload, _ := format.ParseValue(v, longestMeta) // parseEra has checked both.
+	b, _ := format.Field(payload[eraLen:], fieldRestored)
+	if len(b) != restoredLen || binary.BigEndian.Uint64(b[16:]) != found.identity.made {
+		return restoredFrom{}
+	}
+	return restoredFrom{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
+}

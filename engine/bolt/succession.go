@@ -1,0 +1,88 @@
+package bolt
+
+import (
+	"context"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/succession"
+)
+
+func init() {
+	succession.OpenReleased = func(path string, o *Options) (*Engine, error) { return openOptions(path, o, openReleased) }
+	succession.FileOf = func(e any) succession.File {
+		if e, ok := e.(interface{ successionFile() successionFile }); ok { // HiddenIDs embeds the method.
+			return e.successionFile()
+		}
+		return nil
+	}
+}
+
+// successionFile implements succession.File.
+type successionFile struct{ e *Engine }
+
+func (e *Engine) successionFile() successionFile { return successionFile{e} }
+
+func (f successionFile) KeepSpace() { f.e.keepSpace.Store(true) }
+
+func (f successionFile) RunningCheckpoint() (await func()) {
+	f.e.writing.Lock() // A vacuum replaces the journal.
+	j := f.e.journal
+	f.e.writing.Unlock()
+	if j == nil {
+		return nil
+	}
+	if !j.checkpointing.TryLock() {
+		return j.awaitCheckpoint
+	}
+	j.checkpointing.Unlock()
+	return nil
+}
+
+func (f successionFile) Prepare(ctx context.Context, leaving bool) error {
+	e := f.e
+	if err := lockWithin(ctx, &e.vacuums.still); err != nil { // A vacuum replaces the journal.
+		return err
+	}
+	defer e.vacuums.still.Unlock()
+	if e.writableErr() != nil {
+		return nil
+	}
+	if err := f.checkpoint(leaving); err != nil || !leaving {
+		return err
+	}
+	// Close unmaps the file before it unlocks it, which takes time for each page that was used.
+	return e.view(func(tx *txn) error {
+		dropMapping(tx.mapped())
+		return nil
+	})
+}
+
+// checkpoint stores the journal's content in the buckets. Unless all is set, it skips an amount
+// that Close stores in a single transaction.
+func (f successionFile) checkpoint(all bool) error {
+	j := f.e.journal
+	if j == nil {
+		return nil
+	}
+	if _, unstored := f.e.memtable.sizes(); !all && unstored.bytes <= maxKept {
+		return nil
+	}
+	j.checkpointing.Lock()
+	defer j.checkpointing.Unlock()
+	j.lastCheckpoint = time.Time{} // Otherwise checkpoints in quick succession would grow the journal.
+	return j.checkpointNow(nil, true)
+}
+
+// openReleased opens a file that a server has just released. It defers the checks as for a large
+// file. Where Open would first compare the heads with their checksum, it does so in the background.
+func openReleased(path string, c config) (*Engine, error) {
+	c.released, c.wholeCheck, c.machinesAtOnce = true, 1, 1
+	e, err := openWith(path, c)
+	if err != nil {
+		return nil, err
+	}
+	if g := e.checks.guard; g != nil && g.machines <= machinesAtOnce {
+		go g.compareAll()
+	}
+	return e, nil
+}

@@ -1,0 +1,319 @@
+package bolt
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/pace"
+)
+
+// contentChecks runs the checks of an open file, one after the other.
+type contentChecks struct {
+	running pace.Mutex
+	current *bucketCheck // the check that is between two rounds; guarded like Engine.batch
+	guard   *headGuard   // set by Open; nil if it compared all heads with their checksum, or the file is read-only
+	recheck atomic.Bool  // see session.recheck
+	bases   damagedBases
+}
+
+// run is [Engine.Check].
+func (s *contentChecks) run(ctx context.Context, e *Engine) (r engine.CheckReport, err error) {
+	s.running.Lock()
+	defer s.running.Unlock()
+	began := time.Now()
+	for i := range newTxn(nil).summed() {
+		if err = s.bucket(ctx, e, i, &r); err != nil {
+			break
+		}
+	}
+	r.Time = time.Since(began)
+	return r, err
+}
+
+// machines checks only the machines bucket.
+func (s *contentChecks) machines(ctx context.Context, e *Engine) (r engine.CheckReport, err error) {
+	s.running.Lock()
+	defer s.running.Unlock()
+	began := time.Now()
+	i := slices.IndexFunc(newTxn(nil).summed(), func(t *tree) bool { return t.number == sumMachines })
+	err = s.bucket(ctx, e, i, &r)
+	r.Time = time.Since(began)
+	return r, err
+}
+
+// bucket checks the i-th checksummed bucket.
+func (s *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine.CheckReport) (err error) {
+	var c bucketCheck
+	var name string
+	var want bucketSum
+	for err == nil && !c.all {
+		if err = ctx.Err(); err != nil {
+			break
+		}
+		before := c.bytes
+		err = withoutWrites(e, func() error {
+			return e.view(func(tx *txn) error {
+				if err := tx.sums.read(&tx.counters); err != nil {
+					return fmt.Errorf("%w: %w: open the file for writing", engine.ErrUnsupported, err)
+				}
+				t := tx.summed()[i]
+				c.number, name, want = t.number, string(t.name), tx.sums.of[t.number]
+				err := c.part(e, tx, t)
+				if s.current = &c; c.all {
+					s.current = nil
+				}
+				return err
+			})
+		})
+		engine.HaveRead(ctx, c.bytes-before)
+	}
+	if err != nil {
+		_ = withoutWrites(e, func() error { s.current = nil; return nil })
+	}
+	c.addTo(r, name, want)
+	return err
+}
+
+// withoutWrites runs fn while no write transaction runs.
+func withoutWrites(e *Engine, fn func() error) error {
+	lock := &e.writing
+	if e.journal != nil {
+		lock = &e.journal.checkpointing
+	}
+	lock.Lock()
+	defer lock.Unlock()
+	return fn()
+}
+
+// bucketCheck compares the entries of one bucket with the bucket's checksum. It reads them in
+// rounds. No write transaction runs during a round, and one that commits between two rounds adds
+// its changes to the entries that were already read. So found is always the checksum of the entries
+// below upTo.
+type bucketCheck struct {
+	number int
+	upTo   []byte // the next round starts here
+	all    bool   // all entries were read
+	found  bucketSum
+
+	// For each corrupt value or key, the amount by which the checksum would be higher if it were
+	// intact. This keeps a corrupt value, which its reader reports, from also counting as a
+	// mismatch.
+	mended  []uint64
+	entries int64 // read
+	bytes   int64
+	damaged int64
+
+	scrub    *scrub // that is running the check, or nil
+	scrubbed bool   // a scrub began the check, and has found no corruption so far
+	some     bool   // found lacks some entries, so it cannot be compared
+}
+
+// resumable reports whether a later scrub can continue the check. c may be nil.
+func (c *bucketCheck) resumable() bool { return c != nil && c.scrubbed && !c.some }
+
+// has reports whether the check is reading this bucket and has passed key. c may be nil.
+func (c *bucketCheck) has(bucket int, key []byte) bool {
+	return c != nil && c.number == bucket && bytes.Compare(key, c.upTo) < 0
+}
+
+// committed adds a transaction's changes to the entries that were already read. c may be nil.
+func (c *bucketCheck) committed(change bucketSum) {
+	if c != nil {
+		c.found = c.found.plus(change)
+	}
+}
+
+// round reads about limit bytes of entries from t, or all of them if limit is 0.
+func (c *bucketCheck) round(t *tree, limit int) {
+	if !t.there() {
+		c.all = true
+		return
+	}
+	read := 0
+	cur := t.cursor()
+	for k, v := cur.seek(c.upTo); k != nil; k, v = cur.next() {
+		if limit > 0 && read >= limit {
+			c.upTo = append(c.upTo[:0], k...)
+			return
+		}
+		read += len(k) + len(v)
+		c.see(k, v)
+	}
+	c.all = true
+}
+
+// part runs one round on an open file.
+func (c *bucketCheck) part(e *Engine, tx *txn, t *tree) (err error) {
+	if c.scrub != nil {
+		c.upTo, err = c.scrub.eachEntry(tx, t, c.upTo, c.see)
+	} else {
+		c.upTo, err = eachEntry(e, tx, t, c.upTo, c.see)
+	}
+	c.all = c.upTo == nil && err == nil
+	return err
+}
+
+// eachEntry calls see for the entries of a bucket, starting at the key from and covering about
+// readBytes of pages. It returns the key at which to continue, or nil at the end. It reads the
+// pages without bbolt, because a corrupt page can make bbolt crash the process.
+func eachEntry(e *Engine, tx *txn, t *tree, from []byte, see func(k, v []byte)) (next []byte, err error) {
+	if !t.there() {
+		return nil, nil
+	}
+	if t.root() == 0 { // the bucket is inline
+		cur := t.cursor()
+		for k, v := cur.seek(from); k != nil; k, v = cur.next() {
+			see(k, v)
+		}
+		return nil, nil
+	}
+	f := e.pages(tx)
+	next, err = f.Each(t.root(), from, max(1, e.opt.readBytes/int(f.Page)), see)
+	return next, pageError(err)
+}
+
+func (c *bucketCheck) see(k, v []byte) {
+	hash := entryHash(c.number, k, v)
+	c.found.add(hash)
+	c.entries++
+	c.bytes += int64(len(k) + len(v))
+	written, sound := writtenHash(c.number, k, v)
+	if sound {
+		return
+	}
+	c.damaged++
+	if c.scrub != nil {
+		c.scrub.value(c.number, k, v)
+	}
+	if len(c.mended) < maxMended {
+		c.mended = append(c.mended, written-hash)
+	}
+}
+
+// maxMended bounds bucketCheck.mended.
+const maxMended = 1000
+
+// writtenHash returns the hash that an entry should have, as far as its remaining bytes show, and
+// whether the entry is intact and has that hash.
+func writtenHash(bucket int, k, v []byte) (hash uint64, sound bool) {
+	if len(v) < format.HeaderLen {
+		return entryHash(bucket, k, v), false
+	}
+	sum := format.Checksum(v)
+	sound = sum == binary.BigEndian.Uint32(v[format.HeaderLen-4:])
+	if sound {
+		key := namedKey(bucket, k, v)
+		return keyHash(bucket, key, sum), slices.Equal(k, key)
+	}
+	return keyHash(bucket, k, sum), false
+}
+
+// differs reports whether the entries do not match the checksum want. It is called after all of
+// them were read.
+func (c *bucketCheck) differs(want bucketSum) bool {
+	if c.found == want {
+		return false
+	}
+	lacking, together := want.sum-c.found.sum, uint64(0)
+	for _, by := range c.mended {
+		together += by
+	}
+	return c.found.entries != want.entries || together != lacking && !slices.Contains(c.mended, lacking)
+}
+
+// addTo adds the results for the named bucket to r.
+func (c *bucketCheck) addTo(r *engine.CheckReport, name string, want bucketSum) {
+	r.Entries += c.entries
+	r.Bytes += c.bytes
+	r.Damaged += c.damaged
+	if c.all && !c.some && c.differs(want) {
+		r.Differs = append(r.Differs, engine.Difference{Bucket: name, Entries: int64(c.found.entries), Written: int64(want.entries)})
+	}
+}
+
+// contentPass compares all buckets with their checksums. It reads the entries while the file's
+// pages are being checked.
+type contentPass struct {
+	checks  map[string]*bucketCheck // by name of the bucket
+	bucket  string                  // that was read last
+	current *bucketCheck            // of that bucket; nil if it has no checksum
+	began   time.Time
+}
+
+func newContentPass() *contentPass {
+	p := &contentPass{checks: map[string]*bucketCheck{}, began: time.Now()}
+	for _, t := range newTxn(nil).summed() {
+		p.checks[string(t.name)] = &bucketCheck{number: t.number}
+	}
+	return p
+}
+
+// see is a [pagecheck.Visit].
+func (p *contentPass) see(bucket string, key, value []byte) {
+	if bucket != p.bucket {
+		p.bucket, p.current = bucket, p.checks[bucket]
+	}
+	switch {
+	case p.current == nil:
+	case value == nil: // the value is large, so end reads the bucket again
+		p.current.some = true
+	case !p.current.some:
+		p.current.see(key, value)
+	}
+}
+
+// end compares what was read with the checksums. The report is zero if the file has none.
+func (p *contentPass) end(tx *txn) (r engine.CheckReport) {
+	if tx.sums.read(&tx.counters) != nil {
+		return r
+	}
+	for _, t := range tx.summed() {
+		c := p.checks[string(t.name)]
+		if c.some {
+			*c = bucketCheck{number: t.number}
+			c.round(t, 0)
+		}
+		c.all = true
+		c.addTo(&r, string(t.name), tx.sums.of[t.number])
+	}
+	r.Time = time.Since(p.began)
+	return r
+}
+
+// judgeContent decides how to treat a file whose buckets do not match their checksums. remakeIndex
+// reports that the index pages must be rebuilt.
+//
+// If the states or records of machines may be older than what was acknowledged, a write would
+// replace them permanently, and a missing machine could be created again. Such a file can only be
+// opened read-only, unless acceptLostPages is set.
+func judgeContent(e *Engine) (remakeIndex bool, err error) {
+	var lost []string
+	for _, d := range e.report.Content.Differs {
+		e.opt.logger.Error("the file does not hold what was written to it", "file", e.path, "difference", d.String())
+		switch d.Bucket {
+		case string(bucketPositions), string(bucketIndexes), string(bucketNumbers):
+			remakeIndex = true
+		case string(bucketDictionaries), string(bucketCopies), string(bucketBases): // copies of each other, and of snapshots
+		default:
+			lost = append(lost, d.String())
+		}
+	}
+	if len(lost) == 0 || e.opt.readOnly || e.opt.acceptLostPages {
+		return remakeIndex, nil
+	}
+	return false, fmt.Errorf("%w: nothing was changed", lostPages(e, strings.Join(lost, "; ")))
+}
+
+// lostPages returns the error for a file that has lost writes.
+func lostPages(e *Engine, what string) error {
+	return fmt.Errorf("%w: %s does not hold what was written to it: %s: keep the file and restore a backup, or read it with ReadOnly, "+
+		"or go on with what it holds by AcceptLostPages", engine.ErrCorrupt, e.path, what)
+}

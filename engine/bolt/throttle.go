@@ -1,0 +1,50 @@
+package bolt
+
+import (
+	"math"
+	"sync/atomic"
+	"time"
+)
+
+// throttle applies backpressure when the load is more than the buckets can absorb. Without it,
+// groups would be committed at full speed until the journal is full, and then all would wait for
+// the checkpoint to finish, which takes seconds if hundreds of thousands of machines have changed.
+// Instead, each group is delayed slightly as soon as the space for groups shrinks faster than the
+// checkpoint progresses, and the checkpoint pauses between its parts only while it is ahead.
+type throttle struct {
+	running atomic.Bool   // a checkpoint is in progress
+	left    atomic.Uint64 // float64 bits: the fraction of the current checkpoint's parts not yet stored; 0 if there is none
+}
+
+const (
+	mediumDelay   = 10 * time.Millisecond // per group; the maximum delay is 20 times as long
+	shortestDelay = 100 * time.Microsecond
+	delayStep     = time.Millisecond // polling interval, since a short checkpoint may end during the delay
+	throttleSlack = 0.2              // fraction of the space that groups may use before the first part is stored
+	throttleLast  = 0.2              // fraction that should remain when the last transaction starts
+)
+
+func (t *throttle) setLeft(share float64) { t.left.Store(math.Float64bits(share)) }
+
+// lag returns how far the checkpoint has fallen behind the shrinking space for groups: 0 or less if
+// it is keeping up, and 1 if no space is left.
+func (t *throttle) lag(j *journalWriter) float64 {
+	s := j.journal.Load().State()
+	_, all := j.filled()
+	due := float64(j.place.size()) * 3 / 8 // free space when a checkpoint starts
+	space := min(1, float64(s.Room)/due, 2-all)
+	return 1 - space/(throttleLast+(1-throttleSlack-throttleLast)*math.Float64frombits(t.left.Load()))
+}
+
+// delay blocks a group while the current checkpoint is behind, for at most a duration that grows
+// with the lag.
+func (t *throttle) delay(j *journalWriter) {
+	for waited := time.Duration(0); t.running.Load(); waited += delayStep {
+		lag := min(t.lag(j), 1)
+		rest := time.Duration(lag*lag/(1.05-lag)*float64(mediumDelay)) - waited
+		if lag <= 0 || rest < shortestDelay {
+			return
+		}
+		time.Sleep(min(rest, delayStep))
+	}
+}

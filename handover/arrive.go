@@ -1,0 +1,249 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
+)
+
+const (
+	extractTimeout = 10 * time.Minute
+	maxAttempts    = 20 // to take over from processes that exit in the meantime
+)
+
+// begin starts serving, in place of the old process if there is one.
+func (p *process) begin(ctx context.Context) error {
+	deadline := time.Now().Add(cmp.Or(p.DB.LockTimeout, lockTimeout))
+	var locked error
+	for attempts := 0; ; {
+		old, err := dial(p.socket, p.Timeout)
+		switch {
+		case err != nil:
+			return err
+		case old != nil:
+			err = p.takeOver(ctx, old, attempts > 0 || locked != nil)
+			if err == nil {
+				return nil
+			}
+			old.fail(err)
+			if attempts++; !errors.Is(err, errGone) || attempts == maxAttempts {
+				return fmt.Errorf("take over %s: %w", p.Path, err)
+			}
+			p.Logger.Warn("handover: the old process is gone; starting again", "pid", old.pid)
+		case locked != nil && time.Now().After(deadline):
+			return fmt.Errorf("%w; that process cannot hand over, so stop it first or raise LockTimeout", locked)
+		default:
+			db, err := p.openUnlessServed(ctx)
+			if err == nil {
+				return p.beginAlone(ctx, db)
+			}
+			if !errors.Is(err, savepoint.ErrLocked) {
+				return err
+			}
+			if locked == nil {
+				p.Logger.Info("handover: waiting for a process that cannot hand over to close the file", "error", err)
+			}
+			locked = err
+		}
+		if !sleep(ctx, 10*time.Millisecond) {
+			return errors.Join(context.Cause(ctx), locked)
+		}
+	}
+}
+
+// openUnlessServed opens the file. It returns ErrLocked as soon as another process creates a
+// handover socket, as one that was started at the same time does.
+func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watching.Go(func() {
+		for sleep(ctx, 50*time.Millisecond) {
+			if p.served() {
+				cancel(savepoint.ErrLocked)
+			}
+		}
+	})
+	db, err := savepoint.OpenContext(ctx, p.Path, p.DB)
+	if err == nil && p.served() { // That process has released the file for a third one.
+		return nil, errors.Join(savepoint.ErrLocked, giveBack(db))
+	}
+	return db, err
+}
+
+// served reports whether a process listens on the handover socket.
+func (p *process) served() bool {
+	old, _ := dial(p.socket, p.Timeout) // begin reports an error.
+	if old != nil {
+		old.close()
+	}
+	return old != nil
+}
+
+// beginAlone serves a file that no process has handed over.
+func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
+	atomicfile.RemoveTemp(filepath.Dir(p.socket)) // The extract of a process that was killed.
+	err := p.listen()
+	// The previous owner of the file may close its listener a moment after the file.
+	for deadline := time.Now().Add(p.Timeout); addressInUse(err) && time.Now().Before(deadline) && sleep(ctx, 10*time.Millisecond); {
+		err = p.listen()
+	}
+	if addressInUse(err) {
+		path, _ := filepath.Abs(p.Path) // It fails only without a working directory.
+		err = fmt.Errorf("%w; no server has %s open, so to take over from the one on that address, use its Path", err, cmp.Or(path, p.Path))
+	}
+	if err == nil {
+		err = p.resume(ctx, db)
+	}
+	if err != nil {
+		return errors.Join(err, db.Close())
+	}
+	return nil
+}
+
+// resume serves db when no other process depends on the handover socket.
+func (p *process) resume(ctx context.Context, db *savepoint.DB) error {
+	t, err := p.newTerm(ctx, db)
+	if err != nil {
+		return err
+	}
+	if err := p.openControl(); err != nil && !errors.Is(err, errNoSockets) {
+		p.Logger.Warn("handover: there is no handover socket, so this process must be stopped before another can serve", "error", err)
+	}
+	p.serveTerm(t)
+	return nil
+}
+
+// listen creates this process's own listener, unless an earlier attempt to take over has done so.
+func (p *process) listen() (err error) {
+	var l net.Listener
+	switch {
+	case p.front.listener != nil:
+		return nil
+	case p.Listen != nil:
+		l, err = p.Listen()
+	default:
+		if l, err = net.Listen("tcp", p.Addr); err == nil {
+			p.Logger.Info("handover: listening", "addr", l.Addr().String())
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return p.front.setListener(l)
+}
+
+// takeOver runs the protocol as the new process. again is set if this process has already waited
+// for another one.
+func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
+	old.startReceiving()
+	p.step("connected")
+	welcome, err := old.call(ctx, message{Type: msgHello, Version: protocolVersion, Timeout: p.Timeout}, msgWelcome, extractTimeout)
+	if err != nil {
+		return err
+	}
+	if again && welcome.Started.After(p.started) {
+		return fmt.Errorf("%w: process %d was started after this one and is already serving", savepoint.ErrLocked, old.pid)
+	}
+	p.step("welcomed")
+	if err := p.rehearse(ctx, old); err != nil {
+		return fmt.Errorf("rehearsal: %w", err)
+	}
+	p.step("rehearsed")
+	inherit := p.Addr == welcome.Addr || p.Addr == welcome.Local
+	if !inherit {
+		if err := p.listen(); err != nil {
+			return fmt.Errorf("the address has changed from %q to %q: %w; if they overlap, stop the old process first", welcome.Addr, p.Addr, err)
+		}
+	}
+	accepted, err := old.call(ctx, message{Type: msgTake, Socket: inherit}, msgAccepted, extractTimeout)
+	if err != nil {
+		return err
+	}
+	if inherit {
+		if err := p.front.inheritListener(accepted.file); err != nil {
+			return err
+		}
+	}
+	p.step("has listener")
+	if _, err := old.await(ctx, msgReleased, 3*p.Timeout+closeTimeout); err != nil && !errors.Is(err, errGone) {
+		return err
+	}
+	p.step("may open")
+	return p.arrive(ctx, old)
+}
+
+// arrive opens the file that old has released, and serves it. After an error the file is closed.
+func (p *process) arrive(ctx context.Context, old *peer) error {
+	began := time.Now()
+	finished := make(chan struct{})
+	p.peers.Go(func() { p.follow(old, sync.OnceFunc(func() { close(finished) })) })
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer time.AfterFunc(p.Timeout, func() {
+		if old.gone.Err() == nil { // Otherwise no process could take the file back.
+			cancel(p.tooSlow("opening the file, register and start"))
+		}
+	}).Stop()
+	db, err := p.openReleased(ctx, finished)
+	if err != nil {
+		return err
+	}
+	p.step("opened")
+	t, err := p.newTerm(ctx, db)
+	if err == nil {
+		if err = p.openControl(); err != nil {
+			err = errors.Join(err, t.stop())
+		}
+	}
+	if err != nil {
+		return errors.Join(err, giveBack(db))
+	}
+	p.step("has socket")
+	p.serveTerm(t)
+	_ = old.send(message{Type: msgServing}) // It fails only if old is gone.
+	p.Logger.Info("handover: took over", "from", old.pid, "startup", time.Since(began))
+	p.step("serving")
+	return nil
+}
+
+// follow handles what old sends after it has released the file, until it disconnects.
+func (p *process) follow(old *peer, finish func()) {
+	defer finish()
+	defer old.close()
+	// A strict backup makes Open wait for old, so a frozen one must be killed before arrive gives
+	// up.
+	_, err := old.awaitWith(p.ended, msgFinished, p.Timeout/2, 3*p.Timeout+closeTimeout, p.adopt)
+	if errors.Is(err, errHung) {
+		p.Logger.Error("handover: the old process has not finished; continuing the backup without it", "error", err)
+	}
+	finish()
+	defer context.AfterFunc(p.ended, old.close)()
+	for m := range old.messages {
+		p.adopt(m)
+	}
+}
+
+// adopt takes over the idle connection that m carries, if any.
+func (p *process) adopt(m message) {
+	if m.Type != msgConnection || m.file == nil {
+		return
+	}
+	defer m.file.Close()
+	c, err := net.FileConn(m.file)
+	if err != nil {
+		p.Logger.Warn("handover: cannot take over an idle connection", "error", err)
+		return
+	}
+	p.front.adopt(c)
+}

@@ -1,0 +1,85 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+)
+
+// call sends m and waits for the reply.
+func (p *peer) call(ctx context.Context, m message, reply string, limit time.Duration) (message, error) {
+	_ = p.send(m) // If the peer has disconnected, await reports why.
+	return p.await(ctx, reply, limit)
+}
+
+// await waits for a message from a peer that sends alive messages.
+func (p *peer) await(ctx context.Context, want string, limit time.Duration) (message, error) {
+	return p.awaitWith(ctx, want, p.timeout, limit, nil)
+}
+
+// awaitWith waits for a message of the type want, and passes others to other, which may be nil. It
+// kills a peer that sends nothing for the duration silence, or does not send want within limit.
+//
+// The error matches errGone if the peer has exited or was killed, and errHung if it cannot be
+// killed.
+func (p *peer) awaitWith(ctx context.Context, want string, silence, limit time.Duration, other func(message)) (message, error) {
+	// Time is counted in ticks, so that a process that was itself suspended does not blame its
+	// peer.
+	tick := max(silence/beats, time.Millisecond)
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	var silent, waited time.Duration
+	for silent < silence && waited < limit {
+		select {
+		case m, ok := <-p.messages:
+			switch {
+			case !ok || m.Type == msgError:
+				return m, p.failure(m)
+			case m.Type == want:
+				return m, nil
+			case other != nil:
+				other(m)
+			}
+			silent = 0
+		case <-ticker.C:
+			silent, waited = silent+tick, waited+tick
+		case <-ctx.Done():
+			return message{}, context.Cause(ctx)
+		}
+	}
+	if err := p.kill(); err != nil {
+		return message{}, fmt.Errorf("process %d %w and cannot be killed (%w): stop it yourself", p.pid, errHung, err)
+	}
+	return message{}, fmt.Errorf("process %d did not send %q within %v, was killed and %w", p.pid, want, waited, errGone)
+}
+
+// kill ends the peer's process, which releases the file's lock, and waits for it to disconnect.
+func (p *peer) kill() error {
+	if p.pid <= 0 || p.pid == os.Getpid() {
+		return errors.New("it is not a separate process that this one can see")
+	}
+	process, err := os.FindProcess(p.pid)
+	if err != nil {
+		return err
+	}
+	defer process.Release()
+	if p.gone.Err() != nil { // The PID may already belong to another process.
+		return nil
+	}
+	if err := process.Kill(); err != nil {
+		return err
+	}
+	timeout := time.After(p.timeout)
+	for {
+		select {
+		case _, ok := <-p.messages:
+			if !ok {
+				return nil
+			}
+		case <-timeout:
+			return fmt.Errorf("it is still connected %v after SIGKILL", p.timeout)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// An offer lends the database to a candidate's goroutine until ctx is done.
+type offer struct {
+	ctx context.Context
+	db  *savepoint.DB
+}
+
+// A successor is a candidate that has asked for the file.
+type successor struct {
+	*peer
+	wantsListener bool
+	stopBeating   func()
+}
+
+// openControl creates the handover socket, replacing any other. The caller holds the file's lock.
+func (p *process) openControl() error {
+	l, err := listenPrivate(p.socket)
+	if err != nil {
+		return fmt.Errorf("create %s: %w", p.socket, err)
+	}
+	if p.control != nil {
+		p.control.Close()
+	}
+	p.control = l
+	p.peers.Go(func() {
+		for {
+			c, err := l.AcceptUnix()
+			if err == nil {
+				p.peers.Go(func() { p.answer(c) })
+			} else if errors.Is(err, net.ErrClosed) || !sleep(p.retired, acceptRetry) {
+				return
+			}
+		}
+	})
+	return nil
+}
+
+// closeControl closes the handover socket and disconnects all candidates. Only the holder of the
+// file's lock may remove the socket's file.
+func (p *process) closeControl(remove bool) {
+	if p.control != nil {
+		if remove {
+			_ = os.Remove(p.socket) // The next process replaces it otherwise.
+		}
+		p.control.Close()
+	}
+	p.retire()
+}
+
+// awaitSuccessor serves candidates until one asks for the file. It returns the zero successor if
+// ctx is done or the listener has failed.
+func (p *process) awaitSuccessor(ctx context.Context) (successor, error) {
+	lent, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for {
+		select {
+		case p.offers <- offer{lent, p.term.db}:
+		case next := <-p.successors:
+			return next, nil
+		case err := <-p.front.failed:
+			return successor{}, err
+		case <-ctx.Done():
+			return successor{}, nil
+		}
+	}
+}
+
+// answer serves one connection to the handover socket.
+func (p *process) answer(c *net.UnixConn) {
+	from, err := newPeer(c, p.Timeout)
+	var first message
+	if err == nil {
+		stop := context.AfterFunc(p.ended, from.close)
+		first, err = from.receiveFirst()
+		stop()
+	}
+	switch {
+	case err != nil:
+	case first.Version != protocolVersion:
+		err = fmt.Errorf("the running process uses version %d of the handover protocol and the new one uses version %d: stop the running process first", protocolVersion, first.Version)
+	case first.Type == msgForward:
+		err = p.acceptForwarded(from, first)
+	case first.Type == msgHello && first.Timeout > 0:
+		from.timeout = first.Timeout
+		from.startReceiving()
+		err = p.answerCandidate(from)
+	default:
+		err = fmt.Errorf("unexpected first message %q", first.Type)
+	}
+	switch {
+	case err == nil:
+	case errors.Is(err, errRetired), errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
+		from.close() // A candidate starts again, with whichever process serves by then.
+	default:
+		p.Logger.Warn("handover: a new process did not take over", "pid", from.pid, "reason", err)
+		from.fail(err)
+	}
+}
+
+var errRetired = errors.New("this process no longer serves")
+
+// answerCandidate answers a new process until it asks for the file, and then passes it to run.
+// Candidates do not wait for each other, so one that hangs blocks nothing.
+func (p *process) answerCandidate(c *peer) (err error) {
+	stopBeating := c.startBeating()
+	var dir string
+	defer func() {
+		if err != nil {
+			stopBeating()
+			if dir != "" {
+				p.peers.Go(func() { p.removeExtract(dir) })
+			}
+		}
+	}()
+	if _, err := p.borrow(); err != nil {
+		return err
+	}
+	p.step("greeted")
+	_ = c.send(message{Type: msgWelcome, Addr: p.Addr, Local: p.front.listener.Addr().String(), Started: p.started}) // The next receive reports a failure.
+	for {
+		var m message
+		var ok bool
+		select {
+		case m, ok = <-c.messages:
+		case <-p.retired.Done():
+			return errRetired
+		}
+		switch {
+		case !ok || m.Type == msgError:
+			return c.failure(m)
+		case m.Type == msgExtract:
+			dir = m.Dir
+			if err := p.extract(c, dir); err != nil {
+				return err
+			}
+		case m.Type == msgTake:
+			select {
+			case p.successors <- successor{c, m.Socket, stopBeating}:
+				return nil
+			case <-p.retired.Done():
+				return errRetired
+			}
+		}
+	}
+}
+
+// borrow waits until no handover is in progress.
+func (p *process) borrow() (offer, error) {
+	select {
+	case o := <-p.offers:
+		return o, nil
+	case <-p.retired.Done():
+		return offer{}, errRetired
+	}
+}

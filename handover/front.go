@@ -1,0 +1,280 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A front is the HTTP side of a process: its listener, servers and connections. It outlives the
+// database, so that connections survive a failed handover.
+type front struct {
+	gate   gate
+	log    *slog.Logger
+	failed chan error // receives the first error that ends serving
+
+	listener  listener
+	accepting chan struct{} // nil while not accepting; closed when the accept loop ends
+
+	server, relay   *http.Server // for clients, and for requests that a predecessor forwards
+	direct, relayed *connQueue   // their listeners
+	movable         bool         // connections are plainConns
+
+	mu        sync.Mutex
+	conns     map[net.Conn]connKind // below TLS
+	successor *peer
+}
+
+// A connKind tells how a connection can be ended without failing a request.
+type connKind int
+
+const (
+	connNew   connKind = iota // its first request may be on the way
+	connHTTP1                 // only by a response with "Connection: close"
+	connHTTP2                 // by GOAWAY at any time
+)
+
+type connKey struct{}
+
+// newFront starts s without a listener, so that invalid settings are found before a takeover.
+func newFront(s *http.Server, log *slog.Logger) (*front, error) {
+	if s == nil || s.Handler != nil {
+		return nil, errors.New("Options.Server must return a server without a Handler: return the handler from start")
+	}
+	f := &front{
+		log: log, failed: make(chan error, 1), server: s, direct: newConnQueue(), relayed: newConnQueue(), conns: map[net.Conn]connKind{},
+		movable: s.TLSConfig == nil && (s.Protocols == nil || !s.Protocols.UnencryptedHTTP2()),
+	}
+	f.gate.init()
+	f.observe(s)
+	// The predecessor's server enforces the timeouts of forwarded requests.
+	f.relay = &http.Server{Handler: f, MaxHeaderBytes: s.MaxHeaderBytes, ErrorLog: s.ErrorLog, BaseContext: s.BaseContext, ConnContext: s.ConnContext, ConnState: s.ConnState}
+	go func() {
+		if s.TLSConfig != nil {
+			f.fail(s.ServeTLS(f.direct, "", ""))
+		} else {
+			f.fail(s.Serve(f.direct))
+		}
+	}()
+	select {
+	case <-f.direct.accepting:
+	case err := <-f.failed:
+		return nil, fmt.Errorf("Options.Server cannot serve (a TLSConfig needs a certificate): %w", err)
+	}
+	go func() { f.fail(f.relay.Serve(f.relayed)) }()
+	return f, nil
+}
+
+// observe installs the front's hooks in s, ahead of the program's own.
+func (f *front) observe(s *http.Server) {
+	connState, connContext := s.ConnState, s.ConnContext
+	s.Handler = f
+	s.ConnState = func(c net.Conn, state http.ConnState) {
+		if connState != nil {
+			connState(unwrap(c), state)
+		}
+		f.setState(c, state)
+	}
+	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if connContext != nil {
+			ctx = connContext(ctx, unwrap(c))
+		}
+		return context.WithValue(ctx, connKey{}, c)
+	}
+}
+
+func (f *front) fail(err error) {
+	select {
+	case f.failed <- err:
+	default:
+	}
+}
+
+func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch c := r.Context().Value(connKey{}).(type) {
+	case *plainConn:
+		c.setIdle(false) // The server reports no state for a pipelined request.
+	case *relayedConn:
+		r.TLS = c.tls
+	default:
+		if r.ProtoMajor == 2 && r.TLS == nil {
+			f.setKind(c.(net.Conn), connHTTP2)
+		}
+	}
+	f.gate.ServeHTTP(w, r)
+}
+
+func (f *front) wrap(c net.Conn) net.Conn {
+	if f.movable {
+		return &plainConn{Conn: c, idle: true}
+	}
+	return c
+}
+
+func unwrap(c net.Conn) net.Conn {
+	if plain, ok := c.(*plainConn); ok {
+		return plain.Conn
+	}
+	return c
+}
+
+// track registers a connection until it is closed or hijacked.
+func (f *front) track(c net.Conn) net.Conn {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.conns[c] = connNew
+	if plain, ok := c.(*plainConn); ok && f.successor != nil {
+		plain.moveTo(f.successor)
+	}
+	return c
+}
+
+func (f *front) untrack(c net.Conn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.conns, c)
+}
+
+func (f *front) setKind(c net.Conn, kind connKind) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if old, ok := f.conns[c]; ok {
+		f.conns[c] = max(old, kind)
+	}
+}
+
+func (f *front) setState(c net.Conn, state http.ConnState) {
+	if state == http.StateNew {
+		return
+	}
+	kind := connHTTP1
+	switch conn := c.(type) {
+	case *plainConn:
+		conn.setIdle(state == http.StateIdle)
+	case *tls.Conn:
+		if c = conn.NetConn(); conn.ConnectionState().NegotiatedProtocol == "h2" {
+			kind = connHTTP2
+		}
+	}
+	if state == http.StateClosed || state == http.StateHijacked {
+		f.untrack(c)
+	} else {
+		f.setKind(c, kind)
+	}
+}
+
+// none reports whether all connections are of a later kind than the given one.
+func (f *front) none(upTo connKind) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, kind := range f.conns {
+		if kind <= upTo {
+			return false
+		}
+	}
+	return true
+}
+
+// serve passes a tracked connection to the server of l.
+func (f *front) serve(l *connQueue, c net.Conn) {
+	if !l.push(c) {
+		c.Close()
+		f.untrack(c)
+	}
+}
+
+// adopt serves an idle connection of the predecessor. The server gets it only with the first byte
+// of a request, because it would apply ReadHeaderTimeout instead of IdleTimeout until then.
+func (f *front) adopt(raw net.Conn) {
+	if !f.movable {
+		raw.Close()
+		return
+	}
+	c := &plainConn{Conn: raw, idle: true}
+	if idle := cmp.Or(f.server.IdleTimeout, f.server.ReadTimeout); idle > 0 {
+		_ = c.SetReadDeadline(time.Now().Add(idle)) // It fails only if Read does.
+	}
+	f.setKind(f.track(c), connHTTP1)
+	go func() {
+		first := make([]byte, 1)
+		if n, _ := c.Read(first); n == 0 {
+			c.Close()
+			f.untrack(c)
+			return
+		}
+		_ = c.SetReadDeadline(time.Time{}) // See above.
+		c.peeked = first
+		f.serve(f.direct, c)
+	}()
+}
+
+// leave winds down after next has taken over. It forwards requests until all connections have moved
+// or ended, for linger at most. awaitPeers waits until no other process can send more work.
+func (f *front) leave(ctx context.Context, forward http.Handler, next *peer, linger time.Duration, awaitPeers func()) {
+	f.gate.exit()
+	f.gate.open(forward)
+	if l, ok := f.listener.(*net.UnixListener); ok {
+		l.SetUnlinkOnClose(false)
+	}
+	f.closeListener()
+	f.gate.endRetired()
+	f.mu.Lock()
+	f.successor = next
+	for c := range f.conns {
+		if plain, ok := c.(*plainConn); ok {
+			spread(len(f.conns), func() { plain.moveTo(next) })
+		}
+	}
+	f.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(ctx, linger)
+	defer cancel()
+	var alone atomic.Bool
+	go func() { awaitPeers(); alone.Store(true) }()
+	poll(ctx, func() bool { return alone.Load() && f.none(connHTTP1) })
+	f.finish(next.timeout)
+}
+
+// shutdown winds down without a successor.
+func (f *front) shutdown(drain, timeout time.Duration) {
+	f.closeListener()
+	// Server.Shutdown would drop the first request of a connection that was just accepted.
+	ctx, cancel := context.WithTimeout(context.Background(), drain)
+	defer cancel()
+	poll(ctx, func() bool { return f.none(connNew) })
+	f.gate.endStreams(drain)
+	f.finish(timeout)
+}
+
+// finish closes idle connections, and waits up to timeout for the others.
+func (f *front) finish(timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	_ = f.server.Shutdown(ctx) // After the timeout, close ends the rest.
+	_ = f.relay.Shutdown(ctx)
+	poll(ctx, f.gate.empty)
+}
+
+// close closes the listener and all connections.
+func (f *front) close() {
+	f.closeListener()
+	f.server.Close()
+	f.relay.Close()
+	for _, q := range f.gate.filter(func(*request) bool { return true }) {
+		q.cancel()
+		q.closeHijacked()
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for c := range f.conns {
+		c.Close()
+	}
+}

@@ -1,0 +1,178 @@
+package handover
+
+import (
+	"context"
+	"math/rand/v2"
+	"net/http"
+	"sync"
+	"time"
+)
+
+const (
+	// Streams and idle connections leave the old process at random times within a period that grows
+	// with their number, so that their reconnects do not delay moves.
+	spreadEach = time.Millisecond
+	maxSpread  = 2 * time.Second
+
+	// hijackGrace is how long a hijacked connection stays open after its context is canceled.
+	hijackGrace = time.Second
+)
+
+// spread calls f after a random delay that suits n such calls.
+func spread(n int, f func()) {
+	time.AfterFunc(rand.N(min(time.Duration(n+1)*spreadEach, maxSpread)), f)
+}
+
+// A gate passes requests to the current handler, holds them back while there is none, and tracks
+// those that are running.
+type gate struct {
+	mu      sync.Mutex
+	handler http.Handler  // nil while paused
+	opened  chan struct{} // closed when the pause ends
+	running map[*request]struct{}
+	exiting bool // the process is exiting, so new streams must end too
+}
+
+func (g *gate) init() {
+	g.opened, g.running = make(chan struct{}), map[*request]struct{}{}
+}
+
+// open directs held and future requests to h.
+func (g *gate) open(h http.Handler) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.handler == nil {
+		close(g.opened)
+	}
+	g.handler = h
+}
+
+// pause holds back new requests until the next call of open.
+func (g *gate) pause() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.handler, g.opened = nil, make(chan struct{})
+}
+
+func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	for {
+		q, h := g.enter(w, r)
+		if q == nil || !q.serve(h, r) {
+			return
+		}
+	}
+}
+
+// enter waits until the gate is open and registers the request. It returns nil if the client has
+// disconnected.
+func (g *gate) enter(w http.ResponseWriter, r *http.Request) (*request, http.Handler) {
+	for {
+		g.mu.Lock()
+		h, opened := g.handler, g.opened
+		if h != nil {
+			q := newRequest(g, w, r)
+			_, q.forwarded = h.(*forwarder)
+			g.running[q] = struct{}{}
+			g.mu.Unlock()
+			return q, h
+		}
+		g.mu.Unlock()
+		select {
+		case <-opened:
+		case <-r.Context().Done():
+			return nil, nil
+		}
+	}
+}
+
+// filter returns the running requests for which keep returns true. keep runs with g.mu held.
+func (g *gate) filter(keep func(*request) bool) (found []*request) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for q := range g.running {
+		if keep(q) {
+			found = append(found, q)
+		}
+	}
+	return found
+}
+
+// awaitSlow waits for the requests that would make a pause fail: those that cannot be repeated and
+// have already run for longer than age.
+func (g *gate) awaitSlow(ctx context.Context, age time.Duration) {
+	for _, q := range g.filter(func(q *request) bool { return q.blocks() && time.Since(q.began) > age }) {
+		select {
+		case <-q.settled:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// awaitRunning waits up to limit for the running requests, or up to drain if ctx is done, and
+// returns how many still block the handover. A request that can be repeated is awaited only until
+// it has run for drain.
+func (g *gate) awaitRunning(ctx context.Context, drain, limit time.Duration) (late int) {
+	began := time.Now()
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = max(drain, min(limit, deadline.Sub(began)))
+	}
+	for _, q := range g.filter(func(q *request) bool { return !q.stream && !q.retired }) {
+		if !q.await(q.began.Add(drain)) && q.locked(q.blocks) {
+			q.await(began.Add(limit))
+		}
+	}
+	return len(g.filter((*request).blocks))
+}
+
+// retire marks the running requests as belonging to a database that is about to close. Those that
+// can be repeated are canceled, and pass through the gate again.
+func (g *gate) retire() {
+	g.filter(func(q *request) bool {
+		if q.retired = true; q.repeatable {
+			q.abandoned = true
+			q.cancel()
+		}
+		return false
+	})
+}
+
+// endRetired ends the streams and overdue requests of a closed database.
+func (g *gate) endRetired() {
+	retired := g.filter(func(q *request) bool { return q.retired })
+	for _, q := range retired {
+		spread(len(retired), q.end)
+	}
+}
+
+// endStreams ends all present and future streams. Requests that have not changed anything, such as
+// long polls, are canceled after drain.
+func (g *gate) endStreams(drain time.Duration) {
+	g.exit()
+	for _, q := range g.filter(func(q *request) bool { return q.stream || q.retired }) {
+		q.end()
+	}
+	time.AfterFunc(drain, func() {
+		for _, q := range g.filter(func(q *request) bool { return q.repeatable }) {
+			q.cancel()
+		}
+	})
+}
+
+// exit makes streams that begin from now on end soon.
+func (g *gate) exit() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.exiting = true
+}
+
+// empty reports whether no request is running and no hijacked connection is open.
+func (g *gate) empty() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.running) == 0
+}
+
+func unavailable(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Retry-After", "1")
+	http.Error(w, "the server is restarting", http.StatusServiceUnavailable)
+}

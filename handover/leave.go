@@ -1,0 +1,152 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/succession"
+)
+
+// killGrace is how long a successor has to give up by itself after its timeout.
+const killGrace = time.Second
+
+// handOver runs the rest of the protocol as the old process. If the process is serving afterwards,
+// p.term is set.
+func (p *process) handOver(ctx context.Context, next successor) error {
+	defer next.stopBeating()
+	p.step("asked")
+	closed, err := p.release(next)
+	if err != nil {
+		p.Logger.Warn("handover: a new process did not take over", "pid", next.pid, "reason", err)
+		next.fail(err)
+		return nil
+	}
+	defer next.close()
+	limit := next.timeout + killGrace
+	if _, err := next.awaitWith(context.Background(), msgServing, limit, limit, nil); err != nil {
+		p.Logger.Error("handover: the new process failed; opening the file again", "pid", next.pid, "reason", err)
+		next.close()
+		return p.takeBack(ctx, closed, next.timeout)
+	}
+	p.step("replaced")
+	p.closeControl(false)
+	p.front.leave(ctx, p.forwarder(next.peer), next.peer, 3*next.timeout, p.peers.Wait)
+	<-closed
+	p.Logger.Info("handover: handed over", "to", next.pid)
+	return nil
+}
+
+// release passes the listener to next, drains the requests and closes the file. The channel is
+// closed when the backup is finished too. After an error the process is serving as before.
+func (p *process) release(next successor) (closed <-chan struct{}, err error) {
+	var socket passable
+	if next.wantsListener {
+		socket = p.front.listener
+	}
+	if err := next.sendWith(message{Type: msgAccepted}, socket); err != nil {
+		return nil, err
+	}
+	p.step("sent listener")
+
+	t := p.term
+	outcome, done := make(chan error, 1), make(chan struct{})
+	var called, released bool
+	var refused error
+	var paused time.Time
+	leaving := succession.Leaving{
+		LastCall: func() error {
+			called = true
+			p.step("prepared")
+			if paused, refused = p.drain(next); refused != nil {
+				return refused
+			}
+			if err := t.stop(); err != nil {
+				p.Logger.Error("handover: stopping the program failed", "error", err)
+			}
+			p.step("drained")
+			return nil
+		},
+		Released: func() {
+			released = true
+			p.step("closed")
+			_ = next.send(message{Type: msgReleased}) // handOver notices if next is gone.
+			outcome <- nil
+			p.Logger.Debug("handover: step", "step", "released", "paused", time.Since(paused))
+		},
+	}
+	go func() {
+		defer close(done)
+		err := shutdownLeaving(t.db, 2*next.timeout+closeTimeout, leaving)
+		if !called { // The program has closed the database itself.
+			_ = leaving.LastCall() // It sets refused.
+		}
+		if refused != nil {
+			outcome <- refused
+			return
+		}
+		if err != nil {
+			p.Logger.Warn("handover: closing the database failed", "error", err)
+		}
+		if !released {
+			leaving.Released()
+		}
+		p.step("finished")
+		_ = next.send(message{Type: msgFinished}) // See above.
+	}()
+	if err := <-outcome; err != nil {
+		return nil, err
+	}
+	p.term = nil
+	return done, nil
+}
+
+// drain holds back new requests and waits for the running ones. It returns when the pause began. If
+// next exits in the meantime, drain resumes serving and returns an error.
+func (p *process) drain(next successor) (paused time.Time, err error) {
+	g := &p.front.gate
+	ctx, cancel := context.WithTimeout(next.gone, next.timeout)
+	defer cancel()
+	for limit := p.Drain; next.gone.Err() == nil; limit *= 2 {
+		g.awaitSlow(ctx, p.Drain) // These include the requests that outlasted the previous pause.
+		paused = time.Now()
+		if next.wantsListener {
+			p.front.stopAccepting()
+		}
+		g.pause()
+		late := g.awaitRunning(ctx, p.Drain, limit)
+		if next.gone.Err() == nil && (late == 0 || ctx.Err() != nil) {
+			if late > 0 {
+				p.Logger.Warn("handover: closing the database although requests are still running", "requests", late, "waited", next.timeout)
+			}
+			g.retire()
+			return paused, nil
+		}
+		g.open(p.term.handler)
+		p.front.startAccepting()
+		p.step("postponed")
+	}
+	return paused, next.failure(<-next.messages)
+}
+
+// takeBack opens the file again after a successor has failed.
+func (p *process) takeBack(ctx context.Context, closed <-chan struct{}, timeout time.Duration) error {
+	db, err := p.openReleased(context.WithoutCancel(ctx), closed)
+	if err == nil {
+		p.step("reopened")
+		if err = p.resume(context.WithoutCancel(ctx), db); err != nil {
+			err = errors.Join(err, db.Close())
+		}
+	}
+	if err != nil {
+		p.closeControl(false)
+		p.front.gate.open(http.HandlerFunc(unavailable))
+		p.front.shutdown(p.Drain, timeout)
+		<-closed
+		return fmt.Errorf("a new process failed to take over, and this one cannot serve again: %w", err)
+	}
+	p.front.gate.endRetired()
+	return nil
+}

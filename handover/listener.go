@@ -1,0 +1,92 @@
+package handover
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"time"
+)
+
+// acceptRetry is the pause after a failed Accept, as when there are too many open files.
+const acceptRetry = 50 * time.Millisecond
+
+// A listener is a *net.TCPListener or a *net.UnixListener.
+type listener interface {
+	net.Listener
+	passable
+	SetDeadline(time.Time) error
+}
+
+func (f *front) setListener(l net.Listener) error {
+	switch l := l.(type) {
+	case *net.TCPListener:
+		f.listener = l
+	case *net.UnixListener:
+		f.listener = l
+	case nil:
+		return errors.New("Options.Listen returned no listener")
+	default:
+		l.Close()
+		return fmt.Errorf("Options.Listen returned a %T, which cannot be passed to another process: return a *net.TCPListener or a *net.UnixListener, and set TLSConfig in Options.Server for TLS", l)
+	}
+	return nil
+}
+
+// inheritListener uses the socket that the old process has sent.
+func (f *front) inheritListener(file *os.File) error {
+	if file == nil {
+		return errors.New("the listening socket did not arrive: check the limit on open files")
+	}
+	defer file.Close()
+	l, err := net.FileListener(file)
+	if err != nil {
+		return fmt.Errorf("take over the listening socket: %w", err)
+	}
+	f.closeListener()
+	return f.setListener(l)
+}
+
+// startAccepting passes new connections to the server, unless it already does.
+func (f *front) startAccepting() {
+	if f.accepting != nil {
+		return
+	}
+	done := make(chan struct{})
+	f.accepting = done
+	_ = f.listener.SetDeadline(time.Time{}) // It fails only if Accept does.
+	go func() {
+		defer close(done)
+		for {
+			c, err := f.listener.Accept()
+			switch {
+			case err == nil:
+				f.serve(f.direct, f.track(f.wrap(c)))
+			case errors.Is(err, os.ErrDeadlineExceeded):
+				return
+			case errors.Is(err, net.ErrClosed):
+				f.fail(err)
+				return
+			default:
+				f.log.Warn("handover: cannot accept a connection", "error", err)
+				time.Sleep(acceptRetry)
+			}
+		}
+	}()
+}
+
+// stopAccepting leaves new connections in the socket's backlog.
+func (f *front) stopAccepting() {
+	if f.accepting != nil {
+		_ = f.listener.SetDeadline(time.Unix(1, 0)) // See startAccepting.
+		<-f.accepting
+		f.accepting = nil
+	}
+}
+
+func (f *front) closeListener() {
+	if f.listener != nil {
+		f.stopAccepting()
+		f.listener.Close()
+	}
+}

@@ -1,0 +1,94 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/succession"
+)
+
+const extractName = "rehearsal.db"
+
+// rehearse tries this program on an extract of the old process's database.
+func (p *process) rehearse(ctx context.Context, old *peer) error {
+	dir, err := atomicfile.NewTempDir(filepath.Dir(p.socket))
+	if err != nil {
+		return err
+	}
+	defer dir.Remove()
+	if _, err := old.call(ctx, message{Type: msgExtract, Dir: filepath.Base(dir.Path)}, msgExtracted, extractTimeout); err != nil {
+		return err
+	}
+	p.step("has extract")
+	// Backup stays set. A read-only database does not write to it, but its URL supplies the
+	// archive.
+	o := *p.DB
+	o.ReadOnly, o.AdoptCopy, o.ScrubEvery, o.VacuumAtOpen = true, false, -1, 0
+	o.Hooks, o.Mirrors = nil, nil
+	db, err := savepoint.OpenContext(ctx, filepath.Join(dir.Path, extractName), &o)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	limited, cancel := context.WithTimeoutCause(ctx, p.Timeout, p.tooSlow("register"))
+	defer cancel()
+	if err := guard(limited, func() error { _, err := p.register(db); return err }); err != nil {
+		return err
+	}
+	if err := guard(ctx, func() error { return db.Rehearse(ctx) }); err != nil {
+		if ctx.Err() != nil || p.Accept == nil || !p.Accept(err) {
+			return err
+		}
+		p.Logger.Warn("handover: taking over despite problems in the rehearsal", "problems", err)
+	}
+	return nil
+}
+
+// extract writes the database for c's rehearsal into dir, a directory next to the file. It starts
+// again if another candidate's handover interrupts it and fails.
+func (p *process) extract(c *peer, dir string) error {
+	if !filepath.IsLocal(dir) {
+		return fmt.Errorf("%q is not a directory next to the database", dir)
+	}
+	path := filepath.Join(filepath.Dir(p.socket), dir, extractName)
+	for {
+		o, err := p.borrow()
+		if err != nil {
+			return err
+		}
+		began := time.Now()
+		ctx, cancel := context.WithCancel(o.ctx)
+		stop := context.AfterFunc(c.gone, cancel)
+		err = succession.Extract(ctx, o.db, path)
+		stop()
+		cancel()
+		if err == nil {
+			p.Logger.Debug("handover: step", "step", "extracted", "took", time.Since(began))
+			return c.send(message{Type: msgExtracted})
+		}
+		if o.ctx.Err() == nil {
+			return fmt.Errorf("write the extract for the rehearsal: %w", err)
+		}
+		_ = os.Remove(path) // Usually it does not exist.
+	}
+}
+
+// removeExtract removes dir if the candidate that created it has died. A process can disconnect a
+// moment before it loses its lock on the directory.
+func (p *process) removeExtract(dir string) {
+	ctx, cancel := context.WithTimeout(p.retired, p.Timeout)
+	defer cancel()
+	parent := filepath.Dir(p.socket)
+	for {
+		atomicfile.RemoveTemp(parent)
+		if _, err := os.Lstat(filepath.Join(parent, dir)); err != nil || !sleep(ctx, 50*time.Millisecond) {
+			return
+		}
+	}
+}

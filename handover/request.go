@@ -1,0 +1,191 @@
+package handover
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+)
+
+var errAbandoned = errors.New("handover: the request will be repeated by the next process")
+
+// A request is one call of a handler, and the ResponseWriter through which the gate observes it.
+type request struct {
+	http.ResponseWriter
+	gate      *gate
+	ctx       context.Context
+	cancel    context.CancelFunc
+	began     time.Time
+	safe      bool          // a GET or HEAD without a body
+	forwarded bool          // the handler is the forwarder
+	settled   chan struct{} // closed when the handler returns or the request becomes a stream
+
+	// The rest is guarded by gate.mu.
+	repeatable bool     // safe, and no response has begun
+	stream     bool     // see the package comment
+	retired    bool     // its database is closing or closed
+	abandoned  bool     // its response is discarded, and the request is repeated
+	returned   bool     // the handler has returned
+	hijacked   net.Conn // until it is closed
+}
+
+func newRequest(g *gate, w http.ResponseWriter, r *http.Request) *request {
+	q := &request{ResponseWriter: w, gate: g, began: time.Now(), settled: make(chan struct{})}
+	q.ctx, q.cancel = context.WithCancel(r.Context())
+	q.safe = (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.ContentLength == 0
+	q.repeatable = q.safe
+	return q
+}
+
+// serve calls h, and reports whether the request must be repeated.
+func (q *request) serve(h http.Handler, r *http.Request) (repeat bool) {
+	inner := r.WithContext(q.ctx)
+	if q.safe {
+		inner = r.Clone(q.ctx) // A repeated request must not see the handler's changes.
+	}
+	defer func() {
+		r.MultipartForm = inner.MultipartForm // The server removes its temporary files.
+		if repeat = q.finish(); repeat {
+			_ = recover() // A handler may abort when its writes fail.
+			clear(q.Header())
+		}
+	}()
+	h.ServeHTTP(q, inner)
+	// A stream often ends because the database has closed. Its client should not reconnect yet.
+	if q.locked(func() bool { return q.retired && q.stream && q.hijacked == nil }) {
+		<-q.ctx.Done()
+	}
+	return false
+}
+
+// finish records that the handler has returned, and reports whether the request was abandoned.
+func (q *request) finish() bool {
+	q.cancel()
+	return q.locked(func() bool {
+		q.returned, q.repeatable = true, false
+		if !q.stream {
+			close(q.settled)
+		}
+		if q.hijacked == nil {
+			delete(q.gate.running, q)
+		}
+		return q.abandoned
+	})
+}
+
+func (q *request) locked(f func() bool) bool {
+	q.gate.mu.Lock()
+	defer q.gate.mu.Unlock()
+	return f()
+}
+
+// blocks reports whether closing the database could make the request fail. The caller holds
+// gate.mu.
+func (q *request) blocks() bool { return !q.stream && !q.repeatable && !q.retired }
+
+// await reports whether the request settles by the deadline.
+func (q *request) await(deadline time.Time) bool {
+	select {
+	case <-q.settled:
+		return true
+	case <-time.After(time.Until(deadline)):
+		return false
+	}
+}
+
+// end cancels the request's context, and closes a hijacked connection that stays open regardless.
+func (q *request) end() {
+	q.cancel()
+	time.AfterFunc(hijackGrace, q.closeHijacked)
+}
+
+func (q *request) closeHijacked() {
+	q.gate.mu.Lock()
+	c := q.hijacked
+	q.gate.mu.Unlock()
+	if c != nil {
+		c.Close()
+	}
+}
+
+// respond records that the response has begun. It returns false if the request was abandoned.
+func (q *request) respond(stream bool) bool {
+	return q.locked(func() bool {
+		if q.abandoned {
+			return false
+		}
+		q.repeatable = false
+		if stream && !q.stream && !q.returned {
+			q.stream = true
+			close(q.settled)
+			if q.gate.exiting {
+				time.AfterFunc(hijackGrace, q.end)
+			}
+		}
+		return true
+	})
+}
+
+func (q *request) WriteHeader(status int) {
+	if q.respond(false) {
+		q.ResponseWriter.WriteHeader(status)
+	}
+}
+
+func (q *request) Write(b []byte) (int, error) {
+	if !q.respond(false) {
+		return 0, errAbandoned
+	}
+	return q.ResponseWriter.Write(b)
+}
+
+// Unwrap is for [http.ResponseController].
+func (q *request) Unwrap() http.ResponseWriter { return q.ResponseWriter }
+
+func (q *request) Flush() { _ = q.FlushError() } // The next write reports the error.
+
+func (q *request) FlushError() error {
+	// The forwarder flushes every response of unknown length.
+	if !q.respond(q.safe && !q.forwarded || strings.HasPrefix(q.Header().Get("Content-Type"), "text/event-stream")) {
+		return errAbandoned
+	}
+	return http.NewResponseController(q.ResponseWriter).Flush()
+}
+
+func (q *request) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	if !q.respond(false) {
+		return nil, nil, errAbandoned
+	}
+	c, buffered, err := http.NewResponseController(q.ResponseWriter).Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	c = &hijackedConn{Conn: c, request: q}
+	q.locked(func() bool { q.hijacked = c; return true })
+	q.respond(true)
+	return c, buffered, nil
+}
+
+// A hijackedConn keeps its request registered until it is closed, which may be long after the
+// handler has returned.
+type hijackedConn struct {
+	net.Conn
+	request *request
+	once    sync.Once
+}
+
+func (c *hijackedConn) Close() error {
+	defer c.once.Do(func() {
+		q := c.request
+		q.gate.mu.Lock()
+		defer q.gate.mu.Unlock()
+		if q.hijacked = nil; q.returned {
+			delete(q.gate.running, q)
+		}
+	})
+	return c.Conn.Close()
+}

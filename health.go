@@ -1,0 +1,43 @@
+package savepoint
+
+import (
+	"errors"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/health"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Health reports whether the database is working, and if not, why. It is based on the last few
+// minutes of activity. It can be called at any rate, even while the store is unreachable.
+// Options.Health sets the thresholds, and package monitor provides a handler for load balancers.
+func (db *DB) Health() report.Health {
+	c := &health.Counts{Stats: db.Stats(), NoCache: db.opt.Cache.Off, CacheMachines: db.opt.Cache.Machines}
+	if db.owner != nil && !db.closed.Load() {
+		if err := db.owner.Held(); errors.Is(err, ErrUnavailable) {
+			c.Unsure = err
+		} else if c.Stopped == nil {
+			c.Stopped = err
+		}
+	}
+	c.RunsTimers = !db.opt.Shared && !db.opt.ReadOnly
+	c.StrictLease = db.opt.Backup.Strict
+	c.Commits.Merge(&db.metrics.commitTime)
+	c.Losses = db.metrics.losses.healthReasons()
+	_, c.Stale = db.staleMachines()
+	for _, h := range db.opt.Hooks {
+		if h.Health != nil {
+			c.Reasons = append(c.Reasons, askHook(db.log, "Health", h.Health)...)
+		}
+	}
+	return db.health.Health(c, time.Now())
+}
+
+// slowness returns how long the store may take to report its size. A local disk under load can be
+// slow, whereas a server that does not respond counts as unreachable.
+func (db *DB) slowness() time.Duration {
+	if db.owner != nil || db.opt.Shared {
+		return 0
+	}
+	return 10 * time.Second
+}

@@ -1,0 +1,220 @@
+package savepoint
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/async"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Hooks holds functions that the library calls after something has happened. Any of them may be
+// nil.
+//
+// Hooks are called one at a time, in order of occurrence, from a single goroutine. No lock is held,
+// so they may use the database. The database does not wait for them: once 65,536 calls are pending,
+// further calls of Committed, Refused and Snapshot are dropped. Dropped calls and panics are logged
+// and counted in Stats.Hooks. Close waits up to a second for pending calls and logs how many
+// remain.
+//
+// Health and Violations are different: they are called synchronously and may run concurrently. If
+// one panics, it contributes no result.
+//
+// There is no hook for records that compaction or retention removes. To see every record, read
+// [DB.Feed].
+type Hooks struct {
+	// Committed is called for each machine in a write, once the write is durable.
+	Committed func(report.Write)
+	// Refused is called for each machine in a write that a rule or a condition rejected, or that
+	// was queued but not stored. Err gives the reason, and matches ErrInDoubt if the write may have
+	// been stored. Refused is not called for a write that fails before it reaches its machine, for
+	// example because the queue is full.
+	Refused func(report.Write)
+	// Snapshot is called for each snapshot, once it is durable.
+	Snapshot func(report.Snapshot)
+	// Recovered is called after [Store.Recover] or [DB.RecoverAll] has rolled a machine back or
+	// found that it cannot. It is not called after a dry run.
+	Recovered func(report.Recover)
+	// Quarantined is called once when a machine is found that cannot be rebuilt. why is a
+	// [*QuarantineError], or matches ErrProgram if the machine's data is intact.
+	Quarantined func(kind, id string, why error)
+	// Stopped is called with the reason when the database permanently stops writing.
+	Stopped func(why error)
+
+	// Health returns additional reasons for [DB.Health] to report. It is called by that method and
+	// must not call it.
+	Health func() []report.HealthReason
+	// Violations returns the rules that a state violates, for the report of [Store.Recover],
+	// including a dry run. It does not reject anything. Recover calls it while the machine is
+	// locked, so it must not use the database. Package invariant provides an implementation.
+	Violations func(State[Doc]) []string
+}
+
+// maxHookCalls is the maximum number of pending hook calls. It is more than one group of writes
+// produces.
+const maxHookCalls = 1 << 16
+
+// hooks calls the application's Hooks. It is nil if the database has none, and all methods do
+// nothing on a nil receiver.
+type hooks struct {
+	all       []Hooks
+	queue     *async.Queue
+	log       *slog.Logger
+	machineOf func(key string) (kind, id string, ok bool)
+}
+
+func newHooks(o *Options, log *slog.Logger, machineOf func(string) (string, string, bool)) *hooks {
+	if len(o.Hooks) == 0 {
+		return nil
+	}
+	return &hooks{all: slices.Clone(o.Hooks), log: log, machineOf: machineOf, queue: async.NewQueue(maxHookCalls, func(dropped, failed int64) {
+		if dropped > 0 {
+			log.Warn("calls of hooks were dropped, because the hooks are too slow", "dropped", dropped)
+		}
+	})}
+}
+
+// writeOf attaches the hook argument for one machine to the Ack of a write.
+func (x *hooks) writeOf(a *Ack, m *machine, events []engine.Event) {
+	if x == nil {
+		return
+	}
+	if a.told == nil {
+		a.told = new([]report.Write)
+	}
+	*a.told = append(*a.told, report.Write{Kind: m.kind.name, ID: m.id, Op: a.op.String(), Seq: m.seq, Events: eventsOf(events)})
+}
+
+func eventsOf(events []engine.Event) []report.Event {
+	out := make([]report.Event, len(events))
+	for i := range events {
+		t := &events[i].Terms
+		out[i] = report.Event{Name: t.Name, From: t.From, To: t.To}
+	}
+	return out
+}
+
+// withFirst returns the events of a write, preceded by the events of the migration that is stored
+// before it.
+func withFirst(migration *engine.Write, events []engine.Event) []engine.Event {
+	if migration == nil || len(migration.Events) == 0 {
+		return events
+	}
+	return slices.Concat(migration.Events, events)
+}
+
+// resolved reports the outcome of a write.
+func (x *hooks) resolved(a *Ack, err error, now time.Time) {
+	if x == nil || a.told == nil || err != nil && a.decidedAgain() {
+		return
+	}
+	for _, w := range *a.told {
+		w.Took, w.Ended = now.Sub(a.start), now
+		if err == nil {
+			callHooks(x, "Committed", func(h *Hooks) func(report.Write) { return h.Committed }, w)
+			continue
+		}
+		w.Err = outward(err)
+		callHooks(x, "Refused", func(h *Hooks) func(report.Write) { return h.Refused }, w)
+	}
+}
+
+// refused reports a write to a locked machine that was not queued.
+func (x *hooks) refused(m *machine, o op, start time.Time, err error) {
+	if x != nil {
+		now := time.Now()
+		callHooks(x, "Refused", func(h *Hooks) func(report.Write) { return h.Refused },
+			report.Write{Kind: m.kind.name, ID: m.id, Op: o.String(), Seq: m.seq, Took: now.Sub(start), Ended: now, Err: outward(err)})
+	}
+}
+
+// stored reports the snapshots of a durable step.
+func (x *hooks) stored(s *step) {
+	if x == nil {
+		return
+	}
+	for _, w := range slices.Concat(s.first, s.writes) {
+		kind, id, _ := x.machineOf(w.Machine)
+		for i := range w.Snapshots {
+			callHooks(x, "Snapshot", func(h *Hooks) func(report.Snapshot) { return h.Snapshot },
+				report.Snapshot{Kind: kind, ID: id, Seq: w.Snapshots[i].Seq, Bytes: len(w.Snapshots[i].Bytes)})
+		}
+	}
+}
+
+func (x *hooks) recovered(r *report.Recover) {
+	if x != nil && !r.DryRun && r.Status != report.Healthy {
+		callHooks(x, "Recovered", func(h *Hooks) func(report.Recover) { return h.Recovered }, *r)
+	}
+}
+
+func (x *hooks) quarantined(kind, id string, why error) {
+	if x != nil {
+		callHooks(x, "Quarantined", func(h *Hooks) func(error) {
+			if h.Quarantined == nil {
+				return nil
+			}
+			return func(why error) { h.Quarantined(kind, id, why) }
+		}, why)
+	}
+}
+
+func (x *hooks) stopped(why error) {
+	if x != nil {
+		callHooks(x, "Stopped", func(h *Hooks) func(error) { return h.Stopped }, why)
+	}
+}
+
+// askHook calls a synchronous hook and returns its result. A panic is logged.
+func askHook[T any](log *slog.Logger, name string, hook func() []T) []T {
+	defer func() {
+		if v := recover(); v != nil {
+			log.Error("a hook panicked", "hook", name, "panic", v)
+		}
+	}()
+	return hook()
+}
+
+// callHooks queues a call with arg to the selected hook in each of the Hooks.
+func callHooks[T any](x *hooks, name string, hook func(*Hooks) func(T), arg T) {
+	often := name == "Committed" || name == "Refused" || name == "Snapshot"
+	for i := range x.all {
+		fn := hook(&x.all[i])
+		if fn == nil {
+			continue
+		}
+		x.queue.Add(func() {
+			returned := false
+			defer func() {
+				if !returned {
+					v := recover()
+					x.log.Error("a hook panicked, or ended its goroutine", "hook", name, "panic", v)
+					panic(v) // the queue counts it
+				}
+			}()
+			fn(arg)
+			returned = true
+		}, !often)
+	}
+}
+
+func (x *hooks) flush(ctx context.Context) {
+	if x == nil {
+		return
+	}
+	x.queue.Flush(ctx)
+	if n := x.queue.Waiting(); n > 0 {
+		x.log.Warn("the database is closed, and calls of hooks are still waiting: the hooks are too slow", "waiting", n)
+	}
+}
+
+// lost returns how many calls were dropped, and how many failed.
+func (x *hooks) lost() (dropped, failed int64) {
+	if x == nil {
+		return 0, 0
+	}
+	return x.queue.Lost()
+}

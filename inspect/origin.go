@@ -1,0 +1,21 @@
+package inspect
+
+import "net/http"
+
+// checkOrigin rejects a request that a page of another origin has sent.
+//
+// Browsers send Sec-Fetch-Site only over HTTPS and to localhost. Without it, Origin is compared
+// with Host, so a proxy that replaces Host makes the inspector's own requests look foreign. The
+// server cannot tell these from an attack, and explains the fix instead.
+func checkOrigin(r *http.Request) error {
+	err := new(http.CrossOriginProtection).Check(r)
+	switch {
+	case err == nil:
+		return nil
+	case r.Header.Get("Sec-Fetch-Site") != "":
+		return refusef(http.StatusForbidden, "other sites cannot act here: %w", err)
+	}
+	return refusef(http.StatusForbidden, "other sites cannot act here: the request comes from %.100q, but its Host header is %.100q. "+
+		"If this server is behind a proxy, make the proxy forward the Host header with its port. For nginx: proxy_set_header Host $http_host;",
+		r.Header.Get("Origin"), r.Host)
+}

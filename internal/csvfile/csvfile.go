@@ -1,0 +1,90 @@
+// Package csvfile reads tables with a header row, as spreadsheets and database tools save them.
+//
+// The separator may be a comma, a semicolon, a tab or a pipe, or the one that a first line such as
+// "sep=;" declares. Lines may end in LF, CRLF or CR. Titles above the header, blank rows, repeated
+// headers, and the rule and row count that psql prints are skipped.
+package csvfile
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A Reader reads the rows of a table. Its errors do not include a line number; see Line.
+type Reader struct {
+	Line      int  // where the latest row starts, or where the latest error is
+	Separator byte // set by ReadHeader
+	Titles    int  // the number of non-blank lines that ReadHeader skipped
+
+	in      *bufio.Reader
+	limit   int
+	rows    *splitter
+	header  []string       // without trailing unnamed columns
+	width   int            // including trailing unnamed columns
+	columns map[string]int // by the names that the caller passed
+	padded  bool           // spaces around cells are not part of their values
+}
+
+// NewReader returns a Reader of UTF-8 text that rejects rows longer than limit bytes.
+func NewReader(in io.Reader, limit int) *Reader {
+	return &Reader{Line: 1, in: bufio.NewReaderSize(in, headSize), limit: limit}
+}
+
+// Has reports whether the header has a column for a name that was passed to ReadHeader.
+func (r *Reader) Has(name string) bool {
+	_, ok := r.columns[name]
+	return ok
+}
+
+// Header returns the column names as the file spells them.
+func (r *Reader) Header() []string { return r.header }
+
+// psqlDecoration matches the rule below the header and the row count in the output of psql.
+var psqlDecoration = regexp.MustCompile(`^(-+(\+-+)+|\([0-9]+ rows?\))$`)
+
+// Read returns the cells of the next row by the names that were passed to ReadHeader, or io.EOF.
+func (r *Reader) Read() (map[string]string, error) {
+	for {
+		cells, err := r.rows.next()
+		if r.Line = r.rows.line; err != nil {
+			return nil, err
+		}
+		used := withoutTrailingBlanks(cells)
+		if len(used) == 0 || r.isHeader(used) || len(cells) == 1 && psqlDecoration.MatchString(cells[0]) {
+			continue
+		}
+		switch {
+		case len(cells) < len(r.header):
+			return nil, fmt.Errorf("the row has only %d of the header's %d cells: it may be truncated, or a line break is not in quotes",
+				len(cells), len(r.header))
+		case len(cells) > r.width || len(used) > len(r.header):
+			return nil, fmt.Errorf("the row has %d cells, but the header names %d: put values that contain %q in quotes",
+				len(cells), len(r.header), r.Separator)
+		}
+		row := make(map[string]string, len(r.columns))
+		for name, i := range r.columns {
+			if row[name] = cells[i]; r.padded {
+				row[name] = strings.TrimSpace(cells[i])
+			}
+		}
+		return row, nil
+	}
+}
+
+// isHeader reports whether a row repeats the header, as it does in concatenated files.
+func (r *Reader) isHeader(cells []string) bool {
+	return slices.EqualFunc(cells, r.header, func(cell, name string) bool { return strings.TrimSpace(cell) == name })
+}
+
+func isBlank(cell string) bool { return strings.TrimSpace(cell) == "" }
+
+func withoutTrailingBlanks(cells []string) []string {
+	for len(cells) > 0 && isBlank(cells[len(cells)-1]) {
+		cells = cells[:len(cells)-1]
+	}
+	return cells
+}

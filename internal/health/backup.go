@@ -1,0 +1,49 @@
+package health
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/liap-tui/savepoint/report"
+)
+
+// maxBehind is how long a change may wait for the continuous backup. It is twice the largest
+// Options.Backup.Delay.
+const maxBehind = time.Minute
+
+// continuous judges whether the continuous backup can restore a recent point. Most reasons are only
+// Degraded, so that a server without its first full copy, or without its target, still gets
+// players.
+func (v *verdict) continuous() {
+	const retried = "it is retried, and writes continue"
+	c := &v.now.Continuous
+	switch {
+	case !c.On:
+	case c.OtherDatabase:
+		v.add(report.Failing, "backup_other_database", "%s", c.Error)
+	case c.Lease == "lost": // Nothing is retried, and the lease has its own reason.
+	case c.Behind > maxBehind:
+		v.add(report.Degraded, "continuous_backup", "the continuous backup is %v behind: %s: %s", c.Behind.Round(time.Second), cmp.Or(c.Error, "its target has not answered yet"), retried)
+	case c.CopyError != "":
+		v.add(report.Degraded, "continuous_backup", "the last full copy for the continuous backup has failed: %s: %s", c.CopyError, retried)
+	case c.Incomplete:
+		v.add(report.Degraded, "backup_incomplete", "the latest changes cannot be restored until the continuous backup has found or stored a full copy: this ends by itself, and writes continue")
+	}
+	if c.OtherServer {
+		v.add(report.Degraded, "backup_other_server", "another server writes a copy of this database to the same continuous backup: stop one of them, or give it a different backup location")
+	}
+}
+
+// lease judges the lease of a backup with a URL.
+func (v *verdict) lease() {
+	switch c := &v.now.Continuous; c.Lease {
+	case "uncertain":
+		status, effect := report.Degraded, "nothing is backed up"
+		if v.now.StrictLease {
+			status, effect = report.Failing, "writes are refused"
+		}
+		v.add(status, "backup_lease", "%s until the lease is confirmed: %s: check the store and the network", effect, cmp.Or(c.LeaseError, "the store has not answered yet"))
+	case "lost":
+		v.add(report.Failing, "backup_lease", "the lease of the backup is lost: %s: stop this server, and keep its file, which may contain moves that the backup lacks", cmp.Or(c.LeaseError, "another server holds it"))
+	}
+}

@@ -1,0 +1,78 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/parallel"
+)
+
+// archivePrefix begins the names of archived segments below the URL of a backup.
+const archivePrefix = "archive/"
+
+// Archive returns the archive below the URL of a backup. It does not check the lease.
+func Archive(url string) (archive.Archive, error) {
+	t, err := backup.At(url)
+	if err != nil {
+		return nil, err
+	}
+	return archive.In(values{t, archivePrefix}), nil
+}
+
+// UseArchive returns the archive at the location, which changes only under the lease. It must be
+// called before Join, which then uploads an archive that is beside the file.
+func (s *Site) UseArchive() archive.Archive {
+	s.archives = true
+	return archive.In(values{s.Target(), archivePrefix})
+}
+
+// uploadWorkers is the number of segments that are uploaded at the same time.
+const uploadWorkers = 16
+
+// uploadArchive copies the default archive beside the file to the location, and renames it.
+func (s *Site) uploadArchive(ctx context.Context) error {
+	local := s.path + ".archive"
+	if _, err := os.Stat(local); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	dir, err := filepath.EvalSymlinks(local)
+	if err != nil {
+		return err
+	}
+	names, err := backup.Dir(dir).List(ctx, "")
+	if err != nil {
+		return err
+	}
+	var done atomic.Int64
+	defer s.logEvery(func() { s.log.Warn("uploading the archive", "segments", done.Load(), "of", len(names)) })()
+	to := values{s.target, archivePrefix}
+	err = parallel.Do(ctx, uploadWorkers, len(names), func(i int) (struct{}, error) {
+		b, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(names[i])))
+		if err == nil {
+			err = to.Put(ctx, names[i], b)
+		}
+		return struct{}{}, err
+	}, func(_ int, _ struct{}, err error) error {
+		done.Add(1)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("upload the archive %s: %w", local, err)
+	}
+	renamed := local + ".uploaded-" + time.Now().UTC().Format("20060102T150405.000")
+	if err := os.Rename(local, renamed); err != nil {
+		return fmt.Errorf("%w: the archive has been uploaded, but cannot be renamed, so move it yourself: %w", fs.ErrInvalid, err)
+	}
+	s.log.Warn("the archive has been uploaded: Purge no longer reaches the local copy, so remove it once savepoint backups validate has passed",
+		"directory", renamed, "segments", len(names))
+	return atomicfile.SyncDir(filepath.Dir(s.path))
+}

@@ -1,0 +1,200 @@
+package offsite
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
+)
+
+const (
+	leaseName   = "lease"
+	leaseObject = "savepoint backup lease "
+	leaseFormat = "1"
+)
+
+// A leaseRecord is the content of the lease object. No two records are ever equal, so a store that
+// derives versions from content never repeats a version.
+type leaseRecord struct {
+	Object     string        `json:"object"`
+	Term       uint64        `json:"term"`   // increases with each holder
+	Beat       uint64        `json:"beat"`   // increases with each write by the holder
+	Holder     string        `json:"holder"` // random for each process
+	Seat       string        `json:"seat"`   // the ID of the holder's seat, which survives restarts
+	Host       string        `json:"host"`
+	Lasts      time.Duration `json:"lasts"`
+	Free       bool          `json:"free,omitempty"`
+	Challenged bool          `json:"challenged,omitempty"`
+	Time       time.Time     `json:"time"` // for people only: clocks of different machines are never compared
+
+	version string // empty if the object does not exist
+}
+
+// A lease makes one process the only writer of a target.
+//
+// A process that wants the lease marks it as challenged, and takes it if the mark stays for Lasts.
+// The holder reads the lease three times in that period and removes any mark. Having read the lease
+// without a mark, it therefore knows that no other process can take it for Lasts. Reads cost a
+// twelfth of what renewals would.
+type lease struct {
+	store backup.Swapper
+	mine  leaseRecord // used by one goroutine at a time
+
+	tookOver   bool // the previous holder had another seat
+	handedOver bool // the previous holder has passed the file on, possibly from another container
+
+	mu        sync.Mutex
+	term      uint64
+	confirmed time.Time // when the last request began that showed this process as the holder
+}
+
+func newLease(store backup.Swapper, lasts time.Duration) *lease {
+	host, _ := os.Hostname() // Without a name, a restart waits like any other server.
+	return &lease{store: store, mine: leaseRecord{Object: leaseObject + leaseFormat, Holder: rand.Text(), Host: strings.ToValidUTF8(host, "?"), Lasts: lasts}}
+}
+
+func (l *lease) read(ctx context.Context) (leaseRecord, error) {
+	return retrySmall(ctx, func(ctx context.Context) (r leaseRecord, err error) {
+		b, version, err := l.store.Read(ctx, leaseName)
+		if errors.Is(err, fs.ErrNotExist) {
+			return r, nil
+		}
+		if err != nil {
+			return r, err
+		}
+		err = json.Unmarshal(b, &r)
+		switch format, ok := strings.CutPrefix(r.Object, leaseObject); {
+		case ok && format != leaseFormat:
+			return r, fmt.Errorf("%w: the lease of the backup has format %q: use the newer program", engine.ErrNewer, format)
+		case err != nil || !ok || r.Lasts <= 0 || version == "":
+			return r, fmt.Errorf("%w: the object %q is not a lease: check the URL, or stop all servers and remove that one object", engine.ErrCorrupt, leaseName)
+		}
+		r.version = version
+		return r, nil
+	})
+}
+
+// swap replaces the lease if it still has the given version. If an attempt succeeded but its answer
+// was lost, the error matches backup.ErrChanged too, so callers read the lease again.
+func (l *lease) swap(ctx context.Context, version string, r leaseRecord) error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	_, err = retrySmall(ctx, func(ctx context.Context) (string, error) {
+		return l.store.Swap(ctx, leaseName, version, append(b, '\n'))
+	})
+	return err
+}
+
+// write stores this process's record in place of the given version.
+func (l *lease) write(ctx context.Context, version string) error {
+	began := time.Now()
+	l.mine.Beat, l.mine.Time = l.mine.Beat+1, began.UTC()
+	err := l.swap(ctx, version, l.mine)
+	if err == nil {
+		l.confirmAt(began)
+	}
+	return err
+}
+
+func (l *lease) confirmAt(t time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.term, l.confirmed = l.mine.Term, t
+}
+
+// restarted reports whether a record was written by an earlier process with the same seat on this
+// host. The caller holds the lock of the database file, so that process has ended.
+func (l *lease) restarted(r *leaseRecord) bool {
+	return r.Seat == l.mine.Seat && (l.handedOver || r.Host == l.mine.Host && r.Host != "")
+}
+
+// acquire takes the lease. It waits for a holder that answers until wait has passed, and for one
+// that does not until its lease has expired; in both cases it calls contested first.
+func (l *lease) acquire(ctx context.Context, wait time.Duration, contested func(holder string)) error {
+	var seen leaseRecord
+	var since time.Time
+	for began := time.Now(); ; {
+		r, err := l.read(ctx)
+		if err != nil {
+			return err
+		}
+		answered := !since.IsZero() && (r.Holder != seen.Holder || r.Beat != seen.Beat)
+		if since.IsZero() || r.version != seen.version {
+			seen, since = r, time.Now()
+		}
+		switch {
+		case r.Holder == l.mine.Holder || r.version == "" || r.Free || l.restarted(&r) || r.Challenged && time.Since(since) > r.Lasts:
+			l.mine.Term = r.Term + 1
+			l.tookOver = l.tookOver || r.version != "" && r.Seat != l.mine.Seat
+			if err = l.write(ctx, r.version); !errors.Is(err, backup.ErrChanged) {
+				return err
+			}
+		case answered && time.Since(began) >= wait:
+			contested(r.Host)
+			return fmt.Errorf("%w: a server on %q is using this backup: stop that server, or give this one a backup URL of its own", engine.ErrLocked, r.Host)
+		default:
+			contested(r.Host)
+			if !r.Challenged {
+				r.Challenged = true
+				if err = l.swap(ctx, r.version, r); err != nil && !errors.Is(err, backup.ErrChanged) {
+					return err
+				}
+			}
+		}
+		if err := pace.Rest(ctx, min(l.mine.Lasts/30, time.Second)); err != nil {
+			return err
+		}
+	}
+}
+
+// confirm checks that this process still holds the lease, answers a challenge, and recreates the
+// object if it has been removed. If l.mine.Free is set, it releases the lease instead. The error
+// matches engine.ErrLost if another process holds it.
+func (l *lease) confirm(ctx context.Context) error {
+	for {
+		began := time.Now()
+		r, err := l.read(ctx)
+		switch {
+		case err != nil:
+			return err
+		case r.version != "" && r.Holder != l.mine.Holder:
+			return fmt.Errorf("%w: a server on %q has taken the lease of the backup", engine.ErrLost, r.Host)
+		case r.version != "" && !r.Challenged && r.Free == l.mine.Free:
+			l.confirmAt(began)
+			return nil
+		}
+		if err := l.write(ctx, r.version); !errors.Is(err, backup.ErrChanged) {
+			return err
+		}
+		if err := pace.Rest(ctx, firstPause); err != nil {
+			return err
+		}
+	}
+}
+
+// release lets the next server take the lease without waiting.
+func (l *lease) release(ctx context.Context) error {
+	l.mine.Free = true
+	return l.confirm(ctx)
+}
+
+// state returns the term, which is 0 until the lease has been acquired, and the time since the
+// lease was last confirmed. It uses both clocks, because the monotonic one stops while a machine
+// sleeps.
+func (l *lease) state() (term uint64, age time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.term, max(time.Since(l.confirmed), time.Since(l.confirmed.Round(0)))
+}

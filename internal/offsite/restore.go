@@ -1,0 +1,185 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// missing reports whether there is no database at the path. An empty file is not a database.
+func (s *Site) missing() bool {
+	info, err := os.Lstat(s.path)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
+}
+
+// Restore does nothing if the file exists. Otherwise it takes the lease and restores the latest
+// moment. It leaves the path free only if the store has answered that there is no backup.
+func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
+	if !s.missing() {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Dir(s.path)); err != nil {
+		return err
+	}
+	err := s.reachable()
+	if err == nil {
+		err = s.probe(ctx)
+	}
+	if err == nil {
+		err = s.acquire(ctx, func() {})
+	}
+	if err != nil || !s.missing() { // The previous holder may have used the same path.
+		return unavailable(err)
+	}
+	if err := os.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	r, err := s.download(ctx, keys)
+	switch _, incomplete := errors.AsType[*backup.MomentError](err); {
+	case errors.Is(err, backup.ErrEmpty):
+		err = s.checkNotNested(ctx)
+		s.created = err == nil
+		return err
+	case incomplete:
+		return fmt.Errorf("%w; choose a moment with savepoint backups ls, restore it with savepoint restore, and start again", err)
+	case err != nil:
+		return err
+	}
+	s.restored = true
+	s.log.Warn("restored the file from the backup", "file", s.path, "moment", r.Moment.String(), "machines", r.Machines, "bytes", r.Bytes, "took", r.Took)
+	return nil
+}
+
+// checkNotNested returns an error if the URL names what was Options.Directory, in which the backup
+// is one level further down.
+func (s *Site) checkNotNested(ctx context.Context) error {
+	name := filepath.Base(s.path)
+	nested, err := values{target: s.target}.List(ctx, name+"/generations/")
+	if len(nested) > 0 {
+		return fmt.Errorf("%w: it is empty, but there is a backup below it: add /%s to the URL", fs.ErrInvalid, name)
+	}
+	if errors.Is(err, fs.ErrInvalid) { // The store does not allow this name.
+		return nil
+	}
+	return err
+}
+
+// progressEvery is the interval at which a long step of the start is logged.
+const progressEvery = 5 * time.Second
+
+// download restores the file, and logs its progress.
+func (s *Site) download(ctx context.Context, keys encryption.Keys) (backup.Restored, error) {
+	p := &progress{Target: s.target, begin: sync.OnceFunc(func() {
+		s.log.Warn("there is no file: restoring it from the backup", "file", s.path, "backup", s.Location())
+	})}
+	defer s.logEvery(func() {
+		s.log.Warn("restoring the file from the backup", "objects", p.read.Load(), "of", p.expected.Load())
+	})()
+	var t backup.Target = p
+	if pages, ok := s.target.(pager); ok {
+		t = struct {
+			*progress
+			pager
+		}{p, pages}
+	}
+	return backup.Restore(ctx, t, s.path, backup.Moment{}, keys)
+}
+
+// logEvery calls log at intervals until stop is called.
+func (s *Site) logEvery(log func()) (stop func()) {
+	ctx, cancel := context.WithCancel(s.background)
+	var logging sync.WaitGroup
+	logging.Go(func() {
+		for pace.Rest(ctx, progressEvery) == nil {
+			log()
+		}
+	})
+	return func() { cancel(); logging.Wait() }
+}
+
+// progress counts the objects that a restore reads.
+type progress struct {
+	backup.Target
+	begin          func()
+	read, expected atomic.Int64
+}
+
+func (p *progress) Expect(objects int) {
+	p.begin()
+	p.read.Store(0)
+	p.expected.Store(int64(objects))
+}
+
+func (p *progress) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	r, err := p.Target.Get(ctx, name)
+	if err == nil && p.read.Load() < p.expected.Load() {
+		p.read.Add(1)
+	}
+	return r, err
+}
+
+// Created reports whether there was neither a file nor a backup.
+func (s *Site) Created() bool { return s.created }
+
+// RemoveFile removes a new database whose Open has failed.
+func (s *Site) RemoveFile() error {
+	s.removeSeat()
+	return os.Remove(s.path)
+}
+
+// AwaitFirstCopy is called once the continuous backup of a new or restored file is running. It
+// returns when the file's changes can be restored, so that no write is acknowledged before that. If
+// the store fails first, a restored file starts regardless, and a new one gets an error.
+func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.ContinuousStats) error {
+	if s.created {
+		s.log.Warn("there is neither a file nor a backup: creating a new database", "file", s.path, "backup", s.Location())
+	}
+	defer s.logEvery(func() { s.log.Warn("waiting for the first full copy to be stored", "backup", s.Location()) })()
+	for now := stats(); now.Incomplete; now = stats() {
+		err := s.Held()
+		if err == nil && now.CopyError != "" {
+			err = errors.New(now.CopyError)
+		}
+		if err != nil && s.created {
+			return fmt.Errorf("the first full copy cannot be stored: %w", err)
+		}
+		if err != nil {
+			return nil // The log and Health report it.
+		}
+		if err := pace.Rest(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AwaitChanges returns when everything that has been committed so far can be restored.
+func (s *Site) AwaitChanges(ctx context.Context, stats func() report.ContinuousStats) error {
+	for began := time.Now(); ; {
+		waited, now := time.Since(began), stats()
+		if !now.Incomplete && (now.Waiting == 0 || now.Behind < waited) {
+			return nil
+		}
+		if err := s.awaitHeld(ctx); err != nil {
+			return err
+		}
+		if now.Error != "" {
+			return errors.New(now.Error)
+		}
+		if err := pace.Rest(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,71 @@
+// Package rehearsal contains the findings of DB.Rehearse, so that the command line can print all
+// of them, and the format of an extract: a database file with only the machines in play.
+package rehearsal
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// A Report is the result of a rehearsal.
+type Report struct {
+	Machines   int       // that were rehearsed
+	Uncompared int       // of those, the ones whose latest moves had no stored state to compare with
+	Skipped    []Problem // machines that are corrupt or have no key
+	Problems   Problems
+}
+
+type reportKey struct{}
+
+// WithReport returns a context that makes DB.Rehearse fill in r.
+func WithReport(ctx context.Context, r *Report) context.Context {
+	return context.WithValue(ctx, reportKey{}, r)
+}
+
+// ReportOf returns the report that was passed to WithReport, or a new one.
+func ReportOf(ctx context.Context) *Report {
+	if r, ok := ctx.Value(reportKey{}).(*Report); ok {
+		return r
+	}
+	return new(Report)
+}
+
+// A Problem concerns one machine, or an entire kind if ID is empty.
+type Problem struct {
+	Kind, ID string
+	Err      error
+}
+
+// Problems is an error that counts the problems, and lists and wraps the first ten.
+type Problems []Problem
+
+const listed = 10
+
+func (p Problems) Error() string {
+	var b strings.Builder
+	switch {
+	case len(p) == 1:
+		b.WriteString("1 problem:")
+	case len(p) <= listed:
+		fmt.Fprintf(&b, "%d problems:", len(p))
+	default:
+		fmt.Fprintf(&b, "%d problems, of which the first %d are:", len(p), listed)
+	}
+	for _, err := range p.Unwrap() {
+		fmt.Fprintf(&b, "\n\t%v", err)
+	}
+	return b.String()
+}
+
+// Unwrap returns the listed problems.
+func (p Problems) Unwrap() (errs []error) {
+	for _, p := range p[:min(len(p), listed)] {
+		if p.ID == "" {
+			errs = append(errs, fmt.Errorf("%s: %w", p.Kind, p.Err))
+		} else {
+			errs = append(errs, fmt.Errorf("%s %q: %w", p.Kind, p.ID, p.Err))
+		}
+	}
+	return errs
+}

@@ -1,0 +1,93 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/succession"
+)
+
+var errCalledOff = errors.New("the handover is called off")
+
+// opHandover closes and opens the file as package handover does. A game moves after Shutdown has
+// done its slow work, and the next opening overlaps with the end of the backup. Sometimes the
+// handover is called off instead.
+func (w *world) opHandover(n name) {
+	w.log("a handover begins")
+	w.flush()
+	w.settle()
+	prepared, released, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	verdict := make(chan error)
+	defer close(verdict) // Otherwise Shutdown would still be waiting when a failed run cleans up.
+	leaving := succession.Leaving{
+		LastCall: func() error { close(prepared); return <-verdict },
+		Released: func() { close(released) },
+	}
+	var err error
+	db := w.db
+	go func() {
+		defer close(finished)
+		err = db.Shutdown(succession.WithLeaving(ctx, leaving))
+	}()
+	<-prepared
+	w.forgetReplacedLogs()
+	w.findBases()
+	w.opAppend(n)
+	w.settle()
+
+	if w.chance(3) {
+		w.log("the handover is called off")
+		verdict <- errCalledOff
+		<-finished
+		w.expect("Shutdown", errCalledOff, err)
+		return
+	}
+	w.stopObservers()
+	w.awaitRetention()
+	w.log("the file is handed over")
+	w.db = nil
+	verdict <- nil
+	<-released
+	w.awaitAcks()
+	w.forgetReplacedLogs()
+	w.connect(succession.WithArriving(ctx, finished), w.path(), w.options())
+	<-finished
+	w.must("Shutdown", err)
+	w.start()
+	w.use("handover")
+	w.maybeCheckAll()
+}
+
+// opRehearse checks that the running program passes its own rehearsal, on the open database and on
+// the extract that a successor would get.
+func (w *world) opRehearse(name) {
+	w.log("Rehearse")
+	w.flush()
+	w.must("Rehearse", w.db.Rehearse(ctx))
+	w.use("rehearse")
+	if !w.on("handover") {
+		return
+	}
+	path := w.file(fmt.Sprintf("extract-%d.db", w.Tick))
+	w.must("Extract", succession.Extract(ctx, w.db, path))
+	w.inCopy(path, w.options(warnErased), func() { w.must("Rehearse on an extract", w.db.Rehearse(ctx)) })
+	w.must("remove the extract", os.Remove(path))
+}
+
+// opDowntime stops the program for a while, and checks that DB.Downtime counts exactly that time.
+func (w *world) opDowntime(name) {
+	if w.on("clockback") || w.on("shared") {
+		return // Records may then be later than the clock, or there is no downtime.
+	}
+	w.checkTimerStats() // It waits until the timers are running.
+	stopped := w.Clock
+	w.close()
+	w.moveClock(1 + w.rng.Int64N(timerSpan))
+	w.log("the program starts after %d µs", w.Clock-stopped)
+	w.open()
+	since := time.UnixMicro(stopped)
+	w.same("Downtime", since, time.Duration(w.Clock-stopped)*time.Microsecond, w.db.Downtime(since))
+	w.use("downtime")
+}

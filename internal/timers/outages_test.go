@@ -1,0 +1,49 @@
+package timers
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestOutages_Ended(t *testing.T) {
+	earlier := Outages{{10, 20}, {30, 40}}
+	for name, c := range map[string]struct {
+		now  int64
+		ran  []int64
+		want Outages
+	}{
+		"the latest time counts":   {70, []int64{60, 50}, Outages{{10, 20}, {30, 40}, {60, 70}}},
+		"no known time":            {70, []int64{0, 0}, earlier},
+		"no gap":                   {70, []int64{70}, earlier},
+		"a time in the future":     {70, []int64{80, 50}, Outages{{10, 20}, {30, 40}, {50, 70}}},
+		"back into an outage":      {35, []int64{50}, Outages{{10, 20}, {30, 35}}},
+		"back before every outage": {5, []int64{50}, Outages{}},
+	} {
+		assert.Equal(t, c.want, earlier.Ended(c.now, c.ran...), name)
+	}
+}
+
+// Beyond the limit Since stays exact for recent times, and is never too short for earlier ones.
+func TestOutages_Limit(t *testing.T) {
+	const n = 3 * MaxOutages
+	var all Outages
+	for i := int64(1); i <= n; i++ {
+		all = all.Ended(100*i+7, 100*i)
+	}
+	require.Len(t, all, MaxOutages)
+	for i := int64(1); i <= n; i++ {
+		got, exact := all.Since(time.UnixMicro(100*i)), time.Duration(n-i+1)*7*time.Microsecond
+		require.GreaterOrEqual(t, got, exact)
+		if i == 1 || i > n-MaxOutages+1 {
+			require.Equal(t, exact, got)
+		}
+	}
+}
+
+func TestOutages_SinceDoesNotOverflow(t *testing.T) {
+	assert.Positive(t, Outages{{1, math.MaxInt64 / 2}}.Since(time.Time{}))
+}

@@ -1,0 +1,123 @@
+package when
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Formats lists the formats that Logged accepts in addition to "".
+var Formats = []string{"s", "ms", "us", "ns", "spreadsheet", "dmy", "mdy"}
+
+// An AmbiguousError reports a time that cannot be read without knowing its format.
+type AmbiguousError struct {
+	Problem string
+	Formats string // the likely ones, for a message
+}
+
+func (e *AmbiguousError) Error() string { return e.Problem }
+
+var (
+	numeric  = regexp.MustCompile(`^(-?[0-9]+)(?:[.,]([0-9]*))?$`)
+	yearLast = regexp.MustCompile(`^([0-9]{1,2})[-./]([0-9]{1,2})[-./]([0-9]{4})\b,?(.*?)( [AP]M)?$`)
+	// digitDate is yyyymmdd, optionally followed by hhmm, ss and milliseconds.
+	digitDate = regexp.MustCompile(`^((?:19|20)[0-9]{6})(?:([0-9]{4})(?:([0-9]{2})([0-9]{3})?)?)?$`)
+)
+
+// Logged reads a time from a log. It accepts the dates that Date accepts, and these formats:
+//
+//   - "s", "ms", "us", "ns": a number of that unit since 1970.
+//   - "spreadsheet": a number of days, where 25569 is the start of 1970.
+//   - "dmy", "mdy": a date that ends with the year.
+//
+// Otherwise a number is a date in digits, such as 20250722192255, or a count since 1970 in the
+// unit that puts it between 1990 and a year after now. Any other number is an *AmbiguousError.
+func Logged(text, format string, now time.Time) (time.Time, error) {
+	text = strings.TrimSpace(text)
+	if part := yearLast.FindStringSubmatch(text); part != nil {
+		return dateWithYearLast(part, format)
+	}
+	part := numeric.FindStringSubmatch(text)
+	if part == nil {
+		return Date(text)
+	}
+	integer, fraction := part[1], part[2]
+	if micros, ok := microsPer[format]; ok {
+		return counted(integer, fraction, format, micros)
+	}
+	if t, ok := dateInDigits(integer, fraction); ok {
+		return t, nil
+	}
+	t, err := Date(strings.Replace(text, ",", ".", 1))
+	if err != nil || text[0] == '0' || t.Year() < 1990 || t.After(now.AddDate(1, 0, 0)) {
+		return time.Time{}, &AmbiguousError{
+			Problem: fmt.Sprintf("the time %.40s is neither a date such as 20250722 nor a Unix time between 1990 and next year", text),
+			Formats: `"spreadsheet" for a spreadsheet's day number, or "s", "ms", "us" or "ns" for a count since 1970`,
+		}
+	}
+	return t, nil
+}
+
+var microsPer = map[string]float64{"s": 1e6, "ms": 1e3, "us": 1, "ns": 1e-3, "spreadsheet": 86400e6}
+
+// counted returns the time of a number in a known unit of the given length in microseconds.
+func counted(integer, fraction, format string, micros float64) (time.Time, error) {
+	n, err := strconv.ParseInt(integer, 10, 64)
+	if err != nil || math.Abs(float64(n)*micros) > 1<<62 {
+		return time.Time{}, noTime(integer)
+	}
+	rest, _ := strconv.ParseFloat("0."+fraction, 64)
+	if integer[0] == '-' {
+		rest = -rest
+	}
+	switch format {
+	case "ns":
+		return time.UnixMicro(n / 1000).UTC(), nil
+	case "spreadsheet": // whose resolution is a millisecond
+		return time.UnixMicro((n-25569)*int64(micros) + int64(rest*micros)).Round(time.Millisecond).UTC(), nil
+	}
+	return time.UnixMicro(n*int64(micros) + int64(math.Round(rest*micros))).UTC(), nil
+}
+
+// dateInDigits reads a date without separators. A fraction may only follow the seconds.
+func dateInDigits(integer, fraction string) (time.Time, bool) {
+	part := digitDate.FindStringSubmatch(integer)
+	if fraction = strings.TrimRight(fraction, "0"); part == nil || fraction != "" && part[3] == "" {
+		return time.Time{}, false
+	}
+	clock := (part[2] + part[3] + "000000")[:6]
+	t, err := Date(part[1] + "T" + clock + "." + part[4] + fraction + "0")
+	return t, err == nil
+}
+
+// dateWithYearLast reads a match of yearLast.
+func dateWithYearLast(part []string, format string) (time.Time, error) {
+	text, day, month, year, clock, half := part[0], part[1], part[2], part[3], part[4], part[5]
+	if format == "mdy" {
+		day, month = month, day
+	} else if format != "dmy" {
+		return time.Time{}, &AmbiguousError{
+			Problem: fmt.Sprintf("%.40s is no time that starts with the year", text),
+			Formats: `"dmy" if the day comes first, or "mdy" if the month does`,
+		}
+	}
+	if half != "" {
+		digits, rest, _ := strings.Cut(strings.TrimSpace(clock), ":")
+		hour, err := strconv.Atoi(digits)
+		if err != nil || hour < 1 || hour > 12 {
+			return time.Time{}, noTime(text)
+		}
+		if hour %= 12; half == " PM" {
+			hour += 12
+		}
+		clock = fmt.Sprintf(" %d:%s", hour, rest)
+	}
+	t, err := Date(year + "-" + month + "-" + day + clock)
+	if err != nil {
+		return t, fmt.Errorf("%.40s is not a valid time in the format %q", text, format)
+	}
+	return t, nil
+}

@@ -1,0 +1,127 @@
+package invariant
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxScales limits the numbers that totals are divided by, because each needs its own search.
+const maxScales = 6
+
+// findScales selects the numbers that totals may scale with. Like a player count, such a number
+// differs between states but takes few values within one machine. Lengths win ties.
+func (p *proposer) findScales() {
+	p.scales = p.those(func(t *term, c class) bool {
+		return c == classWhole && t.single() && t.op <= opLength && p.varies(t)
+	})
+	values := map[*term]int{}
+	for _, t := range p.scales {
+		seen := map[[2]float64]bool{}
+		for _, e := range p.states {
+			seen[[2]float64{float64(e.machine), total(e.items(t))}] = true
+		}
+		values[t] = len(seen)
+	}
+	slices.SortStableFunc(p.scales, func(a, b *term) int { return cmp.Or(values[a]-values[b], cmp.Compare(b.op, a.op)) })
+	p.scales = p.scales[:min(len(p.scales), maxScales)]
+}
+
+// addends returns the numbers that may be part of a sum.
+func (p *proposer) addends() []*term {
+	return p.those(func(t *term, c class) bool {
+		return c == classWhole && t.op <= opLength && !p.pooled(t.scope) && p.varies(t)
+	})
+}
+
+// sums finds numbers whose total is constant, or a multiple of a scale. It returns the computed
+// totals that are such multiples by themselves. Equations about those would only restate the sum,
+// or relate it to something else that happens to depend on the same scale.
+func (p *proposer) sums() (explained []*term) {
+	numbers := p.addends()
+	for _, terms := range p.conserved(numbers, wholeTotal) {
+		sum := about(formSum, terms...)
+		p.try(sum, sum.measure(&p.states[0].frame).span)
+	}
+	var found [][]*term
+	for _, per := range p.scales {
+		for _, sum := range p.multiples(numbers, per) {
+			if slices.ContainsFunc(found, func(terms []*term) bool { return subset(terms, sum.terms) }) || !p.try(sum, zero) {
+				continue
+			}
+			if found = append(found, sum.terms); len(sum.terms) == 1 {
+				explained = append(explained, p.totalOf(sum.terms[0]))
+			}
+		}
+	}
+	return explained
+}
+
+func wholeTotal(f *frame, t *term) uint64 { return uint64(int64(total(f.items(t)))) }
+
+// multiples returns the sums of numbers that appear to be a positive integer multiple of per.
+func (p *proposer) multiples(numbers []*term, per *term) (sums []probe) {
+	// A ratio is evident only from two different nonzero values of per.
+	var base *frame
+	if p.each(func(f *frame) bool {
+		n := wholeTotal(f, per)
+		if base == nil && n != 0 {
+			base = f
+		}
+		return n == 0 || n == wholeTotal(base, per)
+	}) {
+		return nil
+	}
+	// Cross-multiplying with the base state turns a constant ratio into a constant sum.
+	for _, terms := range p.conserved(numbers, func(f *frame, t *term) uint64 {
+		return wholeTotal(f, t)*wholeTotal(base, per) - wholeTotal(base, t)*wholeTotal(f, per)
+	}) {
+		sum := probe{form: formSum, terms: terms, per: per}
+		sum.factor = sum.sum(base) / total(base.items(per))
+		isEquation := len(terms) == 1 && terms[0].single()
+		if whole(sum.factor) && sum.factor > 0 && !isEquation {
+			sums = append(sums, sum)
+		}
+	}
+	return sums
+}
+
+// totalOf returns the term for the total of all values of t, or nil if the schema contains none.
+func (p *proposer) totalOf(t *term) *term {
+	if t.op == opEach && t.parent.single() {
+		return p.byKey[termKey{t.parent, opSum, ""}]
+	}
+	return p.byKey[termKey{t, opTotal, ""}]
+}
+
+// midGame returns the states in the middle half of each history, after players have joined and
+// before they leave.
+func midGame(states []*sampled) []*sampled {
+	last := map[int]uint64{}
+	for _, e := range states {
+		last[e.machine] = max(last[e.machine], e.seq)
+	}
+	return slices.DeleteFunc(slices.Clone(states), func(e *sampled) bool {
+		return 4*e.seq <= last[e.machine] || 4*e.seq > 3*last[e.machine]
+	})
+}
+
+// keptTotals finds numbers whose total is constant within each machine, such as chips when the
+// buy-in differs between tables.
+func (p *proposer) keptTotals() {
+	if len(p.states) == 0 {
+		return
+	}
+	first := map[*frame]*frame{} // the first frame of the same machine
+	for i, e := range p.states {
+		if first[&e.frame] = &e.frame; i > 0 && p.states[i-1].machine == e.machine {
+			first[&e.frame] = first[&p.states[i-1].frame]
+		}
+	}
+	for _, terms := range p.conserved(p.addends(), func(f *frame, t *term) uint64 {
+		return wholeTotal(f, t) - wholeTotal(first[f], t)
+	}) {
+		if len(terms) > 1 {
+			p.add(about(formKept, terms...), zero)
+		}
+	}
+}

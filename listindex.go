@@ -1,0 +1,134 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/heads"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// headIndex is the in-memory index of a kind's machines. It is built from the stored heads when a
+// List first needs it. It is only a hint: the stored head is authoritative.
+type headIndex struct {
+	reading callback.Lock // held while the heads are read
+	upTo    string        // the key of the last head read
+	made    atomic.Pointer[heads.Index]
+	known   atomic.Bool // all heads have been read
+
+	followed followedIndex // used instead if other processes write
+}
+
+// inUse reports whether a List has already paid for the index.
+func (i *headIndex) inUse() bool { return i.known.Load() || i.followed.started.Load() > 0 }
+
+// get returns the index once it contains all machines. If ctx is done first, the next call resumes.
+func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, error) {
+	if db.othersWrite() {
+		return i.followed.get(ctx, db, k)
+	}
+	if i.known.Load() {
+		return i.made.Load(), nil
+	}
+	if err := i.reading.Acquire(ctx, db.callbacks, callback.Call); err != nil {
+		return nil, err
+	}
+	defer i.reading.Release()
+	if i.known.Load() {
+		return i.made.Load(), nil
+	}
+	x := i.made.Load()
+	if x == nil {
+		x = heads.New(db.opt.Now().UnixMicro())
+		db.kinds.indexed.Store(true)
+		i.made.Store(x) // From now on, commits update the index.
+	}
+	y := db.newYielder()
+	err := db.eng.Scan(ctx, k.keyOf(""), i.upTo, 0, func(key string, stored engine.Head) error {
+		y.Yield()
+		_, id, _ := splitKey(key)
+		var h record.Head
+		if stored.Err != nil || h.Parse(stored.Bytes, key) != nil {
+			x.ReadDamaged(id)
+		} else {
+			x.Read(indexHead(k, id, &h))
+		}
+		i.upTo = key
+		return nil
+	})
+	if err == nil {
+		x.Complete()
+		i.known.Store(true)
+	}
+	return x, err
+}
+
+// indexHead returns what an index needs to know about the machine with the stored head h.
+func indexHead(k *kind, id string, h *record.Head) *heads.Head {
+	v := k.valuesOf(id, h)
+	out := &heads.Head{ID: id, Phase: v.phase, AnyPhase: v.noPhase, Deleted: h.Deleted, Updated: h.Active()}
+	if k.labels != nil {
+		out.Labels, out.Unasked = v.labels, v.noLabel
+	}
+	return out
+}
+
+// followHeads updates the indexes and the sets of stale heads after a Commit, before the writes
+// return.
+func (db *DB) followHeads(steps []engine.Step, results []engine.Result, err error) {
+	defer db.countWrites(steps)
+	if !db.kinds.indexed.Load() && !db.kinds.stale.Load() {
+		return
+	}
+	for i := range steps {
+		why := results[i].Err
+		refused := why != nil && !errors.Is(why, engine.ErrInDoubt)
+		if why == nil {
+			why = err
+		}
+		if refused || errors.Is(why, engine.ErrNothingStored) {
+			continue
+		}
+		for j := range steps[i].Writes {
+			db.followHead(&steps[i].Writes[j], why != nil)
+		}
+	}
+}
+
+func (db *DB) followHead(w *engine.Write, doubt bool) {
+	name, id, _ := db.kinds.machineOf(w.Machine)
+	k := db.kinds.find(name)
+	if k == nil {
+		return
+	}
+	if !doubt {
+		k.stale.follow(k, id, w.Seq, w.Head)
+	}
+	x, play := k.heads.made.Load(), k.play.set.Load()
+	if x == nil && play == nil {
+		return
+	}
+	purged, h := w.Purge && !doubt, new(record.Head)
+	if doubt || purged || h.Parse(w.Head, w.Machine) != nil {
+		h = nil
+	}
+	switch {
+	case x == nil:
+	case purged:
+		x.Remove(id)
+	case h == nil:
+		x.Doubt(id)
+	default:
+		x.Put(indexHead(k, id, h))
+	}
+	if play == nil || db.othersWrite() && !purged { // The feed has the writes of all processes in order.
+		return
+	}
+	// After a crash, the feed does not show which machines without records came into play.
+	if play.follow(k, id, h, purged) && !k.strategy.keepsEvents() {
+		db.savePlaySoon()
+	}
+}

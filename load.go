@@ -1,0 +1,300 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// rebuildTarget specifies the state to rebuild, and the limits for doing so.
+type rebuildTarget struct {
+	kind       *kind
+	id         string
+	to         uint64       // rebuild the state after this record; engine.All = the latest
+	limit      int          // how many records may be replayed; 0 = no limit
+	assumedSeq uint64       // the seq to assume if the head is corrupt; 0 = a corrupt head is an error
+	prefix     *validPrefix // tracks the last valid state; or nil
+}
+
+// rebuiltState is a machine's state at one point, rebuilt from stored data.
+type rebuiltState struct {
+	stored engine.Head // as the engine returned it; Number 0 = there is no such machine
+	newest record.Head // parsed from stored
+
+	seq  uint64
+	pos  uint64
+	head record.Head // at seq
+	keys []knownKey
+
+	migrated bool // a migration or a rollback wrote record seq, or its snapshot
+
+	unwalked bool // as in replay
+
+	st     any    // *State[S]; nil until there is a state to start at
+	enc    []byte // the encoded state at encSeq
+	encSeq uint64
+	tail   tail // the records after encSeq
+
+	source   string // where the replay started: "snapshot", "new", "replaced", or the name of a source
+	from     uint64 // the seq of that snapshot or record
+	replayed int    // records
+
+	damaged []uint64 // the snapshots that the next write to the machine repairs
+}
+
+// version returns the version of the log that the state was rebuilt from. It is zero if the head
+// could not be read.
+func (r *rebuiltState) version() logVersion {
+	if r.stored.Err != nil || !record.IsHeadToken(r.stored.Token, r.newest.Digest) {
+		return logVersion{}
+	}
+	return versionOf(&r.stored, &r.newest)
+}
+
+// outside returns the name of the external source that the state was rebuilt from, or "" if the
+// file sufficed.
+func (r *rebuiltState) outside() string {
+	if r.source == record.SourceSnapshot || r.source == record.SourceNew || r.source == record.SourceReplaced {
+		return ""
+	}
+	return r.source
+}
+
+// rebuildResult is the combined result of all attempts.
+type rebuildResult struct {
+	state *rebuiltState    // nil if no attempt reached the target
+	best  *rebuiltState    // the furthest good state of all attempts; nil if no attempt had one
+	tried []report.Attempt // the attempts that failed, in order
+	start logVersion       // as the first failed attempt saw it
+
+	damaged     []uint64 // the seqs of corrupt or missing snapshots
+	replacedErr error    // why the attempt from a replaced record failed; nil if there was none
+}
+
+// rebuild returns the state right after record to (engine.All = the latest). Every read of a point
+// uses it. It replays from the latest good snapshot at or before the point. If that fails, it tries
+// each older snapshot, then the latest replaced record, then the result of New, and finally the
+// mirrors and, for Recover, the continuous backup. It never skips an unreadable record, and it
+// starts over if the log is rewritten while it reads.
+//
+// best is the furthest good state of all attempts, and tried lists those that failed.
+func (db *DB) rebuild(ctx context.Context, k *kind, id string, to uint64, limit int) (r, best *rebuiltState, tried []report.Attempt, err error) {
+	t := rebuildTarget{kind: k, id: id, to: to, limit: limit}
+	var res rebuildResult
+	err = retryRewritten(ctx, func() (err error) {
+		res, err = db.rebuildOnce(ctx, t)
+		return err
+	})
+	return res.state, res.best, res.tried, err
+}
+
+// rebuildOnce is like rebuild, but returns errRewritten instead of starting again.
+func (db *DB) rebuildOnce(ctx context.Context, t rebuildTarget) (rebuildResult, error) {
+	res, err := db.tryInOrder(ctx, t)
+	if err == nil {
+		return res, nil
+	}
+	err = db.logOf(t.kind, t.id).explain(ctx, res.start, err)
+	if state := db.fromSources(ctx, t, &res, err); state != nil {
+		res.state, res.best, err = state, state, nil
+	}
+	return res, err
+}
+
+// tryInOrder makes attempts until one reaches the target: from each snapshot, latest first, then
+// from the latest replaced record, then from the result of New. If all fail, it returns the cause
+// of ctx if ctx is done, otherwise the application's error if one stopped a replay from a snapshot,
+// and otherwise the error of the first attempt.
+func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResult, err error) {
+	a := newAttempt(db, t)
+	defer a.free()
+	var first, fault error // the first error overall, and the first from the application
+	for snapTo := t.to; ; snapTo = a.out.from - 1 {
+		state, err := a.fromSnapshotOf(ctx, snapTo)
+		if err == nil {
+			return res.reached(state), nil
+		}
+		if !rebuildable(err) {
+			return res, err
+		}
+		res.failed(a, err)
+		if fault == nil && !damaged(err) {
+			fault = err
+		}
+		if first == nil {
+			first = err
+			res.start = a.out.version()
+		}
+		if a.out.from == 0 { // there is no older snapshot
+			break
+		}
+	}
+	found, err := a.newestReplaced(ctx)
+	if err == nil {
+		var state *rebuiltState
+		if state, err = a.fromReplaced(ctx, found); err == nil {
+			return res.reached(state), nil
+		}
+		res.failed(a, err)
+	}
+	res.replacedErr = err
+	if ctx.Err() == nil && t.kind.strategy.keepsEvents() && !damagedHead(first) {
+		state, err := a.fromNew(ctx)
+		if err == nil {
+			return res.reached(state), nil
+		}
+		res.failed(a, err)
+	}
+	if ctx.Err() != nil { // The attempt was interrupted, so it is unknown whether the state can be rebuilt.
+		return res, context.Cause(ctx)
+	}
+	if fault != nil { // Without this fault, an older snapshot might have worked.
+		return res, fault
+	}
+	return res, first
+}
+
+// fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If this build
+// cannot read that snapshot or a record after it, it tries again from the latest full state after
+// the snapshot.
+func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*rebuiltState, error) {
+	state, err := a.fromSnapshot(ctx, snapTo, attemptOptions{})
+	if err == nil || !isProgramError(err) {
+		return state, err
+	}
+	if s := &a.snap; s.Seq > 0 && s.Seq == a.stored.Seq && s.Version > a.out.newest.Version && errors.Is(err, ErrNewer) {
+		return a.fromSnapshotOf(ctx, s.Seq-1) // Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
+	}
+	failed := a.out
+	if state, again := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToWhole: true}); again == nil {
+		return state, nil
+	}
+	a.out = failed // The first attempt got further.
+	return nil, err
+}
+
+// fromSources rebuilds a state that could not be rebuilt from the file because of err, using the
+// first source that has the missing data. It returns nil if none does. Sources are consulted only
+// for corruption; if the application cannot apply a record, the application must be fixed.
+func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResult, err error) *rebuiltState {
+	if len(db.sources) == 0 || !damaged(err) || damagedHead(err) || ctx.Err() != nil {
+		return nil
+	}
+	a := newAttempt(db, t)
+	defer a.free()
+	for _, s := range db.sources {
+		state, err := fromSource(ctx, a, s)
+		if err == nil {
+			if m, ok := s.(mirrorSource); ok {
+				m.of.rebuilt.Add(1)
+			}
+			db.log.Warn("the file does not lead to a machine's state, and a "+s.Name()+" does: Store.Recover stores it", "kind", t.kind.name, "id", t.id, "seq", state.seq)
+			return state
+		}
+		res.tried = append(res.tried, report.Attempt{Source: s.Name(), From: a.out.from, Good: a.out.from, Err: err.Error()})
+	}
+	return nil
+}
+
+// fromSource rebuilds a state from a source's snapshot, the source's later records, and then the
+// file's. The digest of all records must match the head, which proves that the snapshot belongs to
+// this machine and to its current life.
+func fromSource(ctx context.Context, a *attempt, s source) (*rebuiltState, error) {
+	a.start(s.Name())
+	head, err := a.log.Walk(ctx, machinelog.Range{}.DespiteHead(), nil)
+	if err == nil {
+		err = a.setStored(head)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.Find(ctx, a.kind.stored, a.id, a.lastSeq())
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errors.New("it has no snapshot of the machine")
+	}
+	if err == nil {
+		c.Snapshot, err = a.db.openSnapshot(ctx, a.log.Key, c.Snapshot)
+	}
+	if err == nil {
+		err = a.fromCopy(ctx, c)
+	}
+	if err == nil {
+		err = proveChain(ctx, a)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return a.result()
+}
+
+// fromCopy replays a copy, and then the file, up to the point.
+func (a *attempt) fromCopy(ctx context.Context, c *machinelog.Copy) error {
+	got, err := a.read(ctx, a.log.in(c), machinelog.NewestSnapshot(a.lastSeq()), attemptOptions{})
+	switch {
+	case err != nil:
+	case got.stop == stopFailed:
+		err = got.err
+	case got.stop == stopOlder && len(c.Records) == 0:
+		return a.fromOlder(ctx)
+	case got.stop == stopOlder:
+		err = a.startAtSnapshot()
+	}
+	if err == nil {
+		err = a.readOn(ctx, a.log.in(c), attemptOptions{})
+	}
+	if err == nil && len(a.tail.ends) > 0 {
+		err = a.shortenTail() // the records of the file get a tail of their own
+	}
+	if err != nil {
+		return err
+	}
+	return a.readOn(ctx, a.log, attemptOptions{})
+}
+
+// proveChain checks the digest of all records against the head when the target is an earlier point.
+// For the latest point, attempt.result does that.
+func proveChain(ctx context.Context, a *attempt) error {
+	if a.out.seq >= a.stored.Seq {
+		return nil
+	}
+	var r replay
+	r.chainFrom(a.out.seq, a.out.head.Digest)
+	err := r.run(ctx, a.log, r.upTo(a.stored.Seq).Raw(), r.pass)
+	switch {
+	case damaged(err):
+		return fmt.Errorf("%w: without it nothing proves that the snapshot is the machine's", err)
+	case err == nil && r.chain.At() != a.out.newest.Digest:
+		return a.corrupt("chain", r.seq, errors.New("the snapshot is not of the machine's present life, or not of this machine"))
+	}
+	return err
+}
+
+// reached returns r with the state of the attempt that reached the target.
+func (r rebuildResult) reached(state *rebuiltState) rebuildResult {
+	if r.state, r.best = state, state; state != nil {
+		state.damaged = r.damaged
+	}
+	return r
+}
+
+// failed records an attempt that did not reach the target.
+func (r *rebuildResult) failed(a *attempt, err error) {
+	r.damaged = append(r.damaged, a.out.damaged...)
+	r.best = furthest(r.best, a.out)
+	r.tried = append(r.tried, report.Attempt{Source: a.out.source, From: a.out.from, Good: a.out.seq, Err: err.Error()})
+}
+
+// furthest returns whichever of a and b has the greater seq. It ignores a nil argument, and b if it
+// has no state.
+func furthest(a, b *rebuiltState) *rebuiltState {
+	if b == nil || b.st == nil || a != nil && a.seq >= b.seq {
+		return a
+	}
+	return b
+}

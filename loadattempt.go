@@ -1,0 +1,664 @@
+package savepoint
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// An attempt rebuilds a state from one starting point: a snapshot, a replaced record, or the result
+// of New. One value is reused for successive attempts, so that they share memory. Its invariants
+// are:
+//
+//   - out shows how far the attempt got, even if it fails.
+//   - No record is skipped: a corrupt or missing one ends the attempt. Records before a full state
+//     at which the replay starts are not applied, but they are checked and included in the digest.
+//   - stored is the head that the first load returned. Records appended later are not read.
+type attempt struct {
+	rebuildTarget
+	db  *DB
+	log storedLog
+
+	out     *rebuiltState
+	stored  engine.Head
+	snap    record.Snapshot // where the attempt starts; its state is in out.enc
+	replay  replay
+	tail    tail // the records after out.encSeq
+	reading reading
+}
+
+// attemptOptions control how an attempt reads the log.
+type attemptOptions struct {
+	// skipToWhole starts the attempt at the latest full state after the snapshot, because this
+	// build cannot read what precedes it.
+	skipToWhole bool
+	// whole is the seq of the record with that state. Earlier records are checked but not applied.
+	// If it is 0, every record is applied.
+	whole uint64
+	// compare makes the replay compare the phases of each record.
+	compare bool
+}
+
+// reading is one load of an attempt: its options and where it ended. It is part of
+// the attempt so that the engine's callback can fill it without an allocation.
+type reading struct {
+	attemptOptions
+	head engine.Head
+	stop stopReason
+	err  error // why stop is stopFailed
+}
+
+// stopReason is why a reading ended.
+type stopReason uint8
+
+const (
+	stopEnd        stopReason = iota // all items were read
+	stopNoSnapshot                   // there is no snapshot to start at
+	stopOlder                        // the snapshot is of an older version, or skipToWhole is set: the replay has not started yet
+	stopFailed                       // an item could not be used
+)
+
+// attemptPool recycles attempts and their buffers.
+var attemptPool = sync.Pool{New: func() any { return new(attempt) }}
+
+// newAttempt returns an attempt that has not been started. The caller must release it with free.
+func newAttempt(db *DB, t rebuildTarget) *attempt {
+	a := attemptPool.Get().(*attempt)
+	a.db, a.rebuildTarget, a.log = db, t, db.logOf(t.kind, t.id)
+	return a
+}
+
+// start resets a for one more attempt.
+func (a *attempt) start(source string) {
+	*a = attempt{rebuildTarget: a.rebuildTarget, db: a.db, log: a.log,
+		tail: a.tail, replay: replay{chain: a.replay.chain, kind: a.kind, id: a.id, events: a.replay.events}}
+	a.out = &rebuiltState{source: source}
+}
+
+// free returns a to the pool. The states that it produced do not share its memory.
+func (a *attempt) free() {
+	*a = attempt{tail: a.tail, replay: replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
+	if a.tail.reset(); a.tail.size() > maxTail {
+		a.tail = tail{}
+	}
+	attemptPool.Put(a)
+}
+
+// fromSnapshot rebuilds the state from the latest snapshot at or before snapTo.
+func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOptions) (*rebuiltState, error) {
+	a.start(record.SourceSnapshot)
+	got, err := a.read(ctx, a.log, machinelog.NewestSnapshot(snapTo).AndRecords(a.to), o)
+	if err != nil {
+		return nil, err
+	}
+	if got.head.Number == 0 && got.head.Err == nil {
+		return a.absent()
+	}
+	if err := a.setStored(got.head); err != nil {
+		a.out = &rebuiltState{source: a.out.source, from: a.out.from, stored: a.stored} // without the head its state cannot be trusted
+		return nil, err
+	}
+	if a.deletedByNewer() {
+		return a.deleted()
+	}
+	switch got.stop {
+	case stopFailed:
+		return nil, got.err
+	case stopNoSnapshot:
+		a.out.source, a.out.damaged = record.SourceNew, []uint64{a.out.newest.Base}
+		return nil, a.corrupt("snapshot", a.out.newest.Base, errors.New("no snapshot is left to start at"))
+	case stopOlder:
+		if err := a.fromOlder(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return a.result()
+}
+
+// read applies a range of a log. Entries are valid only during the callback, so they are decoded
+// and applied as they arrive; each record is copied once, into the tail. The returned error comes
+// from the engine. Problems with an entry or the head are reported in the reading.
+func (a *attempt) read(ctx context.Context, log storedLog, want machinelog.Range, o attemptOptions) (reading, error) {
+	a.tail.reset()
+	a.reading = reading{attemptOptions: o}
+	if a.out.st == nil && !a.replay.chained { // it has not started
+		a.reading.stop = stopNoSnapshot
+	}
+	a.replay.older.deferred = a.prefix == nil && !o.compare
+	head, err := log.Walk(ctx, want.Consecutive().DespiteHead(), a.take)
+	if failed := a.catchUp(); failed != nil && a.reading.stop == stopEnd {
+		a.reading.stop, a.reading.err = stopFailed, failed
+	}
+	a.reading.head, a.out.tail = head, a.tail.clone()
+	return a.reading, err
+}
+
+// take processes the next entry of a reading.
+func (a *attempt) take(e *machinelog.Entry) error {
+	r := &a.reading
+	switch {
+	case e.IsSnapshot:
+		r.stop, r.err = a.takeSnapshot(e, r.skipToWhole)
+	case r.stop == stopEnd:
+		if err := a.takeRecord(e, r.whole); err != nil {
+			r.stop, r.err = stopFailed, err
+		}
+	}
+	if r.stop == stopFailed || r.stop == stopOlder {
+		return engine.Stop
+	}
+	return nil
+}
+
+// takeSnapshot starts the attempt at a snapshot.
+func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToWhole bool) (stopReason, error) {
+	a.out.from = e.Seq
+	if e.Err != nil {
+		a.out.damaged = []uint64{e.Seq}
+		return stopFailed, a.log.lost(e)
+	}
+	a.snap = *e.Snapshot
+	a.out.enc, a.snap.State = append([]byte(nil), a.snap.State...), nil
+	a.out.seq, a.out.head = e.Seq, headOf(&a.snap)
+	a.out.migrated = a.snap.Reason == reasonMigrated || a.snap.Reason == record.SnapshotBeforeMigration
+	a.replay.chainFrom(e.Seq, a.snap.Digest)
+	for _, key := range a.snap.Keys {
+		a.out.keys = appendKey(a.out.keys, knownKey{Key: key})
+	}
+	if skipToWhole || a.kind.upcasts(a.snap.Version) {
+		return stopOlder, nil
+	}
+	if err := a.startAtSnapshot(); err != nil {
+		return stopFailed, err
+	}
+	return stopEnd, nil
+}
+
+// headOf returns the head that a machine had at a snapshot.
+func headOf(s *record.Snapshot) record.Head {
+	h := record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated,
+		Bytes: s.Bytes, Digest: s.Digest, Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Snapshot: s.Seq, SnapshotTime: s.Time, Life: s.Life,
+		Timing: s.Timing}
+	if s.Deleted && s.Life == 0 { // Format 1 did not count lives.
+		h.Life = 1
+	}
+	return h
+}
+
+// startAtSnapshot starts the replay at the snapshot's state, upcast if need be.
+func (a *attempt) startAtSnapshot() (err error) {
+	s := &a.snap
+	if a.out.enc, err = a.replay.upcasterFor().state(s.Seq, s.Version, a.out.enc); err == nil {
+		err = a.replay.begin(s.Seq, a.out.enc)
+	}
+	if err != nil {
+		return a.corrupt("snapshot", s.Seq, err)
+	}
+	a.out.st, a.out.encSeq = a.replay.st, s.Seq
+	a.prefix.note(a, s.Seq)
+	return nil
+}
+
+// takeRecord applies one record, or only checks it if its seq is less than whole.
+func (a *attempt) takeRecord(e *machinelog.Entry, whole uint64) (err error) {
+	out, env := a.out, e.Record
+	switch {
+	case e.Last <= out.seq: // the snapshot includes it
+		return nil
+	case e.Err != nil:
+		return a.log.lost(e)
+	case a.limit > 0 && out.replayed >= a.limit:
+		return fmt.Errorf("%s %q: more than %d records would have to be replayed: raise the limit or take a snapshot", a.kind.name, a.id, a.limit)
+	case e.Seq < whole:
+		err = a.replay.pass(e)
+	default:
+		b := a.tail.add(e.Bytes)
+		env.Payload = b[len(b)-len(env.Payload):] // Application decoders must never see the engine's memory.
+		err = a.replay.next(e)
+	}
+	if err != nil {
+		return err
+	}
+	if e.Seq == whole {
+		err = a.startAtWhole(e.Seq, env)
+	}
+	if err == nil && a.reading.compare {
+		err = a.compareRecord(env, out.head.Phase)
+	}
+	if err != nil {
+		return a.corrupt("event", e.Seq, err)
+	}
+	out.seq, out.pos, out.migrated = e.Seq, e.Pos, env.Reason == reasonMigrated
+	a.updateHead(e.Seq, env, e.Bytes)
+	if a.prefix != nil && e.Seq >= whole {
+		a.prefix.note(a, e.Seq)
+	}
+	if e.Seq <= whole {
+		return nil
+	}
+	out.st, out.unwalked = a.replay.st, a.replay.unwalked
+	out.replayed++
+	if len(a.tail.bytes) > max(maxTail, longestTail(out.enc)) {
+		return a.shortenTail()
+	}
+	return nil
+}
+
+// startAtWhole makes the full state in record seq, which the replay has just applied, the attempt's
+// starting point.
+func (a *attempt) startAtWhole(seq uint64, e *record.Envelope) error {
+	enc, err := a.replay.upcasterFor().state(seq, e.Version, e.Payload)
+	if err != nil {
+		return err
+	}
+	a.out.st, a.out.encSeq = a.replay.st, seq
+	a.out.enc = append([]byte(nil), enc...)
+	a.tail.reset()
+	return nil
+}
+
+// updateHead advances out.head past record seq, whose bytes are b.
+func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
+	h := &a.out.head
+	life := h.Life
+	h.Follow(e, len(b))
+	if e.KeySum != deletionSum { // see newKey
+		life = h.Life
+	}
+	if a.replay.chained {
+		h.Digest = a.replay.chain.At()
+	}
+	if e.Key != "" {
+		a.out.keys = appendKey(a.out.keys, keyOfRecord(seq, life, e))
+		a.out.keys[len(a.out.keys)-1].Time = h.Active()
+	}
+}
+
+// maxTail is how many bytes of records a rebuild keeps at most, unless the state is large.
+const maxTail = 1 << 20
+
+// shortenTail replaces the tail by the encoded state after it.
+func (a *attempt) shortenTail() error {
+	if err := a.catchUp(); err != nil {
+		return err
+	}
+	enc, err := a.kind.encode(a.kind.value(a.out.st))
+	if err != nil {
+		return a.corrupt("state", a.out.seq, programFault{err})
+	}
+	a.out.enc, a.out.encSeq, a.out.tail = enc, a.out.seq, tail{}
+	a.tail.reset()
+	return nil
+}
+
+// setStored sets the head that the attempt has to reach.
+func (a *attempt) setStored(head engine.Head) error {
+	damage := head.Err
+	a.stored, a.out.stored = head, head
+	if damage != nil && a.assumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
+		a.stored = engine.Head{Seq: a.assumedSeq}
+		a.out.stored = a.stored
+		return nil
+	}
+	if damage != nil {
+		return a.corrupt("head", head.Seq, damage)
+	}
+	if head.Number == 0 {
+		return fmt.Errorf("%w: %s %q", ErrNotFound, a.kind.name, a.id)
+	}
+	err := a.out.newest.Parse(head.Bytes, a.log.Key)
+	if err == nil && !record.IsHeadToken(head.Token, a.out.newest.Digest) {
+		err = fmt.Errorf("its token %x is not that of its records, whose digest is %x", head.Token, a.out.newest.Digest)
+	}
+	if err != nil {
+		return a.corrupt("head", head.Seq, err)
+	}
+	return nil
+}
+
+// lastSeq returns the seq that the attempt has to reach.
+func (a *attempt) lastSeq() uint64 { return min(a.to, a.stored.Seq) }
+
+// deletedByNewer reports whether the target is the latest point of a machine that was deleted by a
+// newer version of the kind, whose state this build cannot read.
+func (a *attempt) deletedByNewer() bool {
+	h := &a.out.newest
+	if !h.Deleted || a.lastSeq() != a.stored.Seq {
+		return false
+	}
+	_, err := a.kind.path(unpackVersion(h.Version))
+	return errors.Is(err, ErrNewer)
+}
+
+// deleted returns a state for a deleted machine, from which a new life can start, without reading
+// the stored state.
+func (a *attempt) deleted() (*rebuiltState, error) {
+	r, err := a.absent()
+	if err != nil {
+		return nil, err
+	}
+	r.head, r.tail = r.newest, tail{}
+	r.seq, r.encSeq, r.pos, r.replayed = a.stored.Seq, a.stored.Seq, a.stored.Pos, 0
+	return r, nil
+}
+
+// absent returns the state of a machine that does not exist yet.
+func (a *attempt) absent() (*rebuiltState, error) {
+	enc, err := a.kind.first()
+	if err != nil {
+		return nil, err
+	}
+	if err := a.replay.begin(0, enc); err != nil {
+		return nil, err
+	}
+	phase, err := a.db.phaseOfRebuilt(a.kind, a.id, &a.replay.st)
+	if err != nil {
+		return nil, err
+	}
+	a.out.source, a.out.enc, a.out.st = record.SourceNew, enc, a.replay.st
+	a.out.head = record.Head{Phase: phase, Version: a.kind.packed}
+	return a.out, nil
+}
+
+// fromOlder continues from a snapshot of an older version. The snapshot's state is upcast only if
+// no record between it and the point contains a full state. Otherwise, the records up to that full
+// state are only checked.
+func (a *attempt) fromOlder(ctx context.Context) error {
+	whole, err := a.log.Last(ctx, machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead(), (*machinelog.Entry).Whole)
+	if err != nil {
+		return err
+	}
+	if whole == 0 {
+		if err := a.startAtSnapshot(); err != nil {
+			return err
+		}
+	}
+	return a.readOn(ctx, a.log, attemptOptions{whole: whole})
+}
+
+// readOn continues the attempt from out.seq to the point.
+func (a *attempt) readOn(ctx context.Context, log storedLog, o attemptOptions) error {
+	if a.out.seq >= a.lastSeq() {
+		return nil
+	}
+	got, err := a.read(ctx, log, machinelog.Records(a.out.seq, a.lastSeq()), o)
+	if err != nil {
+		return err
+	}
+	var h record.Head // A copy has no head, and a corrupt one has no version.
+	if seen := a.out.version(); seen.number != 0 && h.Parse(got.head.Bytes, log.Key) == nil {
+		if err := seen.check(&got.head, &h); err != nil {
+			return err
+		}
+	}
+	return got.err
+}
+
+// result returns the rebuilt state, after checking that the attempt reached the point, that the
+// digest of the records matches the head, and that the state is valid.
+func (a *attempt) result() (*rebuiltState, error) {
+	out := a.out
+	end := a.lastSeq()
+	if out.seq+1 == end && a.lacksTombstone() {
+		life := out.head.Life
+		out.seq, out.encSeq, out.pos, out.head = end, end, a.stored.Pos, out.newest
+		out.head.Life = life
+		return out, nil
+	}
+	if out.seq != end {
+		return nil, a.log.missing(out.seq+1, end)
+	}
+	if end == a.stored.Seq && a.assumedSeq == 0 {
+		if sum := a.replay.chain.At(); a.replay.chained && sum != out.newest.Digest {
+			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, the head says %x", sum, out.newest.Digest))
+		}
+		created, life := out.head.Created, out.head.Life
+		out.head = out.newest
+		out.head.Life = life // In format 1, the head's Life is 0.
+		if out.head.Created == 0 {
+			out.head.Created = created
+		}
+		out.pos = a.stored.Pos
+	} else {
+		out.head.Base, out.head.Gaps = out.newest.Base, out.newest.Gaps
+	}
+	if out.head.Deleted {
+		return out, nil
+	}
+	upcast, err := a.kind.upcasts(out.head.Version), a.db.validRebuilt(a.kind, a.id, &out.st)
+	if err != nil {
+		err = fmt.Errorf("not valid: %w", err)
+	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
+		err = a.kind.checkUpcastPhase(a.kind.value(out.st))
+	}
+	switch {
+	case err == nil:
+		if (out.migrated || a.kind.rolledBack) && !upcast { // A rollback may have stored the newer version's name.
+			if phase, err := a.db.phaseOfRebuilt(a.kind, a.id, &out.st); err == nil {
+				out.head.Phase = phase
+			}
+		}
+		if a.to == engine.All && a.assumedSeq == 0 {
+			a.db.checkRebuilt(a.kind, a.id, out)
+		}
+		return out, nil
+	case upcast:
+		return nil, a.replay.upcasterFor().failed(out.seq, out.head.Version, "", err)
+	}
+	return nil, a.corrupt("state", out.seq, programFault{err})
+}
+
+// lacksTombstone reports whether the attempt has stopped just before a deletion that was never
+// stored. Up to 0.2.0, that is how Migrate left a deleted machine under SnapshotOnly.
+func (a *attempt) lacksTombstone() bool {
+	s, h := &a.snap, &a.out.newest
+	return h.Deleted && s.Reason == reasonMigrated && !s.Pinned && s.Seq == h.Base && s.Seq+1 == a.stored.Seq && s.Seq == a.out.seq
+}
+
+func (a *attempt) corrupt(part string, seq uint64, why error) error {
+	return corrupt(a.kind, a.id, part, seq, why)
+}
+
+// replacedRecord is the latest readable replaced record of a machine.
+type replacedRecord struct {
+	machinelog.Entry
+	keys []knownKey // from the records before it, latest first
+
+	revision     uint64 // the latest one before it, or 0
+	revisionName string
+}
+
+// newestReplaced starts an attempt and finds the record that it can start at.
+func (a *attempt) newestReplaced(ctx context.Context) (found replacedRecord, err error) {
+	a.start(record.SourceReplaced)
+	ended := false // Keys from here on belong to an earlier life, so only those of deletions count.
+	head, err := a.log.Walk(ctx, machinelog.Records(0, a.to).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
+		switch env := e.Record; {
+		case found.Record == nil && e.Whole():
+			found.Entry = *e
+			found.Bytes, found.Record = bytes.Clone(e.Bytes), new(e.KeepRecord())
+		case found.Record != nil && env != nil:
+			if env.Key != "" && len(found.keys) < maxKeys && (!ended || env.KeySum == deletionSum) {
+				found.keys = append(found.keys, keyOfRecord(e.Seq, 0, env))
+			}
+			if found.revision == 0 && env.Revision != 0 {
+				found.revision, found.revisionName = env.Revision, strings.Clone(env.RevisionName)
+			}
+			ended = ended || env.Name == deletedName
+		}
+		return nil
+	})
+	if err == nil {
+		err = a.setStored(head)
+	}
+	if err != nil {
+		return found, err
+	}
+	if found.Record == nil || a.to < a.out.newest.Base { // Records before the base are leftovers.
+		return found, a.corrupt("event", 0, errors.New("no replaced record is readable"))
+	}
+	if found.revision == 0 && a.out.newest.Base > 0 && a.out.newest.Revision > 0 {
+		err = a.findRevision(ctx, &found)
+	}
+	return found, err
+}
+
+// findRevision sets the revision before a record from what follows it, for a log in which the
+// record of that revision has been compacted. Its name is known only if it is still the latest.
+func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
+	found.revision, found.revisionName = a.out.newest.Revision, a.out.newest.RevisionName
+	_, err := a.log.Walk(ctx, machinelog.Records(found.Seq-1, a.stored.Seq), func(e *machinelog.Entry) error {
+		if e.Record == nil || e.Record.Revision == 0 {
+			return nil
+		}
+		found.revision, found.revisionName = e.Record.Revision-1, ""
+		return engine.Stop
+	})
+	return err
+}
+
+// fromReplaced rebuilds the state from a replaced record, which newestReplaced has found.
+func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebuiltState, error) {
+	a.out.from = found.Seq
+	a.out.head = record.Head{Created: a.out.newest.Created, Revision: found.revision, RevisionName: found.revisionName}
+	for _, k := range slices.Backward(found.keys) {
+		a.out.keys = appendKey(a.out.keys, k)
+	}
+	if err := a.followTimes(ctx, found.Seq-1); err != nil {
+		return nil, err
+	}
+	if err := a.takeRecord(&found.Entry, found.Seq); err != nil {
+		return nil, err
+	}
+	if err := a.readOn(ctx, a.log, attemptOptions{}); err != nil {
+		return nil, err
+	}
+	return a.result()
+}
+
+// followTimes sets the last activity and the postponement of the timer as of a record, since a
+// full-state record contains neither. It skips what cannot be read.
+func (a *attempt) followTimes(ctx context.Context, to uint64) error {
+	h, base := &a.out.head, a.out.newest.Base
+	_, err := a.log.Walk(ctx, machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead(), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+		case e.IsSnapshot:
+			h.Updated, h.Timing = e.Snapshot.Updated, e.Snapshot.Timing
+		default:
+			h.FollowTime(e.Record)
+		}
+		return nil
+	})
+	return err
+}
+
+// fromNew rebuilds the state from the result of New and all records. It is the last resort if the
+// base of the log is corrupt. The application may have changed New since the first write, so the
+// result is used only if it agrees with everything stored: the phases in each record, the state
+// digests, and the digest of all records.
+func (a *attempt) fromNew(ctx context.Context) (*rebuiltState, error) {
+	to := a.to
+	defer func() { a.to = to }()
+	a.to = engine.All // the head has the digest of all records
+	state, err := a.replayFromNew(ctx)
+	if err != nil || to >= a.stored.Seq {
+		return state, err
+	}
+	a.to = to
+	return a.replayFromNew(ctx)
+}
+
+// replayFromNew replays up to the attempt's point, and compares each record.
+func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
+	a.start(record.SourceNew)
+	k := a.kind
+	enc, err := k.first()
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	again, err := k.first()
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	if !bytes.Equal(enc, again) && len(k.stateDifferences(enc, again)) > 0 {
+		return nil, a.corrupt("snapshot", 0, errors.New("the first state is lost: New returns another one each time"))
+	}
+	if err := a.replay.begin(0, enc); err != nil {
+		return nil, err
+	}
+	phase, err := a.db.phaseOfRebuilt(k, a.id, &a.replay.st)
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	a.out.enc, a.out.st = enc, a.replay.st
+	a.out.head = record.Head{Phase: phase, Version: k.packed}
+	a.prefix.note(a, 0)
+	a.replay.chainFrom(0, record.Digest{})
+	got, err := a.read(ctx, a.log, machinelog.Records(0, a.to), attemptOptions{compare: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := a.setStored(got.head); err != nil {
+		a.out = &rebuiltState{source: a.out.source, stored: a.stored} // without the head its state cannot be trusted
+		return nil, err
+	}
+	h := &a.out.newest
+	switch {
+	case h.Base > 0:
+		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("the records before %d are not kept", h.Base+1))
+	case got.stop == stopFailed:
+		return nil, got.err
+	case a.assumedSeq > 0:
+		return nil, a.corrupt("chain", a.out.seq, errors.New("without the head nothing proves that New is as it was"))
+	}
+	if h.StateSeq == a.out.seq {
+		if err := a.compareState(h.State); err != nil {
+			return nil, a.corrupt("state", a.out.seq, err)
+		}
+	}
+	if a.out.head.Created = h.Created; a.out.seq == 0 {
+		a.out.head.Updated = h.Created
+	}
+	return a.result()
+}
+
+// compareRecord checks a record that was just applied against the states before and after it.
+// before is the replay's phase before the record.
+func (a *attempt) compareRecord(e *record.Envelope, before string) error {
+	if a.kind.upcasts(e.Version) {
+		return fmt.Errorf("version %s wrote it: whether New is as it was then cannot be proven", unpackVersion(e.Version))
+	}
+	after, err := a.db.phaseOfRebuilt(a.kind, a.id, &a.replay.st)
+	if err != nil {
+		return err
+	}
+	if e.From != before || e.To != after {
+		return fmt.Errorf("from what New returns, a replay goes from phase %q to %q, the record from %q to %q", before, after, e.From, e.To)
+	}
+	return a.compareState(e.State)
+}
+
+// compareState compares the replay's state with a stored digest of it, if there is one
+// that can be compared.
+func (a *attempt) compareState(stored record.StateSum) error {
+	if stored == (record.StateSum{}) || stored.Shape != a.kind.shape {
+		return nil
+	}
+	enc, err := a.kind.encode(a.kind.value(a.replay.st))
+	if err != nil {
+		return err
+	}
+	if sum, err := sumState(a.kind, enc); err != nil || sum != stored {
+		return errors.Join(errors.New("from what New returns, a replay leads to another state than the stored digest is of"), err)
+	}
+	return nil
+}

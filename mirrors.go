@@ -1,0 +1,262 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/claim"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/outbox"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/safename"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// mirrors sends the latest snapshot of each machine to Options.Mirrors. It is nil if the database
+// has no mirrors, and the methods that the database then calls do nothing on a nil receiver.
+type mirrors struct {
+	all     []*outbox.Outbox
+	claim   *claim.Claim
+	seal    func(machine string, snapshot []byte) []byte // encrypts a snapshot as it is passed to the engine
+	rebuilt atomic.Int64                                 // machines that could only be rebuilt from a mirror
+
+	mu   sync.Mutex
+	owed []string // keys of purged machines that a mirror may still have; stored in noteMirrors
+}
+
+func newMirrors(o *Options, log *slog.Logger, c *claim.Claim, seal func(string, []byte) []byte) *mirrors {
+	if len(o.Mirrors) == 0 {
+		return nil
+	}
+	x := &mirrors{claim: c, seal: seal}
+	for i, m := range o.Mirrors {
+		x.all = append(x.all, outbox.New(m, func(err error) {
+			log.Warn("a mirror fails: the database goes on without it, and tries again", "mirror", i, "type", fmt.Sprintf("%T", m), "error", err)
+		}))
+	}
+	return x
+}
+
+// openMirrors starts the mirrors and queues the removal of any purged machines that they still
+// have.
+func (db *DB) openMirrors() error {
+	x := newMirrors(&db.opt, db.log, &db.claim, db.sealSnapshot)
+	db.mirrors = x
+	db.sources = db.openSources()
+	if x == nil || db.opt.ReadOnly {
+		return nil
+	}
+	b, err := db.eng.Note(context.Background(), noteMirrors)
+	if err != nil || b == nil {
+		return err
+	}
+	if err := codec.Unmarshal(b, &x.owed); err != nil {
+		return fmt.Errorf("%w: the note of purged machines in mirrors: %w", ErrCorrupt, err)
+	}
+	for _, key := range x.owed { // If the machine was recreated since, the mirror gets its next snapshot.
+		for _, o := range x.all {
+			_ = o.Remove(x.name(key)) // The note holds fewer keys than the outbox can queue.
+		}
+	}
+	return nil
+}
+
+// sources returns the mirrors as sources of a rebuild.
+func (x *mirrors) sources() (all []source) {
+	if x != nil {
+		for _, o := range x.all {
+			all = append(all, mirrorSource{o, x})
+		}
+	}
+	return all
+}
+
+// mirrorSource makes a mirror a source for rebuilds.
+type mirrorSource struct {
+	*outbox.Outbox
+	of *mirrors
+}
+
+// Name implements source.
+func (m mirrorSource) Name() string { return record.SourceMirror }
+
+// Find implements source.
+func (m mirrorSource) Find(ctx context.Context, kind, id string, _ uint64) (*machinelog.Copy, error) {
+	key := keyOf(kind, id)
+	b, err := m.Get(ctx, m.of.name(key))
+	for _, name := range m.of.otherNames(key) {
+		if errors.Is(err, fs.ErrNotExist) {
+			b, err = m.Get(ctx, name)
+		}
+	}
+	return &machinelog.Copy{Snapshot: b}, err
+}
+
+// stored forwards the changes of a durable step to the mirrors. The committer calls it.
+func (x *mirrors) stored(s *step) {
+	if x == nil {
+		return
+	}
+	for i := range s.first {
+		x.wrote(&s.first[i])
+	}
+	for i := range s.writes {
+		x.wrote(&s.writes[i])
+	}
+}
+
+// wrote forwards the snapshot of a write's latest record. It removes the machine from the mirrors
+// if the machine is deleted, or if its snapshot may have been deleted manually.
+func (x *mirrors) wrote(w *engine.Write) {
+	i := slices.IndexFunc(w.Snapshots, func(s engine.Snapshot) bool { return s.Seq == w.Seq })
+	gone := w.Deleted || len(w.Drop) > 0 && len(w.Snapshots) == 0
+	if i < 0 && !gone {
+		return
+	}
+	name, value := x.name(w.Machine), []byte(nil)
+	if !gone {
+		value = x.seal(w.Machine, w.Snapshots[i].Bytes)
+	}
+	for _, o := range x.all {
+		if gone {
+			_ = o.Remove(name) // If the outbox is full, the mirror keeps it until the machine is purged.
+		} else {
+			o.Put(name, value)
+		}
+	}
+}
+
+// name returns a machine's name in the mirrors. It includes the database's tag, so that names from
+// two databases never collide.
+func (x *mirrors) name(key string) string { return taggedName(key, x.claim.Tag) }
+
+// otherNames returns the names that a machine may have had in the mirrors before the database got
+// its current tag. These are the names used by the databases that this one was copied from, most
+// recent first, and the name used by the first release.
+func (x *mirrors) otherNames(key string) (names []string) {
+	for _, tag := range slices.Backward(x.claim.Older) {
+		names = append(names, taggedName(key, tag))
+	}
+	if x.claim.Untagged {
+		kind, id, _ := splitKey(key)
+		names = append(names, safename.FirstPath(kind, id))
+	}
+	return names
+}
+
+func taggedName(key string, tag [4]byte) string {
+	kind, id, _ := splitKey(key)
+	return safename.Path(kind, fmt.Sprintf("%s\x00%x", id, tag))
+}
+
+const (
+	removalWait = time.Second // how long Purge waits for a healthy mirror
+	mostOwed    = 1000        // limit on purged machines awaiting removal from mirrors
+)
+
+// forgetInMirrors removes a locked machine from the mirrors before it is purged or redacted. If a
+// mirror does not finish in time, the pending removal is stored, so that it survives a crash.
+func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
+	x := db.mirrors
+	if x == nil {
+		return nil
+	}
+	name, removed := x.name(key), true
+	for _, o := range x.all {
+		if err := o.Remove(name); err != nil {
+			return fmt.Errorf("nothing is removed: %w: mend it, or open the database without it", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalWait)
+	defer cancel()
+	for _, o := range x.all {
+		removed = o.Await(ctx, name) && removed
+	}
+	if removed {
+		return nil
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	owed := append(x.stillOwed(), key)
+	if len(owed) > mostOwed {
+		return fmt.Errorf("nothing is removed: a mirror fails, and has %d purged machines already: mend it, or open the database without it", mostOwed)
+	}
+	return db.noteOwed(owed)
+}
+
+// stillOwed returns the keys of the purged machines that a mirror may still have. x.mu is held.
+func (x *mirrors) stillOwed() []string {
+	return slices.DeleteFunc(slices.Clone(x.owed), func(key string) bool {
+		return !slices.ContainsFunc(x.all, func(o *outbox.Outbox) bool { return o.Has(x.name(key)) })
+	})
+}
+
+// noteOwed stores the keys of the purged machines that a mirror may still have. x.mu is held.
+func (db *DB) noteOwed(owed []string) (err error) {
+	var b []byte
+	if len(owed) > 0 {
+		if b, err = codec.Marshal(owed); err != nil {
+			return err
+		}
+	}
+	if err := db.setNote(db.committing, noteMirrors, b); err != nil {
+		return fmt.Errorf("note what a mirror has to remove: %w", err)
+	}
+	db.mirrors.owed = owed
+	return nil
+}
+
+// closeMirrors waits until the mirrors are up to date, for as long as they accept data, and then
+// stops them.
+func (db *DB) closeMirrors(ctx context.Context) {
+	x := db.mirrors
+	if x == nil {
+		return
+	}
+	left := 0
+	for _, o := range x.all {
+		left += o.Flush(ctx)
+	}
+	if left > 0 {
+		db.log.Warn("the database is closed, and mirrors do not have its newest snapshots", "missing", left)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if owed := x.stillOwed(); len(owed) < len(x.owed) && db.writable() == nil {
+		if err := db.noteOwed(owed); err != nil {
+			db.log.Warn("a mirror will be asked again to remove purged machines", "error", err)
+		}
+	}
+	for _, o := range x.all {
+		o.End()
+	}
+}
+
+// stats returns the totals of the counters of all mirrors.
+func (x *mirrors) stats() (s report.MirrorStats) {
+	if x == nil {
+		return s
+	}
+	s.Rebuilt = x.rebuilt.Load()
+	for _, o := range x.all {
+		c := o.Counts()
+		s.Waiting += c.Waiting
+		s.Stored += c.Stored
+		s.Failed += c.Failed
+		s.Dropped += c.Dropped
+		if c.Err != nil {
+			s.Failing++
+			s.Error = c.Err.Error()
+		}
+	}
+	return s
+}

@@ -1,0 +1,94 @@
+package savepoint
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/sealing"
+)
+
+// readNotes reads the metadata that earlier processes stored.
+func (db *DB) readNotes(ctx context.Context) error {
+	if err := db.readEras(); err != nil {
+		return fmt.Errorf("its history: %w", err)
+	}
+	if db.report.Identity.Backup && db.report.ReadOnly == nil && db.writable() == nil {
+		db.recordTimeline(db.background, false)
+		db.noteChosen(db.background)
+	}
+	if err := db.joinBackup(ctx); err != nil {
+		return err
+	}
+	if db.opt.Archive != nil || len(db.opt.Mirrors) > 0 {
+		var err error
+		if db.outside, err = sealing.New(db.opt.Encryption); err != nil {
+			return err
+		}
+	}
+	db.readClaim()
+	if file, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.eng); ok && db.opt.Engine == nil {
+		file.VacuumAtRest(db.opt.BackupRate, db.claimNewFile)
+	}
+	return db.openMirrors()
+}
+
+// setNote stores a note in the engine, never during a Commit.
+func (db *DB) setNote(ctx context.Context, name string, value []byte) error {
+	if err := db.callbacks.CheckAlone(); err != nil {
+		return err
+	}
+	db.lockForNote()
+	defer db.storing.Unlock()
+	return db.eng.SetNote(ctx, name, value)
+}
+
+// swapNote stores a note in the engine if its current value is old. It never runs during a Commit.
+func (db *DB) swapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
+	if err := db.callbacks.CheckAlone(); err != nil {
+		return false, err
+	}
+	db.lockForNote()
+	defer db.storing.Unlock()
+	return db.eng.SwapNote(ctx, name, old, value)
+}
+
+// lockForNote locks db.storing, if possible between two checkpoints. A file stores a note only
+// after a running checkpoint, which can take seconds, and all commits would wait with it.
+func (db *DB) lockForNote() {
+	const maxWaits = 3 // Under full load, one checkpoint follows another.
+	db.storing.Lock()
+	for file, n := db.fileEngine(), 0; file != nil && n < maxWaits; n++ {
+		await := file.RunningCheckpoint()
+		if await == nil {
+			return
+		}
+		db.storing.Unlock()
+		await()
+		db.storing.Lock()
+	}
+}
+
+// Notes are the few values that the database stores in addition to its machines. Package kindnote
+// and projectionnotes.go define further names.
+const (
+	noteAges        = record.NoteAges        // the ages of records; see ages
+	noteKinds       = record.NoteKinds       // the last number assigned to a kind
+	noteFeed        = record.NoteFeed        // the position of a feed reader, by name
+	noteMirrors     = record.NoteMirrors     // the purged machines that a mirror may still have
+	noteChosen      = record.NoteChosen      // when the file was restored, in RFC 3339; see offsite.File
+	noteBackupURL   = record.NoteBackupURL   // the location of the backup to which the claim belongs
+	noteKeyStoreURL = record.NoteKeyStoreURL // the location of the key store
+	noteClaim       = record.NoteOutside     // the data outside the file that the database owns; see package claim
+)
+
+// longestFeedName is the maximum length of a feed reader's name, in bytes.
+const longestFeedName = 255
+
+func feedNoteName(name string) (string, error) {
+	if name == "" || len(name) > longestFeedName {
+		return "", fmt.Errorf("%w: the name of a feed's position has %d bytes, not 1 to %d", ErrBadID, len(name), longestFeedName)
+	}
+	return noteFeed + name, nil
+}

@@ -1,0 +1,277 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/outbox"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Purge removes a machine completely, including its records, snapshots and keys. The removal is
+// durable when Purge returns. A later write to the ID creates a new machine, which starts at seq 1.
+// The space is reused, or reclaimed by [DB.Vacuum]. Until then the bytes remain readable in the
+// file, unless Options.VacuumAtPurge is set. A quarantined machine can be purged. Purge returns
+// ErrNotFound if the machine does not exist.
+//
+// The machine is also removed from Options.Mirrors, and from Options.Archive if that is an
+// archive.Deleter. If the archive fails, the error reports it and you can call Purge again.
+//
+// Backups still contain the machine. If its kind is [Kind.Erasable], Purge deletes its key before
+// removing anything from the file, which makes the backed-up copies unreadable. If the key store
+// fails, the error matches keystore.ErrNoKey and the machine is not removed.
+func (s *Store[S]) Purge(ctx context.Context, id string) error {
+	return s.db.purgeCompletely(ctx, s.kind, id)
+}
+
+func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string) error {
+	start := time.Now()
+	before := db.historyOf(ctx, k, id)
+	err := db.purge(ctx, k, id, start)
+	for n := 1; errors.Is(err, ErrConflict) && n < maxConflicts && waitAfterConflict(ctx, n); n++ {
+		err = db.purge(ctx, k, id, start) // Another process wrote to the machine concurrently.
+	}
+	if err == nil || errors.Is(err, ErrNotFound) { // An earlier call may have failed after removing the machine.
+		err = errors.Join(err, db.purgeOutside(ctx, k, id, before))
+	}
+	if err != nil {
+		return outwardf("purge %s %.60q: %w", k.name, id, err)
+	}
+	return nil
+}
+
+func (db *DB) purge(ctx context.Context, k *kind, id string, start time.Time) error {
+	return db.rewrite(ctx, k.at(id), rewriting{
+		queue: func(ctx context.Context, m *machine) (*Ack, error) { return db.purgeHeld(ctx, m, start) },
+		durable: func(*machine) {
+			db.quarantine.remove(k, id)
+			k.timers.Clear(id)
+		},
+	})
+}
+
+// purgeHeld queues the removal of a locked machine.
+func (db *DB) purgeHeld(ctx context.Context, m *machine, start time.Time) (*Ack, error) {
+	head, err := db.logAt(m.key).Head(ctx)
+	if errors.Is(err, keystore.ErrNoKey) { // An unreadable machine can still be removed.
+		err = nil
+	}
+	if errors.Is(err, engine.ErrDamaged) {
+		head.Seq, err = db.logAt(m.key).End(ctx)
+	} else if err == nil && head.Number == 0 {
+		err = notFoundError(m)
+	}
+	if err == nil {
+		err = db.logPurge(ctx, m)
+	}
+	if err == nil {
+		err = db.forgetInMirrors(ctx, m.key)
+	}
+	if err == nil && db.erasure != nil {
+		err = db.erasure.DeleteKey(ctx, m.key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	m.forget()
+	ack := newAck(opDelete, start)
+	ack.head, ack.kind, ack.digest = Head{Kind: m.kind.name, ID: m.id}, m.kind, purgeDigest(head.Number)
+	m.newest.Store(ack)
+	db.hooks.writeOf(ack, m, nil)
+	db.pushWrite(ack, m, engine.Write{Machine: m.key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
+	return ack, nil
+}
+
+// purgeOutside removes what remains of a purged machine in the archive, in saved copies of corrupt
+// bytes, and in free pages of the file.
+func (db *DB) purgeOutside(ctx context.Context, k *kind, id string, h *outsideHistory) error {
+	if err := errors.Join(db.purgeArchive(ctx, k, id, h), db.forgetMirroredBefore(ctx, k.keyOf(id), h)); err != nil {
+		return err
+	}
+	if err := errors.Join(db.forgetDamagesOf(ctx, k, id), db.forgetPurged(ctx, k, id)); err != nil {
+		return err
+	}
+	if !db.opt.VacuumAtPurge {
+		return nil
+	}
+	return db.vacuumPurged(ctx)
+}
+
+// purgeArchive removes those segments of a purged machine that this database owns.
+func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHistory) error {
+	again := func(err error) error {
+		return fmt.Errorf("the archive still has records of it: call Purge again: %w", err)
+	}
+	l, ok := db.opt.Archive.(archive.Lister)
+	if !ok {
+		if a, ok := db.opt.Archive.(archive.Deleter); ok {
+			if err := deleteSegments(ctx, a, k.stored, id); err != nil {
+				return again(err)
+			}
+		}
+		return nil
+	}
+	all, err := listSegments(ctx, l, k.stored, id)
+	if err != nil {
+		return again(err)
+	}
+	left := 0
+	for i := range all {
+		switch s := &all[i]; db.owns(s, h) {
+		case true:
+			if err := deleteSegment(ctx, l, s); err != nil {
+				return again(err)
+			}
+		default:
+			if db.mayOwn(s) {
+				left++
+			}
+		}
+	}
+	if left > 0 {
+		return fmt.Errorf("the archive still has %d segments of records under its name: %w", left, db.mayBelongToOthers())
+	}
+	return nil
+}
+
+// outsideHistory holds digests of a machine's records by seq. The first release stored data outside
+// the file without an owner, and these digests prove which of that data belongs to the machine.
+type outsideHistory struct{ digests map[uint64]string }
+
+func (h *outsideHistory) has(seq uint64, digest string) bool {
+	return h != nil && len(digest) >= 16 && strings.HasPrefix(h.digests[seq], digest)
+}
+
+// historyOf returns the digests of a machine's records at each seq where a segment or mirrored
+// snapshot without an owner ends, or nil if there are none. Call it before changing the machine.
+func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory {
+	if db.opt.OnlyUser || !db.claim.Untagged {
+		return nil
+	}
+	h := &outsideHistory{map[uint64]string{}}
+	for _, v := range db.mirroredBefore(ctx, k.keyOf(id)) {
+		h.digests[v.snapshot.Seq] = ""
+	}
+	if l, ok := db.opt.Archive.(archive.Lister); ok {
+		all, _ := listSegments(ctx, l, k.stored, id) // On error, less can be proven.
+		for i := range all {
+			if all[i].Owner == "" {
+				h.digests[all[i].To] = ""
+			}
+		}
+	}
+	if len(h.digests) == 0 {
+		return nil
+	}
+	note := func(seq uint64, d record.Digest) {
+		if _, wanted := h.digests[seq]; wanted {
+			h.digests[seq] = fmt.Sprintf("%x", d)
+		}
+	}
+	u := unarchiver{db: db, kind: k, id: id, rep: &report.Compact{}}
+	_, base, err := u.base(ctx)
+	if err != nil {
+		return h
+	}
+	var r replay
+	r.chainFrom(0, record.Digest{})
+	if base != nil {
+		r.chainFrom(base.Seq, base.Digest)
+		note(base.Seq, base.Digest)
+	}
+	_ = r.run(ctx, db.logOf(k, id), r.upTo(engine.All).Raw(), func(e *machinelog.Entry) error { // Records after an error remain unproven.
+		err := r.pass(e)
+		note(e.Seq, r.chain.At())
+		return err
+	})
+	for base != nil && base.Seq > 0 && db.opt.Archive != nil {
+		s, err := u.get(ctx, base)
+		base = new(record.Snapshot)
+		if err != nil || base.Parse(s.Base, k.keyOf(id)) != nil {
+			break
+		}
+		note(base.Seq, base.Digest)
+	}
+	return h
+}
+
+// mirrored is a snapshot that a mirror holds under a name from before the database got its current
+// tag.
+type mirrored struct {
+	in       *outbox.Outbox
+	name     string
+	snapshot record.Snapshot // zero if it cannot be read
+}
+
+// mirroredBefore returns the snapshots of a machine that mirrors hold under such older names.
+func (db *DB) mirroredBefore(ctx context.Context, key string) (all []mirrored) {
+	if db.mirrors == nil {
+		return nil
+	}
+	for _, o := range db.mirrors.all {
+		for _, name := range db.mirrors.otherNames(key) {
+			b, err := o.Get(ctx, name)
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			v := mirrored{in: o, name: name}
+			if err == nil {
+				b, err = db.openSnapshot(ctx, key, b)
+			}
+			if err == nil {
+				_ = v.snapshot.Parse(b, key) // A corrupt snapshot remains unproven.
+			}
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// forgetMirroredBefore removes those results of mirroredBefore that provably belong to this
+// database.
+func (db *DB) forgetMirroredBefore(ctx context.Context, key string, h *outsideHistory) error {
+	waiting, cancel := context.WithTimeout(ctx, removalWait)
+	defer cancel()
+	left := 0
+	for _, v := range db.mirroredBefore(ctx, key) {
+		s := &v.snapshot
+		if !db.opt.OnlyUser && (len(db.claim.Older) > 0 || !h.has(s.Seq, fmt.Sprintf("%x", s.Digest))) {
+			left++
+		} else if err := v.in.Remove(v.name); err != nil || !v.in.Await(waiting, v.name) {
+			return errors.Join(errors.New("a mirror still has a snapshot of it: repair the mirror and repeat the call"), err)
+		}
+	}
+	if left > 0 {
+		return fmt.Errorf("mirrors still have snapshots under its name, %d in all: %w", left, db.mayBelongToOthers())
+	}
+	return nil
+}
+
+// forgetDamagesOf removes the copies of a machine's corrupt bytes that the scrub has saved.
+func (db *DB) forgetDamagesOf(ctx context.Context, k *kind, id string) error {
+	store, ok := db.scrubbed()
+	if !ok || store.Save == nil {
+		return nil
+	}
+	if err := db.scrub.ForgetMachine(ctx, store, k.stored, id); err != nil {
+		return fmt.Errorf("damaged bytes of it are still kept: call DB.ForgetDamages: %w", err)
+	}
+	return nil
+}
+
+// vacuumPurged erases removed data that remains in the file's free pages and journal.
+func (db *DB) vacuumPurged(ctx context.Context) error {
+	if _, err := db.Vacuum(ctx); err != nil && !errors.Is(err, ErrUnsupported) {
+		return fmt.Errorf("free space of the file may still have the old bytes: call DB.Vacuum: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,293 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sort"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// difference describes how a second registration, u, differs from the first, k. Functions are
+// compared by their code, since the variables that a closure captures are unknown.
+func difference(k, u *kind) []string {
+	if k.state != u.state {
+		return []string{fmt.Sprintf("it is registered with the state %s, not %s", k.state, u.state)}
+	}
+	if k.patched != nil && u.patched != nil && k.patched.Shape != u.patched.Shape {
+		return []string{"it is registered with a different game type, or with different fields skipped"}
+	}
+	if k.version != u.version {
+		return []string{fmt.Sprintf("it is registered with version %s, not %s", k.version, u.version)}
+	}
+	var problems []string
+	for name, t := range u.types {
+		if old := k.types[name]; old == nil || old.typ != t.typ {
+			problems = append(problems, fmt.Sprintf("it is registered with other types of events: %q", name))
+		}
+	}
+	if len(problems) == 0 && len(k.types) != len(u.types) {
+		problems = append(problems, "it is registered with more events")
+	}
+	for _, field := range slices.Sorted(maps.Keys(k.given)) {
+		if !reflect.DeepEqual(k.given[field], u.given[field]) {
+			problems = append(problems, fmt.Sprintf("it is registered with another %s", field))
+		}
+	}
+	return problems
+}
+
+// compareAndNote checks a kind against its note in the file, and sets the kind's number. Changes to
+// the note are stored with the first write to a machine of the kind.
+func (r *kindRegister) compareAndNote(ctx context.Context, u *kind) error {
+	n, there, err := r.findNote(ctx, u)
+	if err == nil && n.Number == 0 {
+		n.Number, err = r.nextNumber(ctx)
+	}
+	if err != nil {
+		if _, refused := errors.AsType[*KindError](err); refused {
+			return err
+		}
+		return outwardf("register %q: %w", u.name, err)
+	}
+	u.number, u.isNew, u.rolledBack = n.Number, !there, n.Version > u.packed || importedUntyped(&n)
+	u.fields.Old, u.fields.Log, u.fields.Accept = n.Old, r.log, r.acceptLostFields
+	var problems []string
+	for _, check := range []func(context.Context, *kind, *kindnote.Note) ([]string, error){r.checkVersions, r.checkEvents, r.checkFields, r.checkGraphs, r.checkPhases} {
+		found, err := check(ctx, u, &n)
+		if err != nil {
+			return outwardf("register %q: %w", u.name, err)
+		}
+		sort.Strings(found)
+		problems = append(problems, found...)
+	}
+	if len(problems) > 0 {
+		return &KindError{Kind: u.name, Problems: problems}
+	}
+	u.setDroppers()
+	events := map[string]reflect.Type{}
+	for name, t := range u.types {
+		events[name] = t.typ
+	}
+	var changed bool
+	u.shape, changed = n.Add(u.packed, u.state, events)
+	if u.patched != nil && !u.patched.Untyped {
+		changed = n.AddGraph(u.patched.Shape, u.packed) || changed
+	} else if u.untyped() && !there {
+		n.AddGraph(unknownGraph, u.packed)
+	}
+	u.fields.Stored = n.Shapes
+	if r.readOnly {
+		return nil
+	}
+	if changed || !there {
+		err = r.unnoted.Add(u.stored, &n)
+		if err == nil && r.shared {
+			err = r.unnoted.StoreKind(ctx, r.eng, r.swapNote, u.number)
+		}
+	}
+	if err == nil {
+		err = r.noteRenamed(ctx, u)
+	}
+	if err != nil {
+		return outwardf("register %q: %w", u.name, err)
+	}
+	return nil
+}
+
+// nextNumber returns the number of a new kind. The counter is stored before it is used,
+// so that no number is used twice, not even by two processes.
+func (r *kindRegister) nextNumber(ctx context.Context) (uint32, error) {
+	for {
+		var n uint32
+		old, err := r.eng.Note(ctx, noteKinds)
+		if err != nil {
+			return 0, err
+		}
+		if old != nil {
+			if err := codec.Unmarshal(old, &n); err != nil {
+				return 0, fmt.Errorf("%w: the counter of kinds: %w", ErrCorrupt, err)
+			}
+		}
+		n++
+		if r.readOnly {
+			return n, nil
+		}
+		b, err := codec.Marshal(n)
+		if err != nil {
+			return 0, err
+		}
+		if swapped, err := r.swapNote(ctx, noteKinds, old, b); swapped || err != nil {
+			return n, err
+		}
+	}
+}
+
+// checkVersions rejects a kind whose version is older than its stored machines, or cannot be
+// reached from theirs by migrations.
+func (r *kindRegister) checkVersions(ctx context.Context, u *kind, _ *kindnote.Note) (problems []string, err error) {
+	counts, err := engine.Versions(ctx, r.eng, u.number, u.packed)
+	for _, v := range inOrder(counts) {
+		_, err := u.path(unpackVersion(v))
+		if errors.Is(err, ErrNewer) {
+			return nil, fmt.Errorf("the database has %d machines of version %s: %w", counts[v], unpackVersion(v), err)
+		}
+		if err != nil {
+			problems = append(problems, fmt.Sprintf("the database has %d machines of version %s, the program declares %s, and nothing leads from one to the other: list migrations, or keep the major version where fields are only added", counts[v], unpackVersion(v), u.version))
+		}
+	}
+	return problems, err
+}
+
+// inOrder returns the versions that were counted, oldest first.
+func inOrder(counts map[uint64]int64) []uint64 { return slices.Sorted(maps.Keys(counts)) }
+
+// checkEvents rejects a kind that lacks an event for which records are stored, unless a migration
+// renames or drops the event. It reads all records of the kind only if a previously registered
+// event is missing and has no migration.
+func (r *kindRegister) checkEvents(ctx context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
+	counts := map[string]int{}
+	for name := range n.Events {
+		if u.types[name] == nil && !u.outgrown(name, n.Last[name]) {
+			counts[name] = 0
+		}
+	}
+	if len(counts) == 0 {
+		return nil, nil
+	}
+	var keys []string
+	prefix := u.keyOf("")
+	if err := r.eng.Scan(ctx, prefix, "", 0, func(key string, _ engine.Head) error {
+		keys = append(keys, key)
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	there := map[string]bool{}
+	complete := true // Otherwise a machine whose key may come back could have the event.
+	for _, key := range keys {
+		log := machinelog.Log{Source: r.eng, Key: key}
+		if _, err := log.Walk(ctx, machinelog.Records(0, engine.All).DespiteHead(), func(e *machinelog.Entry) error {
+			if env := e.Record; env != nil {
+				if _, lost := counts[env.Name]; lost {
+					there[env.Name] = true
+					if !u.takes(env.Version, env.Name) {
+						counts[env.Name]++
+					}
+				}
+			}
+			return nil
+		}); errors.Is(err, keystore.ErrNoKey) {
+			complete = false
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	for name, c := range counts {
+		if c > 0 {
+			problems = append(problems, fmt.Sprintf("the database has %d records of event %q, which the kind lacks: list it, or migrations that rename or drop it", c, name))
+		} else if complete && !there[name] {
+			delete(n.Events, name)
+			delete(n.Last, name)
+		}
+	}
+	return problems, nil
+}
+
+// checkFields rejects a kind that would lose fields that may be stored in the file.
+func (r *kindRegister) checkFields(_ context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
+	lost, err := n.LostFields(u.readsUnchanged, u.fields.Without)
+	for _, f := range lost {
+		if f.What == codec.Gone && r.acceptLostFields {
+			u.fields.Without[f.String()], u.fields.Lossy = true, true
+			r.log.Warn("a stored field is lost, as accepted", "kind", u.name, "field", f.String(), "type", f.From)
+			continue
+		}
+		problems = append(problems, f.Problem())
+	}
+	return problems, err
+}
+
+// checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could
+// never leave it. After a rollback to this version, the engine still counts phases under the newer
+// version's names; those are not checked.
+func (r *kindRegister) checkPhases(ctx context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
+	if u.legal == nil {
+		return nil, nil
+	}
+	u.inPhases.Store(engine.OtherPhases, true)
+	for from, tos := range u.legal {
+		u.inPhases.Store(from, true)
+		for to := range tos {
+			u.inPhases.Store(to, true)
+		}
+	}
+	if phase, err := u.firstPhase(); err == nil {
+		u.inPhases.Store(phase, true)
+	}
+	counts, err := r.eng.Counts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stuck := map[string]int64{}
+	for _, c := range counts {
+		foreign := u.upcasts(c.Schema) || u.rolledBack && c.Schema <= u.packed
+		if _, known := u.inPhases.Load(c.Phase); c.Kind == u.number && !c.Deleted && !known && !foreign {
+			stuck[c.Phase] += c.Machines
+		}
+	}
+	for phase, n := range stuck {
+		if r.acceptLostFields {
+			r.log.Warn("machines are in a phase that the program does not know", "kind", u.name, "phase", phase, "machines", n)
+			continue
+		}
+		problems = append(problems, fmt.Sprintf("the database has %d machines in phase %q, which Legal does not know, so that they could never leave it: list the phase, or a migration of the state that renames it", n, phase))
+	}
+	return problems, nil
+}
+
+// readsUnchanged returns the name and the type under which this build reads an event stored by the
+// given version, or the state if event is empty. The type is nil if a migration transforms the
+// value, or if it cannot be read.
+func (k *kind) readsUnchanged(event string, version uint64) (string, reflect.Type) {
+	path, err := k.path(unpackVersion(version))
+	if err != nil {
+		return "", nil
+	}
+	if event == "" {
+		if slices.ContainsFunc(path, func(h *hop) bool { return h.state != nil }) {
+			return "", nil
+		}
+		return "", k.state
+	}
+	for _, h := range path {
+		m := h.events[event]
+		switch {
+		case m == nil:
+		case m.Drop || m.Up != nil:
+			return "", nil
+		case m.Rename != "":
+			event = m.Rename
+		}
+	}
+	if t := k.types[event]; t != nil {
+		return event, t.typ
+	}
+	return "", nil
+}
+
+// setDroppers configures which fields may be skipped when states and events are decoded.
+func (k *kind) setDroppers() {
+	k.fields.Drop = k.fields.Dropper(k.name, "")
+	for name, t := range k.types {
+		t.drop = k.fields.Dropper(k.name, name)
+	}
+}

@@ -1,0 +1,243 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"runtime"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/rehearsal"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// Rehearse tests the registered kinds against the machines in play, which are those that are
+// neither deleted nor in a phase of [Kind.Final]. Call it in a new release, after Register and
+// before the previous release is stopped, on a backup or a copy opened with Options.ReadOnly.
+//
+// Rehearse loads and migrates each machine in memory, calls Validate, Timer and Labels, and replays
+// and compares its history as [Store.Verify] does. It writes nothing, bypasses the cache,
+// quarantines nothing, and uses at most half of the processors.
+//
+// If it finds problems, the error matches ErrProgram, counts them, and lists the first ten with
+// their machines and records. These are problems:
+//
+//   - a function of the kind or a migration fails or panics, or an event type is missing;
+//   - a replay differs from a stored snapshot, digest or phase, or from the stored labels;
+//   - the migrations of a state and of its events disagree;
+//   - a kind with machines in play is not registered.
+//
+// A corrupt machine is skipped with a warning in the log, and so is an erasable machine whose key
+// is missing. But if most keys of a kind are missing, that is a problem, and if the key store
+// fails, the error matches keystore.ErrNoKey.
+//
+// Events that are known to be nondeterministic are not compared. In a backup of a running server,
+// or after a crash, the moves since a machine's latest snapshot or digest are replayed but not
+// compared; the log counts those machines. Check is not called.
+func (db *DB) Rehearse(ctx context.Context) error {
+	if db.closed.Load() {
+		return ErrClosed
+	}
+	r := rehearser{db: db, rep: rehearsal.ReportOf(ctx)}
+	err := db.callbacks.Check() // The workers could not detect a callback.
+	if err == nil {
+		err = r.run(ctx)
+	}
+	if err == nil && len(r.rep.Problems) > 0 {
+		err = fmt.Errorf("%w: %w", ErrProgram, r.rep.Problems)
+	}
+	if err != nil {
+		return outwardf("rehearse: %w", err)
+	}
+	return nil
+}
+
+// A rehearser is one call of Rehearse.
+type rehearser struct {
+	db       *DB
+	rep      *rehearsal.Report
+	unsteady map[string][]string // see rehearsal.Manifest
+}
+
+func (r *rehearser) run(ctx context.Context) error {
+	m, err := rehearsal.ReadManifest(ctx, r.db.eng)
+	if err != nil {
+		return err
+	}
+	if m != nil {
+		r.unsteady = m.Unsteady
+		for _, o := range m.Omitted {
+			r.skip(o.Kind, o.ID, errors.New(o.Why))
+		}
+	}
+	kinds, err := r.db.Kinds(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range kinds {
+		if k := r.db.kinds.find(kinds[i].Name); k != nil {
+			err = r.registered(ctx, k)
+		} else {
+			err = r.unregistered(ctx, &kinds[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.db.log.Info("rehearsed the machines in play", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
+		"uncompared", r.rep.Uncompared)
+	return nil
+}
+
+func (r *rehearser) problem(kind, id string, err error) {
+	r.rep.Problems = append(r.rep.Problems, rehearsal.Problem{Kind: kind, ID: id, Err: err})
+}
+
+func (r *rehearser) skip(kind, id string, err error) {
+	r.rep.Skipped = append(r.rep.Skipped, rehearsal.Problem{Kind: kind, ID: id, Err: err})
+	r.db.log.Warn("the rehearsal skips a machine that cannot be read", "kind", kind, "id", id, "error", err)
+}
+
+// unregistered reports a kind that the application lacks, unless its machines are known to be
+// finished.
+func (r *rehearser) unregistered(ctx context.Context, info *KindInfo) error {
+	note, _, _, err := r.db.readPlayNotes(ctx, r.db.kinds.any(info.Name))
+	n := info.Machines
+	for _, phase := range note.Final {
+		n -= info.Phases[phase]
+	}
+	if n > 0 && err == nil {
+		r.problem(info.Name, "", fmt.Errorf("the kind is not registered, but %d of its machines may be in play: register it, list it in FormerNames if it was renamed, or delete those machines to retire it", n))
+	}
+	return err
+}
+
+// registered rehearses the machines in play of one kind.
+func (r *rehearser) registered(ctx context.Context, k *kind) error {
+	ids, err := r.db.idsToRehearse(ctx, k, r.db.opt.ReadOnly)
+	if err != nil {
+		return err
+	}
+	trials := make([]trial, len(ids))
+	unsteady := map[string]bool{}
+	for _, name := range slices.Concat(k.unsteadyEvents(), r.unsteady[k.stored]) {
+		unsteady[name] = true
+	}
+	keyFailures := 0
+	err = parallel.Do(ctx, max(1, runtime.GOMAXPROCS(0)/2), len(ids), func(i int) (t trial, err error) {
+		err = r.db.callbacks.Run(func() error { return t.run(ctx, r.db, k, ids[i]) })
+		return t, err
+	}, func(i int, t trial, err error) error {
+		if errors.Is(err, parallel.ErrEnded) {
+			err = fmt.Errorf("%w: %w", ErrProgram, err)
+		}
+		if err != nil && !unreadable(err) && !errors.Is(err, ErrNotFound) {
+			return err
+		}
+		if keyStoreFailed(err) {
+			if keyFailures++; keyFailures > 1 { // A single failure may be one corrupt key.
+				return err
+			}
+		}
+		trials[i] = t
+		trials[i].err = err
+		for _, name := range t.outcomes {
+			unsteady[name] = true
+		}
+		return context.Cause(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	r.judge(k, ids, trials, unsteady)
+	return nil
+}
+
+// judge adds the results of a kind's trials to the report.
+func (r *rehearser) judge(k *kind, ids []string, trials []trial, unsteady map[string]bool) {
+	var keyless []int
+	withKey := 0
+	for i := range trials {
+		t := &trials[i]
+		switch {
+		case errors.Is(t.err, ErrProgram): // It may wrap any of the errors below.
+		case errors.Is(t.err, ErrNotFound):
+			continue
+		case errors.Is(t.err, keystore.ErrNoKey):
+			keyless = append(keyless, i)
+			continue
+		case damaged(t.err):
+			r.skip(k.name, ids[i], t.err)
+			continue
+		}
+		r.rep.Machines++
+		if t.sealed {
+			withKey++
+		}
+		if err := t.verdict(unsteady); err != nil {
+			r.problem(k.name, ids[i], err)
+		} else if t.uncompared {
+			r.rep.Uncompared++
+		}
+	}
+	if len(keyless) > withKey {
+		r.problem(k.name, "", fmt.Errorf("the keys of %d of %d machines in play cannot be read; check Options.KeyStore or KEY_STORE_URL: %w",
+			len(keyless), len(keyless)+withKey, trials[keyless[0]].err))
+		return
+	}
+	for _, i := range keyless {
+		r.skip(k.name, ids[i], trials[i].err)
+	}
+}
+
+// idsToRehearse returns the sorted IDs of the machines in play, and possibly of others. With load
+// it builds the kind's playSet if necessary, which a writable database then stores.
+func (db *DB) idsToRehearse(ctx context.Context, k *kind, load bool) (ids []string, err error) {
+	s := k.play.set.Load()
+	if load {
+		if s, err = db.playSetOf(ctx, k); err != nil {
+			return nil, err
+		}
+	}
+	if s != nil && s.loaded.Load() && (load || !db.othersWrite()) {
+		return slices.Sorted(slices.Values(s.ids())), nil
+	}
+	// Reading the heads as they are stored needs no keys.
+	err = db.sealedEngine().Scan(ctx, k.keyOf(""), "", 0, func(key string, stored engine.Head) error {
+		_, id, _ := splitKey(key)
+		var h record.Head
+		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
+			if v := k.valuesOf(id, &h); h.Deleted || !v.noPhase && k.final[v.phase] {
+				return nil
+			}
+		} else if phase, deleted, ok := record.PeekPhase(stored.Bytes); ok && (deleted || k.final[string(phase)]) {
+			return nil
+		}
+		ids = append(ids, id)
+		return nil
+	})
+	slices.Sort(ids)
+	return ids, err
+}
+
+// keyMissing reports whether the key store has no key for a machine.
+func keyMissing(err error) bool {
+	return errors.Is(err, keystore.ErrNoKey) && errors.Is(err, fs.ErrNotExist)
+}
+
+// keyStoreFailed reports whether a key that may exist could not be read.
+func keyStoreFailed(err error) bool { return errors.Is(err, keystore.ErrNoKey) && !keyMissing(err) }
+
+// unsteadyEvents returns the events whose Apply this process has found to be nondeterministic.
+func (k *kind) unsteadyEvents() (names []string) {
+	for name, t := range k.types {
+		if t.again.unsteady.Load() {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,163 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A trial is the rehearsal of one machine.
+type trial struct {
+	err         error
+	sealed      bool // the machine has its own key
+	uncompared  bool // the latest moves have no stored state to compare with
+	differences []suspectDivergence
+	outcomes    []string // events after which the state was stored because they are nondeterministic
+	replayed    []string // events since the last stored state
+}
+
+// A suspectDivergence is a divergence with the events that may have caused it.
+type suspectDivergence struct {
+	report.Divergence
+	events []string
+}
+
+// run rehearses a machine. It returns ErrNotFound if the machine is not in play, and a
+// *CorruptError only if stored bytes are corrupt.
+func (t *trial) run(ctx context.Context, db *DB, k *kind, id string) error {
+	err := t.replay(ctx, db, k, id)
+	if c, ok := errors.AsType[*CorruptError](err); ok && c.Part != "head" && c.Part != "chain" && db.logOf(k, id).intact(ctx) {
+		err = &ProgramError{Kind: k.name, ID: id, Part: c.Part, Seq: c.Seq, Why: c.Why}
+	}
+	if db.erasure == nil {
+		return err
+	}
+	// The phase of an erasable machine is readable without its key.
+	stored, _ := machinelog.Log{Source: db.sealedEngine(), Key: k.keyOf(id)}.Head(ctx) // replay has reported any error.
+	t.sealed = record.Encrypted(stored.Bytes)
+	if phase, deleted, _ := record.PeekPhase(stored.Bytes); keyMissing(err) && (deleted || k.final[string(phase)]) {
+		return ErrNotFound
+	}
+	return err
+}
+
+// intact reports whether the base, all snapshots and all records of a machine can be read, without
+// using the kind's types. If they can, a failure to decode them is the application's.
+func (l storedLog) intact(ctx context.Context) bool {
+	head, h, err := l.readHead(ctx)
+	if err != nil {
+		return false
+	}
+	first := h.Base
+	if !l.kind.strategy.keepsEvents() {
+		first = head.Seq
+	}
+	based := false
+	_, err = l.Walk(ctx, machinelog.Snapshots(head.Seq), func(e *machinelog.Entry) error {
+		based = based || e.Seq == first
+		return e.Err
+	})
+	if err != nil || !based {
+		return false
+	}
+	_, err = l.Walk(ctx, machinelog.Records(first, head.Seq).Complete().Gaps(h.Gaps), func(e *machinelog.Entry) error {
+		if e.GivenUp {
+			return nil
+		}
+		return e.Err
+	})
+	return err == nil
+}
+
+// replay is like run, but may take an error of the application's decoders for corruption.
+func (t *trial) replay(ctx context.Context, db *DB, k *kind, id string) error {
+	stored, h, err := db.logOf(k, id).readHead(ctx)
+	if err != nil {
+		return err
+	}
+	if h.Deleted {
+		return ErrNotFound
+	}
+	// A rebuild of engine.All would also update what List knows about the machine.
+	s, _, _, err := db.rebuild(ctx, k, id, stored.Seq, 0)
+	if err != nil {
+		if k.final[h.Phase] && isProgramError(err) { // As in List, the stored phase counts.
+			return ErrNotFound
+		}
+		return err
+	}
+	head := publicHead(k, id, s.seq, &s.head)
+	if db.renamePhase(k, &head, &s.st); head.Deleted || k.final[head.Phase] {
+		return ErrNotFound
+	}
+	if err := db.tryFunctions(k, head, s); err != nil {
+		return fmt.Errorf("after record %d: %w", s.seq, functionError{err})
+	}
+	if k.strategy.keepsEvents() {
+		err = retryRewritten(ctx, func() error {
+			*t = trial{}
+			v := verifier{db: db, kind: k, rep: &report.Verify{Kind: k.name, ID: id}, trial: t}
+			err := v.verify(ctx)
+			t.uncompared = v.agreed < v.rep.Head
+			return err
+		})
+	}
+	if err != nil || len(t.differences) > 0 || !canBeStale(k, &s.head) || s.seq != s.stored.Seq {
+		return err
+	}
+	if want, err := db.listedAs(k, id, s.seq, &s.head, &s.st); err == nil {
+		if problem := want.problem(k, &s.head); problem != "" {
+			return functionError{fmt.Errorf("after record %d: %s", s.seq, problem)}
+		}
+	}
+	return nil
+}
+
+// tryFunctions calls what a server calls for a loaded machine before and after its next move.
+func (db *DB) tryFunctions(k *kind, h Head, s *rebuiltState) error {
+	if _, err := db.phaseOfRebuilt(k, h.ID, &s.st); err != nil {
+		return err
+	}
+	if k.timer != nil {
+		if _, _, err := db.timerOf(k, &s.st, h, s.head.Timing); err != nil {
+			return err
+		}
+	}
+	if k.labels != nil {
+		if _, err := db.labelsOfState(k, h.ID, &s.st); err != nil {
+			return err
+		}
+	}
+	enc, err := k.encode(k.value(s.st))
+	if err == nil && k.patched != nil && !k.untyped() { // The state is a document: decode the game.
+		doc, _ := patch.SplitOrigin(enc)
+		_, err = k.patched.Normalize(doc)
+	}
+	return err
+}
+
+// functionError makes an error match ErrProgram without changing its text.
+type functionError struct{ error }
+
+func (e functionError) Unwrap() []error { return []error{ErrProgram, withoutRefusal(e.error)} }
+
+// verdict returns the machine's first problem. It ignores the divergences that one of the unsteady
+// events can explain.
+func (t *trial) verdict(unsteady map[string]bool) error {
+	if t.err != nil {
+		return t.err
+	}
+	for _, d := range t.differences {
+		if !slices.ContainsFunc(d.events, func(name string) bool { return unsteady[name] }) {
+			return fmt.Errorf("%s (events since the last stored state: %s)", d.String(), strings.Join(d.events, ", "))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,214 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// acquireIdle returns the machine with its lock held and no writes queued. It does not load the
+// machine. If place is set, it also reserves a queue slot, which the caller must fill or release.
+func (db *DB) acquireIdle(ctx context.Context, k *kind, id string, place bool) (*machine, error) {
+	if err := checkID(id); err != nil {
+		return nil, err
+	}
+	if db.closed.Load() {
+		return nil, ErrClosed
+	}
+	if place {
+		if err := db.writable(); err != nil {
+			return nil, err
+		}
+	}
+	for {
+		m, err := db.acquireIfSaved(ctx, k, id)
+		switch {
+		case err != nil:
+			return nil, err
+		case m == nil:
+			err = db.save(ctx, k, id, nil)
+		case !place:
+			return m, nil
+		default:
+			if err = db.reserve(ctx); err == nil {
+				return m, nil
+			}
+			db.release(m)
+			if errors.Is(err, ErrBusy) {
+				err = db.awaitPlace(ctx)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// acquireIfSaved is like acquireIdle, but returns nil, nil if the machine has unsaved writes that
+// must be stored first.
+func (db *DB) acquireIfSaved(ctx context.Context, k *kind, id string) (*machine, error) {
+	m, err := db.locked(ctx, k.at(id), callback.Call)
+	if err != nil {
+		return nil, err
+	}
+	if m.unsaved != nil && !m.failed.Load() {
+		m.release()
+		return nil, nil
+	}
+	err = m.awaitQueued(ctx)
+	if err == nil && m.failed.Load() {
+		err = db.reload(ctx, m)
+	}
+	if err == nil {
+		err = db.compareHead(ctx, m)
+	}
+	if err != nil {
+		db.release(m)
+		return nil, err
+	}
+	return m, nil
+}
+
+// rewriting describes one change to a machine's history by Recover, Rebuild, Redact, Compact,
+// Unarchive or Purge.
+type rewriting struct {
+	// queue reads the log and queues one write with pushDraft or pushHead. It returns a nil Ack if
+	// there is nothing to write.
+	queue func(context.Context, *machine) (*Ack, error)
+	// durable, if not nil, is called once the write is durable, while the machine is still locked.
+	durable func(*machine)
+
+	dryRun bool // queue writes nothing, so no queue slot is reserved
+	noWait bool // release the machine once the write is queued; the caller waits and calls dropUnused
+}
+
+// rewrite changes a machine's history as r describes. For the duration, it holds a queue slot and
+// the machine's lock, with no other writes queued.
+func (db *DB) rewrite(ctx context.Context, at address, r rewriting) error {
+	m, err := db.acquireIdle(ctx, at.kind, at.id, !r.dryRun)
+	if err != nil {
+		return err
+	}
+	var ack *Ack
+	defer func() { // Deferred because an application function may call runtime.Goexit.
+		if ack == nil && !r.dryRun {
+			db.queue.Release()
+		}
+		db.release(m)
+	}()
+	if err := db.callbacks.Run(func() (err error) {
+		ack, err = r.queue(ctx, m)
+		return err
+	}); err != nil || ack == nil || r.noWait {
+		return err
+	}
+	err = waitRaced(ctx, ack)
+	if err == nil && r.durable != nil {
+		r.durable(m)
+	}
+	return err
+}
+
+// pushDraft queues the write of a draft for a locked machine and returns its Ack.
+func (db *DB) pushDraft(ctx context.Context, d *draft, ack *Ack) (*Ack, error) {
+	var w engine.Write
+	if err := d.complete(ctx, &w); err != nil {
+		return nil, err
+	}
+	migrated := d.first
+	d.publish(ack)
+	db.hooks.writeOf(ack, d.m, withFirst(migrated, d.made.events))
+	d.m.setQueued(&w, ack)
+	ack.head, ack.kind, ack.digest = d.m.head(), d.m.kind, digestAfter(&w, &d.m.h)
+	db.pushWrite(ack, d.m, w, d.made.size)
+	return ack, nil
+}
+
+// pushHead queues a write that changes the history of a locked machine, but not its seq or state.
+// It returns ack.
+func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ack {
+	if m.known && (m.queued != w.Seq || m.token.Token != w.Was) { // Another process has written to it.
+		m.forget()
+	}
+	if m.known {
+		h.Phase = m.h.Phase // The stored one may be named by a version that was rolled back.
+	}
+	w.Machine, w.Kind, w.Schema, w.Head = m.key, m.kind.number, h.Version, h.Append(nil, m.key)
+	w.Phase, w.Deleted = h.Phase, h.Deleted
+	if m.known {
+		m.h, m.snaps, m.unindexed = *h, nil, true
+		m.token.Set(w.Token, h.Digest)
+	}
+	m.newest.Store(ack)
+	ack.head, ack.kind, ack.digest = publicHead(m.kind, m.id, w.Seq, h), m.kind, digestAfter(&w, h)
+	db.pushWrite(ack, m, w, int64(len(w.Head))+bytesOf(&w))
+	return ack
+}
+
+// amendHead queues a write that changes nothing but a machine's stored head, if amend returns true.
+// It returns no Ack if the machine is missing or has unsaved writes. Otherwise the caller
+// must wait for the Ack and call dropUnused.
+func (db *DB) amendHead(ctx context.Context, at address, amend func(h *record.Head, seq uint64) bool) (*machine, *Ack, error) {
+	for {
+		m, err := db.locked(ctx, at, callback.Library)
+		if err != nil {
+			return nil, nil, err
+		}
+		ack, err := db.amendHeld(ctx, m, amend)
+		db.release(m)
+		if !errors.Is(err, ErrBusy) {
+			return m, ack, err
+		}
+		if err := db.awaitPlace(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+func (db *DB) amendHeld(ctx context.Context, m *machine, amend func(h *record.Head, seq uint64) bool) (*Ack, error) {
+	if err := m.awaitQueued(ctx); err != nil || !m.idle() || m.failed.Load() {
+		return nil, err
+	}
+	var h record.Head
+	stored, err := db.logAt(m.key).Head(ctx)
+	if err == nil && stored.Number != 0 {
+		err = h.Parse(stored.Bytes, m.key)
+	}
+	if err != nil || stored.Number == 0 || !amend(&h, stored.Seq) {
+		return nil, wrapEngineError(m.kind, m.id, err)
+	}
+	if err := db.reserve(ctx); err != nil {
+		return nil, err
+	}
+	return db.pushHead(m, &h, writeInPlace(&stored, &h), newAck(opFlush, time.Now())), nil
+}
+
+// writeInPlace returns a write that changes a machine's head, but none of its records.
+func writeInPlace(head *engine.Head, h *record.Head) engine.Write {
+	var t record.HeadToken
+	t.Set(head.Token, h.Digest)
+	return engine.Write{Expect: head.Seq, Was: head.Token, Seq: head.Seq, Token: t.InPlace(h.Digest)}
+}
+
+// writeRewritten returns a write that removes or replaces records, and so changes the machine's
+// [logVersion]. before and after are the digests of the records before and after the write.
+func writeRewritten(head *engine.Head, before, after record.Digest) engine.Write {
+	var t record.HeadToken
+	t.Set(head.Token, before)
+	return engine.Write{Expect: head.Seq, Was: head.Token, Seq: head.Seq, Token: t.Rewritten(after)}
+}
+
+// bytesOf returns the total size of the snapshots and restored records in a write.
+func bytesOf(w *engine.Write) (n int64) {
+	for i := range w.Snapshots {
+		n += int64(len(w.Snapshots[i].Bytes))
+	}
+	for i := range w.Restore {
+		n += int64(len(w.Restore[i].Bytes))
+	}
+	return n
+}

@@ -1,0 +1,139 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"io"
+	"io/fs"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"unicode"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/logging"
+
+	"github.com/liap-tui/savepoint/backup"
+)
+
+// New returns a target for the objects below prefix in a bucket. It sends no request. The prefix is
+// a directory, so "games" does not include "games2"; it may be empty. The target is also a
+// [backup.Swapper].
+//
+// The target uses a copy of client that does not retry or log, and that protects uploads with
+// Content-MD5 instead of the checksums that many compatible stores reject.
+func New(client *awss3.Client, bucket, prefix string) (backup.Target, error) {
+	if client == nil {
+		return nil, failf(fs.ErrInvalid, "the client is nil: pass a client of the AWS SDK to New")
+	}
+	return newBucket(client, bucket, prefix, defaultVariables)
+}
+
+// A bucket is the part of an S3 bucket below a prefix.
+type bucket struct {
+	client      *awss3.Client
+	credentials aws.CredentialsProvider // nil for anonymous requests
+	variables   string                  // the prefix of the credentials' environment variables
+	name        string
+	prefix      string      // empty, or ends with a slash
+	proven      atomic.Bool // the endpoint has responded like S3 at least once
+}
+
+var bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
+
+func newBucket(client *awss3.Client, name, prefix, variables string) (backup.Target, error) {
+	if !bucketName.MatchString(name) {
+		return nil, failf(fs.ErrInvalid, "the bucket name is not valid: "+
+			"use letters, digits, dots and hyphens, as in s3://bucket/prefix")
+	}
+	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+		// Stores and proxies normalize other paths in different ways.
+		if prefix == "." || !fs.ValidPath(prefix) || strings.ContainsFunc(prefix, unicode.IsControl) {
+			return nil, failf(fs.ErrInvalid, `the prefix is not valid: `+
+				`use UTF-8 without control characters, "//", or "." and ".." as directories`)
+		}
+		prefix += "/"
+	}
+	options := client.Options()
+	options.Retryer, options.RetryMaxAttempts = aws.NopRetryer{}, 0
+	options.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
+	options.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+	// A backup expires by the host's clock, so a wrong clock is reported and not compensated for.
+	options.DisableClockSkewCorrection = true
+	if options.ClientLogMode.IsSigning() {
+		options.AuthSchemes = nil // they refer to the logger; New creates them again
+	}
+	options.Logger, options.ClientLogMode = logging.Nop{}, 0
+	return &bucket{
+		client:      awss3.New(options),
+		credentials: options.Credentials,
+		variables:   variables,
+		name:        name,
+		prefix:      prefix,
+	}, nil
+}
+
+// String returns the location. With GoString, it keeps package fmt from printing credentials.
+func (b *bucket) String() string { return strings.TrimSuffix("s3://"+b.name+"/"+b.prefix, "/") }
+
+// GoString is the same as String.
+func (b *bucket) GoString() string { return b.String() }
+
+func (b *bucket) key(name string) *string { return aws.String(b.prefix + name) }
+
+// Put implements [backup.Target].
+func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
+	_, err := call(ctx, b.begin(opPut), b.client.PutObject, b.putInput(name, data))
+	return err
+}
+
+func (b *bucket) putInput(name string, data []byte) *awss3.PutObjectInput {
+	// Every store verifies Content-MD5, and a bucket with object lock requires a checksum.
+	sum := md5.Sum(data)
+	return &awss3.PutObjectInput{
+		Bucket:     &b.name,
+		Key:        b.key(name),
+		Body:       bytes.NewReader(data),
+		ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
+	}
+}
+
+// Get implements [backup.Target].
+func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	object, err := b.get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return object.Body, nil
+}
+
+func (b *bucket) get(ctx context.Context, name string) (*awss3.GetObjectOutput, error) {
+	input := &awss3.GetObjectInput{Bucket: &b.name, Key: b.key(name)}
+	return call(ctx, b.begin(opGet), b.client.GetObject, input)
+}
+
+// Delete implements [backup.Target].
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	input := &awss3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)}
+	_, err := call(ctx, b.begin(opDelete), b.client.DeleteObject, input)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Versioned reports whether the bucket keeps deleted objects. A bucket whose versioning is
+// suspended still keeps the versions from before.
+func (b *bucket) Versioned(ctx context.Context) (bool, error) {
+	input := &awss3.GetBucketVersioningInput{Bucket: &b.name}
+	versioning, err := call(ctx, b.begin(opVersioning), b.client.GetBucketVersioning, input)
+	if err != nil {
+		return false, err
+	}
+	// Amazon omits the status if versioning was never enabled. Some stores report "Disabled".
+	return versioning.Status != "" && versioning.Status != "Disabled", nil
+}

@@ -1,0 +1,214 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
+)
+
+// An operation is a kind of request.
+type operation struct {
+	verb     string // what it does, for messages
+	action   string // the permission that it requires
+	document string // for an operation on the bucket, the root element of its response
+}
+
+var (
+	opGet        = operation{verb: "read", action: "s3:GetObject"}
+	opPut        = operation{verb: "write to", action: "s3:PutObject"}
+	opSwap       = operation{verb: "write to", action: "s3:PutObject and s3:GetObject"}
+	opDelete     = operation{verb: "delete from", action: "s3:DeleteObject"}
+	opList       = operation{"list", "s3:ListBucket", "ListBucketResult"}
+	opVersioning = operation{"check the versioning of", "s3:GetBucketVersioning", "VersioningConfiguration"}
+)
+
+// maxDocument limits a response that is not an object. A page of a list has about 300 KB.
+const maxDocument = 16 << 20
+
+// An exchange is one request and its response. It acts as the SDK's HTTP client, and passes on only
+// responses that report success in the S3 protocol. The SDK alone would take an empty body or a web
+// page for an empty list, or for a successful write.
+type exchange struct {
+	bucket      *bucket
+	op          operation
+	credentials aws.Credentials
+	region      string
+	transport   awss3.HTTPClient
+	request     *http.Request // nil until it is sent
+}
+
+func (b *bucket) begin(op operation) *exchange { return &exchange{bucket: b, op: op} }
+
+// call runs a method of the SDK's client within x, and translates its error.
+func call[In, Out any](ctx context.Context, x *exchange,
+	method func(context.Context, *In, ...func(*awss3.Options)) (*Out, error), input *In,
+) (output *Out, err error) {
+	if err = x.retrieveCredentials(ctx); err == nil {
+		output, err = method(ctx, input, x.attach)
+	}
+	if err != nil {
+		return nil, x.translate(ctx, err)
+	}
+	return output, nil
+}
+
+func (x *exchange) attach(o *awss3.Options) {
+	x.region, x.transport, o.HTTPClient = o.Region, o.HTTPClient, x
+	if o.Credentials != nil {
+		o.Credentials = &fixedCredentials{x.credentials}
+	}
+}
+
+// translate returns the failure for any error during the exchange.
+func (x *exchange) translate(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return failf(errors.Join(ctx.Err(), context.Cause(ctx)),
+			"cannot %s %s: %v", x.op.verb, x.bucket, context.Cause(ctx))
+	}
+	if f, ok := errors.AsType[*failure](err); ok {
+		return f
+	}
+	if x.request == nil {
+		return failf(fs.ErrInvalid, "cannot build a request for %s (%s): correct the URL or the "+
+			"AWS setting that it names", x.bucket, x.redact(err.Error()))
+	}
+	return failf(nil, "the response from %s is incomplete or malformed: %s", x.host(), x.redact(err.Error()))
+}
+
+func (x *exchange) host() string { return x.request.URL.Host }
+
+func (x *exchange) redact(text string) string {
+	c := x.credentials
+	return redact(text, c.SessionToken, c.SecretAccessKey, c.AccessKeyID)
+}
+
+// Do implements the SDK's HTTPClient.
+func (x *exchange) Do(request *http.Request) (*http.Response, error) {
+	x.request = request
+	// After a failed condition, MinIO resets the connection, which would fail the next write on it.
+	request.Close = x.op == opSwap
+	response, err := x.transport.Do(request)
+	if err != nil {
+		return nil, x.unreachable(err)
+	}
+	if x.op == opGet && response.StatusCode == http.StatusOK {
+		err = x.acceptObject(response)
+	} else {
+		err = x.acceptDocument(response)
+	}
+	if err != nil {
+		response.Body.Close()
+		return nil, err
+	}
+	x.bucket.proven.Store(true)
+	return response, nil
+}
+
+// unreachable translates the error of a request that got no response.
+func (x *exchange) unreachable(err error) error {
+	if inner, ok := errors.AsType[*url.Error](err); ok {
+		err = inner.Err
+	}
+	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return failf(fs.ErrInvalid, "the certificate of %s is not trusted (%s): set AWS_CA_BUNDLE "+
+			"to the file of its authority, or correct %s", x.host(), x.redact(bad.Err.Error()), endpointSetting)
+	}
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		return failf(fs.ErrInvalid, "%s does not use TLS: correct the port in %s, or begin it with "+
+			"http://", x.host(), endpointSetting)
+	}
+	return failf(nil, "cannot reach %s (%s): unless this is an outage, correct endpoint= or "+
+		"region= in the URL", x.host(), x.redact(err.Error()))
+}
+
+// acceptObject checks the response that contains an object, without reading its body.
+func (x *exchange) acceptObject(response *http.Response) error {
+	if !hasS3Headers(response) || isHTML(response) {
+		return x.notS3(response)
+	}
+	if response.ContentLength < 0 && response.TransferEncoding == nil && response.ProtoMajor == 1 {
+		return failf(nil, "the response from %s has no length, so it may be incomplete", x.host())
+	}
+	response.Body = &objectBody{response.Body, x}
+	return nil
+}
+
+// acceptDocument reads and checks any other response.
+func (x *exchange) acceptDocument(response *http.Response) error {
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxDocument))
+	// Go and nginx respond like this on a TLS port, and may then reset the connection.
+	if response.StatusCode == http.StatusBadRequest && response.TLS == nil && bytes.Contains(body, []byte("HTTPS")) {
+		return failf(fs.ErrInvalid, "%s requires TLS: begin %s with https://", x.host(), endpointSetting)
+	}
+	if err != nil {
+		return x.translate(x.request.Context(), err)
+	}
+	response.Body.Close()
+	response.Body = io.NopCloser(bytes.NewReader(body))
+	root, status := rootElement(body), response.StatusCode
+	var accepted bool
+	switch {
+	case status/100 != 2 || root == "Error":
+		return x.rejected(response, body)
+	case x.op.document != "":
+		accepted = root == x.op.document
+	case x.op == opDelete && status == http.StatusNoContent:
+		accepted = true
+	case x.op != opGet:
+		// Some stores label an empty body as HTML.
+		accepted = hasS3Headers(response) && (len(body) == 0 || !isHTML(response))
+	}
+	if !accepted {
+		return x.notS3(response)
+	}
+	return nil
+}
+
+func hasS3Headers(response *http.Response) bool {
+	return response.Header.Get("ETag") != "" || response.Header.Get("X-Amz-Request-Id") != ""
+}
+
+func isHTML(response *http.Response) bool {
+	return strings.HasPrefix(response.Header.Get("Content-Type"), "text/html")
+}
+
+// rootElement returns the name of the first element in an XML document, or "" if there is none.
+func rootElement(document []byte) string {
+	for decoder := xml.NewDecoder(bytes.NewReader(document)); ; {
+		token, err := decoder.Token()
+		if err != nil {
+			return ""
+		}
+		if start, ok := token.(xml.StartElement); ok {
+			return start.Name.Local
+		}
+	}
+}
+
+// objectBody translates the errors of reading an object.
+type objectBody struct {
+	io.ReadCloser
+	x *exchange
+}
+
+func (b *objectBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && err != io.EOF {
+		err = b.x.translate(b.x.request.Context(), err)
+	}
+	return n, err
+}
+
+// Format keeps package fmt from printing the credentials of the exchange.
+func (b *objectBody) Format(f fmt.State, _ rune) { fmt.Fprint(f, "object in ", b.x.bucket) }

@@ -1,0 +1,53 @@
+package s3
+
+import (
+	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// The settings that errors refer to.
+const (
+	endpointSetting = "endpoint= in the URL (or AWS_ENDPOINT_URL)"
+	regionSetting   = "region= in the URL (or AWS_REGION)"
+)
+
+// A failure is an error of this package. It never wraps an error of the SDK, which can contain
+// credentials, or match fs.ErrNotExist because a configuration file is missing.
+type failure struct {
+	text string
+	kind error // nil for an outage
+}
+
+func failf(kind error, format string, args ...any) error {
+	return &failure{text: "s3: " + fmt.Sprintf(format, args...), kind: kind}
+}
+
+func (f *failure) Error() string { return f.text }
+func (f *failure) Unwrap() error { return f.kind }
+
+// mask replaces what may be a credential.
+const mask = "[redacted]"
+
+// longWord matches what could be a key, token or signature, in any common encoding.
+var longWord = regexp.MustCompile(`[\w+/=%-]{20,}`)
+
+// redact prepares text from outside this package for an error message. It removes the given secrets
+// and every long word that contains a digit, and returns one short line.
+func redact(text string, secrets ...string) string {
+	const limit = 300
+	for _, secret := range secrets {
+		if secret != "" {
+			text = strings.NewReplacer(secret, mask, url.QueryEscape(secret), mask).Replace(text)
+		}
+	}
+	text = longWord.ReplaceAllStringFunc(text, func(word string) string {
+		if strings.ContainsAny(word, "0123456789") {
+			return mask
+		}
+		return word
+	})
+	text = strings.Join(strings.Fields(text), " ")
+	return strings.TrimSuffix(strings.ToValidUTF8(text[:min(len(text), limit)], ""), ".")
+}

@@ -1,0 +1,178 @@
+package s3
+
+import (
+	"cmp"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"github.com/liap-tui/savepoint/backup"
+)
+
+// A rejection is a response that reports an error. Its Code is empty unless it is in S3's format.
+type rejection struct {
+	XMLName               xml.Name `xml:"Error"`
+	Code, Message, Region string
+	*http.Response        `xml:"-"`
+}
+
+// busy reports whether an HTTP status describes a condition that passes by itself.
+func busy(status int) bool {
+	return status >= 500 || status == http.StatusRequestTimeout || status == http.StatusConflict ||
+		status == http.StatusTooManyRequests
+}
+
+// rejected translates a response that reports an error.
+func (x *exchange) rejected(response *http.Response, body []byte) error {
+	var r rejection
+	if xml.Unmarshal(body, &r) != nil {
+		r = rejection{}
+	}
+	r.Response = response
+	if err := cmp.Or(x.outcome(r), x.wrongLocation(r), x.wrongCredentials(r)); err != nil {
+		return err
+	}
+	switch {
+	case r.Code == "InvalidObjectState":
+		return failf(fs.ErrInvalid, "an object in %s is in an archival storage class: restore it, "+
+			"and remove the lifecycle rule that moved it there", x.bucket)
+	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
+		return x.denied(r)
+	case r.Code != "" || busy(r.StatusCode):
+		return failf(nil, "cannot %s %s: %s responded %s", x.op.verb, x.bucket, x.host(), x.quote(r))
+	case r.StatusCode == http.StatusRequestEntityTooLarge:
+		return failf(fs.ErrInvalid, "a proxy at %s rejects large uploads: raise its limit for "+
+			"request bodies to 100 MB", x.host())
+	}
+	return x.notS3(response)
+}
+
+// quote returns the store's own description of an error.
+func (x *exchange) quote(r rejection) string {
+	text := cmp.Or(r.Code, http.StatusText(r.StatusCode))
+	if r.Message != "" {
+		text += " (" + strings.TrimSuffix(r.Message, ".") + ")"
+	}
+	return fmt.Sprint(r.StatusCode, " ", x.redact(text))
+}
+
+// outcome translates the rejections that callers handle, and returns nil for others. A 409
+// ConditionalRequestConflict is not among them: the concurrent write may fail too, so the object
+// has not necessarily changed, and the request must be retried.
+func (x *exchange) outcome(r rejection) error {
+	missing := r.Code == "NoSuchKey" && r.StatusCode == http.StatusNotFound
+	unsupported := r.Code == "NotImplemented" || r.StatusCode == http.StatusNotImplemented
+	switch {
+	case missing && (x.op == opGet || x.op == opDelete):
+		return failf(fs.ErrNotExist, "no such object in %s", x.bucket)
+	case x.op == opSwap && (missing || r.StatusCode == http.StatusPreconditionFailed):
+		return failf(backup.ErrChanged, "the object in %s has changed", x.bucket)
+	case x.op == opSwap && unsupported:
+		return failf(errors.ErrUnsupported, "the store at %s does not support conditional writes", x.host())
+	case x.op == opVersioning && unsupported:
+		return failf(errors.ErrUnsupported, "the store at %s does not report versioning", x.host())
+	}
+	return nil
+}
+
+// wrongLocation translates the rejections of a bucket, endpoint or region, and returns nil for
+// others.
+func (x *exchange) wrongLocation(r rejection) error {
+	region := cmp.Or(r.Header.Get("X-Amz-Bucket-Region"), r.Region)
+	known := region != x.region && regionName.MatchString(region)
+	switch r.Code {
+	case "NoSuchBucket", "InvalidBucketName":
+		return failf(fs.ErrInvalid, "the bucket %q does not exist at %s: create it, or correct "+
+			"its name in the URL", x.bucket.name, x.host())
+	case "NoSuchKey":
+		if x.op.document == "" || r.StatusCode != http.StatusNotFound {
+			return nil
+		}
+		return failf(fs.ErrInvalid, "%s takes the bucket %q for an object: remove the bucket "+
+			"from %s", x.host(), x.bucket.name, endpointSetting)
+	case "PermanentRedirect", "InvalidRegion", "InvalidRegionName", "IllegalLocationConstraintException":
+	case "AuthorizationHeaderMalformed":
+		if !known && !strings.Contains(strings.ToLower(r.Message), "region is wrong") {
+			return nil
+		}
+	default:
+		if !known || r.StatusCode/100 != 3 {
+			return nil
+		}
+	}
+	if !known {
+		region = "the bucket's region"
+	}
+	return failf(fs.ErrInvalid, "the bucket %q is not in the region %s: set %s to %s",
+		x.bucket.name, x.region, regionSetting, x.redact(region))
+}
+
+// wrongCredentials translates the rejections of a signature, and returns nil for others.
+func (x *exchange) wrongCredentials(r rejection) error {
+	rejects := func(what, suffix string) error {
+		return failf(fs.ErrPermission, "%s rejects the %s for %s: correct %s",
+			x.host(), what, x.bucket, x.credentialSetting(suffix))
+	}
+	switch r.Code {
+	case "InvalidAccessKeyId", "AuthorizationHeaderMalformed":
+		return rejects("access key ID", "ACCESS_KEY_ID")
+	case "SignatureDoesNotMatch":
+		return rejects("secret key", "SECRET_ACCESS_KEY")
+	case "InvalidToken", "InvalidTokenId":
+		return rejects("session token", "SESSION_TOKEN")
+	case "ExpiredToken", "TokenRefreshRequired":
+		if cache, ok := x.bucket.credentials.(*aws.CredentialsCache); ok && x.credentials.CanExpire {
+			cache.Invalidate()
+			return failf(nil, "the temporary credentials for %s have expired, and will be renewed", x.bucket)
+		}
+		return failf(fs.ErrPermission, "the session token for %s has expired: renew %s, or use a "+
+			"role or a permanent key", x.bucket, x.credentialSetting("SESSION_TOKEN"))
+	case "RequestTimeTooSkewed":
+		// If the clocks agree, the request was delayed, for example by a suspended process.
+		if date, err := http.ParseTime(r.Header.Get("Date")); err == nil && time.Since(date).Abs() < time.Minute {
+			return failf(nil, "a request took too long to reach %s", x.host())
+		}
+		return failf(fs.ErrInvalid, "this host's clock differs too much from the clock of %s: "+
+			"set the correct time, for example with NTP", x.host())
+	}
+	return nil
+}
+
+var kmsAction = regexp.MustCompile(`\bkms:[A-Z][A-Za-z]+`)
+
+// denied translates a 401 or 403 that does not blame the signature.
+func (x *exchange) denied(r rejection) error {
+	b := x.bucket
+	arn := "arn:aws:s3:::" + b.name
+	allow := fmt.Sprintf("%s on %s/%s*", x.op.action, arn, b.prefix)
+	switch action := kmsAction.FindString(r.Message); {
+	case action != "":
+		allow = x.redact(action) + " on the bucket's encryption key"
+	case x.op.document != "":
+		allow = x.op.action + " on " + arn
+	case x.op == opGet:
+		allow += ", and s3:ListBucket on " + arn + " so that a missing object is reported as missing"
+	}
+	if r.Code != "AccessDenied" {
+		return failf(fs.ErrPermission, "%s refuses to %s %s with %s: correct the endpoint or the "+
+			"credentials, or allow %s", x.host(), x.op.verb, b, x.quote(r), allow)
+	}
+	return failf(fs.ErrPermission, "the credentials may not %s %s: allow %s", x.op.verb, b, allow)
+}
+
+// notS3 translates a response that is not in the S3 protocol. If the endpoint has worked before,
+// this is an outage: many proxies respond with 404 or a web page while the store is down.
+func (x *exchange) notS3(response *http.Response) error {
+	text := fmt.Sprintf("the response from %s (status %d) is not from an S3 store", x.host(), response.StatusCode)
+	if x.bucket.proven.Load() {
+		return failf(nil, "%s", text)
+	}
+	return failf(fs.ErrInvalid, "%s: set %s to the store's S3 API, and check style=", text, endpointSetting)
+}

@@ -1,0 +1,122 @@
+package savepoint
+
+import (
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A SnapshotPolicy specifies when a write stores a snapshot along with its records, and how many
+// snapshots a machine keeps. In each field, 0 selects the default, and a negative number means
+// "never" or "no limit".
+type SnapshotPolicy struct {
+	// Events stores a snapshot when this many records follow the latest one.
+	//
+	// The default is 100 for a state of up to 16 KiB. For a larger one it adapts: one record for
+	// every 32 to 64 bytes of the state, or fewer if they would take more than about 25 ms to
+	// replay (per MiB above 1 MiB, or as long as encoding the state took).
+	Events int
+	// Every stores a snapshot with the first write that comes this long after the latest snapshot
+	// was stored, as measured by Options.Now. Setting the clock back by as much also triggers one.
+	// Under SnapshotOnly, it is also how long a write made by Go may stay in memory only. Default 5
+	// minutes.
+	Every time.Duration
+	// OnPhase stores a snapshot with each write that changes the phase, even if the write ends in
+	// the phase in which it began. Default Off.
+	OnPhase Switch
+	// OnError stores a snapshot with each error mark; see [Store.Mark]. Default Off.
+	OnError Switch
+	// OnClose makes Close store a snapshot of each cached machine that has records after its latest
+	// snapshot. Default On.
+	OnClose Switch
+	// Keep is the number of snapshots to keep. Three sorts of snapshot are never pruned and do not
+	// count: tagged ones, the base of the log, and the last one of each earlier schema version.
+	//
+	// By default, the latest 10 are kept. If events are stored, older snapshots are also kept at
+	// growing intervals, so that old states can be rebuilt quickly: one per 1,024 records at first,
+	// then eight more whenever the log doubles, which is fewer than 50 in all for 100,000 records.
+	// Of the snapshots that a large state gets because its Apply is slow, the latest 64 are kept,
+	// and about 32 more whenever the log doubles. If you set Keep, only the latest snapshots are
+	// kept.
+	Keep int
+	// MaxAge prunes snapshots that are older than this, as measured by Options.Now, but never the
+	// latest one. Default: no limit. If events are stored, pruning loses no state. Under
+	// SnapshotOnly it does, so prefer Keep there: a clock that jumps ahead makes all snapshots look
+	// old.
+	MaxAge time.Duration
+}
+
+// A Switch is On, Off, or zero for the default. Unlike a bool, it lets a kind disable something
+// that Options enable.
+type Switch int8
+
+// The values of a Switch.
+const (
+	Off Switch = -1
+	On  Switch = 1
+)
+
+var defaultSnapshotPolicy = SnapshotPolicy{Events: 100, Every: 5 * time.Minute, OnPhase: Off, OnError: Off, OnClose: On, Keep: 10, MaxAge: -1}
+
+// or returns p with its zero fields set from d.
+func (p SnapshotPolicy) or(d SnapshotPolicy) SnapshotPolicy {
+	orDefault(&p.Events, d.Events)
+	orDefault(&p.Every, d.Every)
+	orDefault(&p.OnPhase, d.OnPhase)
+	orDefault(&p.OnError, d.OnError)
+	orDefault(&p.OnClose, d.OnClose)
+	orDefault(&p.Keep, d.Keep)
+	orDefault(&p.MaxAge, d.MaxAge)
+	return p
+}
+
+// snapshotDue reports whether the policy calls for a snapshot with the draft's write, and why.
+func (d *draft) snapshotDue() (reason string, due bool) {
+	k, p := d.m.kind, &d.m.kind.policy
+	switch {
+	case k.strategy == SnapshotOnly:
+		return record.SnapshotEveryWrite, true
+	case d.snaps.revised:
+		return record.SnapshotRevision, true
+	case d.m.leans != "":
+		return d.m.leans, true
+	case !k.strategy.byPolicy() || d.seq == d.m.seq:
+		return "", false
+	}
+	switch reason := d.dueByEvents(); {
+	case reason != "":
+		return reason, true
+	case p.intervalOver(d):
+		return record.SnapshotInterval, true
+	case p.OnPhase == On && d.made.has(func(t *engine.Terms) bool { return t.From != t.To }):
+		return record.SnapshotPhase, true
+	case p.OnError == On && d.made.has(func(t *engine.Terms) bool { return t.Name == markedName }):
+		return record.SnapshotError, true
+	}
+	if k.snapshot != nil {
+		before := d.lend()
+		when, err := k.wantsSnapshot(d.value())
+		d.takeBack(before, "SnapshotWhen", "")
+		if err != nil {
+			d.db.log.Warn("SnapshotWhen panicked", "kind", k.name, "id", d.m.id, "error", err)
+		}
+		return record.SnapshotAsked, when
+	}
+	return "", false
+}
+
+// flushDue reports whether the draft, a Go under SnapshotOnly, must store the state immediately.
+func (d *draft) flushDue() bool {
+	p := &d.m.kind.policy
+	since := d.seq - d.m.queued
+	return p.Events > 0 && since >= uint64(p.Events) || d.m.queued > 0 && p.intervalOver(d)
+}
+
+// intervalOver reports whether Every has elapsed since the latest snapshot. It also reports true if
+// the clock has been set back by as much; otherwise no snapshot would be stored until the clock had
+// caught up.
+func (p *SnapshotPolicy) intervalOver(d *draft) bool {
+	since, every := d.now-d.lastSnapshot(), p.Every.Microseconds()
+	return every > 0 && (since >= every || since <= -every)
+}

@@ -1,0 +1,325 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/callback"
+)
+
+// A Tx is the transaction that [DB.Update] passes to its callback. Use [Store.In] to access
+// machines in it. Only the callback's goroutine may use it, and only until the callback returns.
+// Each run of the callback gets a new Tx.
+type Tx struct {
+	db     *DB
+	ctx    context.Context
+	opt    writeOptions
+	who    *callback.Waiter
+	known  []*machine // machines used by earlier runs, sorted by key; they may be evicted
+	locked []*machine
+	drafts []*draft // for the locked machines that fn uses, in the order of the In calls
+	ended  bool     // the callback has returned
+	failed error    // the first error, which fails the Update
+	wanted *machine // the machine that was not locked because the Update backed off; or nil
+	before *Ack     // the Ack of an earlier Update with the same Key; or nil
+
+	callback func(*Tx) error
+}
+
+// Update runs fn as a transaction on several machines, which may be of different kinds. Either
+// everything that fn appends is stored or nothing is. The write is durable when Update returns.
+//
+// Inside fn, call [Store.In] for each machine to read or write. The machine stays locked until
+// Update has queued the step, so fn must use only the machines of tx, and must not call any method
+// of a Store or of the DB except In. Such a call returns ErrNested if it would block for more than
+// a moment. Machines that fn only reads are not written, but the states that fn saw are durable
+// when Update returns.
+//
+// Updates on different machines run concurrently, and fn may acquire its machines in any order.
+// However, fn must have no side effects outside tx, because it may run again. It does so in the
+// case that [Store.Update] describes, and when this Update has to back off. In then returns an
+// error that matches ErrBusy, and fn should return promptly. Update releases its machines, waits
+// for the one that was in use, and runs fn on the new states. An Update backs off in two cases:
+//
+//   - It is the younger of two Updates that wait for each other's machines. This cannot happen if
+//     all Updates acquire machines in the same order.
+//   - In has waited for more than a second while tx holds other machines. This ensures that a stuck
+//     callback blocks only the callers that need its machines.
+//
+// If fn writes to more than one machine, its records have Meta.Joint set, so that an undo rule can
+// decline to revert one side of a trade.
+//
+// The options By, Because, Tag, Cause, Correlation, NoWait and an Origin apply to all machines. So
+// does a [Key], which every machine that is written to remembers. If a later Update with the same
+// key acquires one of those machines, In returns an error, nothing is stored, and Update returns
+// the result of the first Update.
+//
+// IfSeq and MustExist are rejected with ErrUnsupported. So is a second machine, if the engine
+// cannot write to several machines in one step. Otherwise, Update returns the same errors as
+// [Store.Append].
+func (db *DB) Update(ctx context.Context, fn func(*Tx) error, opts ...WriteOption) error {
+	_, err := waitForWrite(ctx, func() *Ack {
+		ack, err := db.updateAcross(ctx, fn, opts)
+		if err != nil {
+			db.metrics.refuse(opAcross, err)
+			return refused(fmt.Errorf("update: %w", err))
+		}
+		return ack
+	})
+	return err
+}
+
+// In adds a machine to tx and returns it with its latest state. The machine stays locked until the
+// Update has queued its step. The options By, Because, Tag, Cause, Correlation and an Origin apply
+// to the records that tx appends to this machine. IfSeq and MustExist are checked immediately,
+// against the machine as it was before tx. An error fails the entire Update, even if the callback
+// returns nil.
+func (s *Store[S]) In(tx *Tx, id string, opts ...WriteOption) (*Machine[S], error) {
+	d, err := tx.machine(s.db, s.kind, id, opts)
+	if err != nil {
+		if tx.failed == nil {
+			tx.failed = err
+		}
+		return nil, err
+	}
+	return &Machine[S]{borrowed{id: id, ctx: tx.ctx, draft: d, tx: tx}}, nil
+}
+
+func (db *DB) updateAcross(ctx context.Context, fn func(*Tx) error, opts []WriteOption) (*Ack, error) {
+	start := time.Now()
+	o := newWriteOptions(opts)
+	if o.conditions != (conditions{noWait: o.noWait, key: o.key}) {
+		return nil, fmt.Errorf("%w: IfSeq and MustExist apply to one machine: pass them to In", ErrUnsupported)
+	}
+	tx := &Tx{db: db, ctx: ctx, opt: *o, who: db.callbacks.NewWaiter()}
+	for {
+		ack, err := tx.run(start, fn)
+		if tx.wanted == nil {
+			return ack, err
+		}
+		m, err := db.locked(ctx, tx.wanted.kind.at(tx.wanted.id), callback.Call) // This may wait indefinitely, since no other lock is held.
+		if err != nil {
+			return nil, err
+		}
+		db.release(m)
+		tx = tx.next()
+	}
+}
+
+// run calls fn once and queues the step. It returns with no lock held.
+func (tx *Tx) run(start time.Time, fn func(*Tx) error) (*Ack, error) {
+	db := tx.db
+	if err := db.reserveAcross(tx.ctx, tx.opt.noWait); err != nil {
+		return nil, err
+	}
+	db.queue.Lend() // fn may wait for a machine, and holding a queue slot meanwhile would block writes to others.
+	defer db.queue.Reclaim()
+	var ack *Ack
+	queued := false
+	defer func() { // deferred because the callback may call runtime.Goexit
+		tx.ended = true
+		if ack == nil { // nothing was queued
+			db.queue.Release()
+		}
+		for _, d := range tx.drafts {
+			if !queued {
+				d.rollback()
+			}
+		}
+		for _, m := range tx.locked {
+			tx.who.Drop(&m.lock)
+			db.release(m)
+		}
+	}()
+	err := db.callbacks.Run(func() (err error) {
+		ack, err = tx.queue(tx.ctx, start, fn)
+		return err
+	})
+	if tx.before != nil {
+		return tx.before, nil
+	}
+	if err != nil {
+		for _, d := range tx.drafts {
+			if tx.wanted == nil { // otherwise it runs again
+				db.hooks.refused(d.m, opAcross, start, err)
+			}
+		}
+		return nil, err
+	}
+	queued = true
+	if ack == nil {
+		return resolvedAck(Head{}), nil
+	}
+	return ack, nil
+}
+
+// reserveAcross reserves a queue slot for a DB.Update.
+func (db *DB) reserveAcross(ctx context.Context, noWait bool) error {
+	if db.closed.Load() {
+		return ErrClosed
+	}
+	if err := db.writable(); err != nil {
+		return err
+	}
+	for {
+		err := db.reserve(ctx)
+		if err == nil || noWait || !errors.Is(err, ErrBusy) {
+			return err
+		}
+		if err := db.awaitPlace(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// queue calls fn, combines its writes into one step and queues the step. It returns a nil Ack if
+// nothing needs to become durable.
+func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*Ack, error) {
+	for _, m := range tx.known { // Lock in a fixed order, so that retried Updates do not deadlock.
+		if _, err := tx.lock(m.kind, m.id); tx.wanted != nil {
+			return nil, err
+		} // fn returns the other errors if it still uses the machine
+	}
+	err := tx.call(fn)
+	tx.ended = true
+	if err == nil {
+		err = tx.failed
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := tx.db.settleJoint(tx.drafts); err != nil {
+		return nil, err
+	}
+	s := &step{ack: newAck(opAcross, start)}
+	var drafts []*draft // those that take part in the step
+	var size int64
+	for _, d := range tx.drafts {
+		d.takeBackFromCallback()
+		if d.empty() && (d.seq == 0 || d.m.idle() && (!tx.db.opt.Shared || len(tx.drafts) == 1)) { // fn only read the machine, no other writer can change it, and what fn read is durable.
+			continue
+		}
+		w, err := d.completeInTx(ctx)
+		if err != nil {
+			return nil, d.errorf("write to", err)
+		}
+		size += d.made.size
+		if err := tx.db.fits(&w, size, s.writes...); err != nil {
+			return nil, err
+		}
+		s.writes = append(s.writes, w)
+		drafts = append(drafts, d)
+	}
+	if len(drafts) == 0 {
+		return nil, nil
+	}
+	for i, d := range drafts {
+		onlyRead, migrated := d.empty(), d.first
+		d.publish(s.ack)
+		if !onlyRead {
+			tx.db.hooks.writeOf(s.ack, d.m, withFirst(migrated, d.made.events))
+		}
+		d.m.setQueued(&s.writes[i], s.ack)
+		d.putFirst(s)
+		s.acks = append(s.acks, d.m.takeUnsaved()...)
+		s.parts = append(s.parts, part{&d.m.commitState, d.m.seq})
+	}
+	ack, first := s.ack, drafts[0].m // push hands s to the committer
+	ack.head, ack.kind, ack.digest = publicHead(first.kind, first.id, first.seq, &first.h), first.kind, digestAfter(&s.writes[0], &first.h)
+	tx.db.push(s, size)
+	return ack, nil
+}
+
+func (tx *Tx) call(fn func(*Tx) error) (err error) {
+	if fn == nil {
+		return errors.New("the callback is nil")
+	}
+	defer guard("the callback", &err)
+	tx.callback = fn
+	if err := fn(tx); err != nil {
+		return answer(tx.ctx, "", "", err, tx.failed)
+	}
+	return nil
+}
+
+// next returns the Tx for the next run of an Update that backed off.
+func (tx *Tx) next() *Tx {
+	known := append(append(tx.known, tx.locked...), tx.wanted)
+	slices.SortFunc(known, func(a, b *machine) int { return strings.Compare(a.key, b.key) })
+	known = slices.CompactFunc(known, func(a, b *machine) bool { return a.key == b.key })
+	return &Tx{db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, known: known}
+}
+
+// machine locks a machine for the Tx, unless the Tx already holds it, and returns its draft.
+func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, error) {
+	if tx.ended {
+		return nil, errTxEnded
+	}
+	if tx.failed != nil {
+		return nil, tx.failed
+	}
+	if tx.db != db {
+		return nil, fmt.Errorf("kind %q is of another database", k.name)
+	}
+	if err := checkID(id); err != nil {
+		return nil, err
+	}
+	o := tx.opt
+	o.add(opts)
+	if o.key != tx.opt.key {
+		return nil, fmt.Errorf("%w: a Key is for everything that the Update writes: pass it to DB.Update", ErrUnsupported)
+	}
+	for _, d := range tx.drafts {
+		if d.m.kind == k && d.m.id == id {
+			d.opt = &o
+			return d, d.opt.check(d.m)
+		}
+	}
+	if len(tx.drafts) > 0 && !db.eng.Limits().AtomicAcross {
+		return nil, fmt.Errorf("%w: the engine stores one machine at a time", engine.ErrUnsupported)
+	}
+	m, err := tx.lock(k, id)
+	if err != nil {
+		return nil, err
+	}
+	ack, found, err := m.findKey(o.key, 0)
+	if found && err == nil {
+		tx.before, err = ack, errDone
+	}
+	if err != nil {
+		return nil, err
+	}
+	d := newDraft(db, m, &o, time.Time{})
+	d.state.callback, d.joint = tx.callback, k.strategy.keepsEvents() && db.guessJoint()
+	tx.drafts = append(tx.drafts, d)
+	return d, d.opt.check(m)
+}
+
+var (
+	errTxEnded = errors.New("the Tx was used after its callback")
+	errDone    = errors.New("an Update with this Key was done before: return, and DB.Update returns its result")
+)
+
+// lock returns a machine with its lock held, which run releases.
+func (tx *Tx) lock(k *kind, id string) (*machine, error) {
+	for _, m := range tx.locked {
+		if m.kind == k && m.id == id {
+			return m, nil
+		}
+	}
+	m, err := tx.db.acquire(tx.ctx, k.at(id), tx.who)
+	if err != nil {
+		if errors.Is(err, callback.ErrGaveWay) {
+			tx.wanted = newMachine(k, id)
+		}
+		return nil, err
+	}
+	tx.who.Hold(&m.lock)
+	tx.locked = append(tx.locked, m)
+	return m, nil
+}

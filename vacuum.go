@@ -1,0 +1,61 @@
+package savepoint
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/contract"
+)
+
+// Vacuum shrinks the database file by reclaiming the free space left by removed machines and
+// records, which is otherwise only reused by later writes. Stats.FileFree shows in advance how much
+// can be reclaimed.
+//
+// Vacuum copies the contents to a new file next to the old one, so it needs that much free disk
+// space. It renames the new file once it is complete and verified. Options.BackupRate limits the
+// copy rate. Reads and writes continue during the copy, including reads that take minutes. Writes
+// block for a few milliseconds at the end; the report includes that time.
+//
+// After an error, the old file remains in use. The exception is an error that matches ErrStopped:
+// the new file is complete and in use, but the disk has not confirmed the rename, and nothing more
+// is written until the database is reopened. A crash leaves either the old file or the new one,
+// intact.
+//
+// Other errors are ErrDiskFull (returned before anything is written if the space is known to be
+// insufficient), ErrReadOnly, and ErrUnsupported if the database is not in a file or the system
+// cannot replace an open file (Windows). Vacuum and backups wait for each other to finish.
+func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
+	if db.closed.Load() {
+		return engine.VacuumReport{}, ErrClosed
+	}
+	if err := db.callbacks.CheckAlone(); err != nil {
+		return engine.VacuumReport{}, outwardf("vacuum: %w", err)
+	}
+	v, ok := contract.As[engine.Vacuumer](db.eng)
+	if !ok {
+		return engine.VacuumReport{}, fmt.Errorf("%w: vacuum: the database is not in a file", ErrUnsupported)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
+	report, err := v.Vacuum(ctx, db.opt.BackupRate)
+	if err == nil {
+		db.claimNewFile()
+	}
+	return report, outward(err)
+}
+
+// vacuumAtOpen runs Vacuum if the free space reaches the threshold in Options.VacuumAtOpen.
+func (db *DB) vacuumAtOpen() {
+	size, err := db.eng.Size(db.background)
+	if err != nil || size.FileFree < leastVacuumed || float64(size.FileFree) < db.opt.VacuumAtOpen*float64(size.FileBytes) {
+		return
+	}
+	if _, err := db.Vacuum(db.background); err != nil && db.background.Err() == nil {
+		db.log.Warn("the vacuum at opening has failed: the file is as before", "path", db.path, "error", err)
+	}
+}
+
+// leastVacuumed is the minimum free space, in bytes, for which Open starts a vacuum.
+const leastVacuumed = 4 << 20

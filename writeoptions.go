@@ -1,0 +1,127 @@
+package savepoint
+
+import (
+	"strings"
+)
+
+// A WriteOption adds metadata to a write, such as who made it and why, or a condition. An option
+// that does not apply to a call is ignored, unless the call's documentation says otherwise.
+type WriteOption interface{ set(*writeOptions) }
+
+// By sets the actor of the records.
+func By(actor string) WriteOption {
+	return optionFunc(func(o *writeOptions) { o.actor = actor })
+}
+
+// IfSeq makes the write fail with a *ConflictError unless the machine is at seq, including queued
+// writes. IfSeq(0) requires that the machine does not exist.
+func IfSeq(seq uint64) WriteOption {
+	return optionFunc(func(o *writeOptions) { o.ifSeq, o.hasIfSeq = seq, true })
+}
+
+// MustExist makes the write fail with ErrNotFound if the machine does not exist or is deleted, so
+// that a mistyped ID does not create a new machine.
+func MustExist() WriteOption {
+	return optionFunc(func(o *writeOptions) { o.mustExist = true })
+}
+
+// Key makes the write idempotent. A second write to the machine with the same key and the same
+// content stores nothing, and returns the result of the first with Head.Repeated set. If the
+// content differs, the write fails with ErrKeyReused. All Update callbacks count as the same
+// content. A machine remembers its last 256 keys. For writes to several machines, see [DB.Update].
+//
+// Deleting a machine resets its keys: after a Delete, a write with an earlier key creates the
+// machine anew, unless it has [MustExist]. Only the key of the Delete itself is remembered, so that
+// a late retry of the Delete does not delete the new machine.
+func Key(key string) WriteOption {
+	return optionFunc(func(o *writeOptions) { o.key = key })
+}
+
+// NoWait makes the write fail with ErrBusy instead of waiting when the queue is full.
+func NoWait() WriteOption {
+	return optionFunc(func(o *writeOptions) { o.noWait = true })
+}
+
+// Because records the reason for a write, for readers of the history. It sets Meta.Because in the
+// write's records, or SnapshotInfo.Reason for [Store.Snapshot]. Under SnapshotOnly, which keeps no
+// records, it becomes the Reason of the snapshot that the write stores, and a Go with this option
+// is stored immediately.
+func Because(reason string) WriteOption {
+	return optionFunc(func(o *writeOptions) { o.because = reason })
+}
+
+// Cause records what caused the write, for example another event.
+func Cause(cause string) WriteOption {
+	return optionFunc(func(o *writeOptions) { o.cause = cause })
+}
+
+// Correlation records what the write belongs to, for example a request.
+func Correlation(id string) WriteOption {
+	return optionFunc(func(o *writeOptions) { o.correlation = id })
+}
+
+// Tag adds tags to the records, or to a snapshot. A snapshot with tags is never
+// pruned.
+func Tag(tags ...string) WriteOption {
+	return optionFunc(func(o *writeOptions) { o.tags = append(o.tags, tags...) })
+}
+
+// writeOptions are the options of one write.
+type writeOptions struct {
+	conditions
+	actor, cause, correlation string
+	tags                      []string
+	origin                    Origin
+	derived                   bool // origin was derived from actor
+	because                   string
+}
+
+// conditions are the preconditions of a write. They apply to the entire write, so a single event in
+// an Update cannot have its own.
+type conditions struct {
+	key              string
+	ifSeq            uint64
+	hasIfSeq, noWait bool
+	mustExist        bool
+}
+
+// newWriteOptions returns the result of applying opts. It must not be modified.
+func newWriteOptions(opts []WriteOption) *writeOptions {
+	if len(opts) == 0 {
+		return defaultWriteOptions
+	}
+	o := new(writeOptions)
+	o.add(opts)
+	return o
+}
+
+// defaultWriteOptions is the result for no options. It must not be changed.
+var defaultWriteOptions = func() *writeOptions {
+	o := new(writeOptions)
+	o.add(nil)
+	return o
+}()
+
+// add applies opts and derives the origin again unless an option sets one.
+func (o *writeOptions) add(opts []WriteOption) {
+	given := o.origin
+	if o.derived {
+		given = 0
+	}
+	o.origin = given
+	for _, opt := range opts {
+		if opt != nil {
+			opt.set(o)
+		}
+	}
+	if o.derived = o.origin == 0; o.derived {
+		o.origin = OriginUser
+		if strings.HasPrefix(o.actor, "system") {
+			o.origin = OriginSystem
+		}
+	}
+}
+
+type optionFunc func(*writeOptions)
+
+func (f optionFunc) set(o *writeOptions) { f(o) }
