@@ -1,0 +1,73 @@
+# Runs `make test` and every step of `make check`, each in its own job.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+defaults:
+  run:
+    shell: bash # enables pipefail
+
+jobs:
+  # The targets are read from the Makefile, so a new step needs no change here.
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      targets: ${{ steps.list.outputs.targets }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        run: |
+          targets=$(make -s steps | jq -Rc '["test"] + split(" ")')
+          echo "targets=$targets" >>"$GITHUB_OUTPUT"
+
+  make:
+    name: make ${{ matrix.target }}
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        target: ${{ fromJSON(needs.list.outputs.targets) }}
+        include:
+          - { target: lint, packages: shellcheck }
+          - { target: cover, packages: sqlite3 }
+          - { target: modules, packages: postgresql pgbouncer strace }
+          - { target: metrics, packages: prometheus }
+          - { target: browser, packages: nginx fonts-inter }
+          - { target: crash-short, packages: strace }
+    env:
+      TARGET: ${{ matrix.target }}
+      PACKAGES: ${{ matrix.packages }}
+      CHROMIUM: /usr/bin/google-chrome # preinstalled on the runner
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # make installable needs the commits that the modules require
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+          cache-dependency-path: '**/go.sum'
+      - name: Install packages
+        if: matrix.packages
+        run: |
+          sudo apt-get update -qq
+          xargs sudo apt-get install -y -qq --no-install-recommends <<<"$PACKAGES"
+      - name: Run make
+        run: make -s "$TARGET" 2>&1 | tee "$RUNNER_TEMP/log"
+      - name: List the checks that were not done
+        if: ${{ !cancelled() }}
+        run: |
+          sed -n 's/^not done: /- Not done: /p' "$RUNNER_TEMP/log" | sort -u >>"$GITHUB_STEP_SUMMARY"
