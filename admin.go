@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/admin"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -50,7 +50,7 @@ func (db *DB) statesForAdmin(ctx context.Context, kind, id string, m admin.Momen
 	} else if m.Set {
 		p = AtSeq(m.Seq)
 	}
-	var stored carry.Stored
+	var stored bridge.Stored
 	var failed error
 	pass := func(st State[Doc], _ error) bool {
 		h := &st.Head
@@ -60,7 +60,7 @@ func (db *DB) statesForAdmin(ctx context.Context, kind, id string, m admin.Momen
 		}
 		return failed == nil
 	}
-	deleted, err := db.states(carry.With(ctx, &stored), db.kinds.any(kind), id, p, pass)
+	deleted, err := db.states(bridge.WithStored(ctx, &stored), db.kinds.any(kind), id, p, pass)
 	if deleted.Deleted {
 		pass(State[Doc]{Head: deleted}, nil)
 		return err

@@ -16,12 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/rehearsal"
-	"github.com/liap-tui/savepoint/internal/succession"
 )
-
-func init() {
-	succession.Extract = func(ctx context.Context, db any, path string) error { return db.(*DB).extract(ctx, path) }
-}
 
 // extract writes a new database file on which another release can rehearse. It contains:
 //

@@ -7,28 +7,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
-	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/patch"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/snapshots"
 )
 
-func init() {
-	carry.Put = func(ctx context.Context, db any, kind, id string, r *carry.Record) (any, error) {
-		return db.(*DB).put(ctx, kind, id, r)
-	}
-	carry.Records = func(ctx context.Context, db any, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
-		_, err := db.(*DB).logOf(db.(*DB).kinds.any(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
-			return stopUnless(e.Err != nil || fn(e.Seq, new(*e.Record)))
-		})
-		return err
-	}
-}
-
-// put adds a record that was written by another database or application. See [carry.Record].
-func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, error) {
+// put adds a record that was written by another database or application. See [bridge.Record].
+func (db *DB) put(ctx context.Context, kind, id string, r *bridge.Record) (*Ack, error) {
 	kinds, err := db.kinds.named([]string{kind})
 	if err != nil {
 		return nil, err
@@ -45,7 +31,7 @@ func (db *DB) put(ctx context.Context, kind, id string, r *carry.Record) (*Ack, 
 // A carrier fills a draft with a record from another database.
 type carrier struct {
 	*draft
-	r *carry.Record
+	r *bridge.Record
 }
 
 func (d carrier) carry(ctx context.Context) error {

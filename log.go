@@ -9,7 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/keystore"
@@ -173,7 +173,7 @@ type logPages struct {
 	db       *DB
 	want     EventRange
 	upcaster upcaster
-	asked    *carry.Stored // the caller's request for stored data; nil if there is none
+	asked    *bridge.Stored // the caller's request for stored data; nil if there is none
 	// check, if not nil, is called with the error of each page before its entries are delivered. If
 	// it returns an error, reading stops.
 	check func(error) error

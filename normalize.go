@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
 // After each Apply the state is normalized: a walk gives it the form in which it comes back from
@@ -31,10 +30,6 @@ type normalization struct {
 	slowWalks atomic.Int32 // up to hintAfter; see noteWalk
 
 	report func(id, by string, problem error) // set by Register
-}
-
-func init() {
-	testhook.CheckNormalized = func(db any, kind string) { db.(*DB).kinds.find(kind).normal.testing.Store(true) }
 }
 
 // trusted reports whether the kind has a declaration that no check has disproved.

@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
@@ -20,23 +18,6 @@ import (
 // This file supports the kinds of package keep, whose events are patches. Other events are migrated
 // and then applied to the migrated state. A patch cannot be migrated, so it is applied to the state
 // of its own version, which is migrated afterwards. See patch.WithOrigin.
-
-func init() {
-	carry.Errorf = outwardf
-	carry.FailedAck = func(err error) any { return refused(err) }
-	carry.LogStart = func(ctx context.Context, db any, kind, id string) ([]byte, uint64, uint64, error) {
-		return db.(*DB).logStart(ctx, db.(*DB).kinds.any(kind), id)
-	}
-	carry.Options = func(db any) any { return &db.(*DB).opt }
-	carry.Logger = func(db any) *slog.Logger { return db.(*DB).log }
-	carry.Closing = func(db any) <-chan struct{} { return db.(*DB).background.Done() }
-	carry.InPlay = func(ctx context.Context, db any, kind string) any {
-		return db.(*DB).inPlay(ctx, db.(*DB).kinds.any(kind))
-	}
-	carry.RunTimers = func(ctx context.Context, db any, kind string, expire func(context.Context, string) error) error {
-		return db.(*DB).runTimers(ctx, db.(*DB).kinds.any(kind), expire)
-	}
-}
 
 // untyped reports whether k is a kind of package keep that was registered without its game type.
 func (k *kind) untyped() bool { return k.patched != nil && k.patched.Untyped }
@@ -101,7 +82,7 @@ func (k *kind) checkSaved(st any) error {
 	return err
 }
 
-// logStart implements carry.LogStart.
+// logStart implements the LogStart method of [bridge.Keep].
 func (db *DB) logStart(ctx context.Context, k *kind, id string) (state []byte, base, latest uint64, err error) {
 	if !k.strategy.keepsEvents() {
 		return nil, 0, 0, errNothingToRedact

@@ -14,13 +14,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/projection"
 )
 
-func init() {
-	projection.Open = func(db any, name string) (any, error) {
-		s, err := db.(*DB).openProjection(name)
-		return s, outward(err)
-	}
-}
-
 // projectionSource implements [projection.Source] for package project.
 type projectionSource struct {
 	db     *DB

@@ -9,18 +9,11 @@ import (
 	"runtime"
 
 	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/erasure"
 )
 
-func init() {
-	carry.Stage = func(ctx context.Context, db, options any, fn func(any) (bool, error)) error {
-		return db.(*DB).stage(ctx, *options.(*Options), fn)
-	}
-}
-
-// stage implements [carry.Stage].
+// stage implements the Stage method of [bridge.Import].
 //
 //  1. db keeps its file locked throughout, so no write by another process can be lost.
 //  2. The copy is in a temporary directory beside the file. If the process is killed, the next

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
@@ -37,7 +37,7 @@ func (db *DB) States(ctx context.Context, kind, id string, p Point) iter.Seq2[St
 
 // states implements States. If the machine was deleted at the point, it returns the machine's head.
 func (db *DB) states(ctx context.Context, k *kind, id string, p Point, yield func(State[Doc], error) bool) (deleted Head, err error) {
-	shape, asked := "", carry.Asked(ctx)
+	shape, asked := "", bridge.StoredOf(ctx)
 	if k.fresh != nil {
 		shape = kindnote.ShapeOf(k.state)
 	}

@@ -3,42 +3,25 @@ package savepoint
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// This file implements package changes, on which package view is built.
+// This file supports package view. See [bridge.Views].
 
-func init() {
-	changes.Subscribe = func(db any, kind, id string) changes.Subscription {
-		return db.(*DB).subscribeView(db.(*DB).kinds.find(kind), id)
-	}
-	changes.Open = func(db any, kind, id string, see *changes.Reader) changes.Source {
-		return &viewSource{db: db.(*DB), at: db.(*DB).kinds.find(kind).at(id), see: see}
-	}
-	changes.Decode = func(db any, kind string, encoded []byte) (any, error) {
-		st, err := db.(*DB).kinds.find(kind).decode(encoded)
-		return st, outward(err)
-	}
-	changes.MayWait = func(db any) error { return outward(db.(*DB).callbacks.Check()) }
-	changes.CheckDue = func(r *changes.Reader) bool {
-		return r.Calls.Load() < comparedFirst && r.Calls.Add(1) <= comparedFirst ||
-			r.Caught.Load() || rand.Uint32N(comparedSee) == 0
-	}
-	changes.Check = func(db any, kind, id string, r *changes.Reader, state any, call func()) {
-		db.(*DB).checkSee(db.(*DB).kinds.find(kind), id, r, state, call)
-	}
-	changes.Logger = func(db any) *slog.Logger { return db.(*DB).log }
+// seeCheckDue implements [bridge.CheckDue].
+func seeCheckDue(r *bridge.Reader) bool {
+	return r.Calls.Load() < comparedFirst && r.Calls.Add(1) <= comparedFirst ||
+		r.Caught.Load() || rand.Uint32N(comparedSee) == 0
 }
 
 // subscribeView subscribes a view to a machine.
-func (db *DB) subscribeView(k *kind, id string) changes.Subscription {
+func (db *DB) subscribeView(k *kind, id string) bridge.Subscription {
 	key := k.keyOf(id)
 	k.viewed.Add(1)
 	sub := db.notifier.subscribe(key)
-	s := changes.Subscription{Changed: sub.signal, Closed: db.background.Done(), Stop: func() {
+	s := bridge.Subscription{Changed: sub.signal, Closed: db.background.Done(), Stop: func() {
 		db.notifier.unsubscribe(key, sub)
 		k.viewed.Add(-1)
 	}}
@@ -58,7 +41,7 @@ func (db *DB) wakeViews(m *machine) {
 
 // checkSee runs call, which passes state to the see function of a view, and reports a mutation.
 // The state is a copy, so there is nothing to undo and the kind's other functions stay trusted.
-func (db *DB) checkSee(k *kind, id string, see *changes.Reader, state any, call func()) {
+func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call func()) {
 	before, err := k.encode(state)
 	call()
 	if err != nil {

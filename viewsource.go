@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -31,13 +31,13 @@ const (
 	checkedBytes = 1 << 20
 )
 
-// A viewSource implements changes.Source.
+// A viewSource implements bridge.Source.
 type viewSource struct {
 	db  *DB
 	at  address
-	see *changes.Reader
+	see *bridge.Reader
 
-	version   changes.Version // of the last read
+	version   bridge.Version // of the last read
 	nextCopy  time.Time
 	doublings int
 	replica   *replay     // nil if there is none
@@ -55,7 +55,7 @@ type viewInput struct {
 
 // Read returns the latest durable state. A read sees queued writes, which may still be rolled back.
 // That must not end a watch, so it reads again.
-func (s *viewSource) Read(ctx context.Context) (changes.Latest, error) {
+func (s *viewSource) Read(ctx context.Context) (bridge.Latest, error) {
 	latest, err := s.read(ctx)
 	if errors.Is(err, ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
 		_, _ = s.db.awaitDurable(ctx, s.at.kind, s.at.id) // The next read reports the outcome.
@@ -82,7 +82,7 @@ func sawFailedWrite(err error) bool {
 		errors.Is(err, ErrAborted) || errors.Is(err, ErrTooLarge)
 }
 
-func (s *viewSource) read(ctx context.Context) (latest changes.Latest, err error) {
+func (s *viewSource) read(ctx context.Context) (latest bridge.Latest, err error) {
 	var in viewInput
 	var replicaErr error
 	err = s.db.readDurable(ctx, s.at, func(m *machine) (err error) {
@@ -101,7 +101,7 @@ func (s *viewSource) read(ctx context.Context) (latest changes.Latest, err error
 			if replicaErr = s.advance(&in); replicaErr != nil {
 				return nil
 			}
-			latest = changes.Latest{State: s.replica.st, Replica: true}
+			latest = bridge.Latest{State: s.replica.st, Replica: true}
 		} else {
 			s.Abandon()
 			latest.Encoded = in.encoded

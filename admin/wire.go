@@ -11,7 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/advice"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -113,7 +113,7 @@ var sentinels = []error{
 // known returns the sentinels, those of the root package, and those added after 0.2.0. The protocol
 // sends indexes into this list, so new errors go at its very end. Older clients ignore them.
 func known() []error {
-	return slices.Concat(sentinels, carry.Errors, []error{advice.ErrSalvage, advice.ErrKeyStore})
+	return slices.Concat(sentinels, bridge.Errors, []error{advice.ErrSalvage, advice.ErrKeyStore})
 }
 
 // remoteError is the wire form of a server's error.

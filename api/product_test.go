@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/inspect"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/metrics"
 	"github.com/liap-tui/savepoint/monitor"
 	"github.com/liap-tui/savepoint/report"
@@ -74,7 +74,7 @@ func settings(t *testing.T) (lines []string) {
 	for key := range strings.SplitSeq(keys, ", ") {
 		lines = append(lines, "setting: "+key)
 	}
-	for _, v := range testhook.Variables() {
+	for _, v := range bridge.Variables() {
 		lines = append(lines, fmt.Sprintf("variable: %s is setting %s of option %s", v[0], v[1], v[2]))
 	}
 	return lines

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
@@ -103,8 +103,8 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 // stateDiffers describes how the state after a record differs from other. It returns "" if they are
 // equal, or if the state is no longer stored.
 func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uint64, other any) string {
-	note, _, _ := kindnote.Read(ctx, carry.Engine(i.db), m.named()) // The kind may have been renamed.
-	log := machinelog.Log{Source: carry.Engine(i.db), Key: record.MachineKey(cmp.Or(note.StoredAs, m.named()), m.id)}
+	note, _, _ := kindnote.Read(ctx, bridge.Of(i.db).Engine(), m.named()) // The kind may have been renamed.
+	log := machinelog.Log{Source: bridge.Of(i.db).Engine(), Key: record.MachineKey(cmp.Or(note.StoredAs, m.named()), m.id)}
 	if s, _ := log.Snapshot(ctx, seq); s != nil { // compare it as stored, whatever its version and form
 		if stored, err := statedoc.Document(s.State); err == nil && codec.Equal(stored, other) {
 			return ""
@@ -155,7 +155,7 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 		}
 	}
 	size := 0
-	err := carry.Records(ctx, i.db, m.named(), m.id, seq, func(seq uint64, e *record.Envelope) bool {
+	err := bridge.Of(i.db).Records(ctx, m.named(), m.id, seq, func(seq uint64, e *record.Envelope) bool {
 		e.Renew()
 		r := thereRecord{seq: seq, Envelope: *e}
 		r.Seed = slices.Clone(e.Seed)

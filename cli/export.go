@@ -14,7 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/jsonform"
@@ -323,7 +323,7 @@ func (p *printer) machine(h *savepoint.Head) error {
 }
 
 func (p *printer) logOf(h *savepoint.Head) machinelog.Log {
-	return machinelog.Log{Source: carry.Engine(p.d.DB), Key: record.MachineKey(h.Kind, h.ID)}
+	return machinelog.Log{Source: bridge.Of(p.d.DB).Engine(), Key: record.MachineKey(h.Kind, h.ID)}
 }
 
 // snapshots returns the head of a machine, and its snapshots except for corrupt ones after the

@@ -8,13 +8,13 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // afterGapField is true on the lines that follow missing records, up to the snapshot from which the
 // state is known again, and likewise on a nondeterministic event and its snapshot. See
-// carry.Record.AfterGap.
+// bridge.Record.AfterGap.
 const afterGapField = "after_gap"
 
 // logPrinter prints the records of one machine, each followed by its snapshot if an import needs
@@ -37,8 +37,8 @@ type logPrinter struct {
 
 func (p *logPrinter) print() error {
 	next := p.head.Base + 1
-	var stored carry.Stored
-	for r, err := range p.d.Events(carry.With(p.ctx, &stored), p.h.Kind, p.h.ID, savepoint.EventRange{After: p.head.Base}) {
+	var stored bridge.Stored
+	for r, err := range p.d.Events(bridge.WithStored(p.ctx, &stored), p.h.Kind, p.h.ID, savepoint.EventRange{After: p.head.Base}) {
 		if gap, ok := errors.AsType[*savepoint.GapError](err); ok {
 			if gap.To >= next { // a gap may be reported again on the next page
 				p.gaps, next = append(p.gaps, gap), gap.To+1

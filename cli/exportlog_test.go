@@ -12,7 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -32,7 +32,7 @@ func salvaged(t *testing.T, gaps record.Gaps, snapshots []uint64) (path string, 
 		}
 		want = must(s.Load(ctx, "a")).Value
 		all := engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}
-		stored = must(carry.Engine(s.DB()).Load(ctx, key, all, func(it engine.Item) error {
+		stored = must(bridge.Of(s.DB()).Engine().Load(ctx, key, all, func(it engine.Item) error {
 			it.Bytes = slices.Clone(it.Bytes)
 			items = append(items, it)
 			return nil
@@ -58,7 +58,7 @@ func salvaged(t *testing.T, gaps record.Gaps, snapshots []uint64) (path string, 
 			w.Machine, w.Schema, w.Head = key, head.Version, head.Append(nil, key)
 			w.Expect, w.Was, w.Token = before.Seq, before.Token, [16]byte{1, byte(n)}
 			var out [1]engine.Result
-			require.NoError(t, carry.Engine(s.DB()).Commit(ctx, []engine.Step{{Writes: []engine.Write{w}}}, out[:]))
+			require.NoError(t, bridge.Of(s.DB()).Engine().Commit(ctx, []engine.Step{{Writes: []engine.Write{w}}}, out[:]))
 			require.NoError(t, out[0].Err)
 			before = w
 		}

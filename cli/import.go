@@ -17,7 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/settings"
 )
@@ -201,7 +201,7 @@ type importedMachine struct {
 	last   int    // the line number of its latest line
 	alike  bool   // its lines were matched to existing records by content alone; see counted
 
-	unknown error // why the application cannot compute its state; see carry.Record
+	unknown error // why the application cannot compute its state; see bridge.Record
 	deleted bool  // its latest line deletes it
 
 	page []thereRecord // a cached page of its existing records
@@ -240,7 +240,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 	for n, k := range i.c.kinds {
 		i.c.kinds[n], i.snapshotOnly[k.names()[0]] = k.keepingRecords(o.Strategy)
 	}
-	err := carry.Stage(ctx, db, o, func(staged any) (bool, error) {
+	err := bridge.Of(db).Stage(ctx, o, func(staged any) (bool, error) {
 		err := i.run(ctx, staged.(*savepoint.DB), false)
 		return i.changed, err
 	})
@@ -425,7 +425,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	l.After, l.Seq, l.Unknown = m.newest, m.at, m.unknown
 	l.Prunable = i.snapshotOnly[m.named()]
 	drew := l.Seed != nil || l.Version == 0 // a line without a version is not from an export
-	ack, err := carry.Put(ctx, i.db, m.named(), l.id, &l.Record)
+	ack, err := bridge.Of(i.db).Put(ctx, m.named(), l.id, &l.Record)
 	if err != nil {
 		return i.explained(m, l, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -18,7 +18,7 @@ import (
 
 // keepRegistrar returns the registrar for a keep.Kind.
 func keepRegistrar(name string, kind any) registrar {
-	k, err := carry.KeepKind(kind)
+	k, err := bridge.KeepKind(kind)
 	if err != nil {
 		return invalidKind{typedKind[keep.Document]{savepoint.Kind[keep.Document]{Name: name}}, err}
 	}
@@ -37,7 +37,7 @@ func (k invalidKind) keepingRecords(savepoint.Strategy) (registrar, bool) { retu
 
 // untypedKeep returns the registrar for a kind of package keep whose types are unknown.
 func untypedKeep(name string, version savepoint.Version) registrar {
-	k := carry.UntypedKind(name).(savepoint.Kind[keep.Document])
+	k := bridge.UntypedKind(name).(savepoint.Kind[keep.Document])
 	k.Version = version
 	return typedKind[keep.Document]{k}
 }
@@ -46,12 +46,12 @@ func untypedKeep(name string, version savepoint.Version) registrar {
 // that its games have. Deleted games count only if there are no others, because a rollback may have
 // left them with a version that the server no longer accepts.
 func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (latest savepoint.Version, ok bool) {
-	note, _, err := kindnote.Read(ctx, carry.Engine(db), k.Name)
+	note, _, err := kindnote.Read(ctx, bridge.Of(db).Engine(), k.Name)
 	shape := kindnote.ShapeOf(reflect.TypeFor[keep.Document]())
 	if err != nil {
 		return latest, false
 	}
-	counts, err := carry.Engine(db).Counts(ctx)
+	counts, err := bridge.Of(db).Engine().Counts(ctx)
 	if err != nil {
 		return latest, false
 	}

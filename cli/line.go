@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/settings"
@@ -25,7 +25,7 @@ import (
 
 // An importedLine is one line of an import, either printed by export or produced by a mapping.
 type importedLine struct {
-	carry.Record
+	bridge.Record
 	number int // the line number in the input
 	kind   string
 	id     string

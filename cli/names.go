@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // headOf returns the head of a machine and the seq after which its log begins. It returns the zero
 // Head if the machine does not exist. For a corrupt head, only Kind and ID are set.
 func headOf(ctx context.Context, db *savepoint.DB, kind, id string) (savepoint.Head, uint64, error) {
-	head, base, err := carry.Head(ctx, db, kind, id)
+	head, base, err := bridge.Of(db).Head(ctx, kind, id)
 	return head.(savepoint.Head), base, err
 }
 

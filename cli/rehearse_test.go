@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -99,7 +99,7 @@ func TestRehearse_OlderServer(t *testing.T) {
 	_, db, _ := live(t, savepoint.Options{})
 	path := filepath.Join(t.TempDir(), "old.db")
 	server, err := admin.Serve(path, admin.Database{
-		Engine:  carry.Engine(db),
+		Engine:  bridge.Of(db).Engine(),
 		Backup:  db.BackupFile,
 		Changes: func() (<-chan struct{}, func()) { return nil, func() {} },
 	}, slog.New(slog.DiscardHandler))

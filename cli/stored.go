@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -102,9 +102,9 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *moment) 
 }
 
 // storedAt returns the state of a machine at a point as it is stored.
-func storedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoint.Point) (savepoint.Head, carry.Stored, error) {
-	var stored carry.Stored
-	for st, err := range db.States(carry.With(ctx, &stored), kind, id, p) {
+func storedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoint.Point) (savepoint.Head, bridge.Stored, error) {
+	var stored bridge.Stored
+	for st, err := range db.States(bridge.WithStored(ctx, &stored), kind, id, p) {
 		return st.Head, stored, err
 	}
 	return savepoint.Head{}, stored, savepoint.ErrNotFound // unreachable: there is always a first value

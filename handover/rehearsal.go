@@ -9,7 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/succession"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 const extractName = "rehearsal.db"
@@ -65,7 +65,7 @@ func (p *process) extract(c *peer, dir string) error {
 		began := time.Now()
 		ctx, cancel := context.WithCancel(o.ctx)
 		stop := context.AfterFunc(c.gone, cancel)
-		err = succession.Extract(ctx, o.db, path)
+		err = bridge.Of(o.db).Extract(ctx, path)
 		stop()
 		cancel()
 		if err == nil {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/report"
@@ -99,7 +99,7 @@ func (h *handler) action(w http.ResponseWriter, r *http.Request) error {
 		if a.head, ok = h.head(ctx, a.Kind, a.ID); !ok {
 			return h.missing(ctx, a.Kind, a.ID)
 		}
-		if a.store, ok = carry.Store(h.db, a.Kind).(store); !ok {
+		if a.store, ok = bridge.Of(h.db).Store(a.Kind).(store); !ok {
 			return fmt.Errorf("%w: kind %.60q is not registered: use the page of a program that has its types", savepoint.ErrUnsupported, a.Kind)
 		}
 	}
@@ -289,7 +289,7 @@ func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
 
 func (a *action) backup(ctx context.Context) (outcome, error) {
 	db := a.h.db
-	if _, ok := contract.As[engine.Backuper](carry.Engine(db)); !ok {
+	if _, ok := contract.As[engine.Backuper](bridge.Of(db).Engine()); !ok {
 		return outcome{}, fmt.Errorf("%w: the database is not in a file, so there is nothing to copy", savepoint.ErrUnsupported)
 	}
 	dir, err := filepath.Abs(cmp.Or(a.h.backups, filepath.Dir(db.Path())))

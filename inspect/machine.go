@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
@@ -42,8 +42,8 @@ type state struct {
 // player that the query names.
 func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
-		var stored carry.Stored
-		for st, err := range h.db.States(carry.With(ctx, &stored), q.Get("kind"), q.Get("id"), p) {
+		var stored bridge.Stored
+		for st, err := range h.db.States(bridge.WithStored(ctx, &stored), q.Get("kind"), q.Get("id"), p) {
 			one := state{State: st, text: textOf(ctx, texts, &st, &stored)}
 			one.ordered, one.form.ByteLists = one.text, q.Get("bytes") == "list"
 			if ordered, unread := codec.Ordered(stored.State); err == nil && unread == nil {
@@ -185,8 +185,8 @@ func (h *handler) record(ctx context.Context, texts *readable.Reader, kind, id s
 	if seq == 0 {
 		return rec, false
 	}
-	var stored carry.Stored
-	for rec, err := range h.db.Events(carry.With(ctx, &stored), kind, id, savepoint.EventRange{After: seq - 1, To: seq}) {
+	var stored bridge.Stored
+	for rec, err := range h.db.Events(bridge.WithStored(ctx, &stored), kind, id, savepoint.EventRange{After: seq - 1, To: seq}) {
 		showEvent(ctx, texts, &rec, stored.Record.Payload)
 		return rec, err == nil
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/internal/when"
@@ -294,7 +294,7 @@ func (s *search) holds(h *savepoint.Head) bool {
 
 // head returns the head of a machine, even if the machine is deleted.
 func (h *handler) head(ctx context.Context, kind, id string) (head savepoint.Head, ok bool) {
-	if found, _, err := carry.DurableHead(ctx, h.db, kind, id); !errors.Is(err, savepoint.ErrCorrupt) {
+	if found, _, err := bridge.Of(h.db).DurableHead(ctx, kind, id); !errors.Is(err, savepoint.ErrCorrupt) {
 		head = found.(savepoint.Head)
 		return head, err == nil && head.ID != ""
 	}

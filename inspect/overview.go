@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -110,8 +110,8 @@ func (h *handler) overviewOf(ctx context.Context) (*overview, error) {
 	for _, r := range condition.Reasons {
 		o.Health.Reasons = append(o.Health.Reasons, reason(r))
 	}
-	_, served := contract.As[server](carry.Engine(h.db)) // the server has the types
-	o.ReadOnly = !served && carry.Options(h.db).(*savepoint.Options).ReadOnly
+	_, served := contract.As[server](bridge.Of(h.db).Engine()) // the server has the types
+	o.ReadOnly = !served && bridge.Of(h.db).Options().(*savepoint.Options).ReadOnly
 	for i := range kinds {
 		k := &kinds[i]
 		order := h.phases.of(ctx, h.db, k)
@@ -135,7 +135,7 @@ type server interface {
 // status returns the statistics and health of the database. Over an admin socket, it returns the
 // server's.
 func (h *handler) status(ctx context.Context) (report.Stats, report.Health, error) {
-	server, ok := contract.As[server](carry.Engine(h.db))
+	server, ok := contract.As[server](bridge.Of(h.db).Engine())
 	if !ok {
 		return h.db.Stats(), h.db.Health(), nil
 	}

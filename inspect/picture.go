@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 )
 
@@ -58,7 +58,7 @@ type picture struct {
 }
 
 // of draws a state.
-func (all pictures) of(stored *carry.Stored) (p picture) {
+func (all pictures) of(stored *bridge.Stored) (p picture) {
 	draw := all[stored.Type]
 	if draw == nil {
 		return p

@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -19,7 +19,7 @@ type View struct {
 	// Set by ViewOf.
 	kind    string
 	viewers func(state any) map[string]string
-	see     carry.See
+	see     bridge.See
 
 	// Set by PictureOf.
 	state reflect.Type
@@ -33,7 +33,7 @@ type View struct {
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {
-	kind, see := carry.View(v)
+	kind, see := bridge.View(v)
 	return View{
 		kind:    kind,
 		viewers: func(state any) map[string]string { return viewers(state.(*S)) },
@@ -56,7 +56,7 @@ func byKind(views []View) map[string]View {
 }
 
 // show adds the viewers to a state. If name is one of them, it replaces the state with their view.
-func (v View) show(st *state, stored *carry.Stored, name string) (err error) {
+func (v View) show(st *state, stored *bridge.Stored, name string) (err error) {
 	defer func() {
 		if p := recover(); p != nil && name != "" { // the full state can be shown without the list of viewers
 			err = fmt.Errorf("the view of %.60q panics: %v", name, p)

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 )
 
@@ -104,7 +104,7 @@ func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 
 // base returns the seq after which a machine's log begins, or 0 if its head is corrupt.
 func (h *handler) base(ctx context.Context, head *savepoint.Head) uint64 {
-	_, base, _ := carry.DurableHead(ctx, h.db, head.Kind, head.ID)
+	_, base, _ := bridge.Of(h.db).DurableHead(ctx, head.Kind, head.ID)
 	return min(base, head.Seq)
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/patch"
@@ -97,8 +97,8 @@ func (d *Document) storedMeta() (m meta) {
 // [savepoint.DB.Events] and [savepoint.DB.Feed] return that document.
 type Patch struct {
 	b       []byte
-	outline patch.Outline  // of the document that b was just computed from
-	kind    *carry.Patched // set only in the prototype, which takes it to savepoint.Register
+	outline patch.Outline   // of the document that b was just computed from
+	kind    *bridge.Patched // set only in the prototype, which takes it to savepoint.Register
 }
 
 // MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/conceal"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -75,22 +75,22 @@ type Kind[T any] struct {
 }
 
 func init() {
-	carry.PatchedOf = func(prototype any) *carry.Patched {
+	bridge.PatchedOf = func(prototype any) *bridge.Patched {
 		p, _ := prototype.(Patch)
 		return p.kind
 	}
-	carry.KeepKind = func(kind any) (any, error) {
+	bridge.KeepKind = func(kind any) (any, error) {
 		return kind.(interface {
 			machineKind() (savepoint.Kind[Document], error)
 		}).machineKind()
 	}
-	carry.UntypedKind = func(name string) any {
-		return documentKind(name, &carry.Patched{Untyped: true}, (*Document).storedMeta)
+	bridge.UntypedKind = func(name string) any {
+		return documentKind(name, &bridge.Patched{Untyped: true}, (*Document).storedMeta)
 	}
 }
 
 // documentKind returns a kind whose phases and labels are those that metaOf returns.
-func documentKind(name string, p *carry.Patched, metaOf func(*Document) meta) savepoint.Kind[Document] {
+func documentKind(name string, p *bridge.Patched, metaOf func(*Document) meta) savepoint.Kind[Document] {
 	return savepoint.Kind[Document]{
 		Name:   name,
 		Events: savepoint.Events[Document]{record.Changed: Patch{kind: p}},
@@ -161,7 +161,7 @@ func (k Kind[T]) machineKind() (savepoint.Kind[Document], error) {
 
 // machines returns the kind under which the documents are stored.
 func (g *gameType[T]) machines() savepoint.Kind[Document] {
-	k := documentKind(g.Name, &carry.Patched{
+	k := documentKind(g.Name, &bridge.Patched{
 		Type:  reflect.TypeFor[*T](),
 		Game:  func(d any) (any, error) { return g.decode(d.(*Document).current(), new(graph.Identities)) },
 		Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize,

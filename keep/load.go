@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/graph"
 )
 
@@ -31,7 +31,7 @@ func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepo
 // others still follow. An error without an ID ends the sequence.
 func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
-		inPlay := carry.InPlay(ctx, s.machines.DB(), s.typ.Name).(iter.Seq2[savepoint.Head, error])
+		inPlay := bridge.Of(s.machines.DB()).InPlay(ctx, s.typ.Name).(iter.Seq2[savepoint.Head, error])
 		for head, err := range inPlay {
 			var state savepoint.State[*T]
 			if err == nil {

@@ -6,7 +6,7 @@ import (
 	"reflect"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -117,7 +117,7 @@ func structConverter(fn reflect.Value, input, output *graph.Codec) docFunc {
 	}
 }
 
-// normalize implements carry.Patched.Normalize.
+// normalize implements bridge.Patched.Normalize.
 func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 	if len(doc) == 1 { // the state before the first save
 		return doc, nil
@@ -135,8 +135,8 @@ func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 	return g.encode(nil, game, ids)
 }
 
-// losses implements carry.Patched.Losses.
-func (g *gameType[T]) losses(stored string, from, to uint64) (losses []carry.Loss, err error) {
+// losses implements bridge.Patched.Losses.
+func (g *gameType[T]) losses(stored string, from, to uint64) (losses []bridge.Loss, err error) {
 	reader, prefix := g.codec, ""
 	for _, m := range g.migrations {
 		if m.From == savepoint.V(record.SplitVersion(from)) && m.To == savepoint.V(record.SplitVersion(to)) {
@@ -148,12 +148,12 @@ func (g *gameType[T]) losses(stored string, from, to uint64) (losses []carry.Los
 	}
 	found, err := reader.Losses(stored)
 	for _, loss := range found {
-		losses = append(losses, carry.Loss{Name: loss.Name, Problem: prefix + loss.Problem})
+		losses = append(losses, bridge.Loss{Name: loss.Name, Problem: prefix + loss.Problem})
 	}
 	return losses, err
 }
 
-// acceptLoss implements carry.Patched.AcceptLoss.
+// acceptLoss implements bridge.Patched.AcceptLoss.
 func (g *gameType[T]) acceptLoss(name string) {
 	g.codec.AcceptLoss(name)
 	for _, m := range g.migrations {

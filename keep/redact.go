@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/patch"
 )
@@ -24,7 +24,7 @@ import (
 // passed to fn; call Unarchive first to rewrite them too. The other errors and limits are the same
 // as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
-	state, base, latest, err := carry.LogStart(ctx, s.machines.DB(), s.typ.Name, id)
+	state, base, latest, err := bridge.Of(s.machines.DB()).LogStart(ctx, s.typ.Name, id)
 	if err != nil {
 		return s.errorf("redact", id, err)
 	}

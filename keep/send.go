@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // Send saves a game as soon as lock is free, and calls send once that is durable. It returns
@@ -223,7 +223,7 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 				pause = min(2*pause, lastRetry)
 			case <-t.outbox.whenEmpty(): // by Save or Reload
 				pause = firstRetry
-			case <-carry.Closing(s.machines.DB()):
+			case <-bridge.Of(s.machines.DB()).Closing():
 				t.outbox.discard()
 			}
 		}
@@ -261,5 +261,5 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 }
 
 func (s *Store[T]) logError(message, id string, err error) {
-	carry.Logger(s.machines.DB()).Error(message, "kind", s.typ.Name, "id", id, "error", err)
+	bridge.Of(s.machines.DB()).Logger().Error(message, "kind", s.typ.Name, "id", id, "error", err)
 }

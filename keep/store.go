@@ -8,7 +8,7 @@ import (
 	"weak"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/patch"
@@ -38,7 +38,7 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	if err != nil {
 		return nil, err
 	}
-	options := carry.Options(db).(*savepoint.Options)
+	options := bridge.Of(db).Options().(*savepoint.Options)
 	g.codec.SetMaxBytes(options.MaxState)
 	machines, err := savepoint.Register(db, g.machines())
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 // in order. If one fails, those that are queued behind it fail too.
 func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
 	if game == nil {
-		return carry.FailedAck(s.errorf("save", id, errNilGame)).(*savepoint.Ack)
+		return bridge.FailedAck(s.errorf("save", id, errNilGame)).(*savepoint.Ack)
 	}
 	return s.start(ctx, id, game, true, opts...)
 }
@@ -107,7 +107,7 @@ func (s *Store[T]) start(ctx context.Context, id string, game *T, revive bool, o
 	t := s.track(game)
 	v, err := s.read(id, game, t)
 	if err != nil {
-		return carry.FailedAck(err).(*savepoint.Ack)
+		return bridge.FailedAck(err).(*savepoint.Ack)
 	}
 	defer s.buffers.Put(v.buf)
 	ack := s.machines.GoUpdate(ctx, id, func(m *savepoint.Machine[Document]) error {
@@ -158,7 +158,7 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
 }
 
 func (s *Store[T]) errorf(operation, id string, err error) error {
-	return carry.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
+	return bridge.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
 }
 
 var errNilGame = classified{errors.New("the game is nil"), savepoint.ErrBadEvent}
@@ -224,7 +224,7 @@ func onlyMeta(p []byte) bool {
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {
 	if s.typ.Deadline == nil || expire == nil {
-		return carry.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a function", s.typ.Name, savepoint.ErrUnsupported)
+		return bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a function", s.typ.Name, savepoint.ErrUnsupported)
 	}
-	return carry.RunTimers(ctx, s.machines.DB(), s.typ.Name, expire)
+	return bridge.Of(s.machines.DB()).RunTimers(ctx, s.typ.Name, expire)
 }

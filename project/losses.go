@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/projection"
 )
 
@@ -40,7 +40,7 @@ func (r *run) forgetPassed(items []item) {
 // reportCompacted reports that first was removed, along with any removed records that follow it in
 // the same machine.
 func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) error {
-	head, base, err := carry.DurableHead(ctx, r.db, first.Kind, first.ID)
+	head, base, err := bridge.Of(r.db).DurableHead(ctx, first.Kind, first.ID)
 	if err != nil && (ctx.Err() != nil || transient(err) || fatal(err)) { // otherwise base is 0, and each record is reported
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/projection"
 )
 
@@ -125,7 +126,7 @@ func start(ctx context.Context, db *savepoint.DB, name string, fn func(context.C
 		return fmt.Errorf("%w: it is already running", savepoint.ErrBusy)
 	}
 	defer runs.Delete(key)
-	source, err := projection.Open(db, name)
+	source, err := bridge.Of(db).OpenProjection(name)
 	if err != nil {
 		return err
 	}

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
 // replays is the number of times that Exercise replays a machine. One replay might not expose code
@@ -60,12 +60,12 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 			err = e
 		}
 	}()
-	testhook.FixSeed(db, new(uint64))
+	bridge.Of(db).FixSeed(new(uint64))
 	s, err := savepoint.Register(db, k)
 	if err != nil {
 		return err
 	}
-	testhook.CheckNormalized(db, k.Name)
+	bridge.Of(db).CheckNormalized(k.Name)
 	const id = "exercise"
 	if err := play(ctx, s, id); err != nil {
 		return fmt.Errorf("play: %w", err)

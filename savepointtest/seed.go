@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // FixSeed makes Meta.Rand return the same numbers on every run, in Apply and in Check, for all
@@ -17,6 +17,6 @@ import (
 //
 // Records store their seeds as usual, so a database replays correctly without FixSeed.
 func FixSeed(t testing.TB, db *savepoint.DB, seed uint64) {
-	testhook.FixSeed(db, &seed)
-	t.Cleanup(func() { testhook.FixSeed(db, nil) })
+	bridge.Of(db).FixSeed(&seed)
+	t.Cleanup(func() { bridge.Of(db).FixSeed(nil) })
 }

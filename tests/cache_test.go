@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/long"
-	"github.com/liap-tui/savepoint/internal/testhook"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -108,7 +108,7 @@ func TestCache_BytesIncludeGarbage(t *testing.T) {
 			_, err := s.Append(t.Context(), "last", &noted{}) // machines whose writes were queued have stayed: this makes room
 			require.NoError(t, err)
 			full := heapGoal()
-			testhook.EvictAll(db)
+			bridge.Of(db).EvictAll()
 			if part = float64(full-heapGoal()) / limit; part > 0.8 && part < 1.15 {
 				break
 			}
@@ -435,14 +435,14 @@ func estimatesKind[S any](t *testing.T, k savepoint.Kind[S], events func(i int) 
 	for _, how := range []string{"written", "read"} {
 		var ratio float64
 		for range 3 { // something else in the process may have used memory meanwhile
-			testhook.EvictAll(db)
+			bridge.Of(db).EvictAll()
 			for i := range machines {
 				require.NoError(t, fill[how](fmt.Sprint("machine-", i), i))
 			}
 			require.NoError(t, db.Flush(ctx))
 			require.Equal(t, machines, cacheOf(db).Live)
 			estimate, before := cacheOf(db).Bytes, heapInUse()
-			testhook.EvictAll(db)
+			bridge.Of(db).EvictAll()
 			require.Zero(t, cacheOf(db).Bytes)
 			if ratio = float64(estimate) / float64(before-heapInUse()); math.Abs(ratio-1) < 0.15 {
 				break

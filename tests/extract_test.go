@@ -21,9 +21,8 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/rehearsal"
-	"github.com/liap-tui/savepoint/internal/succession"
-	"github.com/liap-tui/savepoint/internal/testhook"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -95,7 +94,7 @@ func TestExtract_FollowsTheGamesInPlay(t *testing.T) {
 	cost := func(finished int) (reads, size int64) {
 		e := &tappedEngine{Engine: memory.New()}
 		db, s := openRallies(t, savepoint.Memory, savepoint.Options{Engine: e, NoVerify: true})
-		testhook.SetLargeKind(db, 50)
+		bridge.Of(db).SetLargeKind(50)
 		playRallies(t, db, s, "finished", finished, rallyHit{N: 100})
 		playRallies(t, db, s, "g", 20, rallyHit{N: 1})
 		extractRallies(t, db) // This finds the games in play, as a lobby or the timers would.
@@ -130,7 +129,7 @@ func TestExtract_KindsAndVersions(t *testing.T) {
 	requireRehearsed(t, 2, 0, path, savepoint.Options{}, func(k *rallyKind) { k.Name, k.FormerNames = "match", []string{"rally"} })
 	err = rehearseRallies(t, path, savepoint.Options{}, func(k *rallyKind) { delete(k.Events, "hit") })
 	assert.ErrorContains(t, err, `records of event "hit"`)
-	assert.ErrorIs(t, succession.Extract(t.Context(), db, path), fs.ErrExist)
+	assert.ErrorIs(t, bridge.Of(db).Extract(t.Context(), path), fs.ErrExist)
 }
 
 type failingKeyStore struct{ keystore.Store }
@@ -191,7 +190,7 @@ func TestExtract_CorruptGame(t *testing.T) {
 	playRallies(t, db, s, "g", 3, rallyHit{N: 1}, rallyHit{N: 2}, rallyHit{N: 3})
 	requireRehearsed(t, 2, 1, extractRallies(t, db), savepoint.Options{})
 	require.NoError(t, db.Rehearse(t.Context()))
-	testhook.EvictAll(db)
+	bridge.Of(db).EvictAll()
 	path := extractRallies(t, db)
 	requireRehearsed(t, 2, 1, path, savepoint.Options{})
 	assert.ErrorContains(t, rehearseRallies(t, path, savepoint.Options{}, hitsTwice), "2 problems")

@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/stretchr/testify/require"
 )
 
@@ -140,7 +140,7 @@ func openBouts(t *testing.T, path string, large int64, o savepoint.Options, k sa
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	db := open(t, path, &o)
-	testhook.SetLargeKind(db, large)
+	bridge.Of(db).SetLargeKind(large)
 	return succeeds[*savepoint.Store[bout]](t)(savepoint.Register(db, k))
 }
 

@@ -35,7 +35,7 @@ const (
 var rules = []rule{
 	{"*.go", rootMay},
 	{"engine", nil},
-	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/origin", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/succession", root + "/internal/testhook"}},
+	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/origin", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/succession", root + "/internal/bridge"}},
 	{"engine/bolt/internal/*", nil},
 	{"salvage", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/keystore"}},
 	{"engine/enginetest", list([]string{root + "/engine", root + "/internal/long"}, testify+"/*")},
@@ -51,14 +51,14 @@ var rules = []rule{
 	{"internal/wire", []string{root + "/engine"}},
 	{"internal/record", []string{root + "/engine", root + "/internal/wire", root + "/internal/advice"}},
 	{"internal/format", []string{root + "/engine", root + "/encryption", root + "/internal/wire", snappy}},
-	{"internal/crashload", []string{root, root + "/internal/testhook"}},
+	{"internal/crashload", []string{root, root + "/internal/bridge"}},
 	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keystore", root + "/mirror", root + "/project"}},
 	{"internal/compat/write", []string{root, root + "/internal/compat"}},
 	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},
 	{"internal/swarm", []string{
 		root + "/internal/succession", root, root + "/archive", root + "/backup", root + "/cli", root + "/encryption", root + "/engine", root + "/engine/memory", root + "/keystore",
 		root + "/mirror", root + "/project", root + "/report", root + "/salvage", root + "/view", root + "/internal/format", root + "/internal/long", bbolt,
-		root + "/internal/testhook", root + "/keep", root + "/internal/offsite", root + "/internal/carry", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
+		root + "/internal/bridge", root + "/keep", root + "/internal/offsite", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
 	}},
 	{"internal/erasure", []string{root + "/engine", root + "/internal/async", root + "/internal/record", root + "/internal/safename", root + "/keystore"}},
 	{"internal/diskrate", []string{bbolt}},
@@ -72,7 +72,7 @@ var rules = []rule{
 	{"internal/origin", []string{system + "/unix"}},
 	{"internal/outbox", []string{root + "/internal/async"}},
 	{"internal/jsonform", []string{root, root + "/internal/codec", root + "/internal/record"}},
-	{"internal/readable", []string{root, root + "/engine", root + "/internal/carry", root + "/internal/codec", root + "/internal/kindnote", root + "/internal/record"}},
+	{"internal/readable", []string{root, root + "/engine", root + "/internal/bridge", root + "/internal/codec", root + "/internal/kindnote", root + "/internal/record"}},
 	{"internal/carry", []string{root + "/engine", root + "/internal/record"}},
 	{"internal/kindnote", []string{root + "/engine", root + "/internal/codec", root + "/internal/record"}},
 	{"internal/machinelog", []string{root + "/archive", root + "/engine", root + "/internal/record"}},
@@ -97,18 +97,18 @@ var rules = []rule{
 	{"backup", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/lineage", root + "/internal/parallel", root + "/internal/succession", root + "/report", snappy}},
 	{"encryption", []string{root + "/internal/textfile"}},
 	{"document", []string{root, root + "/internal/codec", root + "/internal/conceal", root + "/internal/record"}},
-	{"keep", []string{root, root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/conceal", root + "/internal/graph", root + "/internal/patch", root + "/internal/record"}},
-	{"view", []string{root, root + "/internal/carry", root + "/internal/changes", root + "/internal/sse"}},
-	{"handover", []string{root, root + "/internal/atomicfile", root + "/internal/succession", root + "/internal/unixsocket", system + "/unix"}},
-	{"project", []string{root, root + "/internal/carry", root + "/internal/lease", root + "/internal/pace", root + "/internal/projection"}},
+	{"keep", []string{root, root + "/view", root + "/internal/bridge", root + "/internal/codec", root + "/internal/conceal", root + "/internal/graph", root + "/internal/patch", root + "/internal/record"}},
+	{"view", []string{root, root + "/internal/bridge", root + "/internal/sse"}},
+	{"handover", []string{root, root + "/internal/atomicfile", root + "/internal/bridge", root + "/internal/succession", root + "/internal/unixsocket", system + "/unix"}},
+	{"project", []string{root, root + "/internal/bridge", root + "/internal/lease", root + "/internal/pace", root + "/internal/projection"}},
 	{"analysis", []string{root, root + "/report", root + "/internal/histogram"}},
-	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record", root + "/internal/testhook"}},
-	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/unixsocket", root + "/internal/carry", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
+	{"savepointtest", []string{root, root + "/archive", root + "/engine", root + "/engine/memory", root + "/internal/codec", root + "/internal/record", root + "/internal/bridge"}},
+	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/unixsocket", root + "/internal/bridge", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keep", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/csvfile", root + "/internal/diskrate", root + "/internal/erasure", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/offsite", root + "/internal/pace", root + "/internal/parallel", root + "/internal/sealing", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/rehearsal", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
+		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/csvfile", root + "/internal/diskrate", root + "/internal/erasure", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/offsite", root + "/internal/pace", root + "/internal/parallel", root + "/internal/sealing", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/rehearsal", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
 	}},
-	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/carry", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/sse", root + "/internal/when", root + "/internal/record"}},
+	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/sse", root + "/internal/when", root + "/internal/record"}},
 	{"examples/*", []string{root, root + "/cli", root + "/handover", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
 	{"cmd/*", []string{root + "/cli"}},
 }
@@ -153,9 +153,9 @@ var testRules = []rule{
 var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
-		root + "/internal/rehearsal", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/carry", root + "/internal/changes", root + "/internal/claim", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
+		root + "/internal/rehearsal", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/bridge", root + "/internal/claim", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
 		root + "/internal/lease", root + "/internal/offsite", root + "/internal/projection", root + "/internal/succession",
-		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/testhook", root + "/internal/timers",
+		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/timers",
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/internal/crashload", root+"/internal/format", root+"/salvage")
 

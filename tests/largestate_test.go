@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // These tests run in bubbles, where an Apply takes no time unless it sleeps.
@@ -70,7 +70,7 @@ func TestLargeState_SavesAndLoads(t *testing.T) {
 		},
 		"loads": func(t *testing.T, s *savepoint.Store[quarry]) {
 			dig(t, s, 1, quarried{})
-			testhook.EvictAll(s.DB())
+			bridge.Of(s.DB()).EvictAll()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -210,7 +210,7 @@ func TestLargeState_MutationInRejectedWrite(t *testing.T) {
 				_, err := s.Snapshot(t.Context(), "q")
 				require.NoError(t, err)
 				assert.EqualValues(t, 1, s.DB().Stats().Mutations.Count)
-				testhook.EvictAll(s.DB())
+				bridge.Of(s.DB()).EvictAll()
 				assert.Equal(t, 21, loadQuarry(t, s).Digs)
 			})
 		}
@@ -256,7 +256,7 @@ func TestLargeState_PrunedWhileRead(t *testing.T) {
 	e := &pruningEngine{Engine: memory.New()}
 	s := openQuarry(t, "pruning", &savepoint.Options{Engine: e}, quarryKind(10))
 	dig(t, s, 99, quarried{})
-	testhook.EvictAll(s.DB())
+	bridge.Of(s.DB()).EvictAll()
 	dig(t, s, 1, quarried{}) // It reads the snapshots to prune them.
 	assert.Equal(t, []uint64{0, 100}, quarrySnapshots(t, s))
 	assert.EqualValues(t, 4, e.reads.Load())

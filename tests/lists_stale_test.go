@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/long"
-	"github.com/liap-tui/savepoint/internal/testhook"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -92,7 +92,7 @@ func assertListsAgree[S any](t *testing.T, s *savepoint.Store[S], labels func(*S
 		}
 		assert.Equal(t, slices.Compact(ids), got, "%+v", o)
 	}
-	require.NoError(t, testhook.VerifyAll(t.Context(), s.DB()))
+	require.NoError(t, bridge.Of(s.DB()).VerifyAll(t.Context()))
 	assert.Empty(t, staleReason(s.DB()))
 	assert.Zero(t, s.DB().Stats().Verification.Diverged)
 }
@@ -124,7 +124,7 @@ func TestList_Stale(t *testing.T) {
 				for range 2 {
 					_, err := s.Load(ctx, "g01")
 					require.NoError(t, err)
-					testhook.EvictAll(db)
+					bridge.Of(db).EvictAll()
 				}
 				reason := staleReason(db)
 				r, err := s.Verify(ctx, "g03")
@@ -163,7 +163,7 @@ func TestList_Stale_EndsWithAWrite(t *testing.T) {
 	defer db.Close()
 	other, elsewhere := rooms(t, "shared", shared(), k)
 	defer other.Close()
-	require.NoError(t, testhook.VerifyAll(ctx, db))
+	require.NoError(t, bridge.Of(db).VerifyAll(ctx))
 	assert.Equal(t, 4, db.Stats().StaleListed)
 	assert.Zero(t, db.Stats().Verification.Diverged)
 
@@ -176,7 +176,7 @@ func TestList_Stale_EndsWithAWrite(t *testing.T) {
 
 	_, err = elsewhere.Append(ctx, "g03", begun{})
 	require.NoError(t, err)
-	require.NoError(t, testhook.VerifyAll(ctx, db))
+	require.NoError(t, bridge.Of(db).VerifyAll(ctx))
 	assert.Empty(t, staleReason(db))
 	assertListsAgree(t, s, k.Labels)
 }
@@ -252,7 +252,7 @@ func TestList_Stale_ArchivedAndDeleted(t *testing.T) {
 
 	k.Labels, k.Phase = bareLabels, func(l *lobby) string { return "new " + l.phase() }
 	db, _ = rooms(t, path, o, k)
-	require.NoError(t, testhook.VerifyAll(ctx, db))
+	require.NoError(t, bridge.Of(db).VerifyAll(ctx))
 	assert.Equal(t, 1, db.Stats().StaleListed)
 	assert.Contains(t, staleReason(db), `"g01"`)
 	require.NoError(t, db.Close())
@@ -431,7 +431,7 @@ func TestList_Stale_Document(t *testing.T) {
 
 	k.Labels = func(*savepoint.Doc) []string { return []string{"new"} }
 	s = with(k)
-	require.NoError(t, testhook.VerifyAll(ctx, s.DB()))
+	require.NoError(t, bridge.Of(s.DB()).VerifyAll(ctx))
 	assert.Contains(t, staleReason(s.DB()), `Labels returns ["new"]`)
 	require.NoError(t, s.DB().Close())
 

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/long"
-	"github.com/liap-tui/savepoint/internal/testhook"
 )
 
 // duelsV1 plays n duels in version 1. Their ids are d-0, d-1 and so on.
@@ -326,7 +326,7 @@ func checksThePast(t *testing.T, k savepoint.Kind[race], want string) {
 		_, err := s.Append(ctx, "a", lap{1}) // needs the newest state only
 		require.NoError(t, err)
 		for range 2 {
-			require.NoError(t, testhook.VerifyAll(ctx, s.DB()))
+			require.NoError(t, bridge.Of(s.DB()).VerifyAll(ctx))
 		}
 	})
 	assert.Equal(t, 1, strings.Count(log.String(), "cannot replay"), log.String())

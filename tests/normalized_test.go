@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/long"
-	"github.com/liap-tui/savepoint/internal/testhook"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
@@ -65,7 +65,7 @@ func TestNormalized_SkipsWalks(t *testing.T) {
 				s := openQuarry(t, savepoint.Memory, nil, k)
 				dig(t, s, 20, quarried{})
 				live := increaseOf(&quarryPasses, func() { dig(t, s, 300, quarried{}) })
-				testhook.EvictAll(s.DB())
+				bridge.Of(s.DB()).EvictAll()
 				replay := increaseOf(&quarryPasses, func() { loadQuarry(t, s) })
 				assert.Equal(t, c.skips, live < 300, "%d passes", live)
 				assert.Equal(t, c.skips, replay < 300, "%d passes in a replay", replay)
@@ -182,7 +182,7 @@ func TestNormalized_LiveEqualsReplay(t *testing.T) {
 			for range 10 {
 				switch dig(t, s, 1+rng.IntN(3), quarried{}); rng.IntN(8) {
 				case 0:
-					testhook.EvictAll(s.DB())
+					bridge.Of(s.DB()).EvictAll()
 				case 1:
 					assert.Error(t, s.Go(t.Context(), "q", quarried{Do: "fail Apply"}).Err())
 				case 2:
@@ -217,7 +217,7 @@ func TestNormalized_FalseByCapacity(t *testing.T) {
 	}
 	_, err := s.Snapshot(t.Context(), "q")
 	require.NoError(t, err)
-	testhook.EvictAll(s.DB())
+	bridge.Of(s.DB()).EvictAll()
 	assert.Equal(t, []int{20, 0}, loadQuarry(t, s).Hand)
 	assert.EqualValues(t, 1, s.DB().Stats().NotNormalized)
 	assert.Zero(t, s.DB().Stats().Mutations)
@@ -237,7 +237,7 @@ func TestNormalized_FalseAndUnencodable(t *testing.T) {
 	require.Error(t, err)
 	says(t, s.Go(t.Context(), "q", quarried{}).Err(), savepoint.ErrBadEvent, "Any holds a chan int")
 	dig(t, s, 1, quarried{Do: "clean up"})
-	testhook.EvictAll(s.DB())
+	bridge.Of(s.DB()).EvictAll()
 	assert.Equal(t, 22, loadQuarry(t, s).Digs)
 }
 

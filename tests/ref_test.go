@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // TestRef_SurvivesTheMachine uses one Ref while its machine is made, evicted, deleted, begun again,
@@ -38,7 +38,7 @@ func TestRef_SurvivesTheMachine(t *testing.T) {
 	_, err = g.Append(ctx, &noted{Text: "first"}, savepoint.By("ann"), savepoint.IfSeq(0))
 	require.NoError(t, err)
 	same(1)
-	testhook.EvictAll(db)
+	bridge.Of(db).EvictAll()
 	require.Zero(t, cacheOf(db).Live)
 	_, err = g.Append(ctx, &noted{Text: "after it was evicted"})
 	require.NoError(t, err)

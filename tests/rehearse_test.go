@@ -15,7 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/succession"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // rally is a game that ends at 100 points.
@@ -169,7 +169,7 @@ var rallyReleases = []struct {
 func extractRallies(t *testing.T, db *savepoint.DB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "extract.db")
-	require.NoError(t, succession.Extract(t.Context(), db, path))
+	require.NoError(t, bridge.Of(db).Extract(t.Context(), path))
 	return path
 }
 

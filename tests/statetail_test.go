@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // race is a state in its old and its new version. The new one has no way to the old: it keeps only
@@ -217,7 +217,7 @@ func restoreWithNew(t *testing.T, at place, st savepoint.Strategy) {
 			all, err := s.DB().RecoverAll(ctx, savepoint.RecoverAllOptions{})
 			require.NoError(t, err)
 			assert.Empty(t, all.Failed)
-			require.NoError(t, testhook.VerifyAll(ctx, s.DB()))
+			require.NoError(t, bridge.Of(s.DB()).VerifyAll(ctx))
 			h, err := s.Append(ctx, "again", lapV1{9})
 			require.NoError(t, err)
 			now, err := s.Load(ctx, "again")

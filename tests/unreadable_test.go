@@ -11,7 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/analysis"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -84,7 +84,7 @@ func TestPasses_ErasedMachine(t *testing.T) {
 			assert.Equal(t, 2, rep.Compacted)
 		},
 		"verification": func(t *testing.T, s hoards) {
-			require.NoError(t, testhook.VerifyAll(ctx, s.DB()))
+			require.NoError(t, bridge.Of(s.DB()).VerifyAll(ctx))
 			assert.EqualValues(t, 2, s.DB().Stats().Verification.Machines)
 		},
 		"analysis": func(t *testing.T, s hoards) {

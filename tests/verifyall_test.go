@@ -14,7 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -52,7 +52,7 @@ func TestVerifyAll_TellsAChangedApply(t *testing.T) {
 			write(t, s, "played", 1, 1)
 			db := s.DB()
 			for range 2 {
-				require.NoError(t, testhook.VerifyAll(t.Context(), db))
+				require.NoError(t, bridge.Of(db).VerifyAll(t.Context()))
 			}
 			got := db.Stats()
 			assert.Equal(t, report.VerifyStats{Passes: 2, Machines: 202, States: 202, Diverged: 2, Kind: "ledger", ID: "m-070", Seq: 3}, got.Verification)
@@ -121,7 +121,7 @@ func TestScrub_InTheBackground(t *testing.T) {
 	spoil(t, path, "events", "b", 4)
 	for range 2 {
 		db := open(t, path, nil)
-		testhook.ScrubOnce(db)
+		bridge.Of(db).ScrubOnce()
 		got := db.Stats().Scrub
 		assert.Positive(t, got.Passes)
 		assert.EqualValues(t, 1, got.Damaged)
@@ -138,7 +138,7 @@ func TestScrub_InTheBackground(t *testing.T) {
 	_, err := s.Recover(t.Context(), "b", savepoint.RecoverOptions{Partial: true})
 	require.NoError(t, err)
 	require.NoError(t, db.ForgetDamages(t.Context()))
-	testhook.ScrubOnce(db)
+	bridge.Of(db).ScrubOnce()
 	kept, err := db.Damages(t.Context())
 	require.NoError(t, err)
 	assert.Empty(t, kept, "what a recovery has given up is not reported again")
@@ -162,7 +162,7 @@ func TestScrub_GivenUp(t *testing.T) {
 			require.NoError(t, db.Close())
 			spoilFirst(t, path)
 			db, s = reopen(t, path, c.k, &c.o)
-			testhook.ScrubOnce(db)
+			bridge.Of(db).ScrubOnce()
 			found, err := db.Damages(t.Context())
 			require.NoError(t, err)
 			require.Len(t, found, 1)
@@ -170,7 +170,7 @@ func TestScrub_GivenUp(t *testing.T) {
 			_, err = s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
 			require.NoError(t, err)
 			require.NoError(t, db.ForgetDamages(t.Context()))
-			testhook.ScrubOnce(db)
+			bridge.Of(db).ScrubOnce()
 			found, err = db.Damages(t.Context())
 			require.NoError(t, err)
 			assert.Empty(t, found)
@@ -185,7 +185,7 @@ func TestScrub_Purged(t *testing.T) {
 	spoil(t, path, "events", "a", 4)
 	spoil(t, path, "events", "b", 4)
 	db, s := reopen(t, path, k, nil)
-	testhook.ScrubOnce(db)
+	bridge.Of(db).ScrubOnce()
 	require.NoError(t, s.Purge(t.Context(), "b"))
 	kept, err := db.Damages(t.Context())
 	require.NoError(t, err)

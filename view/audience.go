@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // Unless the state is a replica, each viewer gets a private copy of it, so that a see function that
@@ -48,7 +48,7 @@ func (a *audience[S, V]) compute(viewer string) (seen V, err error) {
 	if a.replica {
 		return a.fromReplica(viewer), nil
 	}
-	v, n, check := a.view, a.viewers.Add(1), changes.CheckDue(&a.view.reader)
+	v, n, check := a.view, a.viewers.Add(1), bridge.CheckDue(&a.view.reader)
 	if n == 1 {
 		return v.call(a.id, a.first, viewer, check), nil
 	}
@@ -80,7 +80,7 @@ func (a *audience[S, V]) fromReplica(viewer string) V {
 		return detached
 	}
 	if !v.reader.NoReplica.Swap(true) {
-		changes.Logger(v.games.DB()).Info("each watched move copies the state, because the view cannot be copied: make it plain data with exported fields",
+		bridge.Of(v.games.DB()).Logger().Info("each watched move copies the state, because the view cannot be copied: make it plain data with exported fields",
 			"kind", v.games.Kind(), "error", err)
 	}
 	return seen

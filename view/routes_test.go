@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/liap-tui/savepoint/view"
@@ -196,13 +196,13 @@ func TestWatch_RollbackAndImport(t *testing.T) {
 		w := watch(t.Context(), view.New(games, see), "ann")
 		w.has(t, []int{1}, nil)
 
-		var next carry.Record
-		require.NoError(t, carry.Records(t.Context(), db, "game", "g", 1, func(seq uint64, e *record.Envelope) bool {
+		var next bridge.Record
+		require.NoError(t, bridge.Of(db).Records(t.Context(), "game", "g", 1, func(seq uint64, e *record.Envelope) bool {
 			next.After, next.Seq = seq, seq+1
 			next.Name, next.Time, next.Origin, next.Payload = e.Name, e.Time, e.Origin, bytes.Clone(e.Payload)
 			return false
 		}))
-		_, err = carry.Put(t.Context(), db, "game", "g", &next)
+		_, err = bridge.Of(db).Put(t.Context(), "game", "g", &next)
 		require.NoError(t, err)
 		w.has(t, []int{1, 2}, nil)
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/sse"
 )
 
@@ -43,7 +43,7 @@ func (v *View[S, V]) Serve(w http.ResponseWriter, r *http.Request, id, viewer st
 func (v *View[S, V]) ServeFunc(w http.ResponseWriter, r *http.Request, id, viewer string, message func(savepoint.State[V]) any) {
 	stream := sse.Open(w, r, heartbeat)
 	defer stream.Close()
-	log := changes.Logger(v.games.DB())
+	log := bridge.Of(v.games.DB()).Logger()
 	switch err := v.stream(stream, id, viewer, message); {
 	case errors.Is(err, http.ErrNotSupported):
 		v.cannotFlush.Do(func() {

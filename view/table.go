@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // seeWait is how long a read waits for calls of see that still use the replica. After that it
@@ -22,18 +22,18 @@ type table[S, V any] struct {
 	watchers int // guarded by View.mu
 
 	// Only the watcher who performs the latest read uses these.
-	source changes.Source
+	source bridge.Source
 	lent   *read[S, V] // the read whose viewers have the source's replica, or nil
 
 	mu     sync.Mutex
 	latest *read[S, V] // may be in progress; nil before the first one
-	sub    changes.Subscription
+	sub    bridge.Subscription
 }
 
 // A read is one read of the state, shared by the watchers of a machine.
 type read[S, V any] struct {
 	number int
-	sub    changes.Subscription // from before the read
+	sub    bridge.Subscription // from before the read
 
 	// These are guarded by table.mu.
 	pins     int           // watchers who may still call see with this state
@@ -42,7 +42,7 @@ type read[S, V any] struct {
 	done     chan struct{} // closed at the end of the read, which sets the fields below
 	void     bool          // the watcher that was reading has left
 	head     savepoint.Head
-	version  changes.Version
+	version  bridge.Version
 	audience *audience[S, V]
 	err      error
 }
@@ -52,7 +52,7 @@ func (v *View[S, V]) enter(id string) *table[S, V] {
 	defer v.mu.Unlock()
 	t := v.watched[id]
 	if t == nil {
-		t = &table[S, V]{view: v, id: id, source: changes.Open(v.games.DB(), v.games.Kind(), id, &v.reader)}
+		t = &table[S, V]{view: v, id: id, source: bridge.Of(v.games.DB()).OpenSource(v.games.Kind(), id, &v.reader)}
 		v.watched[id] = t
 	}
 	t.watchers++
@@ -129,7 +129,7 @@ func (t *table[S, V]) next(number int) (r *read[S, V], mine bool) {
 		if t.sub.Stop != nil {
 			t.sub.Stop()
 		}
-		t.sub = changes.Subscribe(t.view.games.DB(), t.view.games.Kind(), t.id)
+		t.sub = bridge.Of(t.view.games.DB()).Subscribe(t.view.games.Kind(), t.id)
 	}
 	t.latest = &read[S, V]{number: begun + 1, done: make(chan struct{}), void: true, sub: t.sub, pins: 1}
 	return t.latest, true

@@ -15,8 +15,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/carry"
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // A View shows the machines of a Store. V is what a viewer gets. Make it a separate type, so that a
@@ -24,7 +23,7 @@ import (
 type View[S, V any] struct {
 	games  *savepoint.Store[S]
 	see    func(*S, string) V
-	reader changes.Reader // what is known about see
+	reader bridge.Reader // what is known about see
 
 	cannotFlush sync.Once // logs a ResponseWriter that cannot flush
 
@@ -42,7 +41,7 @@ type View[S, V any] struct {
 // modified either, because several watchers may receive it. If see panics, so does the call or loop
 // of that viewer only.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
-	return &View[S, V]{games: games, see: see, reader: changes.Reader{Func: see}, watched: map[string]*table[S, V]{}}
+	return &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
 }
 
 // Load returns what a viewer may see of a machine now. It returns the same errors as Store.Load.
@@ -63,7 +62,7 @@ func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (sav
 	if err != nil {
 		return savepoint.State[V]{}, err
 	}
-	return savepoint.State[V]{Head: st.Head, Value: v.call(st.ID, &st.Value, viewer, changes.CheckDue(&v.reader))}, nil
+	return savepoint.State[V]{Head: st.Head, Value: v.call(st.ID, &st.Value, viewer, bridge.CheckDue(&v.reader))}, nil
 }
 
 // call calls see. If check is set, it detects a modification of the state.
@@ -71,13 +70,13 @@ func (v *View[S, V]) call(id string, state *S, viewer string, check bool) (seen 
 	if !check {
 		return v.see(state, viewer)
 	}
-	changes.Check(v.games.DB(), v.games.Kind(), id, &v.reader, state, func() { seen = v.see(state, viewer) })
+	bridge.Of(v.games.DB()).CheckReader(v.games.Kind(), id, &v.reader, state, func() { seen = v.see(state, viewer) })
 	return seen
 }
 
 // decode returns a new copy of an encoded state.
 func (v *View[S, V]) decode(encoded []byte) (*S, error) {
-	st, err := changes.Decode(v.games.DB(), v.games.Kind(), encoded)
+	st, err := bridge.Of(v.games.DB()).Decode(v.games.Kind(), encoded)
 	if err != nil {
 		return nil, err
 	}
@@ -87,19 +86,19 @@ func (v *View[S, V]) decode(encoded []byte) (*S, error) {
 // Package inspect shows many consecutive states as a player sees them, which At would replay one by
 // one.
 func init() {
-	carry.View = func(v any) (string, carry.See) { return v.(inspectable).forInspector() }
+	bridge.View = func(v any) (string, bridge.See) { return v.(inspectable).forInspector() }
 }
 
 type inspectable interface {
-	forInspector() (kind string, see carry.See)
+	forInspector() (kind string, see bridge.See)
 }
 
-func (v *View[S, V]) forInspector() (string, carry.See) {
+func (v *View[S, V]) forInspector() (string, bridge.See) {
 	return v.games.Kind(), func(id string, encoded []byte, viewer string) (any, error) {
 		state, err := v.decode(encoded)
 		if err != nil {
 			return nil, err
 		}
-		return v.call(id, state, viewer, changes.CheckDue(&v.reader)), nil
+		return v.call(id, state, viewer, bridge.CheckDue(&v.reader)), nil
 	}
 }

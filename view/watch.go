@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // Watch yields what a viewer may see of a machine now, and again after each write or redaction. A
@@ -31,7 +31,7 @@ import (
 // follow without an error in between.
 func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[savepoint.State[V], error] {
 	return func(yield func(savepoint.State[V], error) bool) {
-		if nested := changes.MayWait(v.games.DB()); nested != nil { // others could wait for what the callback has locked
+		if nested := bridge.Of(v.games.DB()).MayWait(); nested != nil { // others could wait for what the callback has locked
 			if st, err := v.Load(ctx, id, viewer); yield(st, err) && err == nil {
 				yield(savepoint.State[V]{}, nested)
 			}
@@ -68,7 +68,7 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 // digest. The position tells a purged machine from a new one with the same records.
 type revision struct {
 	pos     uint64
-	version changes.Version
+	version bridge.Version
 }
 
 // same reports whether two revisions are equal. The position is 0 if the read itself had to store

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/changes"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -31,19 +31,27 @@ func inMemory(t *testing.T, kind savepoint.Kind[game], fn func(t *testing.T, gam
 		games, err := savepoint.Register(db, kind)
 		require.NoError(t, err)
 		draw(t, games, "ann", 1)
-		open, subscribe := atomic.Int32{}, changes.Subscribe
-		defer func() { changes.Subscribe = subscribe }()
-		changes.Subscribe = func(db any, kind, id string) changes.Subscription {
-			s := subscribe(db, kind, id)
-			stop := s.Stop
-			open.Add(1)
-			s.Stop = func() { open.Add(-1); stop() }
-			return s
-		}
+		open, of := new(atomic.Int32), bridge.Of
+		defer func() { bridge.Of = of }()
+		bridge.Of = func(db any) bridge.DB { return countingDB{of(db), open} }
 		fn(t, games, view.New(games, see))
 		synctest.Wait()
 		require.Zero(t, open.Load(), "nothing is left of those who have gone")
 	})
+}
+
+// countingDB counts the subscriptions that have not been stopped.
+type countingDB struct {
+	bridge.DB
+	open *atomic.Int32
+}
+
+func (db countingDB) Subscribe(kind, id string) bridge.Subscription {
+	s := db.DB.Subscribe(kind, id)
+	stop := s.Stop
+	db.open.Add(1)
+	s.Stop = func() { db.open.Add(-1); stop() }
+	return s
 }
 
 func draw(t *testing.T, games *savepoint.Store[game], player string, card int) {

@@ -9,10 +9,6 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Open returns the Source[savepoint.AnyRecord] of a named projection. db is a *savepoint.DB. The
-// root package sets it.
-var Open func(db any, name string) (any, error)
-
 // A Source is the database as one projection sees it. R is savepoint.AnyRecord. Its methods are
 // called from one goroutine.
 type Source[R any] interface {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -43,7 +43,7 @@ type source struct {
 
 // New returns a Reader for db.
 func New(db *savepoint.DB) *Reader {
-	return &Reader{eng: carry.Engine(db), notes: map[string]*kindnote.Note{}, outlines: map[source][]*codec.Outline{}}
+	return &Reader{eng: bridge.Of(db).Engine(), notes: map[string]*kindnote.Note{}, outlines: map[source][]*codec.Outline{}}
 }
 
 // Forget discards the notes that r has read, which a running server may have changed since.

@@ -43,7 +43,3 @@ func Arriving(ctx context.Context) (finished <-chan struct{}) {
 	finished, _ = ctx.Value(arrivingKey{}).(<-chan struct{})
 	return finished
 }
-
-// Extract writes a file on which DB.Rehearse can be called in place of db, which is a
-// *savepoint.DB. The root package sets this variable.
-var Extract func(ctx context.Context, db any, path string) error

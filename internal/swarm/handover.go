@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 
@@ -71,7 +72,7 @@ func (w *world) opRehearse(name) {
 		return
 	}
 	path := w.file(fmt.Sprintf("extract-%d.db", w.Tick))
-	w.must("Extract", succession.Extract(ctx, w.db, path))
+	w.must("Extract", bridge.Of(w.db).Extract(ctx, path))
 	w.inCopy(path, w.options(warnErased), func() { w.must("Rehearse on an extract", w.db.Rehearse(ctx)) })
 	w.must("remove the extract", os.Remove(path))
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/carry"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	stored "github.com/liap-tui/savepoint/internal/record"
@@ -22,14 +22,14 @@ const originKey = "$before"
 // storedName returns the name under which the games of a kind are stored. It is the only one that
 // a tool without the program's kinds knows.
 func (w *world) storedName(k int) string {
-	note, _, err := kindnote.Read(ctx, carry.Engine(w.db), w.kindName(k))
+	note, _, err := kindnote.Read(ctx, bridge.Of(w.db).Engine(), w.kindName(k))
 	w.must("read the note of a kind", err)
 	return cmp.Or(note.StoredAs, w.kindName(k))
 }
 
 // walkStored calls fn with each record and snapshot of a game, as the engine has them.
 func (w *world) walkStored(n name, fn func(seq uint64, b []byte)) {
-	log := machinelog.Log{Source: carry.Engine(w.db), Key: stored.MachineKey(w.storedName(n.Kind), n.ID)}
+	log := machinelog.Log{Source: bridge.Of(w.db).Engine(), Key: stored.MachineKey(w.storedName(n.Kind), n.ID)}
 	for _, r := range []machinelog.Range{machinelog.Snapshots(engine.All), machinelog.Records(0, engine.All)} {
 		head, err := log.Walk(ctx, r, func(e *machinelog.Entry) error {
 			fn(e.Seq, e.Bytes)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -13,7 +13,7 @@ import (
 const largeFile = "large.db"
 
 func init() {
-	testhook.IsLarge = func(path string) bool { return filepath.Base(path) == largeFile }
+	bridge.IsLarge = func(path string) bool { return filepath.Base(path) == largeFile }
 }
 
 // opStreak makes a state large, and then plays enough moves to get past the first calls, which the

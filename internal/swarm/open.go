@@ -12,7 +12,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/testhook"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -83,10 +83,10 @@ func (w *world) connect(ctx context.Context, path string, o *sp.Options) {
 	w.db, err = sp.OpenContext(ctx, path, o)
 	w.must("Open", err)
 	if w.on("manygames") {
-		testhook.SetLargeKind(w.db, 1)
+		bridge.Of(w.db).SetLargeKind(1)
 	}
 	if w.on("fixedseed") {
-		testhook.FixSeed(w.db, new(uint64(1)))
+		bridge.Of(w.db).FixSeed(new(uint64(1)))
 	}
 	if w.on("tally") {
 		w.tally, err = sp.Register(w.db, tallyKind)

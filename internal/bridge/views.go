@@ -1,11 +1,7 @@
-// Package changes gives package view access to the internals of a database: when a machine has
-// changed, and whether a function has modified a state. The root package sets the functions, which
-// take a *savepoint.DB and the name of a registered kind.
-package changes
+package bridge
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 )
 
@@ -50,22 +46,28 @@ type Reader struct {
 	NoReplica atomic.Bool   // Func must not be given a replica
 }
 
-var (
+// Views is what package view needs from a database: when a machine has changed, and whether a
+// function has modified a state. The kind must be registered.
+type Views interface {
 	// Subscribe subscribes to a machine. A read that starts afterwards sees all earlier writes.
-	Subscribe func(db any, kind, id string) Subscription
-	// Open returns a Source whose states will be passed to see.
-	Open func(db any, kind, id string, see *Reader) Source
+	Subscribe(kind, id string) Subscription
+	// OpenSource returns a Source whose states will be passed to see.
+	OpenSource(kind, id string, see *Reader) Source
 	// Decode returns a new *savepoint.State, without its head.
-	Decode func(db any, kind string, encoded []byte) (any, error)
+	Decode(kind string, encoded []byte) (any, error)
 	// MayWait returns ErrNested inside a callback, where waiting would keep a machine locked.
-	MayWait func(db any) error
+	MayWait() error
+	// CheckReader runs call, which passes state, a *S, to r. If that modifies the state,
+	// CheckReader sets r.Caught and reports the mutation in the log, Stats and Health.
+	CheckReader(kind, id string, r *Reader, state any, call func())
+}
 
-	// CheckDue reports whether the next call of r belongs to the sample that is checked.
-	CheckDue func(r *Reader) bool
-	// Check runs call, which passes state, a *S, to r. If that modifies the state, Check sets
-	// r.Caught and reports the mutation in the log, Stats and Health.
-	Check func(db any, kind, id string, r *Reader, state any, call func())
+// CheckDue reports whether the next call of r belongs to the sample that is checked. The root
+// package sets it.
+var CheckDue func(r *Reader) bool
 
-	// Logger returns the logger of the database.
-	Logger func(db any) *slog.Logger
-)
+// View returns the kind of a *view.View and a function that applies it. Package view sets it.
+var View func(v any) (kind string, see See)
+
+// See returns the part of a machine's encoded state that a viewer is allowed to see.
+type See func(id string, encoded []byte, viewer string) (any, error)

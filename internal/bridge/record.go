@@ -1,8 +1,4 @@
-// Package carry gives other packages of this module access to unexported operations of the root
-// package, through function variables that are set at initialization. The import command uses it to
-// copy a machine's records verbatim from another database, and package keep uses it to register its
-// kinds.
-package carry
+package bridge
 
 import (
 	"context"
@@ -47,17 +43,15 @@ type Record struct {
 	Unknown error
 }
 
-// In these functions, db is a *savepoint.DB and kind is the name of a registered kind.
-var (
-	// Put adds a record to a machine, or returns an error if the record is rejected. The result is
-	// a *savepoint.Ack.
-	Put func(ctx context.Context, db any, kind, id string, r *Record) (any, error)
-	// Stage makes any number of writes atomic. It copies the file of db, opens the copy with
-	// options, a *savepoint.Options, and calls fn with it. If fn reports a change and no error, the
-	// copy replaces the file and db is closed. After an error or a crash the file is as it was;
-	// after an error, a file that db has just created and that is still empty is removed.
-	Stage func(ctx context.Context, db, options any, fn func(staged any) (changed bool, err error)) error
-	// Records calls fn for each record of a machine, starting at seq from, until fn returns false.
-	// Unreadable records are skipped. The payload is valid only during the call.
-	Records func(ctx context.Context, db any, kind, id string, from uint64, fn func(seq uint64, e *record.Envelope) bool) error
-)
+// Import copies the records of another database verbatim, for the import command.
+type Import interface {
+	// Put adds a record to a machine of a registered kind, or returns an error if the record is
+	// rejected. The result is a *savepoint.Ack.
+	Put(ctx context.Context, kind, id string, r *Record) (any, error)
+	// Stage makes any number of writes atomic. It copies the database file, opens the copy with
+	// options, a *savepoint.Options, and calls fn with that *savepoint.DB. If fn reports a change
+	// and no error, the copy replaces the file and the original database is closed. After an error
+	// or a crash the file is unchanged, except that after an error a newly created file that is
+	// still empty is removed.
+	Stage(ctx context.Context, options any, fn func(staged any) (changed bool, err error)) error
+}

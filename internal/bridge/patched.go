@@ -1,8 +1,7 @@
-package carry
+package bridge
 
 import (
 	"context"
-	"log/slog"
 	"reflect"
 )
 
@@ -44,26 +43,16 @@ var (
 	UntypedKind func(name string) any
 )
 
-// The root package sets these functions. db is a *savepoint.DB.
-var (
-	// Errorf is fmt.Errorf for errors that callers of the library see. They have one prefix.
-	Errorf func(format string, args ...any) error
-	// FailedAck returns a *savepoint.Ack that has failed with err.
-	FailedAck func(err error) any
+// Keep is what package keep needs from a database.
+type Keep interface {
 	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor
 	// in a final phase. Its errors are the same as for Store.List.
-	InPlay func(ctx context.Context, db any, kind string) any
+	InPlay(ctx context.Context, kind string) any
 	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed
 	// deadline.
-	RunTimers func(ctx context.Context, db any, kind string, expire func(ctx context.Context, id string) error) error
+	RunTimers(ctx context.Context, kind string, expire func(ctx context.Context, id string) error) error
 	// LogStart returns the encoded state at which the log of a game starts, even if the game was
 	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does
 	// for a kind without a log.
-	LogStart func(ctx context.Context, db any, kind, id string) (state []byte, base, latest uint64, err error)
-	// Options returns the *savepoint.Options with their defaults, which must not be modified.
-	Options func(db any) any
-	// Logger returns the logger of the database.
-	Logger func(db any) *slog.Logger
-	// Closing returns a channel that is closed when the database begins to close.
-	Closing func(db any) <-chan struct{}
-)
+	LogStart(ctx context.Context, kind, id string) (state []byte, base, latest uint64, err error)
+}

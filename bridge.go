@@ -1,0 +1,141 @@
+package savepoint
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+func init() {
+	bridge.Of = func(db any) bridge.DB { return bridged{db.(*DB)} }
+	bridge.Errorf = outwardf
+	bridge.FailedAck = func(err error) any { return refused(err) }
+	bridge.Errors = []error{ErrNotFound, ErrDeleted, ErrNoPoint, ErrCompacted, ErrQuarantined}
+	bridge.CheckDue = seeCheckDue
+	bridge.Variables = environmentVariables
+}
+
+// bridged implements [bridge.DB], which documents the methods.
+type bridged struct{ db *DB }
+
+func (b bridged) Options() any             { return &b.db.opt }
+func (b bridged) Logger() *slog.Logger     { return b.db.log }
+func (b bridged) Closing() <-chan struct{} { return b.db.background.Done() }
+
+func (b bridged) Extract(ctx context.Context, path string) error { return b.db.extract(ctx, path) }
+
+func (b bridged) OpenProjection(name string) (any, error) {
+	s, err := b.db.openProjection(name)
+	return s, outward(err)
+}
+
+// The methods of bridge.Inspection.
+
+func (b bridged) Head(ctx context.Context, kind, id string) (any, uint64, error) {
+	return b.db.headOf(ctx, kind, id)
+}
+
+func (b bridged) DurableHead(ctx context.Context, kind, id string) (any, uint64, error) {
+	return b.db.durableHead(ctx, b.db.kinds.any(kind), id)
+}
+
+func (b bridged) Records(ctx context.Context, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
+	_, err := b.db.logOf(b.db.kinds.any(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
+		return stopUnless(e.Err != nil || fn(e.Seq, new(*e.Record)))
+	})
+	return err
+}
+
+func (b bridged) Engine() engine.Engine { return b.db.eng }
+func (b bridged) Store(kind string) any { return b.db.kinds.storeOf(kind) }
+
+// The methods of bridge.Import.
+
+func (b bridged) Put(ctx context.Context, kind, id string, r *bridge.Record) (any, error) {
+	return b.db.put(ctx, kind, id, r)
+}
+
+func (b bridged) Stage(ctx context.Context, options any, fn func(any) (bool, error)) error {
+	return b.db.stage(ctx, *options.(*Options), fn)
+}
+
+// The methods of bridge.Keep.
+
+func (b bridged) InPlay(ctx context.Context, kind string) any {
+	return b.db.inPlay(ctx, b.db.kinds.any(kind))
+}
+
+func (b bridged) RunTimers(ctx context.Context, kind string, expire func(context.Context, string) error) error {
+	return b.db.runTimers(ctx, b.db.kinds.any(kind), expire)
+}
+
+func (b bridged) LogStart(ctx context.Context, kind, id string) ([]byte, uint64, uint64, error) {
+	return b.db.logStart(ctx, b.db.kinds.any(kind), id)
+}
+
+// The methods of bridge.Views.
+
+func (b bridged) Subscribe(kind, id string) bridge.Subscription {
+	return b.db.subscribeView(b.db.kinds.find(kind), id)
+}
+
+func (b bridged) OpenSource(kind, id string, see *bridge.Reader) bridge.Source {
+	return &viewSource{db: b.db, at: b.db.kinds.find(kind).at(id), see: see}
+}
+
+func (b bridged) Decode(kind string, encoded []byte) (any, error) {
+	st, err := b.db.kinds.find(kind).decode(encoded)
+	return st, outward(err)
+}
+
+func (b bridged) MayWait() error { return outward(b.db.callbacks.Check()) }
+
+func (b bridged) CheckReader(kind, id string, r *bridge.Reader, state any, call func()) {
+	b.db.checkSee(b.db.kinds.find(kind), id, r, state, call)
+}
+
+// The methods of bridge.Testing.
+
+func (b bridged) VerifyAll(ctx context.Context) error {
+	return b.db.verifyAll(ctx, nil, func(time.Duration) error { return nil })
+}
+
+func (b bridged) EvictAll() {
+	c := b.db.cache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	never := func() bool { return false }
+	c.shrink(&c.live, c.evict, never)
+	c.shrink(&c.encoded, c.evict, never)
+	c.left = nil
+}
+
+func (b bridged) ScrubOnce() {
+	store, _ := b.db.scrubbed()
+	store.Rest = func(_ context.Context, d time.Duration) error {
+		if d == store.Every {
+			return context.Canceled
+		}
+		return nil
+	}
+	b.db.scrub.Run(context.Background(), store)
+}
+
+func (b bridged) CheckNormalized(kind string) { b.db.kinds.find(kind).normal.testing.Store(true) }
+func (b bridged) SetLargeKind(machines int64) { b.db.upkeep.large.Store(machines) }
+func (b bridged) FixSeed(seed *uint64)        { b.db.seed.value.Store(seed) }
+
+// environmentVariables implements [bridge.Variables].
+func environmentVariables() [][3]string {
+	all := [][3]string{{kindnote.AcceptVariable, "-", "AcceptLostFields"}}
+	for _, s := range configurable {
+		all = append(all, [3]string{s.variable, s.key, s.field})
+	}
+	return all
+}

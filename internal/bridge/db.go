@@ -1,0 +1,70 @@
+// Package bridge gives the other packages of this module access to operations that the root package
+// does not export.
+//
+// [Of] returns those operations for one database, as a [DB]. The root package implements them in
+// bridge.go. Because the root package imports this one, its types cannot be named here: they are
+// passed as any, and each comment states the dynamic type.
+//
+// The few functions that belong to no database are variables, which the package that implements
+// them sets during initialization.
+package bridge
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// The root package sets these variables.
+var (
+	// Of returns the unexported operations of a *savepoint.DB.
+	Of func(db any) DB
+	// Errorf is like fmt.Errorf, for errors that callers of the library see. The message starts
+	// with the library's prefix, which appears only once.
+	Errorf func(format string, args ...any) error
+	// FailedAck returns a *savepoint.Ack that has failed with err.
+	FailedAck func(err error) any
+	// Errors lists the root package's errors that a client of the admin socket can distinguish.
+	// Their order is part of the protocol.
+	Errors []error
+)
+
+// DB is the unexported side of a *savepoint.DB. Its methods are safe for concurrent use.
+type DB interface {
+	Inspection
+	Import
+	Keep
+	Views
+	Testing
+
+	// Options returns the *savepoint.Options with their defaults, which must not be modified.
+	Options() any
+	// Logger returns the logger of the database.
+	Logger() *slog.Logger
+	// Closing returns a channel that is closed when the database begins to close.
+	Closing() <-chan struct{}
+	// Extract writes a file on which Rehearse can be called in place of the database.
+	Extract(ctx context.Context, path string) error
+	// OpenProjection returns the projection.Source[savepoint.AnyRecord] of a named projection.
+	OpenProjection(name string) (any, error)
+}
+
+// Inspection reads machines in their stored form, for the command-line tool and the inspector. The
+// kind does not have to be registered.
+type Inspection interface {
+	// Head returns a machine's savepoint.Head and the seq after which its log begins. The head is
+	// zero if the machine does not exist.
+	Head(ctx context.Context, kind, id string) (head any, base uint64, err error)
+	// DurableHead is like Head, but suits frequent callers: it neither takes the machine's lock nor
+	// waits for its writes.
+	DurableHead(ctx context.Context, kind, id string) (head any, base uint64, err error)
+	// Records calls fn for each record of a machine, starting at seq from, until fn returns false.
+	// Unreadable records are skipped. The payload is valid only during the call.
+	Records(ctx context.Context, kind, id string, from uint64, fn func(seq uint64, e *record.Envelope) bool) error
+	// Engine returns a decrypted view of the database's engine.
+	Engine() engine.Engine
+	// Store returns the *savepoint.Store[S] of a kind, or nil if the kind is not registered.
+	Store(kind string) any
+}
