@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/machinelog"
-	"github.com/liap-tui/savepoint/internal/outbox"
+	"github.com/liap-tui/savepoint/internal/mirrorqueue"
+	"github.com/liap-tui/savepoint/internal/ownership"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/safename"
 	"github.com/liap-tui/savepoint/report"
@@ -24,8 +24,8 @@ import (
 // mirrors sends the latest snapshot of each machine to Options.Mirrors. It is nil if the database
 // has no mirrors, and the methods that the database then calls do nothing on a nil receiver.
 type mirrors struct {
-	all     []*outbox.Outbox
-	claim   *claim.Claim
+	all     []*mirrorqueue.Outbox
+	claim   *ownership.Claim
 	seal    func(machine string, snapshot []byte) []byte // encrypts a snapshot as it is passed to the engine
 	rebuilt atomic.Int64                                 // machines that could only be rebuilt from a mirror
 
@@ -33,13 +33,13 @@ type mirrors struct {
 	owed []string // keys of purged machines that a mirror may still have; stored in noteMirrors
 }
 
-func newMirrors(o *Options, log *slog.Logger, c *claim.Claim, seal func(string, []byte) []byte) *mirrors {
+func newMirrors(o *Options, log *slog.Logger, c *ownership.Claim, seal func(string, []byte) []byte) *mirrors {
 	if len(o.Mirrors) == 0 {
 		return nil
 	}
 	x := &mirrors{claim: c, seal: seal}
 	for i, m := range o.Mirrors {
-		x.all = append(x.all, outbox.New(m, func(err error) {
+		x.all = append(x.all, mirrorqueue.New(m, func(err error) {
 			log.Warn("a mirror fails: the database goes on without it, and tries again", "mirror", i, "type", fmt.Sprintf("%T", m), "error", err)
 		}))
 	}
@@ -82,7 +82,7 @@ func (x *mirrors) sources() (all []source) {
 
 // mirrorSource makes a mirror a source for rebuilds.
 type mirrorSource struct {
-	*outbox.Outbox
+	*mirrorqueue.Outbox
 	of *mirrors
 }
 
@@ -196,7 +196,7 @@ func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
 // stillOwed returns the keys of the purged machines that a mirror may still have. x.mu is held.
 func (x *mirrors) stillOwed() []string {
 	return slices.DeleteFunc(slices.Clone(x.owed), func(key string) bool {
-		return !slices.ContainsFunc(x.all, func(o *outbox.Outbox) bool { return o.Has(x.name(key)) })
+		return !slices.ContainsFunc(x.all, func(o *mirrorqueue.Outbox) bool { return o.Has(x.name(key)) })
 	})
 }
 

@@ -80,7 +80,7 @@ const (
 	noteChosen      = record.NoteChosen      // when the file was restored, in RFC 3339; see offsite.File
 	noteBackupURL   = record.NoteBackupURL   // the location of the backup to which the claim belongs
 	noteKeyStoreURL = record.NoteKeyStoreURL // the location of the key store
-	noteClaim       = record.NoteOutside     // the data outside the file that the database owns; see package claim
+	noteClaim       = record.NoteOutside     // the data outside the file that the database owns; see package ownership
 )
 
 // longestFeedName is the maximum length of a feed reader's name, in bytes.

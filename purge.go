@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/machinelog"
-	"github.com/liap-tui/savepoint/internal/outbox"
+	"github.com/liap-tui/savepoint/internal/mirrorqueue"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/report"
@@ -207,7 +207,7 @@ func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory
 // mirrored is a snapshot that a mirror holds under a name from before the database got its current
 // tag.
 type mirrored struct {
-	in       *outbox.Outbox
+	in       *mirrorqueue.Outbox
 	name     string
 	snapshot record.Snapshot // zero if it cannot be read
 }

@@ -9,8 +9,8 @@ import (
 	"runtime"
 
 	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/erasure"
+	"github.com/liap-tui/savepoint/internal/ownership"
 )
 
 // stage implements the Stage method of [bridge.Import].
@@ -80,7 +80,7 @@ func (db *DB) openCopy(ctx context.Context, path string, o Options) (*DB, error)
 	if db.claim.Place.Path == "" {
 		return staged, nil
 	}
-	file := claim.PlaceOf(path)
+	file := ownership.PlaceOf(path)
 	staged.claim = db.claim
 	staged.claim.Place.Number, staged.claim.Place.Born = file.Number, file.Born
 	if staged.erasure != nil {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/diskrate"
+	"github.com/liap-tui/savepoint/cli/internal/diskrate"
 )
 
 func benchVerb() *verb {

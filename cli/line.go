@@ -20,7 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/settings"
 	"github.com/liap-tui/savepoint/internal/statedoc"
 	"github.com/liap-tui/savepoint/internal/textfile"
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 // An importedLine is one line of an import, either printed by export or produced by a mapping.
@@ -267,7 +267,7 @@ func microsIn(v any) (int64, error) {
 	text := textOf(v)
 	t, err := parseStamp(text)
 	if err != nil {
-		t, err = when.Logged(text, "", time.Now())
+		t, err = timeparse.Logged(text, "", time.Now())
 		err = withFormatHelp(err)
 	}
 	if err == nil && !time.UnixMicro(t.UnixMicro()).Equal(t.Truncate(time.Microsecond)) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/pgn"
 	"github.com/liap-tui/savepoint/internal/textfile"
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 // A mapping is the content of a mapping file, which specifies how the lines of another program
@@ -122,7 +122,7 @@ func (m *mapping) prepare() error {
 	err := cmp.Or(
 		oneOf("form", m.Form, "json", "csv", "pgn"),
 		oneOf("decimal", m.Decimal, ".", ","),
-		oneOf("time_format", m.TimeFormat, when.Formats...),
+		oneOf("time_format", m.TimeFormat, timeparse.Formats...),
 	)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (m *mapping) prepare() error {
 		return errors.New("it needs kind, id and events")
 	}
 	if m.TimeTolerance != "" {
-		tolerance, err := when.Duration(m.TimeTolerance)
+		tolerance, err := timeparse.Duration(m.TimeTolerance)
 		if err != nil {
 			return fmt.Errorf("time_tolerance: %w", err)
 		}

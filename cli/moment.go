@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 // A moment is a flag.Value for a point in time: a number, a time, or a duration before now. The
@@ -22,7 +22,7 @@ type moment struct {
 	at     time.Time // if zero, number applies
 }
 
-const momentHelp = "a number, " + when.Help
+const momentHelp = "a number, " + timeparse.Help
 
 // groupedDigits matches a number as the commands print it, such as 1,206.
 var groupedDigits = regexp.MustCompile(`^\d{1,3}(,\d{3})+$`)
@@ -47,7 +47,7 @@ func (m *moment) Set(text string) error {
 		return nil
 	}
 	var err error
-	m.at, err = when.UpTo(text, time.Now())
+	m.at, err = timeparse.UpTo(text, time.Now())
 	return err
 }
 
@@ -80,9 +80,9 @@ func (t *timeFlag) Set(text string) (err error) {
 	if text == "" {
 		return errEmpty
 	}
-	read := when.Past
+	read := timeparse.Past
 	if t.ahead {
-		read = when.Until
+		read = timeparse.Until
 	}
 	t.text = text
 	t.Time, err = read(text, time.Now())
@@ -108,7 +108,7 @@ func sayMoments(c *call, f *flag.FlagSet, about string) error {
 			times[one.Name] = v.at
 		case *timeFlag:
 			if v.ahead && v.Before(times["since"]) { // flags are visited in lexical order, so since is already set
-				if next, ok := when.Next(v.text, times["since"]); ok { // -since 08:00 -until 20:00 at noon
+				if next, ok := timeparse.Next(v.text, times["since"]); ok { // -since 08:00 -until 20:00 at noon
 					v.Time = next
 				}
 			}

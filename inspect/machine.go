@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 // Limits on a response.
@@ -227,7 +227,7 @@ func momentOf(text string) (moment, error) {
 	if seq, err := strconv.ParseUint(text, 10, 63); err == nil {
 		return moment{Point: savepoint.AtSeq(seq)}, nil
 	}
-	t, err := when.Past(withPlus(text), time.Now())
+	t, err := timeparse.Past(withPlus(text), time.Now())
 	if err != nil {
 		return moment{}, wrongf("%w; the number of a record is a moment too", err)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 // A search for machines stops after searchTime, and returns its results so far with a cursor. The
@@ -56,7 +56,7 @@ func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 		if q.Get(name) == "" {
 			continue
 		}
-		ago, err := when.Duration(q.Get(name))
+		ago, err := timeparse.Duration(q.Get(name))
 		if err != nil {
 			return wrongf("%s: %w", name, err)
 		}

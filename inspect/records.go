@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 const (
@@ -43,12 +43,12 @@ func queryOf(q url.Values) (out savepoint.Query, err error) {
 // windowOf parses the since and until parameters. An absent one is the zero time.
 func windowOf(q url.Values) (since, until time.Time, err error) {
 	if text := q.Get("since"); text != "" {
-		if since, err = when.Past(withPlus(text), time.Now()); err != nil {
+		if since, err = timeparse.Past(withPlus(text), time.Now()); err != nil {
 			return since, until, wrongf("since: %w", err)
 		}
 	}
 	if text := q.Get("until"); text != "" {
-		if until, err = when.Until(withPlus(text), time.Now()); err != nil {
+		if until, err = timeparse.Until(withPlus(text), time.Now()); err != nil {
 			return since, until, wrongf("until: %w", err)
 		}
 		if until.Before(since) {

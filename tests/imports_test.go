@@ -35,23 +35,22 @@ const (
 var rules = []rule{
 	{"*.go", rootMay},
 	{"engine", nil},
-	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/origin", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/succession", root + "/internal/bridge"}},
+	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/fileid", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/succession", root + "/internal/bridge"}},
 	{"engine/bolt/internal/*", nil},
 	{"salvage", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/keystore"}},
 	{"engine/enginetest", list([]string{root + "/engine", root + "/internal/long"}, testify+"/*")},
 	{"engine/transfer", []string{root + "/engine", root + "/internal/record"}},
 	{"engine/*", []string{root + "/engine"}},
-	{"internal/claim", []string{root + "/internal/codec", root + "/internal/origin"}},
+	{"internal/ownership", []string{root + "/internal/codec", root + "/internal/fileid"}},
 	{"internal/codec", []string{msgpack, msgpack + "/*"}},
 	{"internal/contract", []string{root + "/engine"}},
-	{"internal/gauge", []string{root + "/engine"}},
-	{"internal/health", []string{root + "/report", root + "/internal/histogram"}},
+	{"internal/health", []string{root + "/engine", root + "/report", root + "/internal/histogram"}},
 	{"internal/scrub", []string{root + "/engine", root + "/internal/pace", root + "/report", root + "/internal/record"}},
 	{"internal/unixsocket", []string{root + "/internal/atomicfile"}},
 	{"internal/wire", []string{root + "/engine"}},
 	{"internal/record", []string{root + "/engine", root + "/internal/wire", root + "/internal/advice"}},
 	{"internal/format", []string{root + "/engine", root + "/encryption", root + "/internal/wire", snappy}},
-	{"internal/crashload", []string{root, root + "/internal/bridge"}},
+	{"tests/crashload", []string{root, root + "/internal/bridge"}},
 	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keystore", root + "/mirror", root + "/project"}},
 	{"internal/compat/write", []string{root, root + "/internal/compat"}},
 	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},
@@ -61,19 +60,19 @@ var rules = []rule{
 		root + "/internal/bridge", root + "/keep", root + "/internal/offsite", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
 	}},
 	{"internal/erasure", []string{root + "/engine", root + "/internal/async", root + "/internal/record", root + "/internal/safename", root + "/keystore"}},
-	{"internal/diskrate", []string{bbolt}},
+	{"cli/internal/diskrate", []string{bbolt}},
 	{"internal/sealing", []string{root + "/archive", root + "/encryption", root + "/internal/format", root + "/internal/record"}},
 	{"internal/offsite", []string{
 		root + "/archive", root + "/backup", root + "/encryption", root + "/engine", root + "/keystore", root + "/report",
-		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/claim", root + "/internal/lineage", root + "/internal/pace", root + "/internal/parallel",
+		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/ownership", root + "/internal/lineage", root + "/internal/pace", root + "/internal/parallel",
 	}},
 	{"internal/rehearsal", []string{root + "/engine", root + "/internal/codec", root + "/internal/machinelog", root + "/internal/record"}},
 	{"internal/lineage", []string{root + "/engine"}},
-	{"internal/origin", []string{system + "/unix"}},
-	{"internal/outbox", []string{root + "/internal/async"}},
+	{"internal/fileid", []string{system + "/unix"}},
+	{"internal/mirrorqueue", []string{root + "/internal/async"}},
 	{"internal/jsonform", []string{root, root + "/internal/codec", root + "/internal/record"}},
 	{"internal/readable", []string{root, root + "/engine", root + "/internal/bridge", root + "/internal/codec", root + "/internal/kindnote", root + "/internal/record"}},
-	{"internal/carry", []string{root + "/engine", root + "/internal/record"}},
+	{"internal/bridge", []string{root + "/engine", root + "/internal/record"}},
 	{"internal/kindnote", []string{root + "/engine", root + "/internal/codec", root + "/internal/record"}},
 	{"internal/machinelog", []string{root + "/archive", root + "/engine", root + "/internal/record"}},
 	{"internal/statedoc", []string{root + "/internal/codec", root + "/internal/record"}},
@@ -106,9 +105,9 @@ var rules = []rule{
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/unixsocket", root + "/internal/bridge", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keep", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/csvfile", root + "/internal/diskrate", root + "/internal/erasure", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/offsite", root + "/internal/pace", root + "/internal/parallel", root + "/internal/sealing", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/rehearsal", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/when",
+		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/csvfile", root + "/cli/internal/diskrate", root + "/internal/erasure", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/offsite", root + "/internal/pace", root + "/internal/parallel", root + "/internal/sealing", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/rehearsal", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/timeparse",
 	}},
-	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/sse", root + "/internal/when", root + "/internal/record"}},
+	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/sse", root + "/internal/timeparse", root + "/internal/record"}},
 	{"examples/*", []string{root, root + "/cli", root + "/handover", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
 	{"cmd/*", []string{root + "/cli"}},
 }
@@ -153,11 +152,11 @@ var testRules = []rule{
 var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
-		root + "/internal/rehearsal", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/bridge", root + "/internal/claim", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/gauge", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
+		root + "/internal/rehearsal", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/bridge", root + "/internal/ownership", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/heads", root + "/internal/health", root + "/internal/histogram",
 		root + "/internal/lease", root + "/internal/offsite", root + "/internal/projection", root + "/internal/succession",
-		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/outbox", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/timers",
+		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/mirrorqueue", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/timers",
 	}
-	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/internal/crashload", root+"/internal/format", root+"/salvage")
+	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/tests/crashload", root+"/internal/format", root+"/salvage")
 
 	// requirements are the root module's direct ones: more need a reason in docs/DECISIONS.md.
 	requirements = []string{bbolt, msgpack, snappy, testify, system}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
-	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/ownership"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 )
@@ -145,7 +145,7 @@ func TestOutside_VacuumedAndMoved(t *testing.T) {
 	dir, ctx := t.TempDir(), t.Context()
 	path := filepath.Join(dir, "game.db")
 	db, s := reopen(t, path, erasable(), beside(dir))
-	if claim.PlaceOf(path).Born == 0 || runtime.GOOS == "windows" {
+	if ownership.PlaceOf(path).Born == 0 || runtime.GOOS == "windows" {
 		t.Skip("files have no time of birth here, or cannot be replaced")
 	}
 	_, err := s.Append(ctx, "a", playing(1, "ann"))

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests that acknowledged events survive simulated power failures and kill -9. The harness is
-# tools/crashimg, and internal/crashload is both the workload and the verifier.
+# tools/crashimg, and tests/crashload is both the workload and the verifier.
 #
 # usage: tools/crash.sh IMAGES KILLS [CRASHLOAD-FLAG...]
 set -euo pipefail
@@ -17,7 +17,7 @@ go=${GO:-go}
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 "$go" build -C tools/crashimg -o "$tmp/" .
-"$go" build -o "$tmp/" ./internal/crashload
+"$go" build -o "$tmp/" ./tests/crashload
 verify=(-db game.db -verify "$tmp/crashload -mode verify $*" -timeout 60s)
 
 if [ "$(uname -s)" != Linux ] || ! strace -f -o /dev/null true 2>/dev/null; then

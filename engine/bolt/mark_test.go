@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/fileid"
 	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/origin"
 )
 
 // TestHistory_Eras opens a file many times, mostly without a write, and sometimes after its last
@@ -98,7 +98,7 @@ func TestMark_Original(t *testing.T) {
 		return e.report.Check.Whole
 	}
 	require.True(t, whole(), "new")
-	if id := origin.At(path); id.Number == 0 || id.Born == 0 {
+	if id := fileid.At(path); id.Number == 0 || id.Born == 0 {
 		t.Skip("this file system does not tell when a file was made")
 	}
 	require.False(t, whole())

@@ -7,17 +7,17 @@ import (
 	"path/filepath"
 
 	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/claim"
+	"github.com/liap-tui/savepoint/internal/ownership"
 )
 
 // A seat records that the database file beside it was the last to hold the lease, as far as this
 // machine knows. That file may start while the store is down, and after a crash it need not wait
 // for the lease to expire. Nothing else depends on the seat, so it is safe to remove.
 type seat struct {
-	ID        string      `json:"id"`
-	Location  string      `json:"location"`
-	Database  string      `json:"database"`
-	Directory claim.Place `json:"directory"`
+	ID        string          `json:"id"`
+	Location  string          `json:"location"`
+	Database  string          `json:"database"`
+	Directory ownership.Place `json:"directory"`
 }
 
 func (s *Site) seatPath() string { return s.path + ".lease" }
@@ -30,7 +30,7 @@ func (s *Site) readSeat(database string) string {
 	if b, err := os.ReadFile(s.seatPath()); err != nil || json.Unmarshal(b, &was) != nil {
 		return ""
 	}
-	then, now := was.Directory, claim.PlaceOf(filepath.Dir(s.path))
+	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(s.path))
 	same := then.Host == now.Host && then.Path == now.Path || then.Number == now.Number && then.Born == now.Born && now.Born != 0
 	if !same || was.Database != database || was.Location != s.Location() {
 		return ""
@@ -39,7 +39,7 @@ func (s *Site) readSeat(database string) string {
 }
 
 func (s *Site) writeSeat(id, database string) {
-	now := seat{id, s.Location(), database, claim.PlaceOf(filepath.Dir(s.path))}
+	now := seat{id, s.Location(), database, ownership.PlaceOf(filepath.Dir(s.path))}
 	if err := atomicfile.Write(s.seatPath(), func(w io.Writer) error { return json.NewEncoder(w).Encode(now) }); err != nil {
 		s.log.Warn("the lease cannot be recorded beside the file: the next start will need the store to be up", "error", err)
 	}

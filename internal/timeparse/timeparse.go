@@ -1,5 +1,5 @@
-// Package when parses times, both as people type them and as programs print them.
-package when
+// Package timeparse parses times, both as people type them and as programs print them.
+package timeparse
 
 import (
 	"fmt"

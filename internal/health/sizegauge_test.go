@@ -1,4 +1,4 @@
-package gauge
+package health
 
 import (
 	"context"
@@ -34,17 +34,17 @@ func (s *store) size(context.Context) (engine.Size, error) {
 }
 
 // read returns the machines, for how long the store is silent, and how long that took.
-func (s *store) read(g *Gauge) (machines int64, silent, took time.Duration) {
+func (s *store) read(g *SizeGauge) (machines int64, silent, took time.Duration) {
 	began := time.Now()
 	size, silent := g.Read(s.size, 0)
 	return size.Machines, silent, time.Since(began)
 }
 
-// TestGauge_Away: while the store does not answer, the last size is there at once, with the time
+// TestSizeGauge_Unreachable: while the store does not answer, the last size is there at once, with the time
 // since the first call without an answer.
-func TestGauge_Away(t *testing.T) {
+func TestSizeGauge_Unreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g Gauge
+		var g SizeGauge
 		s := &store{takes: time.Millisecond}
 		machines, silent, _ := s.read(&g)
 		assert.EqualValues(t, 1, machines)
@@ -54,8 +54,8 @@ func TestGauge_Away(t *testing.T) {
 		for at := time.Duration(0); at < 100*time.Second; at += 10 * time.Second {
 			machines, silent, took := s.read(&g)
 			assert.EqualValues(t, 1, machines)
-			assert.LessOrEqual(t, took, Patience)
-			assert.InDelta(t, at+Patience, silent, float64(Patience), "after %v", at)
+			assert.LessOrEqual(t, took, sizeTimeout)
+			assert.InDelta(t, at+sizeTimeout, silent, float64(sizeTimeout), "after %v", at)
 			time.Sleep(10*time.Second - took)
 		}
 		assert.LessOrEqual(t, s.asked.Load(), int64(5), "one call at a time")
@@ -68,11 +68,11 @@ func TestGauge_Away(t *testing.T) {
 	})
 }
 
-// TestGauge_Local: a store in the process is waited for, so that a busy machine shows no old size;
+// TestSizeGauge_Local: a store in the process is waited for, so that a busy machine shows no old size;
 // but not for ever.
-func TestGauge_Local(t *testing.T) {
+func TestSizeGauge_Local(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, s := Gauge{Local: true}, &store{takes: time.Second}
+		g, s := SizeGauge{Local: true}, &store{takes: time.Second}
 		for i := range int64(3) {
 			machines, silent, _ := s.read(&g)
 			assert.Equal(t, i+1, machines)
@@ -82,17 +82,17 @@ func TestGauge_Local(t *testing.T) {
 		machines, silent, took := s.read(&g)
 		assert.EqualValues(t, 3, machines)
 		assert.Positive(t, silent)
-		assert.Equal(t, localPatience, took)
+		assert.Equal(t, localSizeTimeout, took)
 		time.Sleep(time.Minute)
 	})
 }
 
-// TestGauge_Slow: a store that is always slow is not away, and its sizes are those of the call
+// TestSizeGauge_Slow: a store that is always slow is not away, and its sizes are those of the call
 // before.
-func TestGauge_Slow(t *testing.T) {
+func TestSizeGauge_Slow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g Gauge
-		s := &store{takes: 2 * Patience}
+		var g SizeGauge
+		s := &store{takes: 2 * sizeTimeout}
 		s.read(&g)
 		for i := range int64(5) {
 			time.Sleep(time.Second)
@@ -104,10 +104,10 @@ func TestGauge_Slow(t *testing.T) {
 	})
 }
 
-// TestGauge_Fresh: each of many that watch gets a size from after it has asked.
-func TestGauge_Fresh(t *testing.T) {
+// TestSizeGauge_Fresh: each of many that watch gets a size from after it has asked.
+func TestSizeGauge_Fresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var g Gauge
+		var g SizeGauge
 		s := &store{takes: time.Millisecond}
 		var all sync.WaitGroup
 		for range 100 {
@@ -122,10 +122,10 @@ func TestGauge_Fresh(t *testing.T) {
 	})
 }
 
-// TestGauge_Errors: after Close nothing is left, and other errors do not mean that the store is
+// TestSizeGauge_Errors: after Close nothing is left, and other errors do not mean that the store is
 // away.
-func TestGauge_Errors(t *testing.T) {
-	var g Gauge
+func TestSizeGauge_Errors(t *testing.T) {
+	var g SizeGauge
 	s := &store{}
 	s.read(&g)
 	s.err = errors.New("not allowed")

@@ -1,6 +1,6 @@
 //go:build darwin || freebsd || netbsd
 
-package origin
+package fileid
 
 import (
 	"os"

@@ -1,6 +1,4 @@
-// Package gauge reads the size of a store for monitoring, without blocking on a store that is
-// unreachable.
-package gauge
+package health
 
 import (
 	"context"
@@ -11,16 +9,17 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Patience is how long Read waits for the store.
-const Patience = 50 * time.Millisecond
+// sizeTimeout is how long Read waits for the store.
+const sizeTimeout = 50 * time.Millisecond
 
-// localPatience replaces Patience for an in-process store. Such a store is late only because the
-// processors are busy, so reporting a stale size would be wrong.
-const localPatience = 5 * time.Second
+// localSizeTimeout replaces sizeTimeout for an in-process store. Such a store is late only because
+// the processors are busy, so reporting a stale size would be wrong.
+const localSizeTimeout = 5 * time.Second
 
-// Gauge holds the last known size of a store. At most one call to the store is in flight, however
-// many goroutines read the Gauge.
-type Gauge struct {
+// A SizeGauge reads the size of a store for monitoring, without blocking on a store that is
+// unreachable. It holds the last known size. At most one call to the store is in flight, however
+// many goroutines read the SizeGauge.
+type SizeGauge struct {
 	Local bool // the store is in this process; set before the first Read
 
 	mu           sync.Mutex
@@ -28,7 +27,7 @@ type Gauge struct {
 	done         chan struct{} // closed when the latest call ends
 	asked        time.Time     // when the latest call began
 	took         time.Duration // duration of the last successful call
-	away         time.Time     // when the first unanswered call began; zero after an answer
+	unanswered   time.Time     // when the first unanswered call began; zero after an answer
 	last         engine.Size
 }
 
@@ -36,15 +35,15 @@ type Gauge struct {
 // silent is how long the store has been unresponsive, or 0 if it is responding. A store counts as
 // slow, not unresponsive, while a call has taken less than least, or if its previous call was slow
 // and this one has taken less than three times as long.
-func (g *Gauge) Read(size func(context.Context) (engine.Size, error), least time.Duration) (s engine.Size, silent time.Duration) {
+func (g *SizeGauge) Read(size func(context.Context) (engine.Size, error), least time.Duration) (s engine.Size, silent time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.refresh(size)
-	since := g.away
-	if g.took > Patience {
+	since := g.unanswered
+	if g.took > sizeTimeout {
 		least = max(least, 3*g.took)
 	}
-	if g.begun > g.ended && since.IsZero() && time.Since(g.asked) >= max(Patience, least) {
+	if g.begun > g.ended && since.IsZero() && time.Since(g.asked) >= max(sizeTimeout, least) {
 		since = g.asked
 	}
 	if !since.IsZero() {
@@ -53,22 +52,22 @@ func (g *Gauge) Read(size func(context.Context) (engine.Size, error), least time
 	return g.last, silent
 }
 
-// refresh waits at most Patience for the result of a call that starts after refresh does. It
+// refresh waits at most sizeTimeout for the result of a call that starts after refresh does. It
 // returns immediately if a call in flight has already taken that long. The caller must hold mu.
-func (g *Gauge) refresh(size func(context.Context) (engine.Size, error)) {
-	patience := Patience
+func (g *SizeGauge) refresh(size func(context.Context) (engine.Size, error)) {
+	timeout := sizeTimeout
 	if g.Local {
-		patience = localPatience
+		timeout = localSizeTimeout
 	}
 	var late <-chan time.Time
 	for want := g.begun + 1; g.ended < want; {
 		if g.begun == g.ended {
 			g.begin(size)
-		} else if time.Since(g.asked) >= patience {
+		} else if time.Since(g.asked) >= timeout {
 			return
 		}
 		if late == nil {
-			timer := time.NewTimer(patience)
+			timer := time.NewTimer(timeout)
 			defer timer.Stop()
 			late = timer.C
 		}
@@ -87,7 +86,7 @@ func (g *Gauge) refresh(size func(context.Context) (engine.Size, error)) {
 }
 
 // begin starts a call to the store, with no timeout.
-func (g *Gauge) begin(size func(context.Context) (engine.Size, error)) {
+func (g *SizeGauge) begin(size func(context.Context) (engine.Size, error)) {
 	g.begun++
 	g.asked = time.Now()
 	done := make(chan struct{})
@@ -100,11 +99,11 @@ func (g *Gauge) begin(size func(context.Context) (engine.Size, error)) {
 		g.ended++
 		switch {
 		case err == nil:
-			g.last, g.took, g.away = s, time.Since(g.asked), time.Time{}
+			g.last, g.took, g.unanswered = s, time.Since(g.asked), time.Time{}
 		case errors.Is(err, engine.ErrClosed):
-			g.last, g.away = engine.Size{}, time.Time{}
-		case errors.Is(err, engine.ErrUnavailable) && g.away.IsZero():
-			g.away = g.asked
+			g.last, g.unanswered = engine.Size{}, time.Time{}
+		case errors.Is(err, engine.ErrUnavailable) && g.unanswered.IsZero():
+			g.unanswered = g.asked
 		}
 	}()
 }

@@ -1,4 +1,4 @@
-package when_test
+package timeparse_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 func TestLogged(t *testing.T) {
@@ -31,17 +31,17 @@ func TestLogged(t *testing.T) {
 		{"1/2/2025 7:22 PM", "mdy", "2025-01-02T19:22:00Z"},
 		{"2025-07-22", "dmy", "2025-07-22T00:00:00Z"},
 	} {
-		got, err := when.Logged(c.text, c.format, now)
+		got, err := timeparse.Logged(c.text, c.format, now)
 		assert.NoError(t, err, c.text)
 		assert.Equal(t, c.want, got.Format(time.RFC3339Nano), c.text)
 	}
 	for _, text := range []string{"0", "2025", "45860.5", "20250231", "20250722.5", "22072025", "2025072219", "250722192255",
 		"01072025192255", "22072025192255", "01/02/2025"} {
-		_, err := when.Logged(text, "", now)
-		assert.ErrorAs(t, err, new(*when.AmbiguousError), text)
+		_, err := timeparse.Logged(text, "", now)
+		assert.ErrorAs(t, err, new(*timeparse.AmbiguousError), text)
 	}
 	for text, format := range map[string]string{"22/07/2025": "mdy", "1/2/2025 13:00 PM": "mdy", "1753212175250": "spreadsheet"} {
-		_, err := when.Logged(text, format, now)
+		_, err := timeparse.Logged(text, format, now)
 		assert.Error(t, err, text)
 	}
 }

@@ -1,4 +1,4 @@
-package when_test
+package timeparse_test
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/internal/long"
-	"github.com/liap-tui/savepoint/internal/when"
+	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
 // printed are the forms in which programs print moments.
@@ -47,17 +47,17 @@ func TestDate(t *testing.T) {
 		zone := time.FixedZone([]string{"", "CET", "EST"}[rng.IntN(3)], (rng.IntN(105)-48)*900)
 		for name, print := range printed {
 			text := print(at.In(zone))
-			got, err := when.Date(text)
+			got, err := timeparse.Date(text)
 			require.NoError(t, err, "%s: %s", name, text)
 			require.Equal(t, at, got, "%s: %s", name, text)
 			if !strings.Contains(name, "seconds") {
-				got, err = when.Past(text, now)
+				got, err = timeparse.Past(text, now)
 				require.NoError(t, err, "%s: %s", name, text)
 				require.Equal(t, at, got, "%s: %s", name, text)
 			}
 		}
 		for unit, v := range map[string]float64{"seconds": float64(at.UnixMicro()) / 1e6, "milliseconds": float64(at.UnixMicro()) / 1e3, "microseconds": float64(at.UnixMicro())} {
-			got, err := when.Number(v)
+			got, err := timeparse.Number(v)
 			require.NoError(t, err)
 			require.Equal(t, at, got, unit)
 		}
@@ -72,18 +72,18 @@ func TestUpTo(t *testing.T) {
 	for range 300 {
 		at := now.Add(-time.Duration(rng.Int64N(int64(3 * time.Hour)))).Truncate(time.Microsecond)
 		for _, form := range []string{time.DateTime, "15:04:05", "2006-01-02 15:04:05.0", "15:04:05.000", "2006-01-02T15:04:05.000000Z"} {
-			got, err := when.UpTo(at.Format(form), now)
+			got, err := timeparse.UpTo(at.Format(form), now)
 			require.NoError(t, err)
 			require.False(t, at.After(got) || got.After(now), "%s as %s is %s", at, at.Format(form), got)
 			require.Equal(t, at.Format(form), got.Format(form))
 		}
 	}
 	for text, want := range map[string]string{"12:00:00": "12:00:00.5", "11:59:59": "11:59:59.999999", "11:59": "11:59:00", "2026-12-22": "00:00:00", "10m": "11:50:00.5"} {
-		got, err := when.UpTo(text, now)
+		got, err := timeparse.UpTo(text, now)
 		require.NoError(t, err)
 		assert.Equal(t, want, got.Format("15:04:05.999999"), text)
 	}
-	_, err := when.UpTo("2026-12-22 12:00:01", now)
+	_, err := timeparse.UpTo("2026-12-22 12:00:01", now)
 	assert.ErrorContains(t, err, "in the future")
 }
 
@@ -95,7 +95,7 @@ func TestPast(t *testing.T) {
 		"01:05+01:00": "2026-12-22 00:05:00", "01:15 Europe/Berlin": "2026-12-21 00:15:00", "2026-12-22 01:05 Europe/Berlin": "2026-12-22 00:05:00",
 		"10m": "2026-12-22 00:00:00", "-10m": "2026-12-22 00:00:00", "1d": "2026-12-21 00:10:00", "1w1d10m": "2026-12-14 00:00:00",
 	} {
-		got, err := when.Past(text, now)
+		got, err := timeparse.Past(text, now)
 		require.NoError(t, err, text)
 		assert.Equal(t, want, got.Format("2006-01-02 15:04:05.999"), text)
 	}
@@ -105,11 +105,11 @@ func TestPast(t *testing.T) {
 		"--10m": "no moment", "+10m": "no moment", "1d-2h": "no moment", "9999w99999d": "no moment", "2026121": "no moment", "12": "no moment",
 		"08:30 CET": "is no time zone", "08:30 PM": "is no time zone", "08:30 Europe/Atlantis": "not known here", "08:30+25:00": "no offset", "08:30+01:75": "no offset",
 	} {
-		_, err := when.Past(text, now)
+		_, err := timeparse.Past(text, now)
 		assert.ErrorContains(t, err, want, text)
 	}
 	for _, text := range []string{"08:30", "10m", "1957", "soon"} {
-		_, err := when.Date(text)
+		_, err := timeparse.Date(text)
 		assert.ErrorContains(t, err, text+" is no time", "only a person means such a text")
 	}
 }
@@ -133,7 +133,7 @@ func TestPast_ClocksChange(t *testing.T) {
 	} {
 		now, err := time.Parse(time.RFC3339, c.now)
 		require.NoError(t, err)
-		got, err := when.Past(c.text, now)
+		got, err := timeparse.Past(c.text, now)
 		if err != nil {
 			assert.ErrorContains(t, err, c.want)
 			continue

@@ -1,7 +1,7 @@
-// Package claim tracks which database owns the data that is kept outside a database file: machine
+// Package ownership tracks which database owns the data that is kept outside a database file: machine
 // keys, archived records and mirrored snapshots. A copy of a file can read all of the original's
 // external data, and both files may remain in use.
-package claim
+package ownership
 
 import (
 	"crypto/rand"
@@ -14,13 +14,13 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/origin"
+	"github.com/liap-tui/savepoint/internal/fileid"
 )
 
 // Place is the location of a database file. It is zero for a database without a file.
 type Place struct {
 	Host, Path   string
-	Number, Born uint64 // the file's identity; see package origin
+	Number, Born uint64 // the file's identity; see package fileid
 }
 
 // PlaceOf returns the Place of the file at path.
@@ -32,7 +32,7 @@ func PlaceOf(path string) Place {
 		path = real
 	}
 	host, _ := os.Hostname() // if the name is unknown, this counts as a different host
-	id := origin.At(path)
+	id := fileid.At(path)
 	return Place{strings.ToValidUTF8(host, "?"), strings.ToValidUTF8(path, "?"), id.Number, id.Born}
 }
 

@@ -1,6 +1,6 @@
-// Package outbox delivers values asynchronously to a store that may be slow, fail, block or panic.
+// Package mirrorqueue delivers values asynchronously to a store that may be slow, fail, block or panic.
 // Callers wait for the store only if they choose to.
-package outbox
+package mirrorqueue
 
 import (
 	"container/list"

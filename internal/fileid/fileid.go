@@ -1,8 +1,8 @@
-// Package origin distinguishes a file from a copy of it.
+// Package fileid distinguishes a file from a copy of it.
 //
 // File systems reuse the inode numbers of removed files; ext4 often does so for the very next file.
 // An inode number therefore identifies a file only in combination with the file's creation time.
-package origin
+package fileid
 
 import "os"
 

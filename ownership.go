@@ -9,8 +9,8 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/claim"
 	"github.com/liap-tui/savepoint/internal/erasure"
+	"github.com/liap-tui/savepoint/internal/ownership"
 )
 
 // owns reports whether the database may delete a segment.
@@ -47,9 +47,9 @@ func (db *DB) readClaim() {
 	if db.opt.KeyStore == nil && db.opt.Archive == nil && len(db.opt.Mirrors) == 0 {
 		return
 	}
-	var place claim.Place
+	var place ownership.Place
 	if db.opt.Engine == nil && db.path != Memory {
-		place = claim.PlaceOf(db.path)
+		place = ownership.PlaceOf(db.path)
 	}
 	err := db.noteClaim(place)
 	if err == nil {
@@ -71,7 +71,7 @@ func (db *DB) claimNewFile() {
 	if c.Place.Path == "" {
 		return
 	}
-	c.Place = claim.PlaceOf(c.Place.Path)
+	c.Place = ownership.PlaceOf(c.Place.Path)
 	old, err := db.eng.Note(ctx, noteClaim)
 	b, encoded := c.Bytes()
 	if err = errors.Join(err, encoded); err == nil {
@@ -82,13 +82,13 @@ func (db *DB) claimNewFile() {
 	}
 }
 
-func (db *DB) noteClaim(place claim.Place) error {
+func (db *DB) noteClaim(place ownership.Place) error {
 	for { // Another process may update the note concurrently.
 		old, err := db.eng.Note(db.background, noteClaim)
 		if err != nil {
 			return err
 		}
-		if db.claim, err = claim.Parse(old); err != nil {
+		if db.claim, err = ownership.Parse(old); err != nil {
 			return err
 		}
 		if db.opt.ReadOnly {
@@ -98,7 +98,7 @@ func (db *DB) noteClaim(place claim.Place) error {
 			if !db.claim.Inherit(tag, place) {
 				return nil
 			}
-		} else if !db.claim.MoveTo(place, claim.Taken) {
+		} else if !db.claim.MoveTo(place, ownership.Taken) {
 			return nil
 		}
 		if old == nil {
