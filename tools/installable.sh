@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Installs the last commit as programs outside of the checkout do: from a git host, and from a module proxy that has it as a
-# release. With both it follows the README's first screen, runs the example, and builds a program that uses each of our modules.
-# usage: tools/installable.sh MODULE-FOLDER...
+# Installs the latest commit as a user would: from a git host, and from a module proxy that serves it
+# as a release. With each source it follows the README's first screen, runs the example, and builds a
+# program that imports each of our modules.
+#
+# usage: tools/installable.sh MODULE-DIRECTORY...
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,10 +18,10 @@ t=$(mktemp -d)
 trap 'chmod -R u+w "$t"; rm -rf "$t"' EXIT
 readme=$PWD/README.md
 proxies=$("$go" env GOPROXY)
-others="file://$("$go" env GOMODCACHE)/cache/download,$proxies" # those of other projects
-export GOFLAGS="${GOFLAGS:-} -trimpath '-gcflags=$root/...=-N -l -dwarf=false'" GOWORK=off GOSUMDB=off # each version is compiled anew
+others="file://$("$go" env GOMODCACHE)/cache/download,$proxies" # the sources of third-party modules
+export GOFLAGS="${GOFLAGS:-} -trimpath '-gcflags=$root/...=-N -l -dwarf=false'" GOWORK=off GOSUMDB=off # unoptimized, because each version is compiled again
 
-# release COMMIT VERSION MODULE-FOLDER puts a module into the proxy, its files too if it has to be built.
+# release COMMIT VERSION MODULE-DIRECTORY adds a module to the proxy, with its files if it is built.
 release() {
 	local commit=$1 version=$2 dir=$3 mod at
 	mod=$root${dir:+/$dir}
@@ -41,7 +43,7 @@ install_s3_command() {
 	"$go" version -m "$command" | grep "mod[[:space:]]*$root/s3[[:space:]]"
 }
 
-# use NAME MODULE-FOLDER... is the stranger.
+# use NAME MODULE-DIRECTORY... installs and uses the modules as a new user would.
 use() {
 	local dir=$t/from-$1 uses=()
 	shift

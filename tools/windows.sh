@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# Runs as Windows programs, under Wine: the short tests of the root, those of engine/bolt whose names match, and what the README's first
-# page has: a program that plays a move each time, and one that is killed and goes on. usage: tools/windows.sh PATTERN
-# Wine 8 lacks two things that Go's standard library asks of Windows, so these programs are compiled with files of it changed: random
-# bytes come from the older function, and a file that cannot be removed in the newest way is removed in the one before.
+# Runs tests as Windows programs under Wine: the short tests of the root package, the tests of
+# engine/bolt that match PATTERN, and the README's two programs, one of which is killed and resumes.
+#
+# usage: tools/windows.sh PATTERN
+#
+# Wine 8 lacks two functions that Go's standard library calls on Windows, so the programs are compiled
+# with a patched library, which falls back to older functions for random bytes and for removing files.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -26,7 +29,7 @@ esac
 out=$PWD/bin/.windows # hidden from ./...
 mkdir -p "$out"
 replaced=()
-# change FILE COMMAND-OF-SED replaces a file of the standard library, which has to be as it is expected.
+# change FILE SED-COMMAND patches a file of the standard library, and fails if nothing matches.
 change() {
 	local to=$out/${1//\//_}
 	sed "$2" "$src/$1" >"$to"
@@ -40,12 +43,12 @@ dll="'a', 'd', 'v', 'a', 'p', 'i', '3', '2', '.', 'd', 'l', 'l', 0"
 change runtime/os_windows.go "s/^\(\tbcryptprimitivesdll *= \[...\]uint16{\).*/\1$dll}/; s/ProcessPrng\\\\000/SystemFunction036\\\\000/"
 change internal/syscall/windows/zsyscall_windows.go 's/sysdll.Add("bcryptprimitives.dll")/sysdll.Add("advapi32.dll")/; s/NewProc("ProcessPrng")/NewProc("SystemFunction036")/'
 change internal/syscall/windows/at_windows.go 's/^\tcase STATUS_INVALID_INFO_CLASS,/\tcase NTStatus(0xC0000002), STATUS_INVALID_INFO_CLASS,/'
-change testing/testing.go 's/c.Errorf("TempDir RemoveAll cleanup/c.Logf("TempDir RemoveAll cleanup/' # a test that stops an engine as a crash would leaves its map, and so the file
+change testing/testing.go 's/c.Errorf("TempDir RemoveAll cleanup/c.Logf("TempDir RemoveAll cleanup/' # a simulated crash leaves the file mapped, so it cannot be removed
 (IFS=,; echo "{\"Replace\": {${replaced[*]}}}") >"$out/overlay.json"
 
 export WINEPREFIX=$out/prefix WINEDEBUG=-all
 temp=$(mktemp -d -p "$([ -w /dev/shm ] && echo /dev/shm || echo "$out")")
-trap 'wineserver -k || true; rm -rf "$temp"' EXIT # what Wine has started ends a while after the last test
+trap 'wineserver -k || true; rm -rf "$temp"' EXIT # the server of Wine outlives the last test
 wineboot -i >/dev/null 2>&1
 users=$WINEPREFIX/drive_c/users/$(id -un)
 rm -rf "$users/Temp" && ln -s "$temp" "$users/Temp"
@@ -60,7 +63,7 @@ sed -n '/^<!-- from: examples.quickstart/,/^```$/p' README.md | sed '1,2d; $d' >
 cd "$temp"
 "$wine" first.exe && "$wine" first.exe | tee second
 grep -q '^move 2: ' second || { echo "the second run does not go on with the first" >&2; exit 1; }
-# play LINE plays until the program has printed a line with that, and for two seconds more; then it kills the program.
+# play TEXT runs the program until two seconds after it has printed TEXT, and then kills it.
 play() {
 	"$wine" liaptui.exe -games 0 >played 2>&1 &
 	for ((i = 0; i < 300; i++)); do grep -q "$1" played && break; sleep 0.2; done

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Writes testdata/compat/RELEASE with the code of a release. The tests of later releases open those
+# databases.
+#
+# usage: tools/compat.sh RELEASE [COMMIT]
+#
+# COMMIT defaults to the tag RELEASE.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+if [ -z "${1:-}" ]; then
+	echo "usage: make compat RELEASE=name [COMMIT=commit]" >&2
+	exit 2
+fi
+go=${GO:-go}
+out=$PWD/testdata/compat/$1
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+
+# The library is that of the release, but the programs that write the databases are the current ones.
+git archive "${2:-$1}" | tar -x -C "$tmp"
+mkdir "$out"
+rm -rf "$tmp/internal/compat"
+cp -r internal/compat "$tmp/internal"
+"$go" run -C "$tmp" ./internal/compat/write "$out"
+for module in engine/postgres engine/etcd/etcdtest; do
+	cp "$module/compat_test.go" "$tmp/$module"
+	COMPAT_WRITE=$out "$go" test -C "$tmp/$module" -count=1 -run '^TestReleases_Shards$' .
+done

@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Runs every fuzz target of the given modules.
+#
+# usage: tools/fuzz.sh FUZZTIME MODULE-DIRECTORY...
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+fuzztime=$1
+shift
+
+go_test() { "${GO:-go}" test -timeout "${TIMEOUT:-20m}" "$@"; }
+
+# targets turns the output of go test -list into lines of the form "package name".
+targets() {
+	awk '
+		/^Fuzz/ { names[++n] = $1; next }
+		/^ok/ { for (i = 1; i <= n; i++) print $2, names[i] }
+		{ n = 0 }
+	'
+}
+
+fuzz_module() (
+	cd "$1"
+	if ! list=$(go_test -list '^Fuzz' ./...); then
+		echo "$list"
+		exit 1
+	fi
+	targets <<<"$list" | while read -r package name; do
+		echo "fuzz $package $name for $fuzztime"
+		go_test -run '^$' -fuzz "^$name\$" -fuzztime "$fuzztime" "$package" </dev/null
+	done
+)
+
+for dir in "$@"; do
+	fuzz_module "$dir"
+done
