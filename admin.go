@@ -31,7 +31,7 @@ func (db *DB) serveAdmin() {
 		},
 	}, db.log)
 	if err != nil {
-		db.log.Error("there is no admin socket: the command line cannot look into the database while it is open", "path", db.path, "error", err)
+		db.log.Error("cannot create the admin socket: the command-line tool cannot inspect the database while it is open", "path", db.path, "error", err)
 		return
 	}
 	db.admin = s

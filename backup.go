@@ -164,7 +164,7 @@ func (db *DB) closeContinuous(ctx context.Context) error {
 		err = db.continuous.Close(ctx)
 	}
 	if err != nil {
-		db.log.Warn("the database is closed, and its continuous backup is behind", "error", err)
+		db.log.Warn("the database was closed before its continuous backup caught up", "error", err)
 	}
 	return err
 }
@@ -236,7 +236,7 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 // that a copy missed.
 func AdoptCopy(path string, keys ...encryption.Keys) (engine.CopyReport, error) {
 	if path == "" {
-		return engine.CopyReport{}, errors.New("savepoint: adopt a copy: the path is empty: name a file")
+		return engine.CopyReport{}, errors.New("savepoint: adopt copy: the path is empty: name a file")
 	}
 	o := bolt.Options{AdoptCopy: true, MustExist: true, Version: libraryVersion}
 	if len(keys) > 0 {
@@ -244,11 +244,11 @@ func AdoptCopy(path string, keys ...encryption.Keys) (engine.CopyReport, error) 
 	}
 	e, err := bolt.Open(path, &o)
 	if err != nil {
-		return engine.CopyReport{}, outwardf("adopt the copy %s: %w", path, err)
+		return engine.CopyReport{}, outwardf("adopt copy %s: %w", path, err)
 	}
 	report := *e.OpenReport().Copy
 	if err := e.Close(); err != nil {
-		return report, outwardf("adopt the copy %s: %w", path, err)
+		return report, outwardf("adopt copy %s: %w", path, err)
 	}
 	return report, nil
 }

@@ -56,7 +56,7 @@ func (b *backedUp) Name() string { return record.SourceBackup }
 // last full copy was made after the corruption or after a salvage, it tries earlier points.
 func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *machinelog.Copy, err error) {
 	if ctx.Value(onRequest{}) == nil {
-		return nil, errors.New("only Store.Recover asks the continuous backup")
+		return nil, errors.New("only Store.Recover reads from the continuous backup")
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -27,7 +27,7 @@ func (db *DB) openURLs(ctx context.Context) (err error) {
 			err = offsite.CheckKeyStore(ctx, o.KeyStore, db.log)
 		}
 		if err != nil {
-			return fmt.Errorf("the key store %s: %w", settings.Redact(o.KeyStoreURL), err)
+			return fmt.Errorf("key store %s: %w", settings.Redact(o.KeyStoreURL), err)
 		}
 	}
 	if o.Backup.URL == "" || db.path == Memory || db.path == "" {
@@ -72,14 +72,14 @@ func (db *DB) backupError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the backup %s: %w", settings.Redact(db.opt.Backup.URL), err)
+	return fmt.Errorf("backup %s: %w", settings.Redact(db.opt.Backup.URL), err)
 }
 
 // noteChosen records when a restored or copied file was put in place, before the first write makes
 // it an ordinary file. See offsite.File.
 func (db *DB) noteChosen(ctx context.Context) {
 	if err := db.setNote(ctx, noteChosen, []byte(db.modified.UTC().Format(time.RFC3339Nano))); err != nil {
-		db.log.Warn("it cannot be recorded that the file was restored: a backup URL with later records will refuse it", "error", err)
+		db.log.Warn("cannot record that the file was restored: it will be rejected if the backup URL has later records", "error", err)
 	}
 }
 

@@ -23,7 +23,7 @@ func (db *DB) timeOfRecords(m *machine, read time.Time) (int64, error) {
 func storedNow(t time.Time) (int64, error) {
 	us := t.UnixMicro()
 	if time.UnixMicro(us).Unix() != t.Unix() {
-		return 0, fmt.Errorf("the time %v of Options.Now cannot be stored: use one within 290,000 years of 1970", t)
+		return 0, fmt.Errorf("the time %v from Options.Now cannot be stored: use one within 290,000 years of 1970", t)
 	}
 	return us, nil
 }

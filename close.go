@@ -89,7 +89,7 @@ func (db *DB) Shutdown(ctx context.Context) error {
 		}
 	case <-ctx.Done():
 		time.AfterFunc(commitGrace, db.endCommits) // A responsive store still gets the queued writes.
-		errs = append(errs, fmt.Errorf("close %s: writes are still running, and the database is closed after them: %w", db.path, context.Cause(ctx)))
+		errs = append(errs, fmt.Errorf("close %s: writes are still running, and the database will close when they finish: %w", db.path, context.Cause(ctx)))
 	}
 	return outward(errors.Join(errs...))
 }

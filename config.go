@@ -199,7 +199,7 @@ var configurable = []setting{
 	{"admin.socket", "ADMIN_SOCKET", "Admin", whether(func(o *Options) *bool { return &o.Admin })},
 	{"vacuum.at_open", "VACUUM_AT_OPEN", "VacuumAtOpen", func(o *Options, text string) (err error) {
 		if o.VacuumAtOpen, err = strconv.ParseFloat(text, 64); err != nil || !(o.VacuumAtOpen > 0 && o.VacuumAtOpen <= 1) {
-			o.VacuumAtOpen, err = 0, errors.New("use a share above 0 and up to 1, such as 0.5")
+			o.VacuumAtOpen, err = 0, errors.New("use a fraction greater than 0 and at most 1, such as 0.5")
 		}
 		return err
 	}},
@@ -272,7 +272,7 @@ func (c *configuration) apply(s *settings.Setting) (sets string, err error) {
 		if len(s.List) == 0 && s.Text == "" {
 			return "", nil
 		}
-		return "", errors.New("there are no further stores for events, all are in the database's file: remove it")
+		return "", errors.New("additional event stores are not supported, because all events are in the database file: remove this setting")
 	}
 	i := slices.IndexFunc(configurable, func(known setting) bool { return known.key == s.Key })
 	if i < 0 {
@@ -297,13 +297,13 @@ func unknownSetting(key string) string {
 		known = append(known, s.key)
 	}
 	if slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") }) {
-		return `it is a group: put its settings in {}, as in {"cache": {"size": 1000}}`
+		return `this is a group of settings: put its settings in {}, as in {"cache": {"size": 1000}}`
 	}
 	if near := settings.Nearest(key, known); near != "" {
-		return "there is no such setting: is it " + near + "?"
+		return "unknown setting: did you mean " + near + "?"
 	}
 	slices.Sort(known)
-	return "there is no such setting: use one of " + strings.Join(known, ", ")
+	return "unknown setting: use one of " + strings.Join(known, ", ")
 }
 
 // mirrors sets Options.Mirrors from a list of directories. A bare name is rejected, because it
@@ -320,7 +320,7 @@ func (c *configuration) mirrors(s *settings.Setting) error {
 	var all []mirror.Mirror
 	for _, path := range paths {
 		if !strings.ContainsAny(path, `/\`) {
-			return fmt.Errorf("%q is no path of a directory: use one such as /mnt/other/games, or remove it", path)
+			return fmt.Errorf("%q is not a directory path: use one such as /mnt/other/games, or remove it", path)
 		}
 		if err := checkPath(path); err != nil {
 			return err
@@ -353,15 +353,15 @@ func checkPath(path string) error {
 	case strings.Contains(path, "://"):
 		return errURLForPath
 	case first == "~":
-		return fmt.Errorf("%q begins with ~, which only a shell replaces: write the whole path", path)
+		return fmt.Errorf("%q begins with ~, which only a shell expands: write the full path", path)
 	case first == `"` || first == "'":
-		return fmt.Errorf("%q has quotes around it, which belong to the name here: remove them", path)
+		return fmt.Errorf("%q is in quotes, which would become part of the name: remove them", path)
 	case strings.TrimSpace(path) != path || strings.ContainsFunc(path, unicode.IsControl):
-		return fmt.Errorf("%q has a blank or a line end at its begin or end: remove it", path)
+		return fmt.Errorf("%q has leading or trailing white space, or a control character: remove it", path)
 	}
 	if before, after, ok := strings.Cut(path, ","); ok && before != "" {
 		if after = strings.TrimSpace(after); after != "" && (strings.ContainsAny(after[:1], `/\~.`) || filepath.VolumeName(after) != "") {
-			return fmt.Errorf("%q are several paths with commas between them: put %q between them, or use a list in a file", path, string(filepath.ListSeparator))
+			return fmt.Errorf("%q is a comma-separated list of paths: separate them with %q, or use a list in a file", path, string(filepath.ListSeparator))
 		}
 	}
 	return nil
@@ -376,7 +376,7 @@ func (c *configuration) eventSourcing(s *settings.Setting) error {
 	}
 	if i := slices.IndexFunc(c.all, func(o settings.Setting) bool { return o.Key == "strategy" && o.Is != settings.Null }); i >= 0 {
 		if name := c.all[i].Text; on == (name == SnapshotOnly.String()) {
-			return fmt.Errorf("strategy is %s in line %d: remove one of them", name, c.all[i].Line)
+			return fmt.Errorf("conflicts with strategy %s on line %d: remove one of the two settings", name, c.all[i].Line)
 		}
 		return nil
 	}
@@ -400,9 +400,9 @@ func (c *configuration) recoveryStrategies(s *settings.Setting) error {
 		i := slices.Index(order, strings.ToLower(name))
 		switch {
 		case i < 0:
-			return fmt.Errorf("%q is none of %q; other points are for Store.Recover, which a program calls", name, order)
+			return fmt.Errorf("%q is not one of %q; to recover to another point, call Store.Recover from the application", name, order)
 		case i <= at:
-			return fmt.Errorf("the order is always %q: put %q in its place", order, name)
+			return fmt.Errorf("the order is always %q: move %q accordingly", order, name)
 		}
 		at = i
 	}
@@ -414,7 +414,7 @@ func (c *configuration) recoveryStrategies(s *settings.Setting) error {
 func parseWhole(text string) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 1 {
-		return 0, fmt.Errorf("use a whole number from 1 to %d, written in digits only", math.MaxInt32)
+		return 0, fmt.Errorf("use an integer from 1 to %d, written in digits only", math.MaxInt32)
 	}
 	return n, nil
 }

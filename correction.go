@@ -57,7 +57,7 @@ func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) 
 	}
 	// A compaction may have removed the records from which the Rebuild computed this state.
 	if c.states[s.seq] == nil || c.head.Base > 0 && c.stale {
-		return fmt.Errorf("%w: the state after record %d is from before the Rebuild in record %d, and the records needed to correct it are gone", ErrCompacted, s.seq, rebuilt)
+		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, and the records needed to correct it are gone", ErrCompacted, s.seq, rebuilt)
 	}
 	st, err := k.decode(c.states[s.seq])
 	if err == nil {

@@ -30,7 +30,7 @@ const sumEvery = 64
 func sumState(k *kind, enc []byte) (record.StateSum, error) {
 	sum, err := codec.ContentSum(enc)
 	if err != nil {
-		return record.StateSum{}, fmt.Errorf("the digest of the state: %w", err)
+		return record.StateSum{}, fmt.Errorf("compute state digest: %w", err)
 	}
 	return record.StateSum{Shape: k.shape, Sum: sum}, nil
 }
@@ -118,7 +118,7 @@ func (db *DB) keepSums(left []*machine, swept bool) {
 	for _, m := range left {
 		l, err := db.lateSumOf(m)
 		if err != nil {
-			db.log.Warn("no digest of a state is kept", "kind", m.kind.name, "id", m.id, "error", err)
+			db.log.Warn("cannot compute the state digest of a machine, so none is stored", "kind", m.kind.name, "id", m.id, "error", err)
 			continue
 		}
 		s.add(m.key, l)
@@ -133,7 +133,7 @@ func (db *DB) keepSums(left []*machine, swept bool) {
 	db.tasks.Go(func() {
 		err := db.storeSums(db.background)
 		if err != nil && db.background.Err() == nil {
-			db.log.Warn("digests of states were not stored", "error", err)
+			db.log.Warn("cannot store state digests", "error", err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

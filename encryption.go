@@ -48,7 +48,7 @@ func (db *DB) keys(doing string, call func(engine.Rekeyer) ([]engine.KeyUse, err
 	}
 	r, ok := contract.As[engine.Rekeyer](db.eng)
 	if !ok {
-		return nil, outwardf("%s %s: %w: the engine does not encrypt", doing, db.path, ErrUnsupported)
+		return nil, outwardf("%s %s: %w: the engine does not support encryption", doing, db.path, ErrUnsupported)
 	}
 	use, err := call(r)
 	if err != nil {

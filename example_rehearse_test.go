@@ -40,6 +40,6 @@ func ExampleDB_Rehearse() {
 	must(err)
 	fmt.Println(db.Rehearse(ctx))
 	// Output:
-	// savepoint: rehearse: the program fails on stored data: 1 problem:
-	// 	wallet "ann": record 1 (earned): a replay differs from the stored snapshot 1, but not after record 0: Gold: 9 != 10 (events since the last stored state: earned)
+	// savepoint: rehearse: the application fails on stored data: 1 problem:
+	// 	wallet "ann": record 1 (earned): a replay differs from the stored snapshot 1 (they last matched at record 0): Gold: 9 != 10 (events since the last stored state: earned)
 }

@@ -195,7 +195,7 @@ func Example_rulesThatNobodyWouldAsk() {
 	_, err = savepoint.Register(db, savepoint.Kind[Whist]{Name: "whist", Events: savepoint.Events[Whist]{"bid": Bid{}}})
 	fmt.Println(err)
 	// Output:
-	// savepoint: kind "whist" cannot be registered: event "bid": its func (*savepoint_test.Bid) Check(*savepoint_test.Whist, savepoint.Meta) error would never be called: declare func (savepoint_test.Bid) Check(*savepoint_test.Whist, savepoint.Meta) error, or give the method another name if it is not for the rules
+	// savepoint: kind "whist" cannot be registered: event "bid": its func (*savepoint_test.Bid) Check(*savepoint_test.Whist, savepoint.Meta) error would never be called: declare func (savepoint_test.Bid) Check(*savepoint_test.Whist, savepoint.Meta) error, or rename the method if it does not check the rules
 }
 
 var _ = Lobby{}.members // Register refuses the field

@@ -51,12 +51,12 @@ func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
 		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrDiskFull), errors.Is(err, ErrInDoubt):
 			r.away.Store(int64(time.Since(r.began) + timersPause))
 			r.queue.Delayed(c, now, 0)
-			r.complain("the timers wait for the store", c.ID, err)
+			r.complain("timers are delayed until the store is available", c.ID, err)
 		case errors.Is(err, ErrAborted), errors.Is(err, ErrBusy), errors.Is(err, ErrConflict):
 			r.queue.Delayed(c, now, timersPause)
 		default:
 			r.queue.Rejected(c, now, err)
-			r.complain("the event of a timer is refused", c.ID, err)
+			r.complain("a timer's event was rejected", c.ID, err)
 		}
 	}()
 	if f.expire != nil {
@@ -81,7 +81,7 @@ func (f *firing) write(ctx context.Context) error {
 // callExpire lets the application handle a deadline, and checks that it has saved a different one.
 // The machine is not locked during the call, which takes the game's own lock first.
 func (f *firing) callExpire(ctx context.Context) (err error) {
-	defer guard("the function of RunTimers", &err)
+	defer guard("the RunTimers callback", &err)
 	deadline, called := f.overdue, f.db.opt.Now()
 	allowed := f.queue.Allowed(f.ID, maxExpires)
 	if allowed == 0 {
@@ -98,7 +98,7 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	case next.IsZero(), next.After(deadline) && next.Before(called): // The game waits, or is catching up.
 		allowed = 0
 	case next.Equal(deadline) && !f.replaced.Load():
-		return fmt.Errorf("the deadline %s is still stored after the function of RunTimers has returned: it must save the game with a later deadline, or none", deadline)
+		return fmt.Errorf("the deadline %s is still stored after the RunTimers callback returned: it must save the game with a later deadline, or none", deadline)
 	}
 	if f.queue.Allow(f.ID, allowed-1); !f.overdue.IsZero() {
 		f.queue.Set(f.ID, f.Timer)
@@ -142,7 +142,7 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 			return nil
 		}
 		if ev == nil {
-			return fmt.Errorf("%w: Timer returns the time %s and no event", ErrBadEvent, at)
+			return fmt.Errorf("%w: Timer returned the time %s but no event", ErrBadEvent, at)
 		}
 		if moment = max(moment, due); allowed == 0 {
 			horizon := moment
@@ -180,8 +180,8 @@ func (d *draft) appendTimed(ev any) error {
 func (f *firing) notDue(at time.Time, h *record.Head) {
 	t := timerAt(at, h)
 	if f.State == t.State && f.At != t.At && f.deadline.IsZero() {
-		f.complain("Timer returns another time for the same state: it may depend on nothing else, such as a clock, or it never fires", f.ID,
-			fmt.Errorf("it was %s, and is %s", stored(f.At), at))
+		f.complain("Timer returned a different time for the same state, so it may never fire: it must depend only on the state, not on a clock", f.ID,
+			fmt.Errorf("the time changed from %s to %s", stored(f.At), at))
 	}
 	f.queue.Allow(f.ID, -1)
 	f.queue.Set(f.ID, t)

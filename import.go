@@ -56,7 +56,7 @@ func (d carrier) carry(ctx context.Context) error {
 	}
 	switch {
 	case r.Seq > d.seq+1 && r.Name != replacedName && !r.AfterGap:
-		return fmt.Errorf("record %d follows record %d, and has no whole state", r.Seq, d.seq)
+		return fmt.Errorf("record %d follows record %d but does not contain a full state", r.Seq, d.seq)
 	case r.Seq > d.seq+1:
 		d.h.Gaps = append(d.h.Gaps, record.Gap{From: d.seq + 1, To: r.Seq - 1})
 		d.seq = r.Seq - 1
@@ -74,13 +74,13 @@ func (d carrier) carry(ctx context.Context) error {
 		env.From = cmp.Or(r.From, env.From)
 	}
 	if r.From != "" && r.From != env.From {
-		return fmt.Errorf("record %d is from phase %q, and the machine is in %q: correct the phase, or leave it out", d.seq+1, r.From, env.From)
+		return fmt.Errorf("record %d starts in phase %q, but the machine is in %q: correct the phase or omit it", d.seq+1, r.From, env.From)
 	}
 	if err := d.carryRecord(&env); err != nil {
 		return err
 	}
 	if r.To != "" && r.To != d.h.Phase && r.To != env.To {
-		return fmt.Errorf("record %d is to phase %q, and leads to %q: correct the phase, or leave it out", d.seq, r.To, d.h.Phase)
+		return fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.seq, r.To, d.h.Phase)
 	}
 	if !d.verbatim(version) || d.snaps.current {
 		return nil
@@ -91,7 +91,7 @@ func (d carrier) carry(ctx context.Context) error {
 	case r.Name == replacedName:
 		d.stateSnapshot(version, env.Payload, record.SnapshotEveryWrite, nil)
 	case !d.canSnapshot():
-		return fmt.Errorf("%w: a kind under SnapshotOnly cannot store an event of version %s: convert it to version %s", ErrUnsupported, unpackVersion(version), k.version)
+		return fmt.Errorf("%w: a kind with the SnapshotOnly strategy cannot store an event of version %s: convert it to version %s", ErrUnsupported, unpackVersion(version), k.version)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (d carrier) carryRecord(env *record.Envelope) error {
 	case r.Name == replacedName:
 		return d.carryState(env)
 	case d.h.Deleted && !(r.History && r.Name == deletedName):
-		return fmt.Errorf("%w: a record with a whole state has to come first", ErrDeleted)
+		return fmt.Errorf("%w: a record with a full state must come first", ErrDeleted)
 	case r.Unknown != nil && !d.verbatim(env.Version):
 		return r.Unknown
 	case r.Name == deletedName, r.Name == markedName:
@@ -123,7 +123,7 @@ func (d carrier) carryRecord(env *record.Envelope) error {
 	case d.verbatim(env.Version):
 		return d.carryOther(env)
 	case d.seq > 0 && (k.upcasts(d.h.Version) || env.Version != k.packed && env.Version != d.h.Version):
-		return fmt.Errorf("%w: the machine is of version %s: migrate it first", ErrConflict, unpackVersion(d.h.Version))
+		return fmt.Errorf("%w: the machine is at version %s: migrate it first", ErrConflict, unpackVersion(d.h.Version))
 	}
 	return d.carryEvent(env)
 }
@@ -316,7 +316,7 @@ func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte
 func (d carrier) startFrom(version uint64) error {
 	m, k, r := d.m, d.m.kind, d.r
 	if d.seq != 0 {
-		return errors.New("only a new machine has a first state")
+		return errors.New("only a new machine can be given an initial state")
 	}
 	first := r.First
 	if first == nil && k.patched != nil { // A game of package keep starts empty in every version.
@@ -363,7 +363,7 @@ func (d carrier) addFirst(version uint64, phase string, created int64, state []b
 func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	if m.seq != d.h.Base {
-		return fmt.Errorf("%w: the machine has records already", ErrConflict)
+		return fmt.Errorf("%w: the machine already has records", ErrConflict)
 	}
 	if s.Version == 0 {
 		s.Version = k.packed
@@ -413,7 +413,7 @@ func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	d.now = s.Time
 	if s.State == nil && d.detached() {
-		return errors.New("a snapshot after missing records needs its state")
+		return errors.New("a snapshot after missing records must include its state")
 	}
 	if s.State == nil && !d.verbatim(d.h.Version) {
 		return d.snapshot(s.Reason, s.Tags)

@@ -426,7 +426,7 @@ type census struct {
 	corrupt bool                 // the engine has heads of an unknown kind
 }
 
-var errCommitting = errors.New("a commit is taking long")
+var errCommitting = errors.New("a commit is taking too long")
 
 // takeCensus counts the machines outside s, between two commits of this process. It fails with
 // errCommitting rather than wait for a commit that is blocked, for example by DB.Pause.

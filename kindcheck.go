@@ -43,13 +43,13 @@ func (k *kind) validate(problem func(string, ...any)) {
 		problem("%v", err)
 	}
 	if !k.phases && len(k.final) > 0 {
-		problem("Final lists phases, and there is no Phase that names them: set Kind.Phase, or remove Final")
+		problem("Final lists phases, but the kind has no Phase function: set Kind.Phase, or remove Final")
 	}
 	if err := k.onConflict.validate(k.merge != nil); err != nil {
 		problem("%v", err)
 	}
 	if k.revisions > HashedRevisions {
-		problem("naming of revisions %d does not exist: set Kind.Revisions to one of the RevisionNaming constants", uint8(k.revisions))
+		problem("unknown revision naming %d: set Kind.Revisions to one of the RevisionNaming constants", uint8(k.revisions))
 	}
 }
 
@@ -81,7 +81,7 @@ func (k *kind) examineTypes() []string {
 // its rules would never run. It returns a description of the problem, or "" if the event is a
 // Checker or has no Check.
 func ignoredCheck(event, state reflect.Type) string {
-	want := fmt.Sprintf("declare func (%s) Check(%s, %s) error, or give the method another name if it is not for the rules",
+	want := fmt.Sprintf("declare func (%s) Check(%s, %s) error, or rename the method if it does not check the rules",
 		event, reflect.PointerTo(state), metaType)
 	m, ok := event.MethodByName("Check")
 	if !ok && event.Kind() != reflect.Pointer {
@@ -93,7 +93,7 @@ func ignoredCheck(event, state reflect.Type) string {
 			elem = event.Elem()
 		}
 		if in := hiddenCheck(elem); in != "" {
-			return fmt.Sprintf("the Check of its embedded %s would never be called, because another Check beside it hides it: %s", in, want)
+			return fmt.Sprintf("the Check of its embedded %s would never be called, because another Check at the same depth hides it: %s", in, want)
 		}
 		return ""
 	}

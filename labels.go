@@ -12,11 +12,11 @@ const maxLabels = 64 // per machine
 func checkLabels(labels []string) ([]string, error) {
 	labels = slices.Compact(slices.Sorted(slices.Values(labels)))
 	if len(labels) > maxLabels {
-		return nil, fmt.Errorf("%w: Labels returns %d labels, more than %d", ErrTooLarge, len(labels), maxLabels)
+		return nil, fmt.Errorf("%w: Labels returned %d labels, more than %d", ErrTooLarge, len(labels), maxLabels)
 	}
 	for _, l := range labels {
 		if err := checkName(l); err != nil {
-			return nil, fmt.Errorf("the function Labels returns %.60q: %w", l, err)
+			return nil, fmt.Errorf("Kind.Labels returned the invalid label %.60q: %w", l, err)
 		}
 	}
 	if labels == nil {

@@ -158,7 +158,7 @@ func (db *DB) deriveFrom(k *kind, id string, h *record.Head, st *any) (d *record
 }
 
 func (db *DB) warnUnlabeled(k *kind, id string, why error) {
-	db.log.Warn("a machine is not found by its labels: they are not known", "kind", k.name, "id", id, "error", why)
+	db.log.Warn("cannot compute the labels of a machine, so List will not find it by label", "kind", k.name, "id", id, "error", why)
 }
 
 // remember caches the values for head h, and has them stored in the background.
@@ -187,7 +187,7 @@ func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
 	}
 	db.remember(k, id, h, d)
 	if !k.survey.distrust.Swap(true) {
-		db.log.Warn("the phase or the labels of an older machine differ from what another release of this version has computed: computing them again for all older machines",
+		db.log.Warn("the phase or the labels of an older machine differ from what another release with the same kind version computed: recomputing them for all older machines",
 			"kind", k.name, "id", id)
 		db.startSurvey(k)
 	}

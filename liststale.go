@@ -54,7 +54,7 @@ type listedAs struct {
 // problem describes how h differs from l and how to fix that. It returns "" if h is up to date.
 func (l *listedAs) problem(k *kind, h *record.Head) string {
 	var found []string
-	remedy := "if Labels was changed, raise the minor number of Kind.Version"
+	remedy := "if Labels was changed, raise the minor version in Kind.Version"
 	if h.Phase != l.phase {
 		found = append(found, fmt.Sprintf("the stored phase is %q, but Phase returns %q", h.Phase, l.phase))
 		remedy = "if Phase was changed, raise Kind.Version, add a migration whose Up may return its argument, and call Migrate"

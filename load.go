@@ -194,7 +194,7 @@ func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResu
 			if m, ok := s.(mirrorSource); ok {
 				m.of.rebuilt.Add(1)
 			}
-			db.log.Warn("the file does not lead to a machine's state, and a "+s.Name()+" does: Store.Recover stores it", "kind", t.kind.name, "id", t.id, "seq", state.seq)
+			db.log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result", "kind", t.kind.name, "id", t.id, "seq", state.seq)
 			return state
 		}
 		res.tried = append(res.tried, report.Attempt{Source: s.Name(), From: a.out.from, Good: a.out.from, Err: err.Error()})
@@ -268,9 +268,9 @@ func proveChain(ctx context.Context, a *attempt) error {
 	err := r.run(ctx, a.log, r.upTo(a.stored.Seq).Raw(), r.pass)
 	switch {
 	case damaged(err):
-		return fmt.Errorf("%w: without it nothing proves that the snapshot is the machine's", err)
+		return fmt.Errorf("%w: without it, the snapshot cannot be verified to belong to this machine", err)
 	case err == nil && r.chain.At() != a.out.newest.Digest:
-		return a.corrupt("chain", r.seq, errors.New("the snapshot is not of the machine's present life, or not of this machine"))
+		return a.corrupt("chain", r.seq, errors.New("the snapshot belongs to a different machine, or to an earlier one with the same ID"))
 	}
 	return err
 }

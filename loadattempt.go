@@ -114,7 +114,7 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 		return nil, got.err
 	case stopNoSnapshot:
 		a.out.source, a.out.damaged = record.SourceNew, []uint64{a.out.newest.Base}
-		return nil, a.corrupt("snapshot", a.out.newest.Base, errors.New("no snapshot is left to start at"))
+		return nil, a.corrupt("snapshot", a.out.newest.Base, errors.New("no snapshot is left to replay from"))
 	case stopOlder:
 		if err := a.fromOlder(ctx); err != nil {
 			return nil, err
@@ -316,7 +316,7 @@ func (a *attempt) setStored(head engine.Head) error {
 	}
 	err := a.out.newest.Parse(head.Bytes, a.log.Key)
 	if err == nil && !record.IsHeadToken(head.Token, a.out.newest.Digest) {
-		err = fmt.Errorf("its token %x is not that of its records, whose digest is %x", head.Token, a.out.newest.Digest)
+		err = fmt.Errorf("its token %x does not match the digest of its records, %x", head.Token, a.out.newest.Digest)
 	}
 	if err != nil {
 		return a.corrupt("head", head.Seq, err)
@@ -418,7 +418,7 @@ func (a *attempt) result() (*rebuiltState, error) {
 	}
 	if end == a.stored.Seq && a.assumedSeq == 0 {
 		if sum := a.replay.chain.At(); a.replay.chained && sum != out.newest.Digest {
-			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, the head says %x", sum, out.newest.Digest))
+			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.newest.Digest))
 		}
 		created, life := out.head.Created, out.head.Life
 		out.head = out.newest
@@ -435,7 +435,7 @@ func (a *attempt) result() (*rebuiltState, error) {
 	}
 	upcast, err := a.kind.upcasts(out.head.Version), a.db.validRebuilt(a.kind, a.id, &out.st)
 	if err != nil {
-		err = fmt.Errorf("not valid: %w", err)
+		err = fmt.Errorf("the state is not valid: %w", err)
 	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
 		err = a.kind.checkUpcastPhase(a.kind.value(out.st))
 	}
@@ -503,7 +503,7 @@ func (a *attempt) newestReplaced(ctx context.Context) (found replacedRecord, err
 		return found, err
 	}
 	if found.Record == nil || a.to < a.out.newest.Base { // Records before the base are leftovers.
-		return found, a.corrupt("event", 0, errors.New("no replaced record is readable"))
+		return found, a.corrupt("event", 0, errors.New("no record with a full state is readable"))
 	}
 	if found.revision == 0 && a.out.newest.Base > 0 && a.out.newest.Revision > 0 {
 		err = a.findRevision(ctx, &found)
@@ -590,7 +590,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 		return nil, a.corrupt("state", 0, err)
 	}
 	if !bytes.Equal(enc, again) && len(k.stateDifferences(enc, again)) > 0 {
-		return nil, a.corrupt("snapshot", 0, errors.New("the first state is lost: New returns another one each time"))
+		return nil, a.corrupt("snapshot", 0, errors.New("the initial state is lost: New returns a different state each time"))
 	}
 	if err := a.replay.begin(0, enc); err != nil {
 		return nil, err
@@ -618,7 +618,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 	case got.stop == stopFailed:
 		return nil, got.err
 	case a.assumedSeq > 0:
-		return nil, a.corrupt("chain", a.out.seq, errors.New("without the head nothing proves that New is as it was"))
+		return nil, a.corrupt("chain", a.out.seq, errors.New("without the head, there is no way to verify that New still returns the same initial state"))
 	}
 	if h.StateSeq == a.out.seq {
 		if err := a.compareState(h.State); err != nil {
@@ -635,14 +635,14 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 // before is the replay's phase before the record.
 func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 	if a.kind.upcasts(e.Version) {
-		return fmt.Errorf("version %s wrote it: whether New is as it was then cannot be proven", unpackVersion(e.Version))
+		return fmt.Errorf("it was written by version %s, so there is no way to verify that New still returns the same initial state", unpackVersion(e.Version))
 	}
 	after, err := a.db.phaseOfRebuilt(a.kind, a.id, &a.replay.st)
 	if err != nil {
 		return err
 	}
 	if e.From != before || e.To != after {
-		return fmt.Errorf("from what New returns, a replay goes from phase %q to %q, the record from %q to %q", before, after, e.From, e.To)
+		return fmt.Errorf("a replay from the state that New returns goes from phase %q to %q, but the record goes from %q to %q", before, after, e.From, e.To)
 	}
 	return a.compareState(e.State)
 }
@@ -658,7 +658,7 @@ func (a *attempt) compareState(stored record.StateSum) error {
 		return err
 	}
 	if sum, err := sumState(a.kind, enc); err != nil || sum != stored {
-		return errors.Join(errors.New("from what New returns, a replay leads to another state than the stored digest is of"), err)
+		return errors.Join(errors.New("a replay from the state that New returns does not match the stored state digest"), err)
 	}
 	return nil
 }

@@ -300,7 +300,7 @@ func (r *logPages) begin(ctx context.Context) error {
 		err = r.head.Parse(head.Bytes, r.Key)
 	}
 	if err == nil && !r.kind.strategy.keepsEvents() && r.head.Base == head.Seq { // Otherwise there are records from an earlier strategy.
-		return fmt.Errorf("%w: a kind under %s keeps no records", ErrUnsupported, r.kind.strategy)
+		return fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, r.kind.strategy)
 	}
 	r.begun, r.version = true, versionOf(&head, &r.head)
 	r.top = r.want.To

@@ -40,7 +40,7 @@ func newMirrors(o *Options, log *slog.Logger, c *ownership.Claim, seal func(stri
 	x := &mirrors{claim: c, seal: seal}
 	for i, m := range o.Mirrors {
 		x.all = append(x.all, mirrorqueue.New(m, func(err error) {
-			log.Warn("a mirror fails: the database goes on without it, and tries again", "mirror", i, "type", fmt.Sprintf("%T", m), "error", err)
+			log.Warn("a mirror is failing: the database continues without it and will retry", "mirror", i, "type", fmt.Sprintf("%T", m), "error", err)
 		}))
 	}
 	return x
@@ -60,7 +60,7 @@ func (db *DB) openMirrors() error {
 		return err
 	}
 	if err := codec.Unmarshal(b, &x.owed); err != nil {
-		return fmt.Errorf("%w: the note of purged machines in mirrors: %w", ErrCorrupt, err)
+		return fmt.Errorf("%w: the list of purged machines to remove from mirrors: %w", ErrCorrupt, err)
 	}
 	for _, key := range x.owed { // If the machine was recreated since, the mirror gets its next snapshot.
 		for _, o := range x.all {
@@ -173,7 +173,7 @@ func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
 	name, removed := x.name(key), true
 	for _, o := range x.all {
 		if err := o.Remove(name); err != nil {
-			return fmt.Errorf("nothing is removed: %w: mend it, or open the database without it", err)
+			return fmt.Errorf("nothing was removed: %w: repair the mirror, or open the database without it", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
@@ -188,7 +188,7 @@ func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
 	defer x.mu.Unlock()
 	owed := append(x.stillOwed(), key)
 	if len(owed) > mostOwed {
-		return fmt.Errorf("nothing is removed: a mirror fails, and has %d purged machines already: mend it, or open the database without it", mostOwed)
+		return fmt.Errorf("nothing was removed: a mirror is failing, and %d purged machines are already waiting to be removed from it: repair the mirror, or open the database without it", mostOwed)
 	}
 	return db.noteOwed(owed)
 }
@@ -209,7 +209,7 @@ func (db *DB) noteOwed(owed []string) (err error) {
 		}
 	}
 	if err := db.setNote(db.committing, noteMirrors, b); err != nil {
-		return fmt.Errorf("note what a mirror has to remove: %w", err)
+		return fmt.Errorf("store the pending removals from mirrors: %w", err)
 	}
 	db.mirrors.owed = owed
 	return nil
@@ -227,13 +227,13 @@ func (db *DB) closeMirrors(ctx context.Context) {
 		left += o.Flush(ctx)
 	}
 	if left > 0 {
-		db.log.Warn("the database is closed, and mirrors do not have its newest snapshots", "missing", left)
+		db.log.Warn("the database was closed before its mirrors received the latest snapshots", "missing", left)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if owed := x.stillOwed(); len(owed) < len(x.owed) && db.writable() == nil {
 		if err := db.noteOwed(owed); err != nil {
-			db.log.Warn("a mirror will be asked again to remove purged machines", "error", err)
+			db.log.Warn("cannot record that purged machines were removed from mirrors, so the removal will be repeated", "error", err)
 		}
 	}
 	for _, o := range x.all {

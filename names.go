@@ -49,7 +49,7 @@ func checkName(s string) error {
 	}
 	for i, r := range s {
 		if unicode.IsControl(r) {
-			return fmt.Errorf("it has the control character %U at byte %d", r, i)
+			return fmt.Errorf("it contains the control character %U at byte %d", r, i)
 		}
 	}
 	return nil

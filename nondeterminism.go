@@ -361,10 +361,10 @@ func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails err
 	l.again.Kind, l.again.Event, l.again.Field = k.name, a.typ.name, field
 	l.mu.Unlock()
 	if fails != nil {
-		db.log.Error(fmt.Sprintf("Apply of %s/%s fails at a second run, so from now on the full state is stored with each such event: Apply may depend only on the state, the event and its Meta", k.name, a.typ.name),
+		db.log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so from now on the full state is stored with each such event: Apply may depend only on the state, the event and its Meta", k.name, a.typ.name),
 			"kind", k.name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}
-	db.log.Error(fmt.Sprintf("Apply of %s/%s gives another %s at a second run, so from now on the full state is stored with each such event: use Meta.Time and Meta.Rand in place of a clock and a random source, sort the keys of a map, or store the value in the event",
+	db.log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so from now on the full state is stored with each such event: use Meta.Time and Meta.Rand in place of a clock and a random source, sort the keys of a map, or store the value in the event",
 		k.name, a.typ.name, cmp.Or(field, "state")), "kind", k.name, "id", a.id, "record", a.seq)
 }

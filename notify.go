@@ -108,7 +108,7 @@ func (db *DB) listen(l engine.Listener) {
 		if db.background.Err() != nil || errors.Is(err, ErrClosed) {
 			return
 		}
-		db.log.Warn("news of other processes have ended: listening again", "path", db.path, "error", err)
+		db.log.Warn("change notifications from other processes were interrupted; reconnecting", "path", db.path, "error", err)
 		select {
 		case <-time.After(time.Second):
 		case <-db.background.Done():

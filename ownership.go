@@ -38,7 +38,7 @@ func (db *DB) mayBelongToOthers() error {
 	case db.claim.Other != "":
 		return fmt.Errorf("this database is a copy, and %s may need it: %s", db.claim.Other, only)
 	}
-	return fmt.Errorf("it was stored by the first released version, which gave equal names to the machines of all databases: %s", only)
+	return fmt.Errorf("it was stored by the first released version, which did not record the database that it belongs to: %s", only)
 }
 
 // readClaim reads the claim, which identifies the data outside the file that belongs to this
@@ -56,8 +56,8 @@ func (db *DB) readClaim() {
 		err = db.noteLocations()
 	}
 	if err != nil {
-		db.claim.Other = "another one"
-		db.log.Warn("it cannot be noted what belongs to the database outside of its file: what is there already is not deleted", "error", err)
+		db.claim.Other = "another database"
+		db.log.Warn("cannot record which data outside the file belongs to this database, so existing data there will not be deleted", "error", err)
 	}
 	if db.erasure != nil {
 		db.erasure.Belong(erasure.Owner{Tag: db.claim.Tag, Refuses: db.mayBelongToOthers})
@@ -78,7 +78,7 @@ func (db *DB) claimNewFile() {
 		_, err = db.eng.SwapNote(ctx, noteClaim, old, b)
 	}
 	if err != nil {
-		db.log.Warn("the vacuumed file counts as a copy if it is moved before its next opening", "path", db.path, "error", err)
+		db.log.Warn("cannot record the identity of the vacuumed file: it will be treated as a copy if it is moved before it is next opened", "path", db.path, "error", err)
 	}
 }
 

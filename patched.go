@@ -145,7 +145,7 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 			return err
 		}
 		if _, doc = patch.SplitOrigin(enc); doc == nil {
-			return fmt.Errorf("it is a patch of version %s, and the state before it is not", unpackVersion(e.Version))
+			return fmt.Errorf("it is a patch of version %s, but the state before it has a different version", unpackVersion(e.Version))
 		}
 	}
 	doc, err := patch.Apply(doc, e.Payload)
@@ -235,14 +235,14 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 			}
 			losses, err := u.patched.Losses(s.Text, from, to)
 			if err != nil {
-				return nil, fmt.Errorf("%w: the stored shape of the games: %w", ErrCorrupt, err)
+				return nil, fmt.Errorf("%w: the stored schema of the games: %w", ErrCorrupt, err)
 			}
 			for _, loss := range losses {
 				switch {
 				case loss.Name != "" && r.acceptLostFields:
 					u.patched.AcceptLoss(loss.Name)
 					u.fields.Lossy = true
-					r.log.Warn("a stored field is lost, as accepted", "kind", u.name, "field", loss.Name)
+					r.log.Warn("dropping a stored field, because lost fields are accepted", "kind", u.name, "field", loss.Name)
 				case !slices.Contains(problems, loss.Problem):
 					problems = append(problems, loss.Problem)
 				}

@@ -37,7 +37,7 @@ func (db *DB) ParsePosition(ctx context.Context, text string) (uint64, error) {
 		return 0, he
 	}
 	if err != nil || len(b) > 0 {
-		return 0, fmt.Errorf("%w: %.40q is not a text of PositionText", ErrBadCursor, text)
+		return 0, fmt.Errorf("%w: %.40q was not returned by PositionText", ErrBadCursor, text)
 	}
 	return pos, nil
 }
@@ -56,9 +56,9 @@ type HistoryError struct {
 
 func (e *HistoryError) Error() string {
 	if e.Common == 0 {
-		return fmt.Sprintf("savepoint: %d was reached in another history of the database, as before a backup was restored: start again from 0", e.At)
+		return fmt.Sprintf("savepoint: position %d is from another timeline (was a backup restored?); restart from 0", e.At)
 	}
-	return fmt.Sprintf("savepoint: %d was reached in another history of the database, as before a backup was restored: it is the same up to %d, go on from there", e.At, e.Common)
+	return fmt.Sprintf("savepoint: position %d is from another timeline (was a backup restored?); resume from %d, the last common position", e.At, e.Common)
 }
 
 // positionEras is the maximum number of eras that are stored with a position. Of the eras that
@@ -102,7 +102,7 @@ func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 	return b
 }
 
-var errPosition = errors.New("it is not a position")
+var errPosition = errors.New("invalid position")
 
 // cutPosition reads the output of appendPosition from the front of b. The error is a *HistoryError
 // if the position belongs to another history.

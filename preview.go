@@ -51,7 +51,7 @@ func (m *Machine[S]) Preview(p Point) (r Reversal[S], err error) {
 func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, undone bool)) (h Head, st any, err error) {
 	k := d.m.kind
 	if !k.strategy.keepsEvents() {
-		return h, nil, fmt.Errorf("%w: a kind under %s keeps no records", ErrUnsupported, k.strategy)
+		return h, nil, fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, k.strategy)
 	}
 	s, then, err := d.revertTarget(ctx, p)
 	if err != nil {

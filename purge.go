@@ -109,7 +109,7 @@ func (db *DB) purgeOutside(ctx context.Context, k *kind, id string, h *outsideHi
 // purgeArchive removes those segments of a purged machine that this database owns.
 func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHistory) error {
 	again := func(err error) error {
-		return fmt.Errorf("the archive still has records of it: call Purge again: %w", err)
+		return fmt.Errorf("the archive still has records of the machine: call Purge again: %w", err)
 	}
 	l, ok := db.opt.Archive.(archive.Lister)
 	if !ok {
@@ -138,7 +138,7 @@ func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHi
 		}
 	}
 	if left > 0 {
-		return fmt.Errorf("the archive still has %d segments of records under its name: %w", left, db.mayBelongToOthers())
+		return fmt.Errorf("the archive still has %d segments under the machine's name: %w", left, db.mayBelongToOthers())
 	}
 	return nil
 }
@@ -247,11 +247,11 @@ func (db *DB) forgetMirroredBefore(ctx context.Context, key string, h *outsideHi
 		if !db.opt.OnlyUser && (len(db.claim.Older) > 0 || !h.has(s.Seq, fmt.Sprintf("%x", s.Digest))) {
 			left++
 		} else if err := v.in.Remove(v.name); err != nil || !v.in.Await(waiting, v.name) {
-			return errors.Join(errors.New("a mirror still has a snapshot of it: repair the mirror and repeat the call"), err)
+			return errors.Join(errors.New("a mirror still has a snapshot of the machine: repair the mirror and repeat the call"), err)
 		}
 	}
 	if left > 0 {
-		return fmt.Errorf("mirrors still have snapshots under its name, %d in all: %w", left, db.mayBelongToOthers())
+		return fmt.Errorf("mirrors still have snapshots under the machine's name, %d in all: %w", left, db.mayBelongToOthers())
 	}
 	return nil
 }
@@ -263,7 +263,7 @@ func (db *DB) forgetDamagesOf(ctx context.Context, k *kind, id string) error {
 		return nil
 	}
 	if err := db.scrub.ForgetMachine(ctx, store, k.stored, id); err != nil {
-		return fmt.Errorf("damaged bytes of it are still kept: call DB.ForgetDamages: %w", err)
+		return fmt.Errorf("corrupt bytes of the machine are still kept: call DB.ForgetDamages: %w", err)
 	}
 	return nil
 }
@@ -271,7 +271,7 @@ func (db *DB) forgetDamagesOf(ctx context.Context, k *kind, id string) error {
 // vacuumPurged erases removed data that remains in the file's free pages and journal.
 func (db *DB) vacuumPurged(ctx context.Context) error {
 	if _, err := db.Vacuum(ctx); err != nil && !errors.Is(err, ErrUnsupported) {
-		return fmt.Errorf("free space of the file may still have the old bytes: call DB.Vacuum: %w", err)
+		return fmt.Errorf("free space in the file may still contain the old bytes: call DB.Vacuum: %w", err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (m Meta) Rand() *rand.Rand {
 	return new(draws).rand(&m)
 }
 
-var errNoDraws = errors.New("it calls Meta.Rand, and did not when the event was appended: no numbers are stored with the record")
+var errNoDraws = errors.New("Apply calls Meta.Rand, but did not when the event was appended, so the record has no random seed")
 
 // draws holds the random number generator of one record. All copies of a Meta share it while Apply
 // runs. If Apply draws nothing, it is reused for the next record, so events without random numbers

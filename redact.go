@@ -78,7 +78,7 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn 
 // reasonRedacted is the reason of an event that Redact has changed.
 const reasonRedacted = record.Redacted
 
-var errNothingToRedact = fmt.Errorf("%w: snapshot-only keeps no records: save a state, and delete the snapshots before it", ErrUnsupported)
+var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records: save a state, and delete the snapshots before it", ErrUnsupported)
 
 // redactor changes records of one machine.
 type redactor struct {
@@ -200,9 +200,9 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	case first <= h.Base:
 		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, call Unarchive first", ErrCompacted, first, h.Base)
 	case last > stored.Seq:
-		return stored, fmt.Errorf("%w: record %d: the machine is at %d", ErrNoPoint, last, stored.Seq)
+		return stored, fmt.Errorf("%w: record %d: the machine is at seq %d", ErrNoPoint, last, stored.Seq)
 	case len(h.Gaps) > 0:
-		return stored, fmt.Errorf("%w: a recovery has given up records of it", ErrUnsupported)
+		return stored, fmt.Errorf("%w: a recovery has discarded records of the machine", ErrUnsupported)
 	}
 	if r.base, err = log.base(ctx, h.Base); err != nil {
 		return stored, err
@@ -217,7 +217,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 func (r *redactor) next(ctx context.Context, ev *machinelog.Entry) error {
 	k, env := r.kind, *ev.Record
 	if env.Version != k.packed {
-		return fmt.Errorf("%w: version %s has written it, and Redact needs a log of version %s alone: Compact without an archive to remove the earlier records, or Purge the machine", ErrUnsupported, unpackVersion(env.Version), k.version)
+		return fmt.Errorf("%w: it was written by version %s, but Redact requires all records to be of version %s: Compact without an archive to remove the earlier records, or Purge the machine", ErrUnsupported, unpackVersion(env.Version), k.version)
 	}
 	_, asked := slices.BinarySearch(r.seqs, ev.Seq)
 	if asked {
@@ -233,10 +233,10 @@ func (r *redactor) next(ctx context.Context, ev *machinelog.Entry) error {
 	}
 	value := k.value(r.replay.st)
 	if phase, err := k.phaseOf(value); err != nil || phase != env.To {
-		return errors.Join(err, fmt.Errorf("the machine would be in phase %q after it, and was in %q", phase, env.To))
+		return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q", phase, env.To))
 	}
 	if err := k.valid(value); err != nil && env.Name != deletedName && env.Name != markedName {
-		return fmt.Errorf("the state after it would not be valid: %w", err)
+		return fmt.Errorf("the state after this record would not be valid: %w", err)
 	}
 	if env.State != (record.StateSum{}) {
 		enc, err := k.encode(value)
@@ -260,12 +260,12 @@ func (r *redactor) next(ctx context.Context, ev *machinelog.Entry) error {
 
 // redactRecord lets fn change a record, and puts the result into its envelope.
 func redactRecord(k *kind, rec *AnyRecord, env *record.Envelope, fn func(*AnyRecord) error) (err error) {
-	defer guard("the function of Redact", &err)
+	defer guard("the Redact callback", &err)
 	if err := fn(rec); err != nil {
 		return err
 	}
 	if rec.Actor != env.Actor && rec.Actor != "" {
-		return errors.New("its actor can be removed, and not replaced: the index of queries would not find the new one")
+		return errors.New("the actor can be removed but not replaced: the query index would not find the new one")
 	}
 	env.Actor, env.Because, env.Cause, env.Correlation, env.Tags, env.Error = rec.Actor, rec.Because, rec.Cause, rec.Correlation, rec.Tags, rec.Error
 	switch ev := rec.Event.(type) {
@@ -275,7 +275,7 @@ func redactRecord(k *kind, rec *AnyRecord, env *record.Envelope, fn func(*AnyRec
 	default:
 		t, typeErr := k.typeOf(rec.Event)
 		if typeErr != nil || t.name != env.Name {
-			return errors.Join(typeErr, fmt.Errorf("its event has to stay %q", env.Name))
+			return errors.Join(typeErr, fmt.Errorf("the event must remain a %q event", env.Name))
 		}
 		env.Reason = reasonRedacted
 		env.Payload, err = codec.Append(nil, rec.Event)

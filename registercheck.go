@@ -20,26 +20,26 @@ import (
 // compared by their code, since the variables that a closure captures are unknown.
 func difference(k, u *kind) []string {
 	if k.state != u.state {
-		return []string{fmt.Sprintf("it is registered with the state %s, not %s", k.state, u.state)}
+		return []string{fmt.Sprintf("it is already registered with state type %s, not %s", k.state, u.state)}
 	}
 	if k.patched != nil && u.patched != nil && k.patched.Shape != u.patched.Shape {
-		return []string{"it is registered with a different game type, or with different fields skipped"}
+		return []string{"it is already registered with a different game type, or with different fields skipped"}
 	}
 	if k.version != u.version {
-		return []string{fmt.Sprintf("it is registered with version %s, not %s", k.version, u.version)}
+		return []string{fmt.Sprintf("it is already registered with version %s, not %s", k.version, u.version)}
 	}
 	var problems []string
 	for name, t := range u.types {
 		if old := k.types[name]; old == nil || old.typ != t.typ {
-			problems = append(problems, fmt.Sprintf("it is registered with other types of events: %q", name))
+			problems = append(problems, fmt.Sprintf("it is already registered with a different type, or none, for event %q", name))
 		}
 	}
 	if len(problems) == 0 && len(k.types) != len(u.types) {
-		problems = append(problems, "it is registered with more events")
+		problems = append(problems, "it is already registered with more events")
 	}
 	for _, field := range slices.Sorted(maps.Keys(k.given)) {
 		if !reflect.DeepEqual(k.given[field], u.given[field]) {
-			problems = append(problems, fmt.Sprintf("it is registered with another %s", field))
+			problems = append(problems, fmt.Sprintf("it is already registered with a different %s", field))
 		}
 	}
 	return problems
@@ -141,7 +141,7 @@ func (r *kindRegister) checkVersions(ctx context.Context, u *kind, _ *kindnote.N
 			return nil, fmt.Errorf("the database has %d machines of version %s: %w", counts[v], unpackVersion(v), err)
 		}
 		if err != nil {
-			problems = append(problems, fmt.Sprintf("the database has %d machines of version %s, the program declares %s, and nothing leads from one to the other: list migrations, or keep the major version where fields are only added", counts[v], unpackVersion(v), u.version))
+			problems = append(problems, fmt.Sprintf("the database has %d machines of version %s, but the application declares %s, and there is no migration path between them: add migrations, or keep the major version if fields are only added", counts[v], unpackVersion(v), u.version))
 		}
 	}
 	return problems, err
@@ -193,7 +193,7 @@ func (r *kindRegister) checkEvents(ctx context.Context, u *kind, n *kindnote.Not
 	}
 	for name, c := range counts {
 		if c > 0 {
-			problems = append(problems, fmt.Sprintf("the database has %d records of event %q, which the kind lacks: list it, or migrations that rename or drop it", c, name))
+			problems = append(problems, fmt.Sprintf("the database has %d records of event %q, which the kind does not list: list it, or add migrations that rename or drop it", c, name))
 		} else if complete && !there[name] {
 			delete(n.Events, name)
 			delete(n.Last, name)
@@ -208,7 +208,7 @@ func (r *kindRegister) checkFields(_ context.Context, u *kind, n *kindnote.Note)
 	for _, f := range lost {
 		if f.What == codec.Gone && r.acceptLostFields {
 			u.fields.Without[f.String()], u.fields.Lossy = true, true
-			r.log.Warn("a stored field is lost, as accepted", "kind", u.name, "field", f.String(), "type", f.From)
+			r.log.Warn("dropping a stored field, because lost fields are accepted", "kind", u.name, "field", f.String(), "type", f.From)
 			continue
 		}
 		problems = append(problems, f.Problem())
@@ -246,10 +246,10 @@ func (r *kindRegister) checkPhases(ctx context.Context, u *kind, n *kindnote.Not
 	}
 	for phase, n := range stuck {
 		if r.acceptLostFields {
-			r.log.Warn("machines are in a phase that the program does not know", "kind", u.name, "phase", phase, "machines", n)
+			r.log.Warn("machines are in a phase that the application does not know", "kind", u.name, "phase", phase, "machines", n)
 			continue
 		}
-		problems = append(problems, fmt.Sprintf("the database has %d machines in phase %q, which Legal does not know, so that they could never leave it: list the phase, or a migration of the state that renames it", n, phase))
+		problems = append(problems, fmt.Sprintf("the database has %d machines in phase %q, which Legal does not list, so they could never leave it: list the phase, or add a state migration that renames it", n, phase))
 	}
 	return problems, nil
 }

@@ -99,7 +99,7 @@ func (r *rehearser) problem(kind, id string, err error) {
 
 func (r *rehearser) skip(kind, id string, err error) {
 	r.rep.Skipped = append(r.rep.Skipped, rehearsal.Problem{Kind: kind, ID: id, Err: err})
-	r.db.log.Warn("the rehearsal skips a machine that cannot be read", "kind", kind, "id", id, "error", err)
+	r.db.log.Warn("the rehearsal skipped a machine that cannot be read", "kind", kind, "id", id, "error", err)
 }
 
 // unregistered reports a kind that the application lacks, unless its machines are known to be

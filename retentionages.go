@@ -51,7 +51,7 @@ func (a *ages) load(ctx context.Context, db *DB) error {
 	var n ageNote
 	if b != nil {
 		if err := codec.Unmarshal(b, &n); err != nil {
-			db.log.Warn("the ages of records cannot be read: none counts as older than this process", "error", err)
+			db.log.Warn("cannot read the record ages for retention, so no record is treated as older than this process", "error", err)
 			n = ageNote{}
 		}
 	}
@@ -112,7 +112,7 @@ func (a *ages) save(ctx context.Context, db *DB) error {
 		err = db.setNote(ctx, noteAges, b)
 	}
 	if err != nil {
-		return fmt.Errorf("store the ages: %w", err)
+		return fmt.Errorf("store record ages: %w", err)
 	}
 	return nil
 }

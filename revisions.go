@@ -113,7 +113,7 @@ func revisionName(k *kind, last string, now int64, before any, enc []byte) (stri
 	case HashedRevisions:
 		doc, err := codec.Document(enc)
 		if err != nil {
-			return "", fmt.Errorf("the state as a document: %w", err)
+			return "", fmt.Errorf("convert the state to a document: %w", err)
 		}
 		h := sha256.New()
 		codec.SumDocument(h, doc)
@@ -129,11 +129,11 @@ func semanticName(major uint16, last string, before any, enc []byte) (string, er
 	}
 	was, err := codec.Normalize(before)
 	if err != nil {
-		return "", fmt.Errorf("the state before as a document: %w", err)
+		return "", fmt.Errorf("convert the previous state to a document: %w", err)
 	}
 	is, err := codec.Document(enc)
 	if err != nil {
-		return "", fmt.Errorf("the state as a document: %w", err)
+		return "", fmt.Errorf("convert the state to a document: %w", err)
 	}
 	if sameKeys(was, is) {
 		return fmt.Sprintf("%d.%d.%d", major, minor, patch+1), nil

@@ -100,9 +100,9 @@ func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange
 		return p, err
 	}
 	c.Restored, c.TakenBack, c.Deleted = p.seq, p.later, p.state == nil
-	why := fmt.Errorf("version %s made them", m.kind.version)
+	why := fmt.Errorf("they were written by version %s", m.kind.version)
 	if c.Deleted {
-		why = fmt.Errorf("no state of version %s is kept, so that the machine would be deleted", m.opt.To)
+		why = fmt.Errorf("no state of version %s is kept, so the machine would be deleted", m.opt.To)
 	}
 	if (p.later > 0 || c.Deleted) && !m.opt.TakeBack {
 		err = &LossError{Kind: m.kind.name, ID: u.id, From: p.seq + 1, To: c.Seq, Records: p.later, Why: why}
@@ -151,7 +151,7 @@ func (m *migrator) checkOlderProgram(ctx context.Context) error {
 		}
 	}
 	if left > 0 {
-		return fmt.Errorf("%d machines are of a newer version than %s: a program of that version cannot register the kind; the report says why they are left", left, to)
+		return fmt.Errorf("%d machines still have a version newer than %s, so a release with that version cannot register the kind; see the report for why they were not rolled back", left, to)
 	}
 	return nil
 }

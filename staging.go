@@ -54,7 +54,7 @@ func (db *DB) stage(ctx context.Context, o Options, fn func(staged any) (changed
 		err = db.closeWith(func() error { return os.Rename(temp, path) })
 	}
 	if err != nil {
-		return fmt.Errorf("replace %s by its changed copy: %w", path, err)
+		return fmt.Errorf("replace %s with its modified copy: %w", path, err)
 	}
 	return atomicfile.SyncDir(filepath.Dir(path))
 }

@@ -38,7 +38,7 @@ var strategyNames = [...]string{"", "hybrid", "event_sourced", "snapshot_only", 
 
 func (s Strategy) validate() error {
 	if int(s) >= len(strategyNames) {
-		return fmt.Errorf("strategy %d does not exist: use Hybrid, EventSourced, SnapshotOnly or Versioned", uint8(s))
+		return fmt.Errorf("unknown strategy %d: use Hybrid, EventSourced, SnapshotOnly or Versioned", uint8(s))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (s *projectionSource) Announce(ctx context.Context, saved uint64, report fu
 		}
 		what := "was restored from a backup"
 		if start.Imported {
-			what = "has received an import"
+			what = "received an import"
 		}
 		if at := stored(start.Time); saved > 0 && !start.Imported || saved == 0 && time.Since(at) < newProjectionWindow {
 			if err := report(otherTimeline{&HistoryError{At: saved, Common: saved}, fmt.Sprintf("the database %s at %s, so results that are kept elsewhere may be ahead of it: "+

@@ -98,7 +98,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	}
 	defer db.endUptime()
 	if !k.timers.Start(expire != nil) { // Downtime is constant from here on.
-		return outwardf("%w: the timers of kind %q are run already", ErrBusy, k.name)
+		return outwardf("%w: the timers of kind %q are already running", ErrBusy, k.name)
 	}
 	defer k.timers.Stop()
 	var running sync.WaitGroup
@@ -160,7 +160,7 @@ func (r *timerRun) next() (c *timers.Check, pause time.Duration) {
 	}
 	if time.Now().After(r.warnAfter) {
 		if ahead := r.queue.Ahead(now); ahead > 0 {
-			r.db.log.Warn("a machine was written in the future, so its timer will be late: has the clock been set back?", "kind", r.kind.name, "ahead", ahead)
+			r.db.log.Warn("a machine has a write time in the future, so its timer will be late: has the clock been set back?", "kind", r.kind.name, "ahead", ahead)
 			r.warnAfter = time.Now().Add(time.Hour)
 		}
 	}
@@ -317,7 +317,7 @@ func (r *timerRun) patiently(ctx context.Context, fn func() error) error {
 		if !errors.Is(err, ErrUnavailable) {
 			return err
 		}
-		r.complain("the timers wait for the store", "", err)
+		r.complain("timers are delayed until the store is available", "", err)
 		if err := wait(ctx, timersPause); err != nil {
 			return err
 		}

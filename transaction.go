@@ -264,7 +264,7 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 		return nil, tx.failed
 	}
 	if tx.db != db {
-		return nil, fmt.Errorf("kind %q is of another database", k.name)
+		return nil, fmt.Errorf("kind %q belongs to another database", k.name)
 	}
 	if err := checkID(id); err != nil {
 		return nil, err
@@ -272,7 +272,7 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 	o := tx.opt
 	o.add(opts)
 	if o.key != tx.opt.key {
-		return nil, fmt.Errorf("%w: a Key is for everything that the Update writes: pass it to DB.Update", ErrUnsupported)
+		return nil, fmt.Errorf("%w: a Key applies to everything that the Update writes: pass it to DB.Update", ErrUnsupported)
 	}
 	for _, d := range tx.drafts {
 		if d.m.kind == k && d.m.id == id {
@@ -281,7 +281,7 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 		}
 	}
 	if len(tx.drafts) > 0 && !db.eng.Limits().AtomicAcross {
-		return nil, fmt.Errorf("%w: the engine stores one machine at a time", engine.ErrUnsupported)
+		return nil, fmt.Errorf("%w: the engine cannot write to several machines atomically", engine.ErrUnsupported)
 	}
 	m, err := tx.lock(k, id)
 	if err != nil {
@@ -301,8 +301,8 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 }
 
 var (
-	errTxEnded = errors.New("the Tx was used after its callback")
-	errDone    = errors.New("an Update with this Key was done before: return, and DB.Update returns its result")
+	errTxEnded = errors.New("the Tx was used after its callback returned")
+	errDone    = errors.New("an Update with this Key has already been committed: return from the callback, and DB.Update returns the earlier result")
 )
 
 // lock returns a machine with its lock held, which run releases.

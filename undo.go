@@ -158,11 +158,11 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 	case err != nil:
 		return 0, err
 	case seq <= r.head.Base:
-		return 0, r.noPoint("the log has no event before it")
+		return 0, r.noPoint("the log has no earlier event")
 	case env.Reason == reasonForked:
 		return 0, r.noPoint("the machine is a fork, and has no earlier moves of its own")
 	case env.Name[0] == '_' && env.Reason != reasonSaved:
-		return 0, r.noPoint(fmt.Sprintf("record %d is no event", seq))
+		return 0, r.noPoint(fmt.Sprintf("record %d is not an event", seq))
 	}
 	return seq - 1, nil
 }
@@ -212,7 +212,7 @@ func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error
 		case env.IsMaintenance():
 			stored--
 		default:
-			err = r.noPoint("it is among the events of this Update, which are not stored yet")
+			err = r.noPoint("the point is among the events of this Update, which are not stored yet")
 		}
 	}
 	return seq, stored, err

@@ -150,7 +150,7 @@ func (u *upcaster) runUp(seq uint64, c course, b []byte, t reflect.Type, event s
 	}}
 	if err := d.Unmarshal(up, reflect.New(t).Interface()); err != nil {
 		last := c.list[len(c.list)-1]
-		return nil, &MigrationError{Kind: u.kind.name, ID: u.id, Seq: seq, Event: last.Event, From: last.From, To: last.To, Err: fmt.Errorf("the result of Up does not fit the program's type: %w", err)}
+		return nil, &MigrationError{Kind: u.kind.name, ID: u.id, Seq: seq, Event: last.Event, From: last.From, To: last.To, Err: fmt.Errorf("the result of Up does not fit the application's type: %w", err)}
 	}
 	return up, nil
 }

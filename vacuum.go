@@ -53,7 +53,7 @@ func (db *DB) vacuumAtOpen() {
 		return
 	}
 	if _, err := db.Vacuum(db.background); err != nil && db.background.Err() == nil {
-		db.log.Warn("the vacuum at opening has failed: the file is as before", "path", db.path, "error", err)
+		db.log.Warn("vacuum at open failed; the file is unchanged", "path", db.path, "error", err)
 	}
 }
 

@@ -57,7 +57,7 @@ func (db *DB) verifyInBackground(ctx context.Context) {
 	for wait := firstVerify; pace.Rest(ctx, wait) == nil; wait = verifyEvery {
 		err := db.verifyAll(ctx, seen, func(worked time.Duration) error { return pace.Rest(ctx, pace.Share(worked, verifyShare)) })
 		if err != nil && ctx.Err() == nil {
-			db.log.Warn("the machines were not all verified in the background", "error", err)
+			db.log.Warn("background verification did not finish", "error", err)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (db *DB) verifyOne(ctx context.Context, k *kind, id string, pause func(time
 	case damaged(err):
 		db.log.Warn("a machine cannot be replayed", "kind", k.name, "id", id, "error", err)
 	case errors.Is(err, ErrProgram) && s.first(k.name):
-		db.log.Error("the program cannot replay a machine of this kind, and perhaps others: correct it, or points of the past cannot be read", "kind", k.name, "id", id, "error", err)
+		db.log.Error("the application cannot replay a machine of this kind, and possibly others: past states cannot be read until the application is fixed", "kind", k.name, "id", id, "error", err)
 	}
 	return v.pause()
 }
@@ -173,7 +173,7 @@ func (db *DB) checkLoaded(m *machine, r *rebuiltState) {
 	}
 	if sum, err := sumState(m.kind, enc); err == nil && sum != m.h.State && !m.kind.sumVaries(m.live, sum) {
 		db.diverged(m.kind, m.id, report.Divergence{Seq: m.seq, At: m.seq,
-			What: fmt.Sprintf("the replay from record %d differs from the state that was stored last%s", r.from, m.kind.encodingCaveat())})
+			What: fmt.Sprintf("the replay from record %d differs from the last stored state%s", r.from, m.kind.encodingCaveat())})
 	}
 }
 

@@ -202,7 +202,7 @@ func (s *viewSource) distrust(err error) {
 	s.version.Corrections++
 	if !s.see.NoReplica.Swap(true) {
 		s.see.Calls.Store(0)
-		s.db.log.Error(fmt.Sprintf("watchers of a %s may have been shown a wrong state, so from now on each watched move copies it: the see function%s must not modify the state, and Apply must be deterministic",
+		s.db.log.Error(fmt.Sprintf("watchers of a %s may have been shown a wrong state, so from now on the state is copied for each watched move: the see function%s must not modify the state, and Apply must be deterministic",
 			s.at.kind.name, inSource(s.see.Func)), "kind", s.at.kind.name, "id", s.at.id, "error", err)
 	}
 }
