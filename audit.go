@@ -209,8 +209,8 @@ func (db *DB) auditState(k *kind, id string, value any, scope codec.Scope) (err 
 	return nil
 }
 
-// comesBack reports whether the encoding methods in a state, a *S, restore all of it.
-func (k *kind) comesBack(value any) (intact bool) {
+// roundTrips reports whether the encoding methods in a state, a *S, restore all of it.
+func (k *kind) roundTrips(value any) (intact bool) {
 	var panicked error
 	defer guard("a method of the state", &panicked)
 	return !k.selfCoded() || len(k.mutations.audit.state.Audit(value, codec.Methods)) == 0

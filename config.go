@@ -176,34 +176,34 @@ var configurable = []setting{
 		o.Strategy = Strategy(i)
 		return nil
 	}},
-	{"snapshot.interval", "SNAPSHOT_INTERVAL_SECONDS", "Snapshot.Every", lasting(time.Second, func(o *Options) *time.Duration { return &o.Snapshot.Every })},
+	{"snapshot.interval", "SNAPSHOT_INTERVAL_SECONDS", "Snapshot.Every", durationSetting(time.Second, func(o *Options) *time.Duration { return &o.Snapshot.Every })},
 	{"snapshot.max_per_state", "MAX_SNAPSHOTS_PER_STATE", "Snapshot.Keep", numbered(func(o *Options) *int { return &o.Snapshot.Keep })},
 	{"snapshot.compression", "SNAPSHOT_COMPRESSION", "NoCompression", switched(func(o *Options) *bool { return &o.NoCompression })},
-	{"snapshot.retention_days", "SNAPSHOT_RETENTION_DAYS", "Snapshot.MaxAge", lasting(24*time.Hour, func(o *Options) *time.Duration { return &o.Snapshot.MaxAge })},
+	{"snapshot.retention_days", "SNAPSHOT_RETENTION_DAYS", "Snapshot.MaxAge", durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Snapshot.MaxAge })},
 	{"snapshot.stores", "SNAPSHOT_STORES", "Mirrors", nil}, // a list: configuration.mirrors
 	{"event_sourcing.max_events", "MAX_EVENTS_PER_STATE", "Retention.MaxRecords", numbered(func(o *Options) *int { return &o.Retention.MaxRecords })},
 	{"event_sourcing.compact_after", "EVENT_COMPACT_THRESHOLD", "Retention.Batch", numbered(func(o *Options) *int { return &o.Retention.Batch })},
-	{"event_sourcing.retention_days", "EVENT_RETENTION_DAYS", "Retention.MaxAge", lasting(24*time.Hour, func(o *Options) *time.Duration { return &o.Retention.MaxAge })},
-	{"event_sourcing.archive_after_hours", "COMPLETED_GAME_RETENTION_HOURS", "Retention.ArchiveAfter", lasting(time.Hour, func(o *Options) *time.Duration { return &o.Retention.ArchiveAfter })},
+	{"event_sourcing.retention_days", "EVENT_RETENTION_DAYS", "Retention.MaxAge", durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Retention.MaxAge })},
+	{"event_sourcing.archive_after_hours", "COMPLETED_GAME_RETENTION_HOURS", "Retention.ArchiveAfter", durationSetting(time.Hour, func(o *Options) *time.Duration { return &o.Retention.ArchiveAfter })},
 	{"cache.enabled", "CACHE_ENABLED", "Cache.Off", switched(func(o *Options) *bool { return &o.Cache.Off })},
 	{"cache.size", "CACHE_SIZE", "Cache.Machines", numbered(func(o *Options) *int { return &o.Cache.Machines })},
-	{"cache.ttl", "CACHE_TTL_SECONDS", "Cache.TTL", lasting(time.Second, func(o *Options) *time.Duration { return &o.Cache.TTL })},
-	{"scrub.interval_hours", "SCRUB_INTERVAL_HOURS", "ScrubEvery", lasting(time.Hour, func(o *Options) *time.Duration { return &o.ScrubEvery })},
+	{"cache.ttl", "CACHE_TTL_SECONDS", "Cache.TTL", durationSetting(time.Second, func(o *Options) *time.Duration { return &o.Cache.TTL })},
+	{"scrub.interval_hours", "SCRUB_INTERVAL_HOURS", "ScrubEvery", durationSetting(time.Hour, func(o *Options) *time.Duration { return &o.ScrubEvery })},
 	{"encryption.key_file", "ENCRYPTION_KEY_FILE", "Encryption", func(o *Options, text string) error {
 		o.Encryption = encryption.File(text)
 		return checkPath(text)
 	}},
-	{"encryption.hide_ids", "ENCRYPTION_HIDE_IDS", "HideIDs", whether(func(o *Options) *bool { return &o.HideIDs })},
-	{"encryption.plain_archive", "ENCRYPTION_PLAIN_ARCHIVE", "PlainArchive", whether(func(o *Options) *bool { return &o.PlainArchive })},
-	{"outside.only_user", "OUTSIDE_ONLY_USER", "OnlyUser", whether(func(o *Options) *bool { return &o.OnlyUser })},
-	{"admin.socket", "ADMIN_SOCKET", "Admin", whether(func(o *Options) *bool { return &o.Admin })},
+	{"encryption.hide_ids", "ENCRYPTION_HIDE_IDS", "HideIDs", boolSetting(func(o *Options) *bool { return &o.HideIDs })},
+	{"encryption.plain_archive", "ENCRYPTION_PLAIN_ARCHIVE", "PlainArchive", boolSetting(func(o *Options) *bool { return &o.PlainArchive })},
+	{"outside.only_user", "OUTSIDE_ONLY_USER", "OnlyUser", boolSetting(func(o *Options) *bool { return &o.OnlyUser })},
+	{"admin.socket", "ADMIN_SOCKET", "Admin", boolSetting(func(o *Options) *bool { return &o.Admin })},
 	{"vacuum.at_open", "VACUUM_AT_OPEN", "VacuumAtOpen", func(o *Options, text string) (err error) {
 		if o.VacuumAtOpen, err = strconv.ParseFloat(text, 64); err != nil || !(o.VacuumAtOpen > 0 && o.VacuumAtOpen <= 1) {
 			o.VacuumAtOpen, err = 0, errors.New("use a fraction greater than 0 and at most 1, such as 0.5")
 		}
 		return err
 	}},
-	{"lock.timeout", "LOCK_TIMEOUT_SECONDS", "LockTimeout", lasting(time.Second, func(o *Options) *time.Duration { return &o.LockTimeout })},
+	{"lock.timeout", "LOCK_TIMEOUT_SECONDS", "LockTimeout", durationSetting(time.Second, func(o *Options) *time.Duration { return &o.LockTimeout })},
 	{"key_store.url", "KEY_STORE_URL", "KeyStoreURL", func(o *Options, text string) error { o.KeyStoreURL = text; return checkURL(text) }},
 	{"backup.url", "BACKUP_URL", "Backup.URL", func(o *Options, text string) error { o.Backup.URL = text; return checkURL(text) }},
 	{"backup.lease", "BACKUP_LEASE_SECONDS", "Backup.Lease", func(o *Options, text string) error {
@@ -211,14 +211,14 @@ var configurable = []setting{
 			o.Backup.Lease = -1
 			return nil
 		}
-		if err := lasting(time.Second, func(o *Options) *time.Duration { return &o.Backup.Lease })(o, text); err != nil {
+		if err := durationSetting(time.Second, func(o *Options) *time.Duration { return &o.Backup.Lease })(o, text); err != nil {
 			return fmt.Errorf("%w, or off", err)
 		}
 		return nil
 	}},
-	{"backup.strict", "BACKUP_STRICT", "Backup.Strict", whether(func(o *Options) *bool { return &o.Backup.Strict })},
+	{"backup.strict", "BACKUP_STRICT", "Backup.Strict", boolSetting(func(o *Options) *bool { return &o.Backup.Strict })},
 	{"backup.delay", "BACKUP_DELAY_SECONDS", "Backup.Delay", func(o *Options, text string) error {
-		n, err := parseWhole(text)
+		n, err := parsePositive(text)
 		if err != nil || n > 30 {
 			return errors.New("use a number of seconds from 1 to 30")
 		}
@@ -226,8 +226,8 @@ var configurable = []setting{
 		return nil
 	}},
 	{"backup.directory", "BACKUP_DIRECTORY", "Backup.Directory", func(o *Options, text string) error { o.Backup.Directory = text; return checkPath(text) }},
-	{"backup.interval", "BACKUP_INTERVAL_SECONDS", "Backup.Every", lasting(time.Second, func(o *Options) *time.Duration { return &o.Backup.Every })},
-	{"backup.retention_days", "BACKUP_RETENTION_DAYS", "Backup.KeepFor", lasting(24*time.Hour, func(o *Options) *time.Duration { return &o.Backup.KeepFor })},
+	{"backup.interval", "BACKUP_INTERVAL_SECONDS", "Backup.Every", durationSetting(time.Second, func(o *Options) *time.Duration { return &o.Backup.Every })},
+	{"backup.retention_days", "BACKUP_RETENTION_DAYS", "Backup.KeepFor", durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Backup.KeepFor })},
 	{"recovery.enabled", "RECOVERY_ENABLED", "NoRecoverAll", switched(func(o *Options) *bool { return &o.NoRecoverAll })},
 	{"recovery.auto_recover", "AUTO_RECOVERY", "NoRecoverAll", switched(func(o *Options) *bool { return &o.NoRecoverAll })},
 }
@@ -410,8 +410,8 @@ func (c *configuration) recoveryStrategies(s *settings.Setting) error {
 	return nil
 }
 
-// parseWhole parses a positive integer.
-func parseWhole(text string) (int64, error) {
+// parsePositive parses a positive integer.
+func parsePositive(text string) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 1 {
 		return 0, fmt.Errorf("use an integer from 1 to %d, written in digits only", math.MaxInt32)
@@ -422,7 +422,7 @@ func parseWhole(text string) (int64, error) {
 // numbered returns the setter for an integer field.
 func numbered(field func(o *Options) *int) func(*Options, string) error {
 	return func(o *Options, text string) error {
-		n, err := parseWhole(text)
+		n, err := parsePositive(text)
 		if err == nil {
 			*field(o) = int(n)
 		}
@@ -430,10 +430,10 @@ func numbered(field func(o *Options) *int) func(*Options, string) error {
 	}
 }
 
-// lasting returns the setter for a duration field that is given as a number of units.
-func lasting(unit time.Duration, field func(o *Options) *time.Duration) func(*Options, string) error {
+// durationSetting returns the setter for a duration field that is given as a number of units.
+func durationSetting(unit time.Duration, field func(o *Options) *time.Duration) func(*Options, string) error {
 	return func(o *Options, text string) error {
-		n, err := parseWhole(text)
+		n, err := parsePositive(text)
 		if err == nil && n > int64(1<<63-1)/int64(unit) {
 			err = fmt.Errorf("use at most %d", int64(1<<63-1)/int64(unit))
 		}
@@ -446,8 +446,8 @@ func lasting(unit time.Duration, field func(o *Options) *time.Duration) func(*Op
 
 var errTrueOrFalse = errors.New("use true or false")
 
-// whether returns the setter for a boolean field.
-func whether(field func(o *Options) *bool) func(*Options, string) error {
+// boolSetting returns the setter for a boolean field.
+func boolSetting(field func(o *Options) *bool) func(*Options, string) error {
 	return func(o *Options, text string) error {
 		on, err := strconv.ParseBool(text)
 		if err != nil {

@@ -37,7 +37,7 @@ type correction struct {
 
 // correct replaces the state in s with the corrected one, if a Rebuild has been recorded since.
 func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) error {
-	if k.patched != nil || s.seq >= s.stored.Seq || s.seq < s.newest.Base {
+	if k.patched != nil || s.seq >= s.stored.Seq || s.seq < s.latest.Base {
 		return nil
 	}
 	log := db.logOf(k, id)

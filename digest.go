@@ -82,14 +82,14 @@ func (d *draft) sumHead(enc []byte) (err error) {
 const (
 	lateBatch = 1024    // this many are stored without waiting for a sweep
 	lateStep  = 64      // per group; each occupies a cache entry while it is stored
-	lateMost  = 1 << 16 // the maximum kept in memory
+	maxLate   = 1 << 16 // the maximum kept in memory
 	lateBytes = 256     // size of one, including its key and map entry
 )
 
 // lateSums holds the digests of machines that were written to and then evicted. Storing each one
 // immediately would double the writes with a small cache, so they are stored in batches: after a
 // sweep of the cache, when lateBatch have accumulated, and at Close. If machines are evicted faster
-// than the digests are stored, those beyond lateMost are dropped. Such a machine has no digest of
+// than the digests are stored, those beyond maxLate are dropped. Such a machine has no digest of
 // its latest state until its next write.
 type lateSums struct {
 	mu      sync.Mutex
@@ -148,7 +148,7 @@ func (s *lateSums) add(key string, l lateSum) {
 	if s.all == nil {
 		s.all = map[string]lateSum{}
 	}
-	if _, known := s.all[key]; known || len(s.all) < lateMost {
+	if _, known := s.all[key]; known || len(s.all) < maxLate {
 		s.all[key] = l
 	}
 }

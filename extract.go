@@ -77,7 +77,7 @@ func (x *extractor) run(ctx context.Context) error {
 		if err := x.kind(ctx, k); err != nil {
 			return err
 		}
-		x.manifest.Unsteady[k.stored] = k.unsteadyEvents()
+		x.manifest.Unsteady[k.stored] = k.nondeterministicEvents()
 		notes[kindnote.Name(k.name)], notes[kindnote.Name(k.stored)] = true, true
 	}
 	// The notes are read last, so that they describe every write that was copied or counted.

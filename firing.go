@@ -49,14 +49,14 @@ func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
 		case ctx.Err() != nil || db.canFire() != nil:
 			r.queue.Accepted(c, 0)
 		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrDiskFull), errors.Is(err, ErrInDoubt):
-			r.away.Store(int64(time.Since(r.began) + timersPause))
+			r.retryAt.Store(int64(time.Since(r.began) + timersPause))
 			r.queue.Delayed(c, now, 0)
-			r.complain("timers are delayed until the store is available", c.ID, err)
+			r.logFailure("timers are delayed until the store is available", c.ID, err)
 		case errors.Is(err, ErrAborted), errors.Is(err, ErrBusy), errors.Is(err, ErrConflict):
 			r.queue.Delayed(c, now, timersPause)
 		default:
 			r.queue.Rejected(c, now, err)
-			r.complain("a timer's event was rejected", c.ID, err)
+			r.logFailure("a timer's event was rejected", c.ID, err)
 		}
 	}()
 	if f.expire != nil {
@@ -111,7 +111,7 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 	f.events, f.overdue = 0, time.Time{}
 	d.state.lent = true
 	allowed := f.queue.Allowed(f.ID, timerBatch)
-	for moment := int64(math.MinInt64); ; f.events, allowed = f.events+1, allowed-1 {
+	for latestDue := int64(math.MinInt64); ; f.events, allowed = f.events+1, allowed-1 {
 		at, ev, err := d.timerOf()
 		if err != nil {
 			return err
@@ -128,7 +128,7 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 			if t := timerAt(at, &d.h); t.State != f.State {
 				f.queue.Update(f.Check, t)
 			}
-		case due > moment:
+		case due > latestDue:
 			if due <= d.now-immediately || due >= d.now+immediately {
 				allowed = -1
 			}
@@ -144,9 +144,9 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 		if ev == nil {
 			return fmt.Errorf("%w: Timer returned the time %s but no event", ErrBadEvent, at)
 		}
-		if moment = max(moment, due); allowed == 0 {
-			horizon := moment
-			if first || moment > d.now-immediately {
+		if latestDue = max(latestDue, due); allowed == 0 {
+			horizon := latestDue
+			if first || latestDue > d.now-immediately {
 				horizon = d.now + immediately - 1
 			}
 			if allowed, err = d.lookAhead(ctx, horizon); err != nil {
@@ -180,7 +180,7 @@ func (d *draft) appendTimed(ev any) error {
 func (f *firing) notDue(at time.Time, h *record.Head) {
 	t := timerAt(at, h)
 	if f.State == t.State && f.At != t.At && f.deadline.IsZero() {
-		f.complain("Timer returned a different time for the same state, so it may never fire: it must depend only on the state, not on a clock", f.ID,
+		f.logFailure("Timer returned a different time for the same state, so it may never fire: it must depend only on the state, not on a clock", f.ID,
 			fmt.Errorf("the time changed from %s to %s", stored(f.At), at))
 	}
 	f.queue.Allow(f.ID, -1)

@@ -129,14 +129,14 @@ func (db *DB) derive(ctx context.Context, k *kind, id string) (h Head, labels []
 	h = publicHead(k, id, r.seq, &r.head)
 	h.Pos = r.pos
 	if h.Deleted {
-		return h, r.newest.Labels, nil
+		return h, r.latest.Labels, nil
 	}
 	d, labelsErr := db.deriveFrom(k, id, &r.head, &r.st)
 	if labelsErr != nil {
 		db.warnUnlabeled(k, id, labelsErr)
 	}
-	if !phaseKnown(k, &r.newest) || k.labels != nil && !labelsKnown(k, &r.newest) {
-		db.remember(k, id, &r.newest, d)
+	if !phaseKnown(k, &r.latest) || k.labels != nil && !labelsKnown(k, &r.latest) {
+		db.remember(k, id, &r.latest, d)
 	}
 	h.Phase = d.Phase
 	return h, d.Labels, nil

@@ -105,9 +105,9 @@ func canBeStale(k *kind, h *record.Head) bool {
 // checkRebuilt calls checkHead for a machine's latest state. For package keep that means decoding
 // and encoding the game once more, so only the first rebuilds are checked.
 func (db *DB) checkRebuilt(k *kind, id string, r *rebuiltState) {
-	db.checkDerived(k, id, &r.newest, &r.st)
-	if k.stale.watching.Load() && canBeStale(k, &r.newest) && (k.patched == nil || k.stale.rebuilds.first(keepChecks)) {
-		db.checkHead(k, id, r.seq, &r.newest, &r.st)
+	db.checkDerived(k, id, &r.latest, &r.st)
+	if k.stale.watching.Load() && canBeStale(k, &r.latest) && (k.patched == nil || k.stale.rebuilds.first(keepChecks)) {
+		db.checkHead(k, id, r.seq, &r.latest, &r.st)
 	}
 }
 
@@ -221,7 +221,7 @@ func (db *DB) checkStored(ctx context.Context, k *kind, id string) {
 	_ = parallel.Contain(func() error {
 		r, err := db.reach(ctx, k, id, Latest())
 		if err == nil && k.patched != nil { // The rebuild has checked other kinds.
-			db.checkHead(k, id, r.seq, &r.newest, &r.st)
+			db.checkHead(k, id, r.seq, &r.latest, &r.st)
 		}
 		return err
 	})

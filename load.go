@@ -25,7 +25,7 @@ type rebuildTarget struct {
 // rebuiltState is a machine's state at one point, rebuilt from stored data.
 type rebuiltState struct {
 	stored engine.Head // as the engine returned it; Number 0 = there is no such machine
-	newest record.Head // parsed from stored
+	latest record.Head // parsed from stored
 
 	seq  uint64
 	pos  uint64
@@ -51,10 +51,10 @@ type rebuiltState struct {
 // version returns the version of the log that the state was rebuilt from. It is zero if the head
 // could not be read.
 func (r *rebuiltState) version() logVersion {
-	if r.stored.Err != nil || !record.IsHeadToken(r.stored.Token, r.newest.Digest) {
+	if r.stored.Err != nil || !record.IsHeadToken(r.stored.Token, r.latest.Digest) {
 		return logVersion{}
 	}
-	return versionOf(&r.stored, &r.newest)
+	return versionOf(&r.stored, &r.latest)
 }
 
 // outside returns the name of the external source that the state was rebuilt from, or "" if the
@@ -135,7 +135,7 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 			break
 		}
 	}
-	found, err := a.newestReplaced(ctx)
+	found, err := a.latestReplaced(ctx)
 	if err == nil {
 		var state *rebuiltState
 		if state, err = a.fromReplaced(ctx, found); err == nil {
@@ -168,11 +168,11 @@ func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*rebuiltSt
 	if err == nil || !isProgramError(err) {
 		return state, err
 	}
-	if s := &a.snap; s.Seq > 0 && s.Seq == a.stored.Seq && s.Version > a.out.newest.Version && errors.Is(err, ErrNewer) {
+	if s := &a.snap; s.Seq > 0 && s.Seq == a.stored.Seq && s.Version > a.out.latest.Version && errors.Is(err, ErrNewer) {
 		return a.fromSnapshotOf(ctx, s.Seq-1) // Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
 	}
 	failed := a.out
-	if state, again := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToWhole: true}); again == nil {
+	if state, again := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true}); again == nil {
 		return state, nil
 	}
 	a.out = failed // The first attempt got further.
@@ -269,7 +269,7 @@ func proveChain(ctx context.Context, a *attempt) error {
 	switch {
 	case damaged(err):
 		return fmt.Errorf("%w: without it, the snapshot cannot be verified to belong to this machine", err)
-	case err == nil && r.chain.At() != a.out.newest.Digest:
+	case err == nil && r.chain.At() != a.out.latest.Digest:
 		return a.corrupt("chain", r.seq, errors.New("the snapshot belongs to a different machine, or to an earlier one with the same ID"))
 	}
 	return err

@@ -37,12 +37,12 @@ type attempt struct {
 
 // attemptOptions control how an attempt reads the log.
 type attemptOptions struct {
-	// skipToWhole starts the attempt at the latest full state after the snapshot, because this
+	// skipToFullState starts the attempt at the latest full state after the snapshot, because this
 	// build cannot read what precedes it.
-	skipToWhole bool
-	// whole is the seq of the record with that state. Earlier records are checked but not applied.
-	// If it is 0, every record is applied.
-	whole uint64
+	skipToFullState bool
+	// fullSeq is the seq of the record with that state. Earlier records are checked but not
+	// applied. If it is 0, every record is applied.
+	fullSeq uint64
 	// compare makes the replay compare the phases of each record.
 	compare bool
 }
@@ -62,7 +62,7 @@ type stopReason uint8
 const (
 	stopEnd        stopReason = iota // all items were read
 	stopNoSnapshot                   // there is no snapshot to start at
-	stopOlder                        // the snapshot is of an older version, or skipToWhole is set: the replay has not started yet
+	stopOlder                        // the snapshot is of an older version, or skipToFullState is set: the replay has not started yet
 	stopFailed                       // an item could not be used
 )
 
@@ -113,8 +113,8 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 	case stopFailed:
 		return nil, got.err
 	case stopNoSnapshot:
-		a.out.source, a.out.damaged = record.SourceNew, []uint64{a.out.newest.Base}
-		return nil, a.corrupt("snapshot", a.out.newest.Base, errors.New("no snapshot is left to replay from"))
+		a.out.source, a.out.damaged = record.SourceNew, []uint64{a.out.latest.Base}
+		return nil, a.corrupt("snapshot", a.out.latest.Base, errors.New("no snapshot is left to replay from"))
 	case stopOlder:
 		if err := a.fromOlder(ctx); err != nil {
 			return nil, err
@@ -146,9 +146,9 @@ func (a *attempt) take(e *machinelog.Entry) error {
 	r := &a.reading
 	switch {
 	case e.IsSnapshot:
-		r.stop, r.err = a.takeSnapshot(e, r.skipToWhole)
+		r.stop, r.err = a.takeSnapshot(e, r.skipToFullState)
 	case r.stop == stopEnd:
-		if err := a.takeRecord(e, r.whole); err != nil {
+		if err := a.takeRecord(e, r.fullSeq); err != nil {
 			r.stop, r.err = stopFailed, err
 		}
 	}
@@ -159,7 +159,7 @@ func (a *attempt) take(e *machinelog.Entry) error {
 }
 
 // takeSnapshot starts the attempt at a snapshot.
-func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToWhole bool) (stopReason, error) {
+func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopReason, error) {
 	a.out.from = e.Seq
 	if e.Err != nil {
 		a.out.damaged = []uint64{e.Seq}
@@ -173,7 +173,7 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToWhole bool) (stopReaso
 	for _, key := range a.snap.Keys {
 		a.out.keys = appendKey(a.out.keys, knownKey{Key: key})
 	}
-	if skipToWhole || a.kind.upcasts(a.snap.Version) {
+	if skipToFullState || a.kind.upcasts(a.snap.Version) {
 		return stopOlder, nil
 	}
 	if err := a.startAtSnapshot(); err != nil {
@@ -207,8 +207,8 @@ func (a *attempt) startAtSnapshot() (err error) {
 	return nil
 }
 
-// takeRecord applies one record, or only checks it if its seq is less than whole.
-func (a *attempt) takeRecord(e *machinelog.Entry, whole uint64) (err error) {
+// takeRecord applies one record, or only checks it if its seq is less than fullSeq.
+func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	out, env := a.out, e.Record
 	switch {
 	case e.Last <= out.seq: // the snapshot includes it
@@ -217,7 +217,7 @@ func (a *attempt) takeRecord(e *machinelog.Entry, whole uint64) (err error) {
 		return a.log.lost(e)
 	case a.limit > 0 && out.replayed >= a.limit:
 		return fmt.Errorf("%s %q: more than %d records would have to be replayed: raise the limit or take a snapshot", a.kind.name, a.id, a.limit)
-	case e.Seq < whole:
+	case e.Seq < fullSeq:
 		err = a.replay.pass(e)
 	default:
 		b := a.tail.add(e.Bytes)
@@ -227,8 +227,8 @@ func (a *attempt) takeRecord(e *machinelog.Entry, whole uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	if e.Seq == whole {
-		err = a.startAtWhole(e.Seq, env)
+	if e.Seq == fullSeq {
+		err = a.startAtFullState(e.Seq, env)
 	}
 	if err == nil && a.reading.compare {
 		err = a.compareRecord(env, out.head.Phase)
@@ -238,10 +238,10 @@ func (a *attempt) takeRecord(e *machinelog.Entry, whole uint64) (err error) {
 	}
 	out.seq, out.pos, out.migrated = e.Seq, e.Pos, env.Reason == reasonMigrated
 	a.updateHead(e.Seq, env, e.Bytes)
-	if a.prefix != nil && e.Seq >= whole {
+	if a.prefix != nil && e.Seq >= fullSeq {
 		a.prefix.note(a, e.Seq)
 	}
-	if e.Seq <= whole {
+	if e.Seq <= fullSeq {
 		return nil
 	}
 	out.st, out.unwalked = a.replay.st, a.replay.unwalked
@@ -252,9 +252,9 @@ func (a *attempt) takeRecord(e *machinelog.Entry, whole uint64) (err error) {
 	return nil
 }
 
-// startAtWhole makes the full state in record seq, which the replay has just applied, the attempt's
-// starting point.
-func (a *attempt) startAtWhole(seq uint64, e *record.Envelope) error {
+// startAtFullState makes the full state in record seq, which the replay has just applied, the
+// attempt's starting point.
+func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
 	enc, err := a.replay.upcasterFor().state(seq, e.Version, e.Payload)
 	if err != nil {
 		return err
@@ -314,9 +314,9 @@ func (a *attempt) setStored(head engine.Head) error {
 	if head.Number == 0 {
 		return fmt.Errorf("%w: %s %q", ErrNotFound, a.kind.name, a.id)
 	}
-	err := a.out.newest.Parse(head.Bytes, a.log.Key)
-	if err == nil && !record.IsHeadToken(head.Token, a.out.newest.Digest) {
-		err = fmt.Errorf("its token %x does not match the digest of its records, %x", head.Token, a.out.newest.Digest)
+	err := a.out.latest.Parse(head.Bytes, a.log.Key)
+	if err == nil && !record.IsHeadToken(head.Token, a.out.latest.Digest) {
+		err = fmt.Errorf("its token %x does not match the digest of its records, %x", head.Token, a.out.latest.Digest)
 	}
 	if err != nil {
 		return a.corrupt("head", head.Seq, err)
@@ -330,7 +330,7 @@ func (a *attempt) lastSeq() uint64 { return min(a.to, a.stored.Seq) }
 // deletedByNewer reports whether the target is the latest point of a machine that was deleted by a
 // newer version of the kind, whose state this build cannot read.
 func (a *attempt) deletedByNewer() bool {
-	h := &a.out.newest
+	h := &a.out.latest
 	if !h.Deleted || a.lastSeq() != a.stored.Seq {
 		return false
 	}
@@ -345,7 +345,7 @@ func (a *attempt) deleted() (*rebuiltState, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.head, r.tail = r.newest, tail{}
+	r.head, r.tail = r.latest, tail{}
 	r.seq, r.encSeq, r.pos, r.replayed = a.stored.Seq, a.stored.Seq, a.stored.Pos, 0
 	return r, nil
 }
@@ -372,16 +372,16 @@ func (a *attempt) absent() (*rebuiltState, error) {
 // no record between it and the point contains a full state. Otherwise, the records up to that full
 // state are only checked.
 func (a *attempt) fromOlder(ctx context.Context) error {
-	whole, err := a.log.Last(ctx, machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead(), (*machinelog.Entry).Whole)
+	fullSeq, err := a.log.Last(ctx, machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead(), (*machinelog.Entry).Whole)
 	if err != nil {
 		return err
 	}
-	if whole == 0 {
+	if fullSeq == 0 {
 		if err := a.startAtSnapshot(); err != nil {
 			return err
 		}
 	}
-	return a.readOn(ctx, a.log, attemptOptions{whole: whole})
+	return a.readOn(ctx, a.log, attemptOptions{fullSeq: fullSeq})
 }
 
 // readOn continues the attempt from out.seq to the point.
@@ -409,7 +409,7 @@ func (a *attempt) result() (*rebuiltState, error) {
 	end := a.lastSeq()
 	if out.seq+1 == end && a.lacksTombstone() {
 		life := out.head.Life
-		out.seq, out.encSeq, out.pos, out.head = end, end, a.stored.Pos, out.newest
+		out.seq, out.encSeq, out.pos, out.head = end, end, a.stored.Pos, out.latest
 		out.head.Life = life
 		return out, nil
 	}
@@ -417,18 +417,18 @@ func (a *attempt) result() (*rebuiltState, error) {
 		return nil, a.log.missing(out.seq+1, end)
 	}
 	if end == a.stored.Seq && a.assumedSeq == 0 {
-		if sum := a.replay.chain.At(); a.replay.chained && sum != out.newest.Digest {
-			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.newest.Digest))
+		if sum := a.replay.chain.At(); a.replay.chained && sum != out.latest.Digest {
+			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.latest.Digest))
 		}
 		created, life := out.head.Created, out.head.Life
-		out.head = out.newest
+		out.head = out.latest
 		out.head.Life = life // In format 1, the head's Life is 0.
 		if out.head.Created == 0 {
 			out.head.Created = created
 		}
 		out.pos = a.stored.Pos
 	} else {
-		out.head.Base, out.head.Gaps = out.newest.Base, out.newest.Gaps
+		out.head.Base, out.head.Gaps = out.latest.Base, out.latest.Gaps
 	}
 	if out.head.Deleted {
 		return out, nil
@@ -459,7 +459,7 @@ func (a *attempt) result() (*rebuiltState, error) {
 // lacksTombstone reports whether the attempt has stopped just before a deletion that was never
 // stored. Up to 0.2.0, that is how Migrate left a deleted machine under SnapshotOnly.
 func (a *attempt) lacksTombstone() bool {
-	s, h := &a.snap, &a.out.newest
+	s, h := &a.snap, &a.out.latest
 	return h.Deleted && s.Reason == reasonMigrated && !s.Pinned && s.Seq == h.Base && s.Seq+1 == a.stored.Seq && s.Seq == a.out.seq
 }
 
@@ -476,8 +476,8 @@ type replacedRecord struct {
 	revisionName string
 }
 
-// newestReplaced starts an attempt and finds the record that it can start at.
-func (a *attempt) newestReplaced(ctx context.Context) (found replacedRecord, err error) {
+// latestReplaced starts an attempt and finds the record that it can start at.
+func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err error) {
 	a.start(record.SourceReplaced)
 	ended := false // Keys from here on belong to an earlier life, so only those of deletions count.
 	head, err := a.log.Walk(ctx, machinelog.Records(0, a.to).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
@@ -502,10 +502,10 @@ func (a *attempt) newestReplaced(ctx context.Context) (found replacedRecord, err
 	if err != nil {
 		return found, err
 	}
-	if found.Record == nil || a.to < a.out.newest.Base { // Records before the base are leftovers.
+	if found.Record == nil || a.to < a.out.latest.Base { // Records before the base are leftovers.
 		return found, a.corrupt("event", 0, errors.New("no record with a full state is readable"))
 	}
-	if found.revision == 0 && a.out.newest.Base > 0 && a.out.newest.Revision > 0 {
+	if found.revision == 0 && a.out.latest.Base > 0 && a.out.latest.Revision > 0 {
 		err = a.findRevision(ctx, &found)
 	}
 	return found, err
@@ -514,7 +514,7 @@ func (a *attempt) newestReplaced(ctx context.Context) (found replacedRecord, err
 // findRevision sets the revision before a record from what follows it, for a log in which the
 // record of that revision has been compacted. Its name is known only if it is still the latest.
 func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
-	found.revision, found.revisionName = a.out.newest.Revision, a.out.newest.RevisionName
+	found.revision, found.revisionName = a.out.latest.Revision, a.out.latest.RevisionName
 	_, err := a.log.Walk(ctx, machinelog.Records(found.Seq-1, a.stored.Seq), func(e *machinelog.Entry) error {
 		if e.Record == nil || e.Record.Revision == 0 {
 			return nil
@@ -525,10 +525,10 @@ func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error
 	return err
 }
 
-// fromReplaced rebuilds the state from a replaced record, which newestReplaced has found.
+// fromReplaced rebuilds the state from a replaced record, which latestReplaced has found.
 func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebuiltState, error) {
 	a.out.from = found.Seq
-	a.out.head = record.Head{Created: a.out.newest.Created, Revision: found.revision, RevisionName: found.revisionName}
+	a.out.head = record.Head{Created: a.out.latest.Created, Revision: found.revision, RevisionName: found.revisionName}
 	for _, k := range slices.Backward(found.keys) {
 		a.out.keys = appendKey(a.out.keys, k)
 	}
@@ -547,7 +547,7 @@ func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebu
 // followTimes sets the last activity and the postponement of the timer as of a record, since a
 // full-state record contains neither. It skips what cannot be read.
 func (a *attempt) followTimes(ctx context.Context, to uint64) error {
-	h, base := &a.out.head, a.out.newest.Base
+	h, base := &a.out.head, a.out.latest.Base
 	_, err := a.log.Walk(ctx, machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead(), func(e *machinelog.Entry) error {
 		switch {
 		case e.Err != nil:
@@ -611,7 +611,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 		a.out = &rebuiltState{source: a.out.source, stored: a.stored} // without the head its state cannot be trusted
 		return nil, err
 	}
-	h := &a.out.newest
+	h := &a.out.latest
 	switch {
 	case h.Base > 0:
 		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("the records before %d are not kept", h.Base+1))

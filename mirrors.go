@@ -160,7 +160,7 @@ func taggedName(key string, tag [4]byte) string {
 
 const (
 	removalWait = time.Second // how long Purge waits for a healthy mirror
-	mostOwed    = 1000        // limit on purged machines awaiting removal from mirrors
+	maxOwed     = 1000        // limit on purged machines awaiting removal from mirrors
 )
 
 // forgetInMirrors removes a locked machine from the mirrors before it is purged or redacted. If a
@@ -187,8 +187,8 @@ func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	owed := append(x.stillOwed(), key)
-	if len(owed) > mostOwed {
-		return fmt.Errorf("nothing was removed: a mirror is failing, and %d purged machines are already waiting to be removed from it: repair the mirror, or open the database without it", mostOwed)
+	if len(owed) > maxOwed {
+		return fmt.Errorf("nothing was removed: a mirror is failing, and %d purged machines are already waiting to be removed from it: repair the mirror, or open the database without it", maxOwed)
 	}
 	return db.noteOwed(owed)
 }

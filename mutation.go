@@ -74,9 +74,9 @@ type kindMutations struct {
 	unsteady atomic.Bool   // an Apply is nondeterministic, so replays prove nothing
 	order    atomic.Int32  // whether the encoding order is stable; see changed
 
-	unsteadyTypes atomic.Uint32 // how many event types are known to be nondeterministic
-	audit         kindAudit
-	resaves       resaves
+	nondeterministicTypes atomic.Uint32 // how many event types are known to be nondeterministic
+	audit                 kindAudit
+	resaves               resaves
 }
 
 // due reports whether a call should be compared. The first calls are, and then one in oneIn, or all
@@ -118,12 +118,12 @@ func (d *draft) checkEvent(t *eventType, ev any) error {
 	d.state.checked = t
 	before := d.lend()
 	err := d.m.kind.check(ev, d.value(), &d.meta)
-	d.takeBack(before, "Check", t.name)
+	d.reclaim(before, "Check", t.name)
 	return err
 }
 
 // lend must be called before an application function sees the live state. If the draft's calls are
-// being compared, it returns the encoded state for takeBack.
+// being compared, it returns the encoded state for reclaim.
 func (d *draft) lend() []byte {
 	d.state.lent = true
 	if !d.state.compared {
@@ -132,8 +132,8 @@ func (d *draft) lend() []byte {
 	return encodeOrNil(d.m.kind, d.m.live)
 }
 
-// takeBack undoes any change that a function has made since lend returned before.
-func (d *draft) takeBack(before []byte, function, event string) {
+// reclaim undoes any change that a function has made since lend returned before.
+func (d *draft) reclaim(before []byte, function, event string) {
 	if before == nil {
 		return
 	}
@@ -285,14 +285,14 @@ func (d *draft) lendToCallback() {
 	}
 }
 
-// takeBackFromCallback is takeBack for the callback of an Update.
-func (d *draft) takeBackFromCallback() {
+// reclaimFromCallback is reclaim for the callback of an Update.
+func (d *draft) reclaimFromCallback() {
 	before := d.state.before
 	if before == nil {
 		return
 	}
 	d.state.before = nil
-	d.takeBack(before, "the callback of an Update"+inSource(d.state.callback), "")
+	d.reclaim(before, "the callback of an Update"+inSource(d.state.callback), "")
 }
 
 // inSource returns the name and location of a callback, such as " (game.(*Table).Deal.func1,
@@ -320,8 +320,8 @@ func lendToView(m *machine, measured bool) []byte {
 	return encodeOrNil(m.kind, m.live)
 }
 
-// takeBackFromView is takeBack for the callback of a View.
-func takeBackFromView(db *DB, m *machine, before []byte, callback any) {
+// reclaimFromView is reclaim for the callback of a View.
+func reclaimFromView(db *DB, m *machine, before []byte, callback any) {
 	if before != nil {
 		m.live = db.revertMutation(m.kind, m.id, m.live, before, "the callback of a View"+inSource(callback))
 	}
@@ -445,7 +445,7 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 			return nil
 		}
 		if !m.kind.sameStates(first, again) {
-			findUnsteady(db, m, d, next)
+			findNondeterministic(db, m, d, next)
 			return nil
 		}
 	}

@@ -28,15 +28,15 @@ import (
 // maxOutcomeBytes limits the size of a write to which further outcomes are added.
 const maxOutcomeBytes = 64 << 20
 
-// markUnsteady records that the Apply of t is nondeterministic, and reports whether that was
-// unknown until now.
-func (k *kind) markUnsteady(t *eventType) bool {
+// markNondeterministic records that the Apply of t is nondeterministic, and reports whether that
+// was unknown until now.
+func (k *kind) markNondeterministic(t *eventType) bool {
 	t.again.end()
 	k.mutations.unsteady.Store(true)
 	if t.again.unsteady.Swap(true) {
 		return false
 	}
-	k.mutations.unsteadyTypes.Add(1)
+	k.mutations.nondeterministicTypes.Add(1)
 	return true
 }
 
@@ -91,7 +91,7 @@ func (d *draft) makeRoomForOutcome(size int) bool {
 // nondeterministic: a rejected write no longer replays them, and the next write stores the state.
 func (m *machine) rescue() {
 	k := m.kind
-	known := uint8(k.mutations.unsteadyTypes.Load())
+	known := uint8(k.mutations.nondeterministicTypes.Load())
 	if m.rescued == known || m.live == nil {
 		return
 	}
@@ -101,7 +101,7 @@ func (m *machine) rescue() {
 	}
 	if enc := encodeOrNil(k, m.live); enc != nil {
 		m.encoded = encodedState{state: enc, seq: m.seq}
-		m.leans = record.TagNondeterministic
+		m.dependsOn = record.TagNondeterministic
 	}
 }
 
@@ -150,9 +150,9 @@ func (o *outcomes) apply(ctx context.Context, r *replay, seq uint64, env *record
 	return r.apply(seq, env)
 }
 
-// findUnsteady looks for the event that makes the replays of a machine differ, by applying each
-// record twice to the same state. d and next are as in encodeProven.
-func findUnsteady(db *DB, m *machine, d *draft, next *record.Envelope) {
+// findNondeterministic looks for the event that makes the replays of a machine differ, by applying
+// each record twice to the same state. d and next are as in encodeProven.
+func findNondeterministic(db *DB, m *machine, d *draft, next *record.Envelope) {
 	k := m.kind
 	var records [][]byte
 	for i := range m.encoded.tail.ends {
@@ -277,7 +277,7 @@ func (d *draft) beforeSecondRun(t *eventType) []byte {
 	if t.again.made.Load() >= secondRuns || !k.strategy.keepsEvents() && !d.state.unsaved || len(d.m.encoded.state) > maxSecondRun || !t.again.tried.first(comparedFirst) {
 		return nil
 	}
-	if !k.comesBack(d.value()) { // A second run would start from a different state.
+	if !k.roundTrips(d.value()) { // A second run would start from a different state.
 		return nil
 	}
 	return encodeOrNil(k, d.m.live)
@@ -349,7 +349,7 @@ func unsteady(db *DB, k *kind) bool {
 // nondeterministic reports an event whose second run produced a different state, again, or failed
 // with the error fails.
 func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
-	if !k.markUnsteady(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
+	if !k.markNondeterministic(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
 		return
 	}
 	l, field := &db.metrics.mutations, ""

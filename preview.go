@@ -58,7 +58,7 @@ func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, u
 		return h, nil, err
 	}
 	r := d.pointReader(p)
-	r.top, r.head = s.stored.Seq, s.newest
+	r.top, r.head = s.stored.Seq, s.latest
 	for now := d.seq; now != then; {
 		later := &now
 		if then > now {

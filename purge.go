@@ -85,7 +85,7 @@ func (db *DB) purgeHeld(ctx context.Context, m *machine, start time.Time) (*Ack,
 	m.forget()
 	ack := newAck(opDelete, start)
 	ack.head, ack.kind, ack.digest = Head{Kind: m.kind.name, ID: m.id}, m.kind, purgeDigest(head.Number)
-	m.newest.Store(ack)
+	m.latest.Store(ack)
 	db.hooks.writeOf(ack, m, nil)
 	db.pushWrite(ack, m, engine.Write{Machine: m.key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
 	return ack, nil

@@ -181,14 +181,14 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 // read reads the machine, and returns an error if it cannot be redacted.
 func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head, err error) {
 	k, first, last := r.kind, r.seqs[0], r.seqs[len(r.seqs)-1]
-	newest := uint64(0) // of the snapshots that stay
+	latest := uint64(0) // of the snapshots that stay
 	stored, h, err := log.read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
 		switch {
 		case e.Seq >= first: // Drop a corrupt one too, since most of its content is still there.
 			r.drop = append(r.drop, e.Seq)
 			r.rerun = r.rerun || e.Err == nil && isOutcome(e.Snapshot.Tags)
 		case e.Err == nil:
-			newest = e.Seq
+			latest = e.Seq
 		}
 		return nil
 	})
@@ -207,7 +207,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	if r.base, err = log.base(ctx, h.Base); err != nil {
 		return stored, err
 	}
-	h.Snapshot = newest
+	h.Snapshot = latest
 	r.copied, err = log.Copy(ctx, machinelog.Records(0, engine.All))
 	return stored, wrapEngineError(k, r.id, err)
 }
@@ -269,8 +269,8 @@ func redactRecord(k *kind, rec *AnyRecord, env *record.Envelope, fn func(*AnyRec
 	}
 	env.Actor, env.Because, env.Cause, env.Correlation, env.Tags, env.Error = rec.Actor, rec.Because, rec.Cause, rec.Correlation, rec.Tags, rec.Error
 	switch ev := rec.Event.(type) {
-	case interface{ whole() any }: // Replaced
-		env.Payload, err = k.encode(ev.whole())
+	case interface{ fullState() any }: // Replaced
+		env.Payload, err = k.encode(ev.fullState())
 	case interface{ unchanged() }:
 	default:
 		t, typeErr := k.typeOf(rec.Event)

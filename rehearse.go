@@ -124,7 +124,7 @@ func (r *rehearser) registered(ctx context.Context, k *kind) error {
 	}
 	trials := make([]trial, len(ids))
 	unsteady := map[string]bool{}
-	for _, name := range slices.Concat(k.unsteadyEvents(), r.unsteady[k.stored]) {
+	for _, name := range slices.Concat(k.nondeterministicEvents(), r.unsteady[k.stored]) {
 		unsteady[name] = true
 	}
 	keyFailures := 0
@@ -232,8 +232,9 @@ func keyMissing(err error) bool {
 // keyStoreFailed reports whether a key that may exist could not be read.
 func keyStoreFailed(err error) bool { return errors.Is(err, keystore.ErrNoKey) && !keyMissing(err) }
 
-// unsteadyEvents returns the events whose Apply this process has found to be nondeterministic.
-func (k *kind) unsteadyEvents() (names []string) {
+// nondeterministicEvents returns the events whose Apply this process has found to be
+// nondeterministic.
+func (k *kind) nondeterministicEvents() (names []string) {
 	for name, t := range k.types {
 		if t.again.unsteady.Load() {
 			names = append(names, name)

@@ -89,7 +89,7 @@ func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, e
 		return d.now, nil
 	}
 	ended, next := s.head.Active(), s.seq+1
-	if !d.m.kind.strategy.keepsEvents() || s.seq < s.newest.Base {
+	if !d.m.kind.strategy.keepsEvents() || s.seq < s.latest.Base {
 		return ended, nil
 	}
 	_, err := d.db.logOf(d.m.kind, id).Walk(ctx, machinelog.Records(s.seq, s.stored.Seq).DespiteHead(), func(e *machinelog.Entry) error {

@@ -106,8 +106,8 @@ func revisionName(k *kind, last string, now int64, before any, enc []byte) (stri
 		return semanticName(k.version.Major, last, before, enc)
 	case TimestampRevisions:
 		at := stored(now)
-		if newest, err := time.Parse(timestampName, last); err == nil && !at.After(newest) {
-			at = newest.Add(time.Microsecond)
+		if latest, err := time.Parse(timestampName, last); err == nil && !at.After(latest) {
+			at = latest.Add(time.Microsecond)
 		}
 		return at.Format(timestampName), nil
 	case HashedRevisions:

@@ -39,7 +39,7 @@ func (db *DB) acquireIdle(ctx context.Context, k *kind, id string, place bool) (
 			}
 			db.release(m)
 			if errors.Is(err, ErrBusy) {
-				err = db.awaitPlace(ctx)
+				err = db.awaitSlot(ctx)
 			}
 		}
 		if err != nil {
@@ -143,7 +143,7 @@ func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 		m.h, m.snaps, m.unindexed = *h, nil, true
 		m.token.Set(w.Token, h.Digest)
 	}
-	m.newest.Store(ack)
+	m.latest.Store(ack)
 	ack.head, ack.kind, ack.digest = publicHead(m.kind, m.id, w.Seq, h), m.kind, digestAfter(&w, h)
 	db.pushWrite(ack, m, w, int64(len(w.Head))+bytesOf(&w))
 	return ack
@@ -163,7 +163,7 @@ func (db *DB) amendHead(ctx context.Context, at address, amend func(h *record.He
 		if !errors.Is(err, ErrBusy) {
 			return m, ack, err
 		}
-		if err := db.awaitPlace(ctx); err != nil {
+		if err := db.awaitSlot(ctx); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -79,8 +79,8 @@ func (d *draft) snapshotDue() (reason string, due bool) {
 		return record.SnapshotEveryWrite, true
 	case d.snaps.revised:
 		return record.SnapshotRevision, true
-	case d.m.leans != "":
-		return d.m.leans, true
+	case d.m.dependsOn != "":
+		return d.m.dependsOn, true
 	case !k.strategy.byPolicy() || d.seq == d.m.seq:
 		return "", false
 	}
@@ -97,7 +97,7 @@ func (d *draft) snapshotDue() (reason string, due bool) {
 	if k.snapshot != nil {
 		before := d.lend()
 		when, err := k.wantsSnapshot(d.value())
-		d.takeBack(before, "SnapshotWhen", "")
+		d.reclaim(before, "SnapshotWhen", "")
 		if err != nil {
 			d.db.log.Warn("SnapshotWhen panicked", "kind", k.name, "id", d.m.id, "error", err)
 		}

@@ -20,8 +20,8 @@ const (
 	// the state but at least once. That is roughly what a snapshot costs.
 	replayBudget  = 25 * time.Millisecond
 	replayPerByte = 10 * time.Nanosecond // to read, check and decode a record
-	mostBudgets   = 2                    // the largest factor by which a slow host raises the budget
-	fewestRecords = 4                    // between two snapshots, however slow Apply is
+	maxBudgets    = 2                    // the largest factor by which a slow host raises the budget
+	minRecords    = 4                    // between two snapshots, however slow Apply is
 )
 
 // digestInterval returns the number of records between the digests of a state of an encoded size.
@@ -44,7 +44,7 @@ func weightOf(size int) uint32 {
 
 // stateSize returns the size of the state when it was last encoded.
 func (d *draft) stateSize() int {
-	if d.state.whole > 0 {
+	if d.state.encodedUpTo > 0 {
 		return len(d.state.encoded)
 	}
 	return len(d.m.encoded.state)
@@ -81,7 +81,7 @@ func timeInto(took *time.Duration, start time.Time) { *took = time.Since(start) 
 // there too, so the budget is at least what the last snapshot took.
 func (s *spacing) budget(size int) time.Duration {
 	usual := replayBudget * time.Duration(max(1, size>>20))
-	return min(max(usual, s.encodeTook+s.digestTook), mostBudgets*usual)
+	return min(max(usual, s.encodeTook+s.digestTook), maxBudgets*usual)
 }
 
 // spacing returns the machine's spacing, which it creates on first use.
@@ -113,7 +113,7 @@ func (c *replayCost) since(seq uint64) *replayCost {
 func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
 	total := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
 	switch {
-	case c.apply >= budget && n >= fewestRecords, total && c.apply > c.library:
+	case c.apply >= budget && n >= minRecords, total && c.apply > c.library:
 		return record.SnapshotReplayTime
 	case total:
 		return record.SnapshotEvents

@@ -302,7 +302,7 @@ func (db *DB) storedUpTo(ctx context.Context, k *kind, id string, to uint64) (he
 		var s *record.Snapshot
 		var why error
 		found := false
-		newest, failed := log.Walk(ctx, machinelog.NewestSnapshot(next), func(e *machinelog.Entry) error {
+		latest, failed := log.Walk(ctx, machinelog.NewestSnapshot(next), func(e *machinelog.Entry) error {
 			if found, next = true, e.Seq-1; e.Err != nil {
 				why = log.lost(e)
 			} else {
@@ -315,8 +315,8 @@ func (db *DB) storedUpTo(ctx context.Context, k *kind, id string, to uint64) (he
 			return head, nil, wrapEngineError(k, id, failed)
 		case found && why == nil:
 			head, enc, err = db.stateOfSnapshot(ctx, k, id, s)
-			if head.Seq == newest.Seq {
-				head.Pos = newest.Pos
+			if head.Seq == latest.Seq {
+				head.Pos = latest.Pos
 			}
 			return head, enc, err
 		case err == nil && why != nil:

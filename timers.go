@@ -52,21 +52,21 @@ import (
 func (s *Store[S]) RunTimers(ctx context.Context) error { return s.db.runTimers(ctx, s.kind, nil) }
 
 const (
-	timersAtOnce = 64          // machines that are examined concurrently
-	timersPause  = time.Second // the longest sleep, because the clock may jump; also the retry delay for the store
-	timersPage   = 1024        // machines per read on startup
-	timersAgain  = time.Minute // interval for rereading all machines if there is no feed of other processes' writes
+	timerConcurrency = 64          // machines that are examined concurrently
+	timersPause      = time.Second // the longest sleep, because the clock may jump; also the retry delay for the store
+	timersPage       = 1024        // machines per read on startup
+	timersAgain      = time.Minute // interval for rereading all machines if there is no feed of other processes' writes
 )
 
 // timerRun holds the state of one RunTimers call.
 type timerRun struct {
-	db    *DB
-	kind  *kind
-	queue *timers.Queue
-	jumps timers.Jumps
-	lines timers.Lines
-	away  atomic.Int64 // when to try the store again, in nanoseconds since began
-	began time.Time
+	db      *DB
+	kind    *kind
+	queue   *timers.Queue
+	jumps   timers.Jumps
+	lines   timers.Lines
+	retryAt atomic.Int64 // when to try the store again, in nanoseconds since began
+	began   time.Time
 
 	busy      time.Time // when the last check was due
 	warnAfter time.Time // when the clock may be reported as set back again
@@ -93,7 +93,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	defer cancel(nil)
 	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
 	r := &timerRun{db: db, kind: k, queue: &k.timers, began: time.Now(), busy: time.Now(), expire: expire}
-	if err := r.patiently(ctx, func() error { return db.beginUptime(ctx) }); err != nil {
+	if err := r.retryUnavailable(ctx, func() error { return db.beginUptime(ctx) }); err != nil {
 		return context.Cause(ctx)
 	}
 	defer db.endUptime()
@@ -109,7 +109,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 			cancel(err)
 		}
 	})
-	slots := make(chan struct{}, timersAtOnce)
+	slots := make(chan struct{}, timerConcurrency)
 	for {
 		select {
 		case slots <- struct{}{}:
@@ -151,7 +151,7 @@ func (r *timerRun) next() (c *timers.Check, pause time.Duration) {
 	if r.db.opt.wallClock && r.jumps.Held(now) {
 		return nil, timersPause
 	}
-	if rest := time.Duration(r.away.Load()) - time.Since(r.began); rest > 0 {
+	if rest := time.Duration(r.retryAt.Load()) - time.Since(r.began); rest > 0 {
 		return nil, rest
 	}
 	if c := r.queue.Next(now); c != nil {
@@ -178,7 +178,7 @@ func (r *timerRun) read(ctx context.Context) error {
 	feed, feeds := contract.As[engine.Feeder](db.eng)
 	var from uint64
 	if feeds = feeds && db.opt.Shared && k.strategy.keepsEvents(); feeds {
-		if err := r.patiently(ctx, func() error {
+		if err := r.retryUnavailable(ctx, func() error {
 			h, err := feed.History(ctx)
 			from = h.Last
 			return err
@@ -207,7 +207,7 @@ func (r *timerRun) read(ctx context.Context) error {
 // readAll schedules the timers of all machines in play. If a migration reopens a finished machine,
 // the survey schedules it later.
 func (r *timerRun) readAll(ctx context.Context) error {
-	return r.patiently(ctx, func() error {
+	return r.retryUnavailable(ctx, func() error {
 		if err := r.look(ctx, r.db.formerlyInPlay(ctx, r.kind)); err != nil {
 			return err
 		}
@@ -233,12 +233,12 @@ func (r *timerRun) look(ctx context.Context, ids []string) error {
 	db, k := r.db, r.kind
 	workers := max(1, runtime.GOMAXPROCS(0)/2) // Leave some processors for the players.
 	if db.owner != nil || db.opt.Shared {
-		workers = timersAtOnce // These mostly wait for the network.
+		workers = timerConcurrency // These mostly wait for the network.
 	}
 	y := db.newYielder()
 	return parallel.Do(ctx, workers, len(ids), func(i int) (struct{}, error) {
 		y.Yield()
-		return struct{}{}, r.patiently(ctx, func() error {
+		return struct{}{}, r.retryUnavailable(ctx, func() error {
 			if !db.opt.Shared && k.machines.find(ids[i]) != nil {
 				return errNotLive
 			}
@@ -280,7 +280,7 @@ func (r *timerRun) follow(ctx context.Context, feed engine.Feeder, from uint64) 
 	for {
 		news := db.notifier.subscribe("")
 		var ids []string
-		err := r.patiently(ctx, func() (err error) {
+		err := r.retryUnavailable(ctx, func() (err error) {
 			from, err = feed.Feed(ctx, from, 0, func(rec engine.Record) error {
 				if strings.HasPrefix(rec.Machine, prefix) {
 					ids = append(ids, strings.Clone(rec.Machine[len(prefix):]))
@@ -310,14 +310,14 @@ func (r *timerRun) follow(ctx context.Context, feed engine.Feeder, from uint64) 
 	}
 }
 
-// patiently retries fn until the store responds.
-func (r *timerRun) patiently(ctx context.Context, fn func() error) error {
+// retryUnavailable retries fn until the store responds.
+func (r *timerRun) retryUnavailable(ctx context.Context, fn func() error) error {
 	for {
 		err := fn()
 		if !errors.Is(err, ErrUnavailable) {
 			return err
 		}
-		r.complain("timers are delayed until the store is available", "", err)
+		r.logFailure("timers are delayed until the store is available", "", err)
 		if err := wait(ctx, timersPause); err != nil {
 			return err
 		}
@@ -333,8 +333,8 @@ func wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// complain logs an error, subject to a rate limit.
-func (r *timerRun) complain(what, id string, err error) {
+// logFailure logs an error, subject to a rate limit.
+func (r *timerRun) logFailure(what, id string, err error) {
 	if pass, dropped := r.lines.Pass(); pass {
 		r.db.log.Error(what, "kind", r.kind.name, "id", id, "error", err, "not_logged", dropped)
 	}

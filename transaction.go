@@ -171,7 +171,7 @@ func (db *DB) reserveAcross(ctx context.Context, noWait bool) error {
 		if err == nil || noWait || !errors.Is(err, ErrBusy) {
 			return err
 		}
-		if err := db.awaitPlace(ctx); err != nil {
+		if err := db.awaitSlot(ctx); err != nil {
 			return err
 		}
 	}
@@ -200,7 +200,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	var drafts []*draft // those that take part in the step
 	var size int64
 	for _, d := range tx.drafts {
-		d.takeBackFromCallback()
+		d.reclaimFromCallback()
 		if d.empty() && (d.seq == 0 || d.m.idle() && (!tx.db.opt.Shared || len(tx.drafts) == 1)) { // fn only read the machine, no other writer can change it, and what fn read is durable.
 			continue
 		}

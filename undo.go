@@ -153,7 +153,7 @@ func (r *pointReader) lastMove(ctx context.Context, seq uint64) (_ uint64, env r
 
 // beforeLast returns the seq before the latest event that has not been reverted.
 func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
-	seq, env, err := r.lastMove(ctx, r.newest())
+	seq, env, err := r.lastMove(ctx, r.latest())
 	switch {
 	case err != nil:
 		return 0, err
@@ -169,7 +169,7 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 
 // beforeUndo returns the seq before the latest undo record that has not been reverted.
 func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
-	for seq := r.newest(); seq > r.head.Base; {
+	for seq := r.latest(); seq > r.head.Base; {
 		env, rep, err := r.record(ctx, seq)
 		switch {
 		case err != nil:
@@ -227,8 +227,8 @@ func previous(seq uint64, e *record.Envelope) uint64 {
 	return seq - 1
 }
 
-// newest returns the seq of the latest record, including the records in the point's draft.
-func (r *pointReader) newest() uint64 {
+// latest returns the seq of the latest record, including the records in the point's draft.
+func (r *pointReader) latest() uint64 {
 	if r.draft != nil {
 		return r.draft.seq
 	}

@@ -288,7 +288,7 @@ func (u *upcaster) fieldDifferences(version uint64, now []byte) (lines []string,
 		return nil, err
 	}
 	doc, err := document(now, shape)
-	for _, c := range changes[:min(len(changes), mostDifferences)] {
+	for _, c := range changes[:min(len(changes), maxDifferences)] {
 		path := strings.Split(c.Path, ".")
 		name, in := path[len(path)-1], map[string]any(doc)
 		for _, parent := range path[:len(path)-1] {

@@ -49,7 +49,7 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 // vacuumAtOpen runs Vacuum if the free space reaches the threshold in Options.VacuumAtOpen.
 func (db *DB) vacuumAtOpen() {
 	size, err := db.eng.Size(db.background)
-	if err != nil || size.FileFree < leastVacuumed || float64(size.FileFree) < db.opt.VacuumAtOpen*float64(size.FileBytes) {
+	if err != nil || size.FileFree < minVacuumed || float64(size.FileFree) < db.opt.VacuumAtOpen*float64(size.FileBytes) {
 		return
 	}
 	if _, err := db.Vacuum(db.background); err != nil && db.background.Err() == nil {
@@ -57,5 +57,5 @@ func (db *DB) vacuumAtOpen() {
 	}
 }
 
-// leastVacuumed is the minimum free space, in bytes, for which Open starts a vacuum.
-const leastVacuumed = 4 << 20
+// minVacuumed is the minimum free space, in bytes, for which Open starts a vacuum.
+const minVacuumed = 4 << 20

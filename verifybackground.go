@@ -75,15 +75,15 @@ func (db *DB) verifyAll(ctx context.Context, seen map[*kind]uint64, pause func(w
 		return err
 	}
 	for _, k := range kinds {
-		newest := seen[k]
+		latest := seen[k]
 		// Without events there is nothing to replay, and only heads from before Register can be
 		// stale.
-		checkHeads := !k.isNew && k.listedByState() && (newest == 0 || k.stale.count.Load() > 0)
+		checkHeads := !k.isNew && k.listedByState() && (latest == 0 || k.stale.count.Load() > 0)
 		if !everything && (db.feeds(k) || !k.strategy.keepsEvents() && !k.isNew && k.listedByState()) {
 			large, err := db.isLarge(ctx, k)
 			var last uint64
 			if large {
-				last, err = db.verifyLarge(ctx, k, newest == 0, pause)
+				last, err = db.verifyLarge(ctx, k, latest == 0, pause)
 			}
 			if large && err == nil {
 				seen[k] = max(1, last)
@@ -97,7 +97,7 @@ func (db *DB) verifyAll(ctx context.Context, seen map[*kind]uint64, pause func(w
 			var ids []string
 			n := 0
 			err := db.eng.Scan(ctx, k.keyOf(""), after, verifyMachines, func(key string, h engine.Head) error {
-				n, after, newest = n+1, key, max(newest, h.Pos)
+				n, after, latest = n+1, key, max(latest, h.Pos)
 				if _, id, ok := splitKey(key); ok && h.Err == nil && h.Pos > seen[k] {
 					ids = append(ids, id)
 				}
@@ -115,7 +115,7 @@ func (db *DB) verifyAll(ctx context.Context, seen map[*kind]uint64, pause func(w
 				break
 			}
 		}
-		seen[k] = newest
+		seen[k] = latest
 	}
 	db.verification.mu.Lock()
 	db.verification.stats.Passes++
@@ -131,7 +131,7 @@ func (db *DB) verifyOne(ctx context.Context, k *kind, id string, pause func(time
 		db.checkStored(ctx, k, id)
 		return pause(time.Since(start))
 	}
-	v := &verifier{db: db, kind: k, rep: &report.Verify{Kind: k.name, ID: id}, newestBytes: verifyBytes}
+	v := &verifier{db: db, kind: k, rep: &report.Verify{Kind: k.name, ID: id}, maxSnapshotBytes: verifyBytes}
 	v.pause = func() error {
 		worked := time.Since(start)
 		err := pause(worked)

@@ -25,8 +25,8 @@ const (
 	// copyInterval is the time between two copies or comparisons, per byte of the encoded state. It
 	// keeps them at a few ten-thousandths of a CPU for each machine.
 	copyInterval = 100 * time.Microsecond
-	// mostDoublings is how often that time is doubled while the comparisons of a replica succeed.
-	mostDoublings = 4
+	// maxDoublings is how often that time is doubled while the comparisons of a replica succeed.
+	maxDoublings = 4
 	// checkedBytes limits the first calls of see, which get checked copies, by their total size.
 	checkedBytes = 1 << 20
 )
@@ -91,7 +91,7 @@ func (s *viewSource) read(ctx context.Context) (latest bridge.Latest, err error)
 	}, func(head Head) (err error) {
 		s.version.Digest = in.digest
 		if in.encoded != nil {
-			if s.doublings = min(s.doublings+1, mostDoublings); !in.follow {
+			if s.doublings = min(s.doublings+1, maxDoublings); !in.follow {
 				s.doublings = 0
 			}
 			s.nextCopy = time.Now().Add(time.Duration(len(in.encoded)) * copyInterval << s.doublings)
