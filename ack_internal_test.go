@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAck_Waits lets callers wait for an Ack in each way, before and after its result is known, and
-// for the Acks that share its result: all of them return, with that result.
+// TestAck_Waits checks that every way of waiting for an Ack returns its result, whether the wait
+// starts before or after the result is known. This includes Acks that share the result.
 func TestAck_Waits(t *testing.T) {
 	failed := errors.New("not stored")
 	waits := map[string]func(t *testing.T, a *Ack) error{
@@ -50,8 +50,8 @@ func TestAck_Waits(t *testing.T) {
 	}
 }
 
-// TestAck_DoneWhileItResolves asks for the channel at the moment at which the result becomes known:
-// it is always closed.
+// TestAck_DoneWhileItResolves calls Done while the Ack is being resolved. The channel must always
+// end up closed.
 func TestAck_DoneWhileItResolves(t *testing.T) {
 	for range 2000 {
 		a := newAck(opGo, time.Now())

@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// TestLevel_LeastRecentlyUsed uses, adds and removes machines in random order, with stamps that are
-// sometimes equal: oldest is always one of those that were last used first.
+// TestLevel_LeastRecentlyUsed uses, adds and removes machines in random order, sometimes with equal
+// timestamps. It checks that oldest always returns a least recently used machine.
 func TestLevel_LeastRecentlyUsed(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -28,12 +28,12 @@ func TestLevel_LeastRecentlyUsed(t *testing.T) {
 			switch op := rng.IntN(10); {
 			case op < 2 || len(l.all) == 0 || op < 4 && seed%2 == 0 && len(l.all) < 900:
 				m := &machine{id: fmt.Sprint(n)}
-				m.use(now - rng.Int64N(100)) // as one that comes from the other level
+				m.use(now - rng.Int64N(100)) // like a machine moved from the other level
 				l.add(m)
 				n++
 			case op < 8:
 				m := l.all[rng.IntN(len(l.all))]
-				m.use(now - rng.Int64N(90)) // a use notes the moment at which the call began
+				m.use(now - rng.Int64N(90)) // a use records the time when its call began
 			default:
 				first := slices.MinFunc(l.all, func(a, b *machine) int { return int(a.slot.used.Load() - b.slot.used.Load()) })
 				m := l.oldest()
@@ -47,15 +47,15 @@ func TestLevel_LeastRecentlyUsed(t *testing.T) {
 	}
 }
 
-// TestMachineTable_SameHash has machines whose ids have the same hash: each is found until it is
-// removed.
+// TestMachineTable_SameHash checks that machines whose IDs have the same hash can each be found
+// until they are removed.
 func TestMachineTable_SameHash(t *testing.T) {
 	var table machineTable
 	all := make([]*machine, 4)
 	for i := range all {
 		all[i] = &machine{id: "g"}
 		table.add(all[i])
-		all[i].id = fmt.Sprint("g", i) // the hash stays that of g
+		all[i].id = fmt.Sprint("g", i) // it keeps the hash of "g"
 	}
 	p, hash := table.part("g")
 	listed := func() (ids []string) {
@@ -73,7 +73,7 @@ func TestMachineTable_SameHash(t *testing.T) {
 	assert.Empty(t, p.byHash)
 }
 
-// TestCache_Default: a program that sets nothing has 256 MiB of machines in use.
+// TestCache_Default checks that the default options allow 256 MiB of machines in use.
 func TestCache_Default(t *testing.T) {
 	for percent, want := range map[int]int64{100: 256 << 20, 300: 128 << 20, -1: 256 << 20, 900: 256 << 20} {
 		was := debug.SetGCPercent(percent)
@@ -82,8 +82,8 @@ func TestCache_Default(t *testing.T) {
 	}
 }
 
-// TestDB_TimeOfRecords has a reading of the clock from before the machine's newest record: the
-// clock is read again, but not where Options.Now is the program's.
+// TestDB_TimeOfRecords checks that the clock is read again if a reading predates the machine's
+// latest record, unless the application has set Options.Now.
 func TestDB_TimeOfRecords(t *testing.T) {
 	early := time.Now().Add(-time.Hour)
 	db := &DB{opt: (*Options)(nil).withDefaults()}
@@ -103,8 +103,8 @@ func TestDB_TimeOfRecords(t *testing.T) {
 	assert.Equal(t, fixed.UnixMicro(), now)
 }
 
-// TestMachine_CommitterHasOneLine: what the committer uses of a machine for each write is one cache
-// line.
+// TestMachine_CommitterHasOneLine checks that the fields of a machine that the committer uses for
+// each write fit in one cache line.
 func TestMachine_CommitterHasOneLine(t *testing.T) {
 	if strconv.IntSize != 64 {
 		t.Skip("the sizes are those of 64 bits")
@@ -118,8 +118,8 @@ func TestMachine_CommitterHasOneLine(t *testing.T) {
 	assert.Zero(t, codec.Allocated(int64(reflect.TypeFor[machine]().Size()))%64)
 }
 
-// TestCache_CountsLateDigests: what is kept of machines that have left takes the room of others,
-// but never most of it.
+// TestCache_CountsLateDigests checks that the digests kept for evicted machines count against the
+// cache's limit, but never take most of it.
 func TestCache_CountsLateDigests(t *testing.T) {
 	db := &DB{cache: &cache{limit: 80 * lateBytes}}
 	for n := range int64(20) {
@@ -129,8 +129,8 @@ func TestCache_CountsLateDigests(t *testing.T) {
 	}
 }
 
-// TestCache_DemoteClips: a machine that is not in use keeps its records, and no memory for further
-// ones.
+// TestCache_DemoteClips checks that a demoted machine keeps its records but releases its spare
+// capacity.
 func TestCache_DemoteClips(t *testing.T) {
 	c := newCache(CacheOptions{Bytes: 1 << 20}, nil)
 	m := c.get(&kind{machines: new(machineTable)}, "a")

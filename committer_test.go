@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// commitRig drives a committer without a database: an engine that returns what a test
+// commitRig drives a committer without a database. It has an engine that returns the errors a test
 // sets, machines with only the fields that the committer writes, and a log of the calls.
 type commitRig struct {
 	committer
@@ -23,8 +23,8 @@ type commitRig struct {
 	names    map[*Ack]string
 	log      []string // calls of the committer, in order
 
-	refuse    map[string]error // by machine: the engine refuses its writes
-	commitErr error            // what the engine returns for a whole group
+	refuse    map[string]error // by machine: the error with which the engine rejects its writes
+	commitErr error            // the engine's error for an entire group
 }
 
 func newCommitRig(t *testing.T) *commitRig {
@@ -95,7 +95,7 @@ func (r *commitRig) machine(name string) *commitState {
 	return m
 }
 
-// step makes a step that writes seq to each of the machines.
+// step creates a step that writes seq to each of the machines.
 func (r *commitRig) step(name string, seq uint64, machines ...string) *step {
 	s := &step{ack: r.ack(name)}
 	s.ack.digest = record.Digest{1}
@@ -123,12 +123,13 @@ func (r *commitRig) run(steps ...*step) (acks []*Ack) {
 	return acks
 }
 
-// key is how the log names a write to a machine.
+// key returns the log's name for a write to a machine.
 func key(machine string, seq uint64) string { return fmt.Sprint(keyOf("k", machine), seq) }
 
-// TestCommitter_Order: the engine gets the steps in the order of the queue; the places in
-// the queue are free before the first result; acks resolve in the order of the queue,
-// those of older writes that a step makes durable before the step's own; readers come last.
+// TestCommitter_Order checks the order of a commit. The engine receives the steps in queue order,
+// and the queue slots are released before the first result. Acks resolve in queue order, and the
+// acks of earlier writes that a step makes durable resolve before the step's own. Readers are
+// notified last.
 func TestCommitter_Order(t *testing.T) {
 	r := newCommitRig(t)
 	second := r.step("two", 3, "a")
@@ -149,8 +150,8 @@ func TestCommitter_Order(t *testing.T) {
 	}
 }
 
-// TestCommitter_RefusedAlone: a step that the engine refuses fails alone, with the
-// engine's error, and nothing stops.
+// TestCommitter_RefusedAlone checks that a step that the engine rejects fails with the engine's
+// error, without affecting other steps or stopping the committer.
 func TestCommitter_RefusedAlone(t *testing.T) {
 	r := newCommitRig(t)
 	r.refuse[keyOf("k", "b")] = ErrTooLarge
@@ -168,8 +169,8 @@ func TestCommitter_RefusedAlone(t *testing.T) {
 	require.NoError(t, r.run(r.step("four", 2, "a"))[0].Err(), "the committer goes on")
 }
 
-// TestCommitter_RefusedFirst: a step whose migration the engine refuses fails with it, and
-// the next steps get their own results.
+// TestCommitter_RefusedFirst checks that a step fails if the engine rejects its migration, and that
+// the following steps get their own results.
 func TestCommitter_RefusedFirst(t *testing.T) {
 	r := newCommitRig(t)
 	r.refuse["migration"] = ErrTooLarge
@@ -181,9 +182,9 @@ func TestCommitter_RefusedFirst(t *testing.T) {
 	assert.EqualValues(t, 2, acks[1].Head().Pos, "the engine gave one to the refused step's own write")
 }
 
-// TestCommitter_AfterAFailedOne: steps with a machine that lost an earlier write fail with
-// ErrAborted, which is safe to try again; they are not sent to the engine once that is
-// known, and their other machines fail with them.
+// TestCommitter_AfterAFailedOne checks that a step fails with ErrAborted, which is safe to retry,
+// if an earlier write to one of its machines has failed. Once the failure is known, such steps are
+// not sent to the engine, and their other machines fail with them.
 func TestCommitter_AfterAFailedOne(t *testing.T) {
 	r := newCommitRig(t)
 	r.refuse[keyOf("k", "a")] = ErrTooLarge
@@ -210,9 +211,9 @@ func TestCommitter_AfterAFailedOne(t *testing.T) {
 	require.NoError(t, r.run(r.step("seven", 1, "a"))[0].Err())
 }
 
-// TestCommitter_Stops: after an error of the engine that leaves open what is stored, the
-// group and everything queued after it is in doubt, each with the token of its own write,
-// and the engine is never asked again. What the engine refused alone stays refused.
+// TestCommitter_Stops checks an engine error after which it is unknown what was stored. The group
+// and everything queued after it are in doubt, each with the token of its own write, and the engine
+// is never called again. A step that the engine rejected individually keeps its own error.
 func TestCommitter_Stops(t *testing.T) {
 	broken := errors.New("sync: input/output error")
 	r := newCommitRig(t)
@@ -254,8 +255,8 @@ func TestCommitter_Stops(t *testing.T) {
 	require.ErrorIs(t, *r.stopped.Load(), broken)
 }
 
-// TestCommitter_NothingStored: an error of the engine that promises that nothing is stored
-// fails the group, and the committer goes on with the next.
+// TestCommitter_NothingStored checks that an engine error that guarantees that nothing was stored
+// fails the group, and that the committer continues with the next group.
 func TestCommitter_NothingStored(t *testing.T) {
 	r := newCommitRig(t)
 	r.commitErr = fmt.Errorf("%w: %w", ErrDiskFull, engine.ErrNothingStored)
@@ -271,14 +272,15 @@ func TestCommitter_NothingStored(t *testing.T) {
 	r.commitErr = nil
 	require.NoError(t, r.run(r.step("four", 1, "c"))[0].Err())
 
-	r.commitErr = fmt.Errorf("%w: %w", engine.ErrNothingStored, engine.ErrStopped) // and nothing will be
+	r.commitErr = fmt.Errorf("%w: %w", engine.ErrNothingStored, engine.ErrStopped) // and the engine has stopped
 	refused := r.run(r.step("five", 1, "d"))[0].Err()
 	require.ErrorIs(t, refused, ErrStopped)
 	require.NotErrorIs(t, refused, ErrInDoubt)
 	require.NotNil(t, r.stopped.Load(), "health and hooks say so")
 }
 
-// TestCommitter_InDoubtAlone: an engine may leave one step in doubt, and the others stored.
+// TestCommitter_InDoubtAlone checks that an engine can leave one step in doubt and store the
+// others.
 func TestCommitter_InDoubtAlone(t *testing.T) {
 	r := newCommitRig(t)
 	r.refuse[keyOf("k", "a")] = fmt.Errorf("%w: the network is gone", engine.ErrInDoubt)
@@ -291,9 +293,9 @@ func TestCommitter_InDoubtAlone(t *testing.T) {
 	require.Nil(t, r.stopped.Load())
 }
 
-// TestCommitter_Conflict: the engine's conflict becomes a *ConflictError of the machine, and its
-// caller may decide again on the fresh state, as may those of the steps after it, which are
-// aborted.
+// TestCommitter_Conflict checks that a conflict in the engine becomes a *ConflictError for the
+// machine. Its caller may retry on the fresh state, as may the callers of the later steps, which
+// are aborted.
 func TestCommitter_Conflict(t *testing.T) {
 	r := newCommitRig(t)
 	r.refuse[keyOf("k", "a")] = &engine.Conflict{Machine: keyOf("k", "a"), Want: 4, Have: 7}

@@ -13,8 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestConfig_Documented: docs/CONFIG.md has a row for each setting, with its variable, and no
-// others; its files, which have all settings, can be read, and a database opens with the first.
+// TestConfig_Documented checks that docs/CONFIG.md has a row for each setting, with its variable,
+// and no other rows. Its example files must cover all settings and be readable, and a database must
+// open with the first one.
 func TestConfig_Documented(t *testing.T) {
 	b, err := os.ReadFile("docs/CONFIG.md")
 	require.NoError(t, err)

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// TestDraws_Golden holds what stored seeds lead to: a release of Go that changes it would change
-// games that were played.
+// TestDraws_Golden pins the random numbers that stored seeds produce. A Go release that changed
+// them would change games that were already played.
 func TestDraws_Golden(t *testing.T) {
 	r := (&draws{seed: []byte("0123456789abcdef")}).rand(nil)
 	assert.Equal(t, []int{4, 6, 3, 2, 0, 5, 1, 7}, r.Perm(8))

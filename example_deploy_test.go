@@ -9,16 +9,16 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// Scores is a game whose program counted wrong: Won gave half of the points.
+// Scores is a game with a scoring bug: Won awarded only half of the points.
 type Scores struct{ Gold int }
 
 type Won struct{ Gold int }
 
-var share = 2 // the mistake; 1 is right
+var share = 2 // the bug; the correct value is 1
 
 func (e Won) Apply(s *Scores, _ savepoint.Meta) error { s.Gold += e.Gold / share; return nil }
 
-// A deploy had a mistake in an Apply. The corrected program rebuilds the games from their events.
+// A release had a bug in an Apply. The fixed release rebuilds the games from their events.
 func ExampleStore_Rebuild() {
 	ctx := context.Background()
 	db, err := savepoint.Open(savepoint.Memory, nil)
@@ -32,7 +32,7 @@ func ExampleStore_Rebuild() {
 			must(err)
 		}
 	}
-	share = 1 // the corrected program is started
+	share = 1 // the fixed release starts
 	for _, dry := range []bool{true, false} {
 		for g, err := range games.List(ctx, savepoint.ListOptions{}) {
 			must(err)
@@ -53,8 +53,8 @@ type keptEngine struct{ *memory.Engine }
 
 func (keptEngine) Close() error { return nil }
 
-// A new version has to go, and it has no way down: each game goes back to the state from before its
-// migration.
+// A new version must be rolled back, but its migration has no Down. Each game is restored to its
+// state from before the migration.
 func ExampleStore_Migrate_restore() {
 	ctx := context.Background()
 	file := &savepoint.Options{Engine: keptEngine{memory.New()}}

@@ -39,7 +39,7 @@ func ExampleStore_RunTimers() {
 	// {1 pass} by timeout
 }
 
-// A game in which nobody moves ends by itself.
+// An idle game ends automatically.
 func ExampleStore_RunTimers_idle() {
 	kind := gameKind()
 	kind.Final = []string{"over"}
@@ -68,7 +68,8 @@ func (Shuffled) Apply(d *Deck, meta savepoint.Meta) error {
 	return nil
 }
 
-// A deck is shuffled. Nobody can guess the cards, and each replay has the same ones, also after a restart.
+// This example shuffles a deck. The order is unpredictable, but every replay produces the same one,
+// even after a restart.
 func ExampleMeta_Rand() {
 	ctx, db, decks := inMemory(savepoint.Kind[Deck]{Name: "deck", Events: savepoint.Events[Deck]{"shuffled": Shuffled{}}})
 	defer db.Close()
@@ -85,7 +86,8 @@ func ExampleMeta_Rand() {
 	// Output: false true <nil>
 }
 
-// A player takes back her move. Who may do that is a rule of the game, and the callback has its state.
+// A player undoes her move. The game's rules decide who may do that, and the callback has the state
+// to check them.
 func ExampleBeforeLast() {
 	ctx, db, games := inMemory(gameKind())
 	defer db.Close()
@@ -106,7 +108,7 @@ func ExampleBeforeLast() {
 	// [7H] refused: false
 }
 
-// Two moves are taken back, and made again.
+// Two moves are undone and then redone.
 func ExampleBeforeUndo() {
 	ctx, db, games := inMemory(gameKind())
 	defer db.Close()

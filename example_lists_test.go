@@ -25,7 +25,7 @@ func (e Enter) Apply(r *Room, _ savepoint.Meta) error {
 	return nil
 }
 
-// A lobby shows the open rooms, the games of a player, and the games that nobody has touched for an hour.
+// A lobby lists the open rooms, a player's games, and the games that have been idle for an hour.
 func ExampleStore_List() {
 	ctx, db, rooms := inMemory(savepoint.Kind[Room]{
 		Name:   "room",

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// settingsFile writes a file with settings, and sets a variable.
+// settingsFile writes a settings file and sets an environment variable.
 func settingsFile(text string) (path string, remove func()) {
 	dir, err := os.MkdirTemp("", "settings")
 	must(err)
@@ -27,7 +27,7 @@ func settingsFile(text string) (path string, remove func()) {
 	return path, func() { must(errors.Join(os.Unsetenv("CACHE_SIZE"), os.RemoveAll(dir))) }
 }
 
-// Settings come from a file, then from the environment, and then from the program.
+// Settings come from a file, then from the environment, and then from the application.
 func ExampleFromFile() {
 	path, remove := settingsFile(`{"snapshot": {"max_per_state": 5}, "cache": {"size": 1000}}`)
 	defer remove()
@@ -48,7 +48,7 @@ func ExampleFromFile() {
 	// Cache.Machines 2000 variable CACHE_SIZE
 }
 
-// Hooks are called after something has happened: here, after a write is durable or refused.
+// Hooks are called after the fact: here, after a write has become durable or was refused.
 func ExampleHooks() {
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Hooks: []savepoint.Hooks{{
 		Committed: func(w report.Write) {
@@ -69,7 +69,7 @@ func ExampleHooks() {
 	_, _ = games.Append(ctx, "g-1", Played{Seat: 0, Card: "7H"})
 	_, _ = games.Append(ctx, "g-1", Played{Seat: 0, Card: "8H"})
 	_, _ = games.Append(ctx, "g-1", Ended{})
-	if err := db.Close(); err != nil { // and waits for the hooks
+	if err := db.Close(); err != nil { // Close waits for the hooks
 		log.Fatal(err)
 	}
 	// Output:
@@ -78,7 +78,7 @@ func ExampleHooks() {
 	// game g-1: ended, turn -> over
 }
 
-// Health is for whoever watches the server. Package monitor reports it to load balancers.
+// Health is meant for monitoring. Package monitor reports it to load balancers.
 func ExampleDB_Health() {
 	db, _ := openGames()
 	defer db.Close()
@@ -90,7 +90,8 @@ func ExampleDB_Health() {
 	// Output: good
 }
 
-// A backup is made while the games go on. To restore it, copy it to the path of the database and open that.
+// A backup is taken while the games continue. To restore it, copy it to the path of the database
+// and open it.
 func ExampleDB_BackupFile() {
 	dir, err := os.MkdirTemp("", "backup")
 	if err != nil {
@@ -126,7 +127,7 @@ func ExampleDB_BackupFile() {
 	// Output: [7H] <nil>
 }
 
-// Each day has a backup, and after a week the next one takes its place.
+// A backup is taken every day, and overwritten a week later.
 func ExampleDB_BackupFile_daily() {
 	dir, err := os.MkdirTemp("", "games") // the backups belong on another disk, or another machine
 	must(err)
@@ -146,7 +147,7 @@ func ExampleDB_BackupFile_daily() {
 	// Output: 1 games-Monday.db <nil>
 }
 
-// A database is encrypted with keys from a file, and gets another key while it is used.
+// A database is encrypted with keys from a file, and its key is rotated while it is in use.
 func ExampleDB_Rekey() {
 	dir, err := os.MkdirTemp("", "keys")
 	if err != nil {
@@ -154,7 +155,7 @@ func ExampleDB_Rekey() {
 	}
 	defer os.RemoveAll(dir)
 	keys := filepath.Join(dir, "savepoint.keys")
-	first := "1 " + strings.Repeat("5a", encryption.SecretLen) + "\n" // in earnest: openssl rand -hex 32
+	first := "1 " + strings.Repeat("5a", encryption.SecretLen) + "\n" // in production: openssl rand -hex 32
 	if err := os.WriteFile(keys, []byte(first), 0o600); err != nil {
 		log.Fatal(err)
 	}
@@ -185,7 +186,7 @@ func ExampleDB_Rekey() {
 	// [7H] <nil>
 }
 
-// gamesInFile opens a file with one game, in a directory of its own.
+// gamesInFile opens a file with one game, in a new directory.
 func gamesInFile() (db *savepoint.DB, path string) {
 	dir, err := os.MkdirTemp("", "games")
 	must(err)
@@ -198,8 +199,8 @@ func gamesInFile() (db *savepoint.DB, path string) {
 	return db, path
 }
 
-// A program such as cp or rsync has copied the file while games were played. AdoptCopy makes a database of the copy, and
-// says which moment it shows.
+// A tool such as cp or rsync copied the file while games were being played. AdoptCopy turns the
+// copy into a database and reports which point in time it shows.
 func ExampleAdoptCopy() {
 	db, path := gamesInFile()
 	defer os.RemoveAll(filepath.Dir(path))
@@ -216,7 +217,7 @@ func ExampleAdoptCopy() {
 	// Output: true 1
 }
 
-// While the function runs nothing is written to the file, so any program can copy it.
+// Nothing is written to the file while the function runs, so any tool can copy it.
 func ExampleDB_Pause() {
 	db, path := gamesInFile()
 	defer os.RemoveAll(filepath.Dir(path))
@@ -237,7 +238,8 @@ func ExampleDB_Pause() {
 	// Output: 1
 }
 
-// A vacuum makes the file shorter while the games go on: here three hundred games were played, and all but one are gone.
+// Vacuum shrinks the file while the games continue. Here, three hundred games were played, and all
+// but one were removed.
 func ExampleDB_Vacuum() {
 	dir, err := os.MkdirTemp("", "vacuum")
 	if err != nil {
@@ -272,7 +274,7 @@ func ExampleDB_Vacuum() {
 	// [7H] <nil>
 }
 
-// A player leaves a game that goes on: what he said is removed from its records.
+// A player leaves a game that is still running, and what he said is removed from its records.
 func ExampleStore_Redact() {
 	ctx := context.Background()
 	db, err := savepoint.Open(savepoint.Memory, nil)
@@ -308,10 +310,10 @@ func ExampleStore_Redact() {
 	// Output: map[last:a player who left] <nil>
 }
 
-// What takes the space of a file.
+// Buckets reports what takes up the space in a file.
 func ExampleDB_Buckets() {
 	ctx := context.Background()
-	db, games := openGames() // in memory; a file has pages too
+	db, games := openGames() // in memory; a file also reports pages
 	defer db.Close()
 	for i := range 10 {
 		if _, err := games.Append(ctx, fmt.Sprint("g-", i), Played{Card: "7 of hearts"}); err != nil {

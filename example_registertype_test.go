@@ -29,7 +29,7 @@ type Hex struct{ Q, R int }
 type Battlefield struct{ Units map[Hex]Unit }
 
 func ExampleRegisterType() {
-	// A program usually does this in an init function.
+	// An application usually does this in an init function.
 	savepoint.RegisterType("archer", Archer{})
 	savepoint.RegisterType("knight", &Knight{})
 

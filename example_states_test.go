@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// keepIn opens a database in memory and registers a kind with one event. It panics on an
-// error, which a program would return.
+// keepIn opens a database in memory and registers a kind with one event. It panics on an error,
+// which an application would return.
 func keepIn[S any](event savepoint.Event[S]) *savepoint.Store[S] {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	if err != nil {
@@ -24,7 +24,7 @@ func keepIn[S any](event savepoint.Event[S]) *savepoint.Store[S] {
 	return store
 }
 
-// Skat is a state of which each value comes back as it was.
+// Skat is a state whose values all survive being stored and loaded unchanged.
 type Skat struct {
 	Phase   string
 	Hands   map[int][]string
@@ -71,7 +71,7 @@ func Example_typesThatComeBack() {
 	// true
 }
 
-// Lobby has fields that Register refuses.
+// Lobby has fields that Register rejects.
 type Lobby struct {
 	Name    string
 	members []string
@@ -98,7 +98,7 @@ func Example_typesThatAreRefused() {
 	// state Lobby.members: unexported fields are not stored; store the state with package github.com/liap-tui/savepoint/keep, which stores them, or export the field with the tag `json:"-"` so that JSON sent to clients does not reveal it, or, if it is only a cache, tag the field `msgpack:"-"`, which clears it after every event
 }
 
-// Rummy has fields of which not every value comes back as it was.
+// Rummy has fields whose values can change when they are stored and loaded.
 type Rummy struct {
 	Started time.Time
 	Extra   any
@@ -106,7 +106,7 @@ type Rummy struct {
 	Legal   []string `msgpack:"-"`
 }
 
-// Begin puts such values into them.
+// Begin sets those fields to such values.
 type Begin struct{}
 
 // Apply implements savepoint.Event.
@@ -142,10 +142,10 @@ type Whist struct {
 	Current    *Player
 }
 
-// Player is in a game of Whist.
+// Player is a player in a game of Whist.
 type Player struct{ Name string }
 
-// Deal deals cards, or says whose turn it is.
+// Deal deals cards, or sets whose turn it is.
 type Deal struct{ Turn bool }
 
 // Apply implements savepoint.Event.
@@ -177,7 +177,7 @@ func Example_memoryThatIsShared() {
 	// savepoint: append to game "w-1": bad event: Apply leaves a state that cannot be stored as it is: Current is the same pointer as Players[1]: store an index or an ID in one of the two places, or store the state with package github.com/liap-tui/savepoint/keep, which preserves shared pointers and cycles
 }
 
-// Bid is an event whose rules would be off.
+// Bid is an event whose Check would never be called.
 type Bid struct{ Tricks int }
 
 // Apply implements savepoint.Event.
@@ -198,4 +198,4 @@ func Example_rulesThatNobodyWouldAsk() {
 	// savepoint: kind "whist" cannot be registered: event "bid": its func (*savepoint_test.Bid) Check(*savepoint_test.Whist, savepoint.Meta) error would never be called: declare func (savepoint_test.Bid) Check(*savepoint_test.Whist, savepoint.Meta) error, or rename the method if it does not check the rules
 }
 
-var _ = Lobby{}.members // Register refuses the field
+var _ = Lobby{}.members // Register rejects the field

@@ -82,7 +82,7 @@ func takeBack(ctx context.Context, races *savepoint.Store[Race], id, player stri
 	return err
 }
 
-// The rules of the game decide which moves a player may take back.
+// The rules of the game decide which moves a player may undo.
 func ExampleMachine_Preview() {
 	ctx, db, races := inMemory(raceKind())
 	defer db.Close()
@@ -127,7 +127,8 @@ func ExampleMachine_Preview() {
 	// the game is over
 }
 
-// After a takeback the player has the 10 seconds that were left, although the old deadline has passed.
+// After an undo, the player has the 10 seconds that were left, although the old deadline has
+// passed.
 func ExampleKind_resume() {
 	now := time.Date(2030, 1, 7, 12, 0, 0, 0, time.UTC)
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Now: func() time.Time { return now }, NoVerify: true})

@@ -12,16 +12,16 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// past is a file as far as positions are concerned: which record each of them has.
+// pastFile models the positions of a file: which record is at each of them.
 type pastFile struct {
 	eras    []engine.Era
 	records []int // number of the record at each position, from 1
 }
 
-// TestHistory_Parted copies, restores, opens and writes files at random, and keeps positions of one
-// as texts that another one reads. A position is accepted where both files have the same records up
-// to it. Otherwise the error says from where to go on, and the files have the same records up to
-// there.
+// TestHistory_Parted copies, restores, opens and writes files at random, and parses one file's
+// position text in another. The position must be accepted if both files have the same records up to
+// it. Otherwise the error must report where to resume, and the files must have the same records up
+// to there.
 func TestHistory_Parted(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -32,7 +32,7 @@ func TestHistory_Parted(t *testing.T) {
 		open := func(f *pastFile) {
 			n := len(f.eras)
 			if n > 0 && f.eras[n-1].After == uint64(len(f.records)) {
-				n-- // the era gave no position
+				n-- // the era assigned no position
 			}
 			f.eras = append(f.eras[:n:n], engine.Era{ID: rng.Uint64(), After: uint64(len(f.records))})
 			f.records = f.records[:len(f.records):len(f.records)]
@@ -46,7 +46,7 @@ func TestHistory_Parted(t *testing.T) {
 		for range 2 + rng.IntN(most) {
 			f := files[rng.IntN(len(files))]
 			if rng.IntN(most/3) == 0 {
-				last := int(f.eras[len(f.eras)-1].After) // a backup is made at any moment of an era
+				last := int(f.eras[len(f.eras)-1].After) // a backup can be taken at any time in an era
 				f.records = f.records[:last+rng.IntN(len(f.records)-last+1)]
 				files = append(files, f)
 			}
@@ -82,12 +82,12 @@ func TestHistory_Parted(t *testing.T) {
 	require.ErrorIs(t, err, ErrBadCursor)
 }
 
-// commonAtLeast returns the last common position that is known at least, for histories that are the
-// same up to same: of the eras that gave positions up to pos, one that is at most twice as far back
-// as the newest common one, or the oldest.
+// commonAtLeast returns a lower bound for HistoryError.Common, for timelines that are identical up
+// to position same. The bound comes from one of the eras that assigned positions up to pos: one
+// that is at most twice as far back as the latest common era, or else the oldest.
 func commonAtLeast(eras []engine.Era, pos, same uint64) uint64 {
-	var ends []uint64 // of the eras, newest first
-	common := 0       // the number of the newest common one, from 1
+	var ends []uint64 // of the eras, latest first
+	common := 0       // the number of the latest common era, from 1
 	for i := len(eras) - 1; i >= 0; i-- {
 		if eras[i].After >= pos {
 			continue

@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// ofHistory is an engine whose positions have a history.
+// ofHistory is an engine that reports a given history.
 type ofHistory struct {
 	*memory.Engine
 	history engine.History
@@ -28,9 +28,9 @@ func withHistory(t *testing.T, last uint64, eras ...engine.Era) *DB {
 	return db
 }
 
-// TestCursor_TextIsStable holds the text of a cursor, which programs keep over restarts and
-// updates, with the checksum of the query. A text that is cut short or continued is no cursor. That
-// of a file of format 1 is one.
+// TestCursor_TextIsStable pins the text of a cursor, including the checksum of the query, because
+// applications keep cursors across restarts and upgrades. A text that is truncated or has trailing
+// bytes must be rejected, and a cursor from a file of format 1 must be accepted.
 func TestCursor_TextIsStable(t *testing.T) {
 	q := Query{Kind: "game", ID: "g-42", Since: time.Unix(1, 2), Until: time.Unix(3, 4), From: "a", To: "b", Name: "c", Actor: "d",
 		Origin: OriginTimeout, Correlation: "e", Newest: true, Limit: 7, Cursor: "not in the sum"}
@@ -51,8 +51,8 @@ func TestCursor_TextIsStable(t *testing.T) {
 	}
 }
 
-// TestCursor_BelongsToItsQuery holds that a cursor of one query is refused by another
-// one, whichever field of Query differs: only Limit may change from page to page.
+// TestCursor_BelongsToItsQuery checks that a cursor is rejected by a query that differs in any
+// field. Only Limit may change from page to page.
 func TestCursor_BelongsToItsQuery(t *testing.T) {
 	free := map[string]bool{"Limit": true, "Cursor": true}
 	var q Query

@@ -17,8 +17,9 @@ type rung struct{}
 
 func (rung) Apply(b *bell, m Meta) error { b.Rang = m.Time; return nil }
 
-// ringing runs the timers of a bell that rings half an hour after it was written to last, by a
-// clock that may be set ahead of the time that passes. wall says that it is that of the computer.
+// ringing runs the timers of a bell that rings half an hour after its last write. The test can set
+// the clock ahead of the elapsed time. If wall is true, the database treats that clock as the
+// system clock.
 func ringing(t *testing.T, wall bool, fn func(seq func() uint64, ahead, asked *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -47,8 +48,8 @@ func ringing(t *testing.T, wall bool, fn func(seq func() uint64, ahead, asked *a
 	})
 }
 
-// TestStore_RunTimers_Jump lets the clock jump ahead by an hour: the timer that is due by that
-// fires after a minute, and nothing is busy until then.
+// TestStore_RunTimers_Jump moves the clock ahead by an hour. The timer that this makes due must
+// fire after a minute, with no busy waiting until then.
 func TestStore_RunTimers_Jump(t *testing.T) {
 	ringing(t, true, func(seq func() uint64, ahead, asked *atomic.Int64) {
 		ahead.Store(int64(time.Hour))
@@ -64,7 +65,7 @@ func TestStore_RunTimers_Jump(t *testing.T) {
 }
 
 // TestStore_RunTimers_JumpBack sets the clock back by an hour, before and after the timer has
-// fired: it is late, and fires once.
+// fired. The timer must fire late, and only once.
 func TestStore_RunTimers_JumpBack(t *testing.T) {
 	ringing(t, false, func(seq func() uint64, ahead, _ *atomic.Int64) {
 		ahead.Store(-int64(time.Hour))

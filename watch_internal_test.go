@@ -8,8 +8,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestNotifier notifies of groups of machines and of a stop: a group wakes the subscriptions of its
-// machines and those to any machine, a stop wakes all, and an unsubscribe takes no other one along.
+// TestNotifier checks that a group wakes the subscriptions to its machines and those to any
+// machine, that a stop wakes all of them, and that unsubscribing does not affect other
+// subscriptions.
 func TestNotifier(t *testing.T) {
 	var n notifier
 	notified := func(b *subscription) bool {
