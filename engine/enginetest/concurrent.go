@@ -161,13 +161,13 @@ func (r *reader) head(machine string, h engine.Head, acked uint64) bool {
 	t := r.s.t
 	if h.Number == 0 {
 		_, seen := r.numbers[machine]
-		return assert.Zero(t, acked, "%s is not there", machine) && assert.False(t, seen && machine != "m4", "%s is gone", machine)
+		return assert.Zero(t, acked, "%s does not exist", machine) && assert.False(t, seen && machine != "m4", "%s has disappeared", machine)
 	}
-	if h.Number == r.numbers[machine] && !assert.GreaterOrEqual(t, h.Seq, r.seqs[machine], "%s goes back", machine) {
+	if h.Number == r.numbers[machine] && !assert.GreaterOrEqual(t, h.Seq, r.seqs[machine], "the seq of %s has decreased", machine) {
 		return false
 	}
 	r.numbers[machine], r.seqs[machine] = h.Number, h.Seq
-	return assert.GreaterOrEqual(t, h.Seq, acked, "%s: a committed write is not seen", machine) &&
+	return assert.GreaterOrEqual(t, h.Seq, acked, "%s: a committed write is not visible", machine) &&
 		assert.Equal(t, headAt(machine, h.Number, h.Seq, h.Pos), h)
 }
 

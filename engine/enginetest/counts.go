@@ -21,7 +21,7 @@ func requireCounts(s *subject, want map[engine.Count]int64) {
 		c.Machines = 0
 		have[c] = n
 	}
-	require.Len(s.t, got, len(have), "each group comes once")
+	require.Len(s.t, got, len(have), "each group must be reported once")
 	require.Equal(s.t, want, have)
 }
 

@@ -14,7 +14,7 @@ import (
 // once, and one that is reported as not stored must not be.
 func testCut(s *subject) {
 	if s.config.Cut == nil {
-		s.t.Skip("the store is not across a network")
+		s.t.Skip("the engine does not use a network (Config.Cut is nil)")
 	}
 	const machines = 3
 	rounds := long.N(s.t, 60, 300)
@@ -29,7 +29,7 @@ func testCut(s *subject) {
 		}
 		s.config.Cut(s.t, s.e)
 		out, err := commit(s.ctx(), s.e, steps)
-		require.True(s.t, err == nil || errors.Is(err, engine.ErrNothingStored), "the engine has to find out what is stored: %v", err)
+		require.True(s.t, err == nil || errors.Is(err, engine.ErrNothingStored), "the engine must determine whether the write was stored: %v", err)
 		for m := range machines {
 			w := steps[m].Writes[0]
 			h, _ := s.load(w.Machine, engine.LoadRange{})
@@ -37,14 +37,14 @@ func testCut(s *subject) {
 			require.True(s.t, is || h.Seq == seqs[m], "machine %s is at %d, round %d", w.Machine, h.Seq, n)
 			switch why := errors.Join(err, out[m].Err); {
 			case err == nil && out[m].Err == nil:
-				require.True(s.t, is, "round %d: acknowledged and not stored", n)
+				require.True(s.t, is, "round %d: the write was acknowledged but not stored", n)
 				require.Equal(s.t, h.Pos, out[m].Pos[0])
 				stored++
 			case errors.Is(why, engine.ErrInDoubt) && err == nil:
 				doubts++
 			default:
 				require.ErrorIs(s.t, why, engine.ErrNothingStored, "round %d", n)
-				require.False(s.t, is, "round %d: refused and stored", n)
+				require.False(s.t, is, "round %d: the write was rejected but stored", n)
 				refused++
 			}
 			seqs[m] = h.Seq
@@ -54,6 +54,6 @@ func testCut(s *subject) {
 	require.Positive(s.t, stored)
 	for m := range machines {
 		_, items := s.load(fmt.Sprint("m", m), everything)
-		require.Len(s.t, items, int(seqs[m]), "no event is lost or there twice")
+		require.Len(s.t, items, int(seqs[m]), "no event may be lost or duplicated")
 	}
 }

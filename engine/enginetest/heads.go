@@ -21,7 +21,7 @@ func keysOf(headings []heading) (keys []string) {
 
 func skipWithoutHeads(s *subject) {
 	if _, ok := s.e.(engine.HeadReader); !ok {
-		s.t.Skip("the engine is no HeadReader")
+		s.t.Skip("the engine is not a HeadReader")
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 
 func testLimits(s *subject) {
 	l := s.e.Limits()
-	require.True(s.t, l.MaxItems == 0 || l.MaxItems >= 64, "an engine takes at least 64 items in a step: %+v", l)
-	require.True(s.t, l.MaxKey == 0 || l.MaxKey >= 1024, "an engine takes keys of at least 1,024 bytes: %+v", l)
+	require.True(s.t, l.MaxItems == 0 || l.MaxItems >= 64, "an engine must accept at least 64 items in a step: %+v", l)
+	require.True(s.t, l.MaxKey == 0 || l.MaxKey >= 1024, "an engine must accept keys of at least 1,024 bytes: %+v", l)
 	longest := strings.Repeat("k", max(l.MaxKey, 1024))
 	s.store(grow("a", 0, 1), grow(longest, 0, 1))
 	before := s.all()
@@ -109,7 +109,7 @@ func testFeedLimit(s *subject) {
 
 func testQueryLimit(s *subject) {
 	if _, ok := s.e.(engine.Querier); !ok {
-		s.t.Skip("the engine is no Querier")
+		s.t.Skip("the engine is not a Querier")
 	}
 	storeMany(s)
 	for _, newest := range []bool{false, true} {

@@ -55,7 +55,7 @@ func (m *model) token(machine string) (token [16]byte) {
 func (m *model) take(step engine.Step, limits engine.Limits, r engine.Result) error {
 	if broken(step) || limits.Check(&step) != nil {
 		if r.Err == nil || r.Pos != nil {
-			return fmt.Errorf("a step that breaks a rule is not refused: %+v", r)
+			return fmt.Errorf("a step that breaks a rule was not rejected: %+v", r)
 		}
 		return nil
 	}
@@ -67,7 +67,7 @@ func (m *model) take(step engine.Step, limits engine.Limits, r engine.Result) er
 		return m.conflict(step, r)
 	}
 	if r.Err != nil {
-		return fmt.Errorf("a good step is refused: %w", r.Err)
+		return fmt.Errorf("a valid step was rejected: %w", r.Err)
 	}
 	if len(r.Pos) != len(step.Writes) {
 		return fmt.Errorf("%d positions for %d writes", len(r.Pos), len(step.Writes))
@@ -92,7 +92,7 @@ func (m *model) conflict(step engine.Step, r engine.Result) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("not a conflict of this step: %w", c)
+	return fmt.Errorf("the reported conflict does not occur in this step: %w", c)
 }
 
 // broken reports whether a step breaks a rule of the contract. It does not use
@@ -139,10 +139,10 @@ func (m *model) write(w engine.Write, pos uint64) error {
 	}
 	if taken := w.Seq - w.Expect; taken == 0 {
 		if pos != mm.pos {
-			return fmt.Errorf("pos %d of a write without events, the head's was %d", pos, mm.pos)
+			return fmt.Errorf("a write without events has position %d, but the head had position %d", pos, mm.pos)
 		}
 	} else if pos < m.pos+taken {
-		return fmt.Errorf("pos %d of a write of %d, the last one given was %d", pos, taken, m.pos)
+		return fmt.Errorf("position %d for a write that occupies %d positions, but the last position assigned was %d", pos, taken, m.pos)
 	} else {
 		m.pos = pos
 	}
@@ -222,13 +222,13 @@ func (m *model) requireHead(s *subject, machine string, h engine.Head) {
 	s.t.Helper()
 	mm := m.machines[machine]
 	if mm == nil {
-		require.Equal(s.t, engine.Head{}, h, "machine %.40q is not there", machine)
+		require.Equal(s.t, engine.Head{}, h, "machine %.40q must not exist", machine)
 		return
 	}
 	if mm.number == 0 {
-		require.NotZero(s.t, h.Number, "machine %.40q is there", machine)
+		require.NotZero(s.t, h.Number, "machine %.40q must exist", machine)
 		whose, given := m.numbers[h.Number]
-		require.False(s.t, given, "number %d of %.40q was that of %.40q", h.Number, machine, whose)
+		require.False(s.t, given, "number %d of %.40q was already assigned to %.40q", h.Number, machine, whose)
 		mm.number = h.Number
 		m.numbers[h.Number] = machine
 	}
@@ -271,7 +271,7 @@ func (m *model) requireNote(s *subject, name string) {
 	got, err := s.e.Note(s.ctx(), name)
 	require.NoError(s.t, err)
 	want, there := m.notes[name]
-	require.Equal(s.t, there, got != nil, "note %q is there", name)
+	require.Equal(s.t, there, got != nil, "whether note %q exists", name)
 	require.Equal(s.t, want, string(got), "note %q", name)
 }
 

@@ -40,7 +40,7 @@ func testNotes(s *subject) {
 	for range 2 {
 		for i, name := range names {
 			require.Equal(s.t, fmt.Sprint("value ", i), string(get(name)))
-			require.Equal(s.t, fmt.Sprint("value ", i), string(get(name)), "a second read returns the same")
+			require.Equal(s.t, fmt.Sprint("value ", i), string(get(name)), "a second read must return the same value")
 		}
 		require.Nil(s.t, get("kind/"))
 		s.reopen()
@@ -52,13 +52,13 @@ func testNotes(s *subject) {
 	for range 2 {
 		require.Equal(s.t, "other, and longer", string(get("n")))
 		require.Equal(s.t, "value 1", string(get("n\x00")))
-		require.Equal(s.t, []byte{}, get("nn"), "a value of length 0 is one")
+		require.Equal(s.t, []byte{}, get("nn"), "an empty value is different from a missing note")
 		require.Nil(s.t, get("a"))
 		require.Equal(s.t, block(100_000, 1), get("big"))
 		h, items := s.load("a", everything)
 		require.Equal(s.t, headAt("a", h.Number, 2, pos[0]), h)
 		require.Equal(s.t, eventItems("a", 1, 2, pos[0]), items)
-		require.Equal(s.t, []string{"a"}, s.scanKeys("", "", 0), "notes are no machines")
+		require.Equal(s.t, []string{"a"}, s.scanKeys("", "", 0), "Scan must not deliver notes")
 		s.reopen()
 	}
 }
@@ -76,7 +76,7 @@ func testSwapNote(s *subject) {
 		require.NoError(s.t, err)
 		return value
 	}
-	require.False(s.t, swap([]byte{}, []byte("x")), "it is not set")
+	require.False(s.t, swap([]byte{}, []byte("x")), "the note is not set")
 	require.True(s.t, swap(nil, []byte("one")))
 	require.False(s.t, swap(nil, []byte("two")))
 	require.False(s.t, swap([]byte("on"), []byte("two")))
@@ -84,7 +84,7 @@ func testSwapNote(s *subject) {
 	require.Equal(s.t, "one", string(get()))
 	s.reopen()
 	require.True(s.t, swap([]byte("one"), []byte{}))
-	require.False(s.t, swap(nil, []byte("two")), "a value of length 0 is one")
+	require.False(s.t, swap(nil, []byte("two")), "an empty value is different from a missing note")
 	require.Equal(s.t, []byte{}, get())
 	require.True(s.t, swap([]byte{}, nil))
 	require.Nil(s.t, get())
@@ -98,7 +98,7 @@ func testSwapNote(s *subject) {
 func testContents(s *subject) {
 	c, ok := s.e.(engine.Contents)
 	if !ok {
-		s.t.Skip("the engine is no Contents")
+		s.t.Skip("the engine does not implement Contents")
 	}
 	require.Empty(s.t, must(s, c.Notes))
 	w := grow("a", 0, 1)

@@ -25,14 +25,14 @@ func testSecond(s *subject) {
 		}
 		own := string(rune('a' + i%20))
 		pos := w.store(grow("both", i, 1), grow(own, i/20, 1))
-		require.Greater(s.t, pos[0], last, "positions grow over all engines")
+		require.Greater(s.t, pos[0], last, "positions must increase across all engines")
 		last = pos[1]
 		requireConflict(r, r.commit(step(grow("both", i, 1)))[0], "both", i, i+1)
 		h, _ := r.load("both", engine.LoadRange{})
 		require.Equal(s.t, headAt("both", h.Number, i+1, pos[0]), h)
 		h, _ = r.load(own, engine.LoadRange{})
 		if machine, given := numbers[h.Number]; given {
-			require.Equal(s.t, own, machine, "no number is given twice")
+			require.Equal(s.t, own, machine, "no machine number may be assigned twice")
 		}
 		numbers[h.Number] = own
 	}
@@ -127,7 +127,7 @@ const newsWithin = 10 * time.Second
 func testListen(s *subject) {
 	l, ok := s.e.(engine.Listener)
 	if !ok {
-		s.t.Skip("the engine is no Listener")
+		s.t.Skip("the engine is not a Listener")
 	}
 	o := s.shared()
 	ctx, cancel := context.WithCancel(s.ctx())
@@ -143,7 +143,7 @@ func testListen(s *subject) {
 					return
 				}
 			case <-end:
-				require.Fail(s.t, "no news", "of machine %q", machine)
+				require.Fail(s.t, "no notification", "for machine %q", machine)
 			}
 		}
 	}
@@ -152,7 +152,7 @@ func testListen(s *subject) {
 		o.store(grow("a", seq, 1))
 		await("a")
 		h, _ := s.load("a", engine.LoadRange{})
-		require.Equal(s.t, seq+1, h.Seq, "what is told can be read")
+		require.Equal(s.t, seq+1, h.Seq, "a write must be readable once it has been announced")
 	}
 	o.store(growTo("a", 20, 20, 0))
 	await("a") // a write in place is reported too
@@ -167,7 +167,7 @@ func testListen(s *subject) {
 	case err := <-ended:
 		require.ErrorIs(s.t, err, engine.ErrClosed)
 	case <-time.After(newsWithin):
-		require.Fail(s.t, "Listen goes on after Close")
+		require.Fail(s.t, "Listen is still running after Close")
 	}
 }
 
@@ -175,7 +175,7 @@ func testListen(s *subject) {
 func testOwner(s *subject) {
 	first, ok := s.e.(engine.Owner)
 	if !ok {
-		s.t.Skip("the engine is no Owner")
+		s.t.Skip("the engine is not an Owner")
 	}
 	require.NoError(s.t, first.Held())
 	s.store(grow("a", 0, 1))
@@ -186,7 +186,7 @@ func testOwner(s *subject) {
 	select {
 	case <-first.Lost():
 	case <-time.After(newsWithin):
-		require.Fail(s.t, "the first engine does not know that it has lost the store")
+		require.Fail(s.t, "the first engine has not noticed that it lost the store")
 	}
 	require.ErrorIs(s.t, first.Held(), engine.ErrLost)
 	_, err := commit(s.ctx(), s.e, []engine.Step{step(grow("a", 1, 1)), step(grow("b", 0, 1))})

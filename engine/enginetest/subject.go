@@ -37,7 +37,7 @@ func (s *subject) reopen() {
 // second returns a new subject with another engine for the same store as s.
 func (s *subject) second() *subject {
 	if s.config.Second == nil {
-		s.t.Skip("the store is one engine's")
+		s.t.Skip("the store supports only one engine (Config.Second is nil)")
 	}
 	o := &subject{t: s.t, config: s.config, e: s.config.Second(s.t, s.e)}
 	s.t.Cleanup(func() { require.NoError(s.t, o.e.Close()) })
@@ -47,7 +47,7 @@ func (s *subject) second() *subject {
 // shared is like second, but skips the test if only one engine at a time may write.
 func (s *subject) shared() *subject {
 	if _, ok := s.e.(engine.Owner); ok {
-		s.t.Skip("one engine at a time owns the store")
+		s.t.Skip("only one engine at a time owns the store")
 	}
 	return s.second()
 }
@@ -55,7 +55,7 @@ func (s *subject) shared() *subject {
 // across skips the test if the engine does not support steps with several machines.
 func (s *subject) across() {
 	if !s.e.Limits().AtomicAcross {
-		s.t.Skip("the engine has no steps across machines")
+		s.t.Skip("the engine does not support steps with several machines")
 	}
 }
 
@@ -85,7 +85,7 @@ func commit(ctx context.Context, e engine.Engine, steps []engine.Step) ([]engine
 	}
 	out := make([]engine.Result, len(steps))
 	for i := range out { // The engine must set both fields.
-		out[i] = engine.Result{Pos: []uint64{1 << 60}, Err: errors.New("left over")}
+		out[i] = engine.Result{Pos: []uint64{1 << 60}, Err: errors.New("stale result that the engine must overwrite")}
 	}
 	err := e.Commit(ctx, lent, out)
 	for i := range lent {
@@ -190,7 +190,7 @@ func load(ctx context.Context, e engine.Engine, machine string, want engine.Load
 			return it.Err
 		}
 		if it.Last != it.Seq {
-			return errors.New("an item that is not damaged has a Last that is not its Seq")
+			return errors.New("an intact item has a Last that differs from its Seq")
 		}
 		items = append(items, item{it.Part, it.Seq, it.Pos, string(it.Bytes)})
 		return nil
@@ -229,7 +229,7 @@ func (s *subject) heads(machines []string) (got []heading) {
 		return h.Err
 	})
 	require.NoError(s.t, err, "heads of %.40q", machines)
-	require.Equal(s.t, asked, machines, "the keys are the caller's")
+	require.Equal(s.t, asked, machines, "Heads must not modify the caller's keys")
 	return got
 }
 

@@ -12,7 +12,7 @@ import (
 
 func testBuckets(s *subject) {
 	if _, ok := s.e.(engine.Bucketer); !ok {
-		s.t.Skip("the engine is no Bucketer")
+		s.t.Skip("the engine is not a Bucketer")
 	}
 	var random [200_000]byte // does not compress
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(random[:])
@@ -20,7 +20,7 @@ func testBuckets(s *subject) {
 	event, snapshot, note := random[:90_000], random[90_000:160_000], random[160_000:]
 	s.store(engine.Write{Machine: "a", Seq: 1, Events: []engine.Event{s.event(engine.Event{Bytes: event})}, Head: []byte("head")})
 	one := storedBytes(s)
-	require.GreaterOrEqual(s.t, one-empty, int64(len(event)), "an event counts as soon as it is stored, wherever that is")
+	require.GreaterOrEqual(s.t, one-empty, int64(len(event)), "an event must be counted as soon as it is stored, wherever it is stored")
 	w := grow("a", 1, 1)
 	w.Snapshots = []engine.Snapshot{{Seq: 2, Bytes: snapshot}}
 	s.store(w)
@@ -59,8 +59,8 @@ func storedBytes(s *subject) (bytes int64) {
 		bytes += b.KeyBytes + b.ValueBytes
 	}
 	require.True(s.t, slices.IsSorted(names), "%q", names)
-	require.Len(s.t, slices.Compact(names), len(u.Buckets), "a name occurs once")
-	require.Equal(s.t, u.Pages, pages, "used, free and the file's own pages are all pages")
+	require.Len(s.t, slices.Compact(names), len(u.Buckets), "bucket names must be unique")
+	require.Equal(s.t, u.Pages, pages, "used, free and the file's own pages must add up to the total")
 	require.Equal(s.t, u.PageBytes == 0, u.Pages == 0)
 	require.GreaterOrEqual(s.t, u.FileBytes, u.Pages*u.PageBytes)
 	require.False(s.t, u.Journal.Records < 0 || u.Journal.Bytes < 0 || u.Journal.Bytes == 0 && u.Journal.Records > 0, "%+v", u.Journal)

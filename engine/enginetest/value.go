@@ -11,7 +11,7 @@ import (
 func testTooLarge(s *subject) {
 	limit := s.e.Limits().MaxStep
 	if limit == 0 {
-		s.t.Skip("the engine has no limit")
+		s.t.Skip("the engine has no size limit")
 	}
 	piece := make([]byte, min(limit, 1<<20)) // shared by the parts of one step
 	over := func(add func()) {
