@@ -100,7 +100,7 @@ const encrypted = "encrypted"
 func legible(b []byte) any {
 	doc, err := codec.Document(b)
 	if err != nil {
-		return fmt.Sprintf("not a document: %v", err)
+		return fmt.Sprintf("cannot be decoded as a document: %v", err)
 	}
 	return jsonable(doc)
 }
@@ -150,7 +150,7 @@ func readSegment(ctx context.Context, r io.Reader) (*Segment, error) {
 		return nil, err
 	}
 	if first.Savepoint != segmentForm {
-		return nil, fmt.Errorf("%w: it is a %q, not a %q", engine.ErrNewer, first.Savepoint, segmentForm)
+		return nil, fmt.Errorf("%w: the segment has format %q, expected %q", engine.ErrNewer, first.Savepoint, segmentForm)
 	}
 	s := &Segment{Kind: first.Kind, ID: first.ID, After: first.After, To: first.To, Digest: first.Digest, Base: first.BaseSealed}
 	for {
@@ -166,11 +166,11 @@ func readSegment(ctx context.Context, r io.Reader) (*Segment, error) {
 		}
 		if line.End {
 			if line.Records != len(s.Records) {
-				return nil, fmt.Errorf("it ends after %d records of %d", len(s.Records), line.Records)
+				return nil, fmt.Errorf("the segment contains %d records, expected %d", len(s.Records), line.Records)
 			}
 			_, err := lines.Token() // Read to EOF, which verifies the file's checksum.
 			if err != io.EOF {
-				return nil, fmt.Errorf("data follows its end: %v", err)
+				return nil, fmt.Errorf("unexpected data after the end of the segment: %v", err)
 			}
 			return s, nil
 		}

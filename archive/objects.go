@@ -43,7 +43,7 @@ func (o objects) Get(ctx context.Context, kind, id string, to uint64, digest str
 	if err != nil {
 		return nil, err
 	}
-	return readMatching(all, to, digest, fmt.Errorf("%w: no object has records of %s %q up to %d", ErrNotFound, kind, id, to),
+	return readMatching(all, to, digest, fmt.Errorf("%w: no object contains the records of %s %q up to seq %d", ErrNotFound, kind, id, to),
 		func(of *Segment) (*Segment, error) { return o.read(ctx, of) })
 }
 

@@ -30,7 +30,7 @@ func (m *copier) prune(ctx context.Context, f *finder) {
 	switch {
 	case m.deleteRefused(err) || ctx.Err() != nil: // If Close interrupted it, the next prune finishes the work.
 	case err != nil:
-		m.k.log.Warn("old parts of the continuous backup were not removed", "error", err)
+		m.k.log.Warn("pruning the continuous backup failed", "error", err)
 	case removed.Copies > 0:
 		m.k.log.Info("removed old parts of the continuous backup", "report", removed)
 	}
@@ -80,7 +80,7 @@ func (m *copier) deleteRefused(err error) bool {
 	}
 	if m.pruning.refused = time.Now(); !m.pruning.warned {
 		m.pruning.warned = true
-		m.k.log.Warn("the target refuses to remove old parts of the continuous backup: the backup works, but it keeps growing and purged data stays in it; allow deletes, or run `savepoint backups prune` with credentials that may delete",
+		m.k.log.Warn("no permission to remove old parts of the continuous backup: the backup works, but it keeps growing and purged data stays in it; allow deletes, or run `savepoint backups prune` with credentials that allow them",
 			"error", err)
 	}
 	return true

@@ -185,7 +185,7 @@ func (g *generation) readStart(ctx context.Context, c *client) (s startHead, err
 			return err
 		}
 		if s.Opening != g.opening || s.Follows != nil && s.Follows.First == 0 {
-			return fmt.Errorf("%w: it belongs to another generation", engine.ErrCorrupt)
+			return fmt.Errorf("%w: the object belongs to a different generation", engine.ErrCorrupt)
 		}
 		return nil
 	})
@@ -211,7 +211,7 @@ func (g *generation) refresh(ctx context.Context, c *client) bool {
 // readFrom reads the longest segment that contains a change. If that segment is corrupt, it tries
 // the others.
 func (g *generation) readFrom(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
-	err := fmt.Errorf("%w: no segment of the log of generation %s has change %d", engine.ErrCorrupt, g.name, change)
+	err := fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.name, change)
 	for i := range g.log {
 		s := &g.log[i]
 		if s.first > change || s.last < change {
@@ -268,7 +268,7 @@ func (g *generation) readCopy(ctx context.Context, c *client, f *full) (h copyHe
 			return err
 		}
 		if h.Change != f.change || h.Pos != f.pos || !h.Time.Equal(f.time) {
-			return fmt.Errorf("%w: it is the copy after change %d", engine.ErrCorrupt, h.Change)
+			return fmt.Errorf("%w: the manifest does not match its name: it describes the full copy after change %d", engine.ErrCorrupt, h.Change)
 		}
 		chunks, err = h.parseHashes(b)
 		return err

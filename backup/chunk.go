@@ -71,7 +71,7 @@ func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int6
 	err = c.read(ctx, chunkName(id), length, func(b []byte) error {
 		var ok bool
 		if chunk, ok = unpackChunk(b, id, length); !ok {
-			return fmt.Errorf("%w: its %d bytes are not the chunk that was written", engine.ErrCorrupt, len(b))
+			return fmt.Errorf("%w: the chunk's content (%d bytes) does not match its checksum", engine.ErrCorrupt, len(b))
 		}
 		return nil
 	})

@@ -75,7 +75,7 @@ func (c *client) get(ctx context.Context, name string, limit int64) ([]byte, err
 		}
 		b, err := io.ReadAll(io.LimitReader(r, limit+1))
 		if err = errors.Join(err, r.Close()); err == nil && int64(len(b)) > limit {
-			err = fmt.Errorf("%w: it is longer than %d bytes", engine.ErrCorrupt, limit)
+			err = fmt.Errorf("%w: the object is longer than %d bytes", engine.ErrCorrupt, limit)
 		}
 		return b, err
 	})

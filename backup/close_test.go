@@ -84,7 +84,7 @@ func TestContinuous_NoDirectory(t *testing.T) {
 	mnt := filepath.Join(dir, "mnt")
 	g := openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Directory: mnt}})
 	g.play(t, 3)
-	says := fmt.Sprintf("the directory %s does not exist: make it, or mount its disk", mnt)
+	says := fmt.Sprintf("the directory %s does not exist: create it, or mount its disk", mnt)
 	require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(g.db.Health().Reasons), says) }, time.Minute, time.Millisecond)
 	err := g.db.Close()
 	require.ErrorIs(t, err, backup.ErrBehind)

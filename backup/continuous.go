@@ -241,7 +241,7 @@ func (k *Continuous) failed(err error) {
 	if errors.Is(err, engine.ErrLost) {
 		stop()
 	} else if first {
-		k.log.Warn("the continuous backup cannot be stored now: it is tried again", "error", err)
+		k.log.Warn("writing to the continuous backup failed; retrying", "error", err)
 	}
 }
 
@@ -305,7 +305,7 @@ func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64)
 // ErrBehind is matched by the error of Close if the backup cannot be restored up to the last
 // change. The database itself has lost nothing. The backup catches up after the next Open, once the
 // target accepts writes.
-var ErrBehind = errors.New("the file has everything, the continuous backup does not")
+var ErrBehind = errors.New("the continuous backup is missing changes (the database file is complete)")
 
 // mostAtClose is the size of the largest file that Close makes a full copy of. A larger one would
 // delay shutdown too long.
@@ -347,7 +347,7 @@ func (k *Continuous) lastCopy(ctx context.Context) error {
 		return err
 	}
 	if info.Size() > mostAtClose {
-		return fmt.Errorf("the full copy of a file of %d MiB takes longer than Close may", info.Size()>>20)
+		return fmt.Errorf("the file is too large (%d MiB) for a full copy during Close", info.Size()>>20)
 	}
 	k.copies.rate, k.copies.awaitLog = 0, func(ctx context.Context, _ uint64) error { return k.writer.ship(ctx) }
 	return k.copies.make(ctx)

@@ -27,7 +27,7 @@ type dir string
 
 func (d dir) file(name string) (string, error) {
 	if !fs.ValidPath(name) || strings.Contains(name, atomicfile.Unfinished) {
-		return "", fmt.Errorf("%q is no name of an object", name)
+		return "", fmt.Errorf("invalid object name %q", name)
 	}
 	return filepath.Join(string(d), filepath.FromSlash(name)), nil
 }
@@ -48,7 +48,7 @@ func (d dir) Put(_ context.Context, name string, data []byte) error {
 
 func (d dir) put(name, file string, data []byte) error {
 	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) && !strings.HasSuffix(name, "/"+startName) {
-		return fmt.Errorf("%s is not there any more: is its disk mounted?: %w", string(d), err)
+		return fmt.Errorf("%s no longer exists (is its disk mounted?): %w", string(d), err)
 	}
 	parent := filepath.Dir(file)
 	if err := d.makeDirs(parent); err != nil {

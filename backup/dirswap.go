@@ -29,7 +29,7 @@ func (d dir) versions(name string) (parent string, numbers []uint64, err error) 
 	entries, err := os.ReadDir(parent)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err = os.Stat(string(d)); err != nil { // It must not look like a missing object.
-			err = fmt.Errorf("%s cannot be reached: is its disk mounted? (%v)", string(d), err)
+			err = fmt.Errorf("cannot access %s (is its disk mounted?): %v", string(d), err)
 		}
 	}
 	for _, e := range entries {

@@ -114,6 +114,8 @@ func TestRestore_Empty(t *testing.T) {
 			assert.ErrorIs(t, err, backup.ErrEmpty, name)
 			assert.ErrorAs(t, err, new(*backup.MomentError), name)
 		}
+		dir := t.TempDir()
+		assert.ErrorContains(t, restoreFrom(backup.Dir(dir)), "there is no backup yet in "+dir)
 		for name, target := range map[string]backup.Target{
 			"records but no copy":    played,
 			"no chunks":              without(used, "chunks/"),

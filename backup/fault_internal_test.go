@@ -189,7 +189,7 @@ func TestFinder_Refuses(t *testing.T) {
 	commit(beside, 1, hour(3))
 	_, refused = find(Moment{})
 	require.NotNil(t, refused)
-	assert.ErrorContains(t, refused, "name the generation")
+	assert.ErrorContains(t, refused, "specify the generation")
 	change, refused = find(Moment{Generation: g.name})
 	assert.Nil(t, refused)
 	assert.EqualValues(t, 5, change)

@@ -142,7 +142,7 @@ func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha25
 		return err
 	}
 	if name := h.missingChunk(chunks, there); name != "" {
-		return fmt.Errorf("%w: the target does not have %s, which was stored", engine.ErrCorrupt, name)
+		return fmt.Errorf("%w: %s was stored, but is missing from the target", engine.ErrCorrupt, name)
 	}
 	m.k.describeEnd(h)
 	manifest, err := seal(h, appendHashes(nil, chunks))

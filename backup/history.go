@@ -41,7 +41,7 @@ func (e *HistoriesError) Error() string {
 		}
 		parts[i] = fmt.Sprintf("%v (records of its own: %d, since %s)", h.Newest, h.Records, since)
 	}
-	return fmt.Sprintf("two copies of the database, or more, have stored their changes here: name the generation of the one that is wanted: %s", strings.Join(parts, "; "))
+	return fmt.Sprintf("the backup contains the histories of several copies of the database; specify the generation to restore: %s", strings.Join(parts, "; "))
 }
 
 // finder locates points in time in a backup.

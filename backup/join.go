@@ -96,7 +96,7 @@ func (j *joiner) run(ctx context.Context) {
 		case errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported):
 			log.Warn("the continuous backup is complete, but cannot join its small segments; allow it to delete objects, or restores will get slower as they accumulate", "error", err)
 		default:
-			log.Warn("segments of the continuous backup were not joined; retrying later", "error", err)
+			log.Warn("joining segments of the continuous backup failed; retrying later", "error", err)
 		}
 		warned = err != nil
 	}

@@ -46,7 +46,7 @@ func (m Moment) String() string {
 		parts = append(parts, "generation "+m.Generation)
 	}
 	if len(parts) == 0 {
-		return "the newest moment"
+		return "the latest state"
 	}
 	return strings.Join(parts, ", ")
 }
@@ -62,10 +62,10 @@ type MomentError struct {
 func (e *MomentError) Error() string {
 	text := fmt.Sprintf("backup: %v cannot be restored: %v", e.Wanted, e.Why)
 	if e.Nearest != nil {
-		return fmt.Sprintf("%s: the nearest moment before is %v", text, *e.Nearest)
+		return fmt.Sprintf("%s: the nearest earlier point in time is %v", text, *e.Nearest)
 	}
 	if e.First != nil {
-		return fmt.Sprintf("%s: the first moment that it has is %v", text, *e.First)
+		return fmt.Sprintf("%s: the earliest available point in time is %v", text, *e.First)
 	}
 	return text
 }
@@ -75,7 +75,7 @@ func (e *MomentError) Unwrap() error { return e.Why }
 
 // Reasons why a point in time cannot be restored.
 var (
-	errNoMoment = errors.New("the backup does not have it")
+	errNoMoment = errors.New("the backup does not contain it")
 	errGap      = fmt.Errorf("%w: changes made around that time are missing", errNoMoment)
 	errInside   = errors.New("the position is inside a transaction, which is restored completely or not at all")
 	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction or compaction; restore it by its time")

@@ -91,7 +91,7 @@ func sealInPlace(head any, b []byte) ([]byte, error) {
 	}
 	at := headRoom - len(line) - 1
 	if at < 0 {
-		return nil, fmt.Errorf("a head of %d bytes is too long", len(line))
+		return nil, fmt.Errorf("the object's header is too long (%d bytes)", len(line))
 	}
 	b = b[at:]
 	b[copy(b, line)] = '\n'
@@ -100,7 +100,7 @@ func sealInPlace(head any, b []byte) ([]byte, error) {
 }
 
 // errIncomplete means that the process or its host died while the object was being stored.
-var errIncomplete = fmt.Errorf("%w: it is incomplete", engine.ErrCorrupt)
+var errIncomplete = fmt.Errorf("%w: the object is incomplete", engine.ErrCorrupt)
 
 // unseal verifies an object of the type what, decodes its header into head, and returns its body.
 func unseal(b []byte, what string, head any) ([]byte, error) {
@@ -109,7 +109,7 @@ func unseal(b []byte, what string, head any) ([]byte, error) {
 	}
 	b, end := b[:len(b)-endLen], b[len(b)-endLen+len(endMark):]
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != string(end[:2*sha256.Size]) {
-		return nil, fmt.Errorf("%w: it is not what was written", engine.ErrCorrupt)
+		return nil, fmt.Errorf("%w: the object does not match its checksum", engine.ErrCorrupt)
 	}
 	line, body, _ := bytes.Cut(b, []byte("\n"))
 	var is struct{ Object string }
@@ -117,10 +117,10 @@ func unseal(b []byte, what string, head any) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
 	if !strings.HasPrefix(is.Object, objectFor+what+" ") {
-		return nil, fmt.Errorf("%w: it is a %q, not a %s", engine.ErrCorrupt, is.Object, what)
+		return nil, fmt.Errorf("%w: the object has type %q, expected %s", engine.ErrCorrupt, is.Object, what)
 	}
 	if is.Object != objectFor+what+format && is.Object != copyObject {
-		return nil, fmt.Errorf("%w: it is a %q, which this program cannot read", engine.ErrNewer, is.Object)
+		return nil, fmt.Errorf("%w: the object has format %q, which this release cannot read", engine.ErrNewer, is.Object)
 	}
 	if err := json.Unmarshal(line, head); err != nil {
 		return nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
@@ -149,7 +149,7 @@ func parseEras(b []byte) (eras []engine.Era, err error) {
 	for line := range bytes.Lines(b) {
 		var e engine.Era
 		if _, err := fmt.Sscanf(string(line), "%x %d\n", &e.ID, &e.After); err != nil {
-			return nil, fmt.Errorf("%w: the era %q", engine.ErrCorrupt, line)
+			return nil, fmt.Errorf("%w: invalid era %q", engine.ErrCorrupt, line)
 		}
 		eras = append(eras, e)
 	}
@@ -160,7 +160,7 @@ func parseEras(b []byte) (eras []engine.Era, err error) {
 func (h *copyHead) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 	const line = 2*sha256.Size + 1
 	if h.Chunk < minChunk || h.Chunk > maxChunk || h.Bytes < 1 || h.Bytes > math.MaxInt64-h.Chunk || (h.Bytes+h.Chunk-1)/h.Chunk != int64(len(b)/line) || len(b)%line != 0 {
-		return nil, fmt.Errorf("%w: %d bytes in chunks of %d do not have the hashes that it names", engine.ErrCorrupt, h.Bytes, h.Chunk)
+		return nil, fmt.Errorf("%w: the manifest's chunk list does not match a file of %d bytes in chunks of %d bytes", engine.ErrCorrupt, h.Bytes, h.Chunk)
 	}
 	chunks := make([][sha256.Size]byte, len(b)/line)
 	for i := range chunks {

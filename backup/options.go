@@ -58,7 +58,7 @@ const (
 // Validate returns an error if a field has an invalid value.
 func (o *Options) Validate() error {
 	if o.Every < 0 || o.Keep < 0 || o.KeepFor < 0 || o.Memory < 0 {
-		return fmt.Errorf("fields Every %v, Keep %d, KeepFor %v, Memory %d: none may be below zero", o.Every, o.Keep, o.KeepFor, o.Memory)
+		return fmt.Errorf("fields Every (%v), Keep (%d), KeepFor (%v) and Memory (%d) must not be negative", o.Every, o.Keep, o.KeepFor, o.Memory)
 	}
 	switch {
 	case o.Delay < 0 || o.Delay > maxDelay:

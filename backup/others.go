@@ -21,7 +21,7 @@ func (k *Continuous) refuseOther() error {
 	if d, ok := k.opt.Target.(dir); ok {
 		restore = fmt.Sprintf("run `savepoint restore %s -from %s`", shellWord(k.path), shellWord(string(d)))
 	} else if k.opt.URL != "" {
-		restore = "start it again"
+		restore = "restart the server"
 	}
 	err := fmt.Errorf("%w, so nothing is backed up. To get that database back, stop the server, move %s aside, and %s. "+
 		"To keep both databases, give this one a different backup location", ErrOther, k.path, restore)
@@ -135,6 +135,6 @@ func (w *watcher) report(running bool, generation string) {
 		k.log.Warn("a copy of this database stores its changes in the same continuous backup: stop one of the servers, or give it a different backup location",
 			"file", k.path, "other", generation)
 	case was && !running:
-		k.log.Info("the other server has left the continuous backup; if both have stored records, a restore needs -generation", "file", k.path)
+		k.log.Info("the other server no longer writes to the continuous backup; if both have stored records, a restore needs -generation", "file", k.path)
 	}
 }

@@ -36,7 +36,7 @@ type Pruned struct {
 // in each period of Options.Every.
 func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Pruned, error) {
 	if keep < 1 {
-		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy has to stay", keep)
+		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy must be kept", keep)
 	}
 	p, err := prune(ctx, newClient(t), keep, keepFor, 0)
 	if err != nil {

@@ -85,7 +85,7 @@ func (r *restorer) restore(ctx context.Context, path string, keys []encryption.K
 type fileExistsError struct{}
 
 func (fileExistsError) Error() string {
-	return "there is a file already: move it aside, or name a new one"
+	return "the file already exists: move it aside, or choose a different path"
 }
 
 func (fileExistsError) Unwrap() error { return fs.ErrExist }
@@ -160,7 +160,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 	r.report.Newest = f.newestOf(to)
 	routes := f.routes(to)
 	if len(routes) == 0 {
-		return r.refuse(ctx, f, to, errors.New("no full copy before it is complete"))
+		return r.refuse(ctx, f, to, errors.New("no complete full copy precedes it"))
 	}
 	hidden, err := atomicfile.NewTempDir(dir)
 	if err != nil {

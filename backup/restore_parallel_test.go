@@ -146,7 +146,7 @@ func TestRestore_FileExists(t *testing.T) {
 	_, err := backup.Restore(t.Context(), &backup.Memory{}, path, backup.Moment{})
 	assert.ErrorIs(t, err, fs.ErrExist)
 	assert.NotErrorIs(t, err, backup.ErrEmpty)
-	assert.ErrorContains(t, err, "there is a file already")
+	assert.ErrorContains(t, err, "the file already exists")
 }
 
 // BenchmarkRestore restores from an object store with a latency of 30 ms.

@@ -48,7 +48,7 @@ func TestRestore_Moments(t *testing.T) {
 			require.NotNil(t, early.First, "%v", err)
 			_, r := restore(t, target, *early.First)
 			assert.Equal(t, r.Copy, r.Moment.Time, "the first moment is that of the first full copy")
-			assert.ErrorContains(t, err, "the first moment that it has is "+r.Moment.String())
+			assert.ErrorContains(t, err, "the earliest available point in time is "+r.Moment.String())
 
 			restored, r := restore(t, target, backup.Moment{})
 			assert.Equal(t, moments[len(moments)-1].contents, contents(t, restored))

@@ -36,7 +36,7 @@ const (
 // firstPause follows the first failed try. Tests shorten it.
 var firstPause = 100 * time.Millisecond
 
-var errNoTarget = errors.New("backup: there is no target")
+var errNoTarget = errors.New("backup: no target is set")
 
 // final reports whether a retry would fail with the same error.
 func final(err error) bool {
@@ -176,7 +176,7 @@ func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T]
 		case err = <-t.second.result():
 			ended = t.second
 		case <-overdue:
-			return nil, fmt.Errorf("no answer for %v: %w", time.Since(t.first.began).Round(time.Second), context.DeadlineExceeded)
+			return nil, fmt.Errorf("no response after %v: %w", time.Since(t.first.began).Round(time.Second), context.DeadlineExceeded)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}

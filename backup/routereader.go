@@ -85,7 +85,7 @@ func (l *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 			continue
 		}
 		if missing == nil {
-			missing = fmt.Errorf("%w: no segment of the log of generation %s has change %d", engine.ErrCorrupt, g.name, change)
+			missing = fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.name, change)
 		}
 		return nil, missing
 	}

@@ -78,7 +78,7 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 			wait, pause = k.untilCheck(), shipEvery
 			continue
 		case due:
-			k.log.Warn("a full copy for the continuous backup has failed: it is tried again", "error", err)
+			k.log.Warn("making a full copy for the continuous backup failed; retrying", "error", err)
 			k.mu.Lock()
 			k.stats.FailedCopies++
 			k.mu.Unlock()

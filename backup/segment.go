@@ -29,7 +29,7 @@ func (g *generation) readSegment(ctx context.Context, c *client, s *segment) (h 
 			return err
 		}
 		if h.First != s.first || h.Last != s.last || h.Pos != s.pos || !h.From.Equal(s.from) || !h.To.Equal(s.to) {
-			return fmt.Errorf("%w: it is the segment %d to %d", engine.ErrCorrupt, h.First, h.Last)
+			return fmt.Errorf("%w: the segment does not match its name: it contains changes %d to %d", engine.ErrCorrupt, h.First, h.Last)
 		}
 		for n := h.First; n <= h.Last; n++ {
 			var change engine.Change
@@ -40,7 +40,7 @@ func (g *generation) readSegment(ctx context.Context, c *client, s *segment) (h 
 			changes = append(changes, change)
 		}
 		if len(b) > 0 {
-			return fmt.Errorf("%w: %d bytes follow the last change", engine.ErrCorrupt, len(b))
+			return fmt.Errorf("%w: %d unexpected bytes after the last change", engine.ErrCorrupt, len(b))
 		}
 		return nil
 	})
@@ -56,7 +56,7 @@ func appendChange(b []byte, c *engine.Change, at time.Time) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(c.Bytes))), c.Bytes...)
 }
 
-var errChange = errors.New("a change ends early")
+var errChange = errors.New("the change is truncated")
 
 // cutChange decodes the first change in b, leaving its Number unset, and returns the remaining
 // bytes.

@@ -103,12 +103,12 @@ func decodeSegment(object []byte) (h logHead, changes []byte, err error) {
 		}
 	}
 	if err != nil {
-		return h, nil, fmt.Errorf("%w: its head: %w", engine.ErrCorrupt, err)
+		return h, nil, fmt.Errorf("%w: segment header: %w", engine.ErrCorrupt, err)
 	}
 	return h, plain[len(plain)-r.Len():], nil
 }
 
-var errLongSegment = fmt.Errorf("it expands to more than %d bytes", maxLog)
+var errLongSegment = fmt.Errorf("the segment decompresses to more than %d bytes", maxLog)
 
 func decompressSegment(body []byte) ([]byte, error) {
 	if data, ok := bytes.CutPrefix(body, []byte{codecSnappy}); ok {
@@ -119,7 +119,7 @@ func decompressSegment(body []byte) ([]byte, error) {
 	}
 	data, ok := bytes.CutPrefix(body, []byte{codecDeflate})
 	if !ok {
-		return nil, errors.New("its compression is unknown")
+		return nil, errors.New("the segment uses an unknown compression format")
 	}
 	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(data)), maxLog+1))
 	if len(plain) > maxLog {

@@ -91,7 +91,7 @@ func (s *spool) object(i int, codec byte) ([]byte, error) {
 		return nil, err
 	}
 	if sha256.Sum256(b) != s.kept[i].hash {
-		return nil, fmt.Errorf("%w: %s returned other bytes than were written; check the disk", engine.ErrCorrupt, s.file.Name())
+		return nil, fmt.Errorf("%w: the data read from %s differs from what was written; check the disk", engine.ErrCorrupt, s.file.Name())
 	}
 	if s.kept[i].id == s.kept[i].hash {
 		return b, nil

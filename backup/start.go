@@ -19,7 +19,7 @@ func (w *logWriter) start(ctx context.Context) error {
 	o, since := k.origin, k.since
 	k.mu.Unlock()
 	if o.Opening == 0 {
-		return errors.New("the file is open for reading only")
+		return errors.New("the database is open read-only")
 	}
 	term, err := leaseTerm(k.opt.Target)
 	if err != nil {
@@ -56,7 +56,7 @@ func (w *logWriter) start(ctx context.Context) error {
 		return k.explain(err)
 	}
 	if other := f.besides(next, s); other != nil && term == 0 {
-		k.log.Warn("the continuous backup has newer records, which this file does not have: a restore will ask which history is wanted; if this is a copy for a test, give it a backup of its own",
+		k.log.Warn("the continuous backup contains newer records than this file, so a restore will have to choose between two histories; if this file is a test copy, give it a different backup location",
 			"file", k.path, "position", o.Pos, "newest", other.String())
 	}
 	k.mu.Lock()
@@ -77,7 +77,7 @@ func (w *logWriter) start(ctx context.Context) error {
 func (k *Continuous) explain(err error) error {
 	if dir := k.opt.Directory; dir != "" && errors.Is(err, fs.ErrNotExist) {
 		if _, missing := os.Stat(dir); errors.Is(missing, fs.ErrNotExist) {
-			return fmt.Errorf("the directory %s does not exist: make it, or mount its disk: %w", dir, fs.ErrNotExist)
+			return fmt.Errorf("the directory %s does not exist: create it, or mount its disk: %w", dir, fs.ErrNotExist)
 		}
 	}
 	return err

@@ -32,7 +32,7 @@ func At(address string) (Target, error) {
 	u, err := url.Parse(address)
 	switch {
 	case err != nil || u.Scheme == "" || u.Opaque != "": // err would quote the URL, and any secret in it.
-		return nil, settingError("it is not a valid URL: use one such as s3://bucket/games or file:///mnt/backup/games, without credentials")
+		return nil, settingError("the URL is not valid: use one such as s3://bucket/games or file:///mnt/backup/games, without credentials")
 	case u.User != nil:
 		return nil, settingError("the URL contains credentials: remove them, and put them in the environment")
 	}
@@ -43,8 +43,8 @@ func At(address string) (Target, error) {
 	case "file":
 		return dirAt(address)
 	case "s3":
-		return nil, settingError(`this program cannot reach s3://: add import _ "github.com/liap-tui/savepoint/s3", ` +
-			`or for the command run go install github.com/liap-tui/savepoint/s3/cmd/savepoint@latest`)
+		return nil, settingError(`this binary does not support s3:// URLs: add import _ "github.com/liap-tui/savepoint/s3", ` +
+			`or, for the savepoint command, run go install github.com/liap-tui/savepoint/s3/cmd/savepoint@latest`)
 	}
 	return nil, settingError(fmt.Sprintf("the scheme %s:// is unknown: use s3:// or file://, or call backup.Register", u.Scheme))
 }
@@ -53,7 +53,7 @@ func At(address string) (Target, error) {
 func dirAt(address string) (Target, error) {
 	path, ok := atomicfile.PathOfURL(address)
 	if !ok {
-		return nil, settingError("a file URL has three slashes, a path and nothing else: use one such as file:///mnt/backup/games")
+		return nil, settingError("a file URL must consist of three slashes and a path: use one such as file:///mnt/backup/games")
 	}
 	// A disk that is not mounted must not look like an empty backup.
 	info, err := os.Stat(path)
@@ -63,7 +63,7 @@ func dirAt(address string) (Target, error) {
 	case err != nil:
 		return nil, err
 	case !info.IsDir():
-		return nil, settingError(path + " is a file: name a directory")
+		return nil, settingError(path + " is a file: specify a directory")
 	}
 	return Dir(path), nil
 }

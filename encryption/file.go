@@ -38,12 +38,12 @@ const longestFile = 1 << 20
 
 // Current returns the key with the highest ID.
 func (f keyFile) Current() (Key, error) {
-	return f.find("it has no key", func(have, id uint32) bool { return id > have })
+	return f.find("the file contains no key", func(have, id uint32) bool { return id > have })
 }
 
 // Key returns the key with the given ID.
 func (f keyFile) Key(id uint32) (Key, error) {
-	return f.find(fmt.Sprintf("it has no key %d", id), func(_, other uint32) bool { return other == id })
+	return f.find(fmt.Sprintf("the file contains no key %d", id), func(_, other uint32) bool { return other == id })
 }
 
 // find returns the last key for which better returns true. better receives the ID of the best key
@@ -66,7 +66,7 @@ func (f keyFile) find(none string, better func(have, id uint32) bool) (found Key
 		}
 		k, err := parseLine(line)
 		if err == nil && seen[k.ID()] {
-			err = fmt.Errorf("%w %d is there twice", ErrKey, k.ID())
+			err = fmt.Errorf("%w %d is defined twice", ErrKey, k.ID())
 		}
 		if err != nil {
 			return Key{}, fmt.Errorf("%s, line %d: %w", string(f), i+1, err)
@@ -86,16 +86,16 @@ func (f keyFile) find(none string, better func(have, id uint32) bool) (found Key
 func parseLine(line []byte) (Key, error) {
 	fields := bytes.Fields(line)
 	if len(fields) != 2 {
-		return Key{}, fmt.Errorf("%w: the line has %d words: use an id and a secret of 64 hexadecimal digits", ErrKey, len(fields))
+		return Key{}, fmt.Errorf("%w: the line has %d fields: use an ID and a secret of 64 hexadecimal digits", ErrKey, len(fields))
 	}
 	id, err := strconv.ParseUint(string(fields[0]), 10, 32)
 	if err != nil || id == 0 {
-		return Key{}, fmt.Errorf("%w: the first word is not an id: use a number from 1", ErrKey)
+		return Key{}, fmt.Errorf("%w: the first field is not a key ID: use a positive integer", ErrKey)
 	}
 	random := make([]byte, hex.DecodedLen(len(fields[1])))
 	defer clear(random)
 	if _, err := hex.Decode(random, fields[1]); err != nil {
-		return Key{}, fmt.Errorf("%w %d is not in hexadecimal digits", ErrKey, id)
+		return Key{}, fmt.Errorf("%w %d is not hexadecimal", ErrKey, id)
 	}
 	return NewKey(uint32(id), random)
 }
@@ -115,9 +115,9 @@ func (f keyFile) read() ([]byte, error) {
 	case !mode.IsRegular():
 		return nil, fmt.Errorf("%s is not a regular file", string(f))
 	case info.Size() > longestFile:
-		return nil, fmt.Errorf("%s has %d bytes, more than %d", string(f), info.Size(), longestFile)
+		return nil, fmt.Errorf("%s is too large for a key file: %d bytes, the limit is %d", string(f), info.Size(), longestFile)
 	case runtime.GOOS != "windows" && mode.Perm()&0o027 != 0:
-		return nil, fmt.Errorf("%s has the permissions %v, with which others can read or change it: chmod 600 it", string(f), mode.Perm())
+		return nil, fmt.Errorf("%s has permissions %v, which let other users read or change it: run chmod 600 on it", string(f), mode.Perm())
 	}
 	text := make([]byte, info.Size())
 	if _, err := io.ReadFull(file, text); err != nil && !errors.Is(err, io.EOF) {

@@ -45,7 +45,7 @@ type secret struct {
 // bytes. It does not retain the slice, so the caller may overwrite it afterwards.
 func NewKey(id uint32, random []byte) (Key, error) {
 	if id == 0 {
-		return Key{}, fmt.Errorf("%w: its id is 0: use ids from 1", ErrKey)
+		return Key{}, fmt.Errorf("%w: the ID is 0: use a positive integer", ErrKey)
 	}
 	if len(random) != SecretLen {
 		return Key{}, fmt.Errorf("%w %d has %d bytes: use %d random bytes", ErrKey, id, len(random), SecretLen)

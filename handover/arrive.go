@@ -37,7 +37,7 @@ func (p *process) begin(ctx context.Context) error {
 			if attempts++; !errors.Is(err, errGone) || attempts == maxAttempts {
 				return fmt.Errorf("take over %s: %w", p.Path, err)
 			}
-			p.Logger.Warn("handover: the old process is gone; starting again", "pid", old.pid)
+			p.Logger.Warn("handover: the old process has exited; retrying", "pid", old.pid)
 		case locked != nil && time.Now().After(deadline):
 			return fmt.Errorf("%w; that process cannot hand over, so stop it first or raise LockTimeout", locked)
 		default:

@@ -58,7 +58,7 @@ func (p *peer) awaitWith(ctx context.Context, want string, silence, limit time.D
 // kill ends the peer's process, which releases the file's lock, and waits for it to disconnect.
 func (p *peer) kill() error {
 	if p.pid <= 0 || p.pid == os.Getpid() {
-		return errors.New("it is not a separate process that this one can see")
+		return errors.New("its PID is unknown or is that of this process")
 	}
 	process, err := os.FindProcess(p.pid)
 	if err != nil {

@@ -27,7 +27,7 @@ func (p *process) handOver(ctx context.Context, next successor) error {
 	defer next.close()
 	limit := next.timeout + killGrace
 	if _, err := next.awaitWith(context.Background(), msgServing, limit, limit, nil); err != nil {
-		p.Logger.Error("handover: the new process failed; opening the file again", "pid", next.pid, "reason", err)
+		p.Logger.Error("handover: the new process failed; reopening the file", "pid", next.pid, "reason", err)
 		next.close()
 		return p.takeBack(ctx, closed, next.timeout)
 	}
@@ -64,7 +64,7 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 				return refused
 			}
 			if err := t.stop(); err != nil {
-				p.Logger.Error("handover: stopping the program failed", "error", err)
+				p.Logger.Error("handover: stopping the application failed", "error", err)
 			}
 			p.step("drained")
 			return nil

@@ -138,7 +138,7 @@ func (o *Options) complete() error {
 	case o.DB.Engine != nil || o.DB.ReadOnly || o.Path == savepoint.Memory:
 		return fmt.Errorf("%w: the database must be a writable file: remove Engine, ReadOnly or Memory, or use an http.Server directly", savepoint.ErrUnsupported)
 	case o.Path == "":
-		return errors.New("Options.Path is empty: name the database file")
+		return errors.New("Options.Path is empty: set it to the path of the database file")
 	case o.Addr == "" && o.Listen == nil:
 		return errors.New(`Options.Addr is empty: set an address such as ":8080", or set Listen`)
 	case o.Drain < 0 || o.Timeout < 0:

@@ -38,7 +38,7 @@ import (
 // ErrNoKey is matched by the error for a machine that cannot be read or written because its key is
 // missing or the key store does not respond. The failed call has changed nothing, and the machine
 // is not corrupt: it works again once its key is available.
-var ErrNoKey = errors.New("savepoint: key of a machine")
+var ErrNoKey = errors.New("savepoint: machine key unavailable")
 
 // A Store stores keys by name. The database calls its methods while a machine is locked, and waits
 // at most 10 seconds for each call. They may be called concurrently. A panic is treated as an

@@ -39,7 +39,7 @@ func (m *memory) Put(_ context.Context, name string, value []byte) error {
 	defer m.mu.Unlock()
 	m.remove(m.byName[name]) // The old value is stale even if the new one does not fit.
 	if e.size() > m.most {
-		return fmt.Errorf("mirror: %s has %d bytes, and the memory for all values is %d", name, e.size(), m.most)
+		return fmt.Errorf("mirror: %s needs %d bytes, which exceeds the total memory limit of %d", name, e.size(), m.most)
 	}
 	for m.size+e.size() > m.most {
 		m.remove(m.order.Back())
@@ -65,7 +65,7 @@ func (m *memory) Get(_ context.Context, name string) ([]byte, error) {
 	defer m.mu.Unlock()
 	el := m.byName[name]
 	if el == nil {
-		return nil, fmt.Errorf("mirror: memory has no %s: %w", name, fs.ErrNotExist)
+		return nil, fmt.Errorf("mirror: %s is not in memory: %w", name, fs.ErrNotExist)
 	}
 	return bytes.Clone(el.Value.(*entry).value), nil
 }

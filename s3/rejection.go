@@ -95,7 +95,7 @@ func (x *exchange) wrongLocation(r rejection) error {
 		if x.op.document == "" || r.StatusCode != http.StatusNotFound {
 			return nil
 		}
-		return failf(fs.ErrInvalid, "%s takes the bucket %q for an object: remove the bucket "+
+		return failf(fs.ErrInvalid, "%s interprets the bucket %q as an object: remove the bucket "+
 			"from %s", x.host(), x.bucket.name, endpointSetting)
 	case "PermanentRedirect", "InvalidRegion", "InvalidRegionName", "IllegalLocationConstraintException":
 	case "AuthorizationHeaderMalformed":
@@ -161,7 +161,7 @@ func (x *exchange) denied(r rejection) error {
 		allow += ", and s3:ListBucket on " + arn + " so that a missing object is reported as missing"
 	}
 	if r.Code != "AccessDenied" {
-		return failf(fs.ErrPermission, "%s refuses to %s %s with %s: correct the endpoint or the "+
+		return failf(fs.ErrPermission, "%s rejected a request to %s %s with %s: correct the endpoint or the "+
 			"credentials, or allow %s", x.host(), x.op.verb, b, x.quote(r), allow)
 	}
 	return failf(fs.ErrPermission, "the credentials may not %s %s: allow %s", x.op.verb, b, allow)

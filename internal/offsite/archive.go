@@ -72,7 +72,7 @@ func (s *Site) uploadArchive(ctx context.Context) error {
 	if err := os.Rename(local, renamed); err != nil {
 		return fmt.Errorf("%w: the archive has been uploaded, but cannot be renamed, so move it yourself: %w", fs.ErrInvalid, err)
 	}
-	s.log.Warn("the archive has been uploaded: Purge no longer reaches the local copy, so remove it once savepoint backups validate has passed",
+	s.log.Warn("the archive has been uploaded: Purge no longer affects the local copy, so remove it once `savepoint backups validate` has passed",
 		"directory", renamed, "segments", len(names))
 	return atomicfile.SyncDir(filepath.Dir(s.path))
 }

@@ -68,13 +68,13 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 			}
 		case <-impatient:
 			if !j.contested.Load() {
-				err = errors.New("the store has not answered yet")
+				err = errors.New("the store has not responded yet")
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	s.log.Warn("starting without the backup: games continue, but a lost disk would lose them until the store is reached",
+	s.log.Warn("starting without the backup: games continue, but a lost disk would lose them until the store is reachable",
 		"backup", s.Location(), "error", err)
 	return nil
 }
@@ -89,7 +89,7 @@ func unavailable(err error) error {
 	if err == nil || permanent(err) || refused(err) || errors.Is(err, context.Canceled) {
 		return err
 	}
-	return fmt.Errorf("%w: the backup cannot be reached, so check the URL and the store: %w", engine.ErrUnavailable, err)
+	return fmt.Errorf("%w: the backup is unreachable (check the URL and the store): %w", engine.ErrUnavailable, err)
 }
 
 // joining is the state of [Site.Join].
@@ -124,7 +124,7 @@ func (j *joining) run(repeat bool, gone <-chan struct{}) {
 		case j.result <- err:
 		case <-gone:
 			if err == nil && (!first || j.predecessor == nil) {
-				j.log.Warn("the backup has been reached", "backup", j.Location())
+				j.log.Warn("connected to the backup", "backup", j.Location())
 			}
 		}
 		if err == nil || refused(err) || !repeat || pace.Rest(j.background, time.Second) != nil {
@@ -187,9 +187,9 @@ func (j *joining) check(ctx context.Context) error {
 	}
 	if !j.file.Chosen.After(left.Time) {
 		return fmt.Errorf("%w, up to %v: move the file aside and the next start restores them, "+
-			"or, to continue this file instead, replace it with a copy made by savepoint backup", backup.ErrStale, left.Text)
+			"or, to continue this file instead, replace it with a copy made by `savepoint backup`", backup.ErrStale, left.Text)
 	}
-	j.log.Warn("this file replaces the history in the backup, which can still be restored by naming its generation",
+	j.log.Warn("this file replaces the history in the backup, which can still be restored by specifying its generation",
 		"file", j.path, "replaced", left.Text)
 	return nil
 }
@@ -199,7 +199,7 @@ type otherError struct{}
 
 func (otherError) Unwrap() error { return backup.ErrOther }
 func (otherError) Error() string {
-	return "it belongs to another database: move the file aside and the next start restores that database, or give this file a backup URL of its own"
+	return "the backup belongs to another database: move the file aside and the next start restores that database, or give this file a backup URL of its own"
 }
 
 // Tried returns a channel that is closed when Join's first attempt has ended.

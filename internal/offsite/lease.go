@@ -75,7 +75,7 @@ func (l *lease) read(ctx context.Context) (leaseRecord, error) {
 		err = json.Unmarshal(b, &r)
 		switch format, ok := strings.CutPrefix(r.Object, leaseObject); {
 		case ok && format != leaseFormat:
-			return r, fmt.Errorf("%w: the lease of the backup has format %q: use the newer program", engine.ErrNewer, format)
+			return r, fmt.Errorf("%w: the backup's lease has format %q: use a newer release", engine.ErrNewer, format)
 		case err != nil || !ok || r.Lasts <= 0 || version == "":
 			return r, fmt.Errorf("%w: the object %q is not a lease: check the URL, or stop all servers and remove that one object", engine.ErrCorrupt, leaseName)
 		}
@@ -170,7 +170,7 @@ func (l *lease) confirm(ctx context.Context) error {
 		case err != nil:
 			return err
 		case r.version != "" && r.Holder != l.mine.Holder:
-			return fmt.Errorf("%w: a server on %q has taken the lease of the backup", engine.ErrLost, r.Host)
+			return fmt.Errorf("%w: a server on %q has taken over the backup's lease", engine.ErrLost, r.Host)
 		case r.version != "" && !r.Challenged && r.Free == l.mine.Free:
 			l.confirmAt(began)
 			return nil

@@ -53,7 +53,7 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 		s.created = err == nil
 		return err
 	case incomplete:
-		return fmt.Errorf("%w; choose a moment with savepoint backups ls, restore it with savepoint restore, and start again", err)
+		return fmt.Errorf("%w; choose a point in time with `savepoint backups ls`, restore it with `savepoint restore`, and restart the server", err)
 	case err != nil:
 		return err
 	}
@@ -68,7 +68,7 @@ func (s *Site) checkNotNested(ctx context.Context) error {
 	name := filepath.Base(s.path)
 	nested, err := values{target: s.target}.List(ctx, name+"/generations/")
 	if len(nested) > 0 {
-		return fmt.Errorf("%w: it is empty, but there is a backup below it: add /%s to the URL", fs.ErrInvalid, name)
+		return fmt.Errorf("%w: there is no backup at this URL, but there is one in a subdirectory: add /%s to the URL", fs.ErrInvalid, name)
 	}
 	if errors.Is(err, fs.ErrInvalid) { // The store does not allow this name.
 		return nil
@@ -82,7 +82,7 @@ const progressEvery = 5 * time.Second
 // download restores the file, and logs its progress.
 func (s *Site) download(ctx context.Context, keys encryption.Keys) (backup.Restored, error) {
 	p := &progress{Target: s.target, begin: sync.OnceFunc(func() {
-		s.log.Warn("there is no file: restoring it from the backup", "file", s.path, "backup", s.Location())
+		s.log.Warn("the database file is missing: restoring it from the backup", "file", s.path, "backup", s.Location())
 	})}
 	defer s.logEvery(func() {
 		s.log.Warn("restoring the file from the backup", "objects", p.read.Load(), "of", p.expected.Load())
@@ -144,7 +144,7 @@ func (s *Site) RemoveFile() error {
 // the store fails first, a restored file starts regardless, and a new one gets an error.
 func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.ContinuousStats) error {
 	if s.created {
-		s.log.Warn("there is neither a file nor a backup: creating a new database", "file", s.path, "backup", s.Location())
+		s.log.Warn("found neither a database file nor a backup: creating a new database", "file", s.path, "backup", s.Location())
 	}
 	defer s.logEvery(func() { s.log.Warn("waiting for the first full copy to be stored", "backup", s.Location()) })()
 	for now := stats(); now.Incomplete; now = stats() {

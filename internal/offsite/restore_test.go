@@ -28,7 +28,7 @@ func TestRestore_LostDisk(t *testing.T) {
 		b.opt.MustExist = true
 		assert.Equal(t, 2, b.start().seq("new"))
 		assert.False(t, b.db.Stats().Continuous.Incomplete, "every move from now on can be restored")
-		assert.Regexp(t, `(?s)there is no file: restoring.*restored the file.*machines=2`, b.log.String())
+		assert.Regexp(t, `(?s)the database file is missing: restoring.*restored the file.*machines=2`, b.log.String())
 		_, err := b.games.Unarchive(t.Context(), "old")
 		require.NoError(t, err)
 		require.NoError(t, b.games.Purge(t.Context(), "old"))

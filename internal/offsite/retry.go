@@ -57,7 +57,7 @@ func attempt[T any](ctx context.Context, limit time.Duration, request func(conte
 	case err := <-done:
 		return value, err
 	case <-ctx.Done():
-		return none, fmt.Errorf("the store does not answer: %w", context.Cause(ctx))
+		return none, fmt.Errorf("the store is not responding: %w", context.Cause(ctx))
 	}
 }
 

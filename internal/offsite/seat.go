@@ -41,7 +41,7 @@ func (s *Site) readSeat(database string) string {
 func (s *Site) writeSeat(id, database string) {
 	now := seat{id, s.Location(), database, ownership.PlaceOf(filepath.Dir(s.path))}
 	if err := atomicfile.Write(s.seatPath(), func(w io.Writer) error { return json.NewEncoder(w).Encode(now) }); err != nil {
-		s.log.Warn("the lease cannot be recorded beside the file: the next start will need the store to be up", "error", err)
+		s.log.Warn("cannot write the .lease file next to the database: the next start will require the store to be reachable", "error", err)
 	}
 }
 

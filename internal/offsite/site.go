@@ -56,7 +56,7 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 		s.lease = newLease(store, s.opt.Lease)
 		s.lease.mine.Seat = rand.Text()
 	} else if o.Strict {
-		return nil, fmt.Errorf("%w: this kind of store has no lease: turn Strict off", errors.ErrUnsupported)
+		return nil, fmt.Errorf("%w: this type of store does not support a lease: turn Strict off", errors.ErrUnsupported)
 	}
 	s.background, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -99,7 +99,7 @@ func (s *Site) acquire(ctx context.Context, contested func()) error {
 	err := s.lease.acquire(ctx, s.wait, func(host string) {
 		once.Do(func() {
 			contested()
-			s.log.Warn("another server holds the lease of the backup: waiting to see whether it is running", "host", host, "backup", s.Location())
+			s.log.Warn("another server holds the backup's lease: waiting to see whether it is still running", "host", host, "backup", s.Location())
 		})
 	})
 	if err == nil {
@@ -125,11 +125,11 @@ func (s *Site) keepLease() {
 		case err != nil:
 			wait = min(every/10, time.Second)
 			if _, age := s.lease.state(); !warned && age > s.certainFor() {
-				s.log.Warn("the lease of the backup cannot be confirmed", "backup", s.Location(), "error", err)
+				s.log.Warn("the backup's lease cannot be confirmed", "backup", s.Location(), "error", err)
 				warned = true
 			}
 		case warned:
-			s.log.Warn("the lease of the backup is confirmed again", "backup", s.Location())
+			s.log.Warn("the backup's lease is confirmed again", "backup", s.Location())
 			warned = false
 		}
 	}
@@ -180,9 +180,9 @@ func (s *Site) heldWithin(limit time.Duration) error {
 	case s.ended != nil:
 		return s.ended
 	case !s.joined:
-		what = "the backup has not been reached since the start"
+		what = "the backup has been unreachable since startup"
 	case s.lease != nil && age > limit:
-		what = fmt.Sprintf("the lease of the backup was last confirmed %v ago", age.Round(time.Second))
+		what = fmt.Sprintf("the backup's lease was last confirmed %v ago", age.Round(time.Second))
 	default:
 		return nil
 	}
