@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// mostPruned is the maximum number of full copies that a continuous backup removes at a time, so
+// maxPruned is the maximum number of full copies that a continuous backup removes at a time, so
 // that a clock jump does not empty the target immediately.
-const mostPruned = 2
+const maxPruned = 2
 
 // pruneState is what a continuous backup remembers from one prune to the next.
 type pruneState struct {
@@ -39,14 +39,14 @@ func (m *copier) prune(ctx context.Context, f *finder) {
 // removeExpired is like Prune, but measures KeepFor from the present. Finding unused chunks means
 // reading every manifest, so it does that only when a copy has expired, or after maxCopyAge.
 func (m *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
-	c, o, state := m.c.telling(nil), &m.k.opt, &m.pruning
+	c, o, state := m.c.onFailure(nil), &m.k.opt, &m.pruning
 	if f == nil {
 		if f, err = newFinder(ctx, c); err != nil {
 			return Pruned{}, err
 		}
 	}
 	f.c = c
-	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: mostPruned, idle: max(0, m.k.copyAge()), stays: map[string]bool{}}
+	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: maxPruned, idle: max(0, m.k.copyAge()), stays: map[string]bool{}}
 	own := f.named(m.k.writer.g.name)
 	for _, way := range f.routes(target{g: own, change: math.MaxUint64}) {
 		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned history.

@@ -33,7 +33,7 @@ func (m *copier) release(ctx context.Context) {
 	if m.busy == "" {
 		return
 	}
-	c := m.c.telling(nil)
+	c := m.c.onFailure(nil)
 	err := c.delete(ctx, m.busy)
 	if m.deleteRefused(err) {
 		err = c.put(ctx, m.busy, []byte(firstTime.Format(time.RFC3339)))

@@ -33,8 +33,8 @@ func newClient(t Target) *client {
 	return &client{to: t, doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), running: new(atomic.Int64)}
 }
 
-// telling returns a copy of the client with a different failing function.
-func (c *client) telling(failing func(error)) *client {
+// onFailure returns a copy of the client with a different failing function.
+func (c *client) onFailure(failing func(error)) *client {
 	d := *c
 	d.failing = failing
 	return &d

@@ -31,7 +31,7 @@ func TestClose_ShortRuns(t *testing.T) {
 			want := g.contents(t)
 			target.SetFault(func(n int, _, _ string, b []byte) ([]byte, error) {
 				if n%(run+2) == 0 {
-					return nil, backup.ErrAway
+					return nil, backup.ErrTransient
 				}
 				return b, nil
 			})
@@ -53,7 +53,7 @@ func TestContinuous_Refused(t *testing.T) {
 		target.Lock()
 		defer target.Unlock()
 		if rng.IntN(10) == 0 {
-			return nil, backup.ErrAway
+			return nil, backup.ErrTransient
 		}
 		return b, nil
 	})
@@ -84,11 +84,11 @@ func TestContinuous_NoDirectory(t *testing.T) {
 	mnt := filepath.Join(dir, "mnt")
 	g := openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Directory: mnt}})
 	g.play(t, 3)
-	says := fmt.Sprintf("the directory %s does not exist: create it, or mount its disk", mnt)
-	require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(g.db.Health().Reasons), says) }, time.Minute, time.Millisecond)
+	advice := fmt.Sprintf("the directory %s does not exist: create it, or mount its disk", mnt)
+	require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(g.db.Health().Reasons), advice) }, time.Minute, time.Millisecond)
 	err := g.db.Close()
 	require.ErrorIs(t, err, backup.ErrBehind)
-	assert.ErrorContains(t, err, says)
+	assert.ErrorContains(t, err, advice)
 
 	g = openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Directory: mnt}})
 	require.NoError(t, os.Mkdir(mnt, 0o700))
@@ -102,7 +102,7 @@ func TestContinuous_NoDirectory(t *testing.T) {
 func TestClose_InterruptsCleanup(t *testing.T) {
 	t.Parallel()
 	for _, call := range []string{"delete", "list"} {
-		target, log := &backup.Memory{}, &said{}
+		target, log := &backup.Memory{}, &syncBuffer{}
 		reached, closed := make(chan struct{}), make(chan struct{})
 		var once atomic.Bool
 		target.SetFault(func(_ int, what, name string, b []byte) ([]byte, error) {

@@ -34,7 +34,7 @@ func compare(ctx context.Context, target any, id string, file engine.History, ot
 				return nil, err
 			}
 		}
-		tip := end.newest(math.MaxUint64)
+		tip := end.latestMoment(math.MaxUint64)
 		return &lineage.Tip{Time: tip.Time, Text: tip.String()}, nil
 	}
 	return nil, nil

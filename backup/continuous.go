@@ -68,7 +68,7 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 		log = slog.New(slog.DiscardHandler)
 	}
 	k := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
-	k.c, k.flush, k.stop = newClient(k.opt.Target).telling(k.failed), make(chan struct{}, 1), func() {}
+	k.c, k.flush, k.stop = newClient(k.opt.Target).onFailure(k.failed), make(chan struct{}, 1), func() {}
 	k.c.lost = k.failed
 	k.writer.k, k.writer.joins = k, newJoiner(&k.writer)
 	return k
@@ -285,10 +285,10 @@ func (k *Continuous) Stats() report.ContinuousStats {
 // engine.ErrLost. The chunks of a copy that the target lacks wait in a temporary file next to the
 // database. rate limits how many bytes a second are copied; 0 means no limit.
 func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64) {
-	beside := filepath.Dir(k.path)
-	atomicfile.RemoveTemp(beside)
+	tempParent := filepath.Dir(k.path)
+	atomicfile.RemoveTemp(tempParent)
 	removeOldCopies(k.path)
-	k.copies = newCopier(k, store, beside, rate)
+	k.copies = newCopier(k, store, tempParent, rate)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	k.mu.Lock()
@@ -307,9 +307,9 @@ func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64)
 // target accepts writes.
 var ErrBehind = errors.New("the continuous backup is missing changes (the database file is complete)")
 
-// mostAtClose is the size of the largest file that Close makes a full copy of. A larger one would
+// maxCopyAtClose is the size of the largest file that Close makes a full copy of. A larger one would
 // delay shutdown too long.
-const mostAtClose = 512 << 20
+const maxCopyAtClose = 512 << 20
 
 // Close stores the remaining changes. It also stores a full copy if the last change cannot be
 // restored from an existing one. Call it after Run has returned and the store has stopped accepting
@@ -346,7 +346,7 @@ func (k *Continuous) lastCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if info.Size() > mostAtClose {
+	if info.Size() > maxCopyAtClose {
 		return fmt.Errorf("the file is too large (%d MiB) for a full copy during Close", info.Size()>>20)
 	}
 	k.copies.rate, k.copies.awaitLog = 0, func(ctx context.Context, _ uint64) error { return k.writer.ship(ctx) }

@@ -32,14 +32,14 @@ func TestContinuous_BadTarget(t *testing.T) {
 			target.Unlock()
 			switch n {
 			case 0:
-				return nil, backup.ErrAway
+				return nil, backup.ErrTransient
 			case 1:
 				panic("in the target")
 			case 2:
 				runtime.Goexit()
 			case 3:
 				if what == "put" {
-					return b[:len(b)/2], backup.ErrAway
+					return b[:len(b)/2], backup.ErrTransient
 				}
 				return b[:len(b)/2], nil
 			}
@@ -76,8 +76,8 @@ func TestContinuous_Away(t *testing.T) {
 	g := openGames(t, path, savepoint.Options{Backup: backup.Options{Target: target, Memory: 64 << 10}})
 	g.play(t, 10)
 	g.stored(t)
-	away := make(chan struct{})
-	target.SetFault(func(int, string, string, []byte) ([]byte, error) { <-away; return nil, backup.ErrAway })
+	unreachable := make(chan struct{})
+	target.SetFault(func(int, string, string, []byte) ([]byte, error) { <-unreachable; return nil, backup.ErrTransient })
 	last := g.play(t, 1000)
 	for g.db.Stats().Continuous.Dropped == 0 {
 		last = g.play(t, 100)
@@ -88,7 +88,7 @@ func TestContinuous_Away(t *testing.T) {
 	assert.Positive(t, s.Behind)
 	last = g.play(t, 10)
 	target.SetFault(nil)
-	close(away)
+	close(unreachable)
 	g.stored(t)
 	restored, r := restore(t, target, backup.Moment{})
 	assert.Equal(t, g.contents(t), contents(t, restored))
@@ -108,7 +108,7 @@ func TestContinuous_Away(t *testing.T) {
 
 	blocked := make(chan struct{})
 	defer close(blocked)
-	target.SetFault(func(int, string, string, []byte) ([]byte, error) { <-blocked; return nil, backup.ErrAway })
+	target.SetFault(func(int, string, string, []byte) ([]byte, error) { <-blocked; return nil, backup.ErrTransient })
 	g.play(t, 10)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()

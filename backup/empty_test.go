@@ -132,11 +132,11 @@ func TestRestore_Empty(t *testing.T) {
 			"leftovers and archive":  with(first, "archive/chat/a"),
 			"names of a newer kind":  with(without(first, ""), "generations/v2/000001/start"),
 			"a disk is not mounted":  backup.Dir(filepath.Join(t.TempDir(), "mnt", "games.db")),
-			"an outage":              failing("", backup.ErrAway),
+			"an outage":              failing("", backup.ErrTransient),
 			"a refusal":              failing("", fs.ErrPermission),
 			"a list is not found":    failing("", fs.ErrNotExist),
 			"chunks cannot be seen":  failing("chunks/", fs.ErrPermission),
-			"archive cannot be seen": failing("archive/", backup.ErrAway),
+			"archive cannot be seen": failing("archive/", backup.ErrTransient),
 		} {
 			err := restoreFrom(target)
 			assert.Error(t, err, name)

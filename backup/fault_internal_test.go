@@ -98,7 +98,7 @@ func storeFile(t *testing.T, m *copier, file []byte) (s *spool, stored int64, er
 func TestKnownChunks(t *testing.T) {
 	m := copierTo(Dir(t.TempDir()))
 	c := m.c
-	madeUp(t, c, rand.New(rand.NewPCG(1, 0)))
+	putRandomBackup(t, c, rand.New(rand.NewPCG(1, 0)))
 	known, _, err := m.knownChunks(t.Context())
 	require.NoError(t, err)
 	require.NotEmpty(t, known)
@@ -185,8 +185,8 @@ func TestFinder_Refuses(t *testing.T) {
 	assert.Nil(t, refused)
 	assert.EqualValues(t, 5, change)
 
-	beside := begin(2, hour(3))
-	commit(beside, 1, hour(3))
+	tempParent := begin(2, hour(3))
+	commit(tempParent, 1, hour(3))
 	_, refused = find(Moment{})
 	require.NotNil(t, refused)
 	assert.ErrorContains(t, refused, "specify the generation")

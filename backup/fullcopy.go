@@ -18,23 +18,23 @@ import (
 
 // copier makes full copies.
 type copier struct {
-	k        *Continuous
-	c        *client
-	store    engine.Backuper
-	beside   string // the directory for temporary files
-	rate     int64
-	awaitLog func(ctx context.Context, change uint64) error // returns once the log is stored up to a change
-	busy     string                                         // the marker of the copy in progress; "" if there is none
-	latest   baseline
-	checks   checkState
-	pruning  pruneState
+	k          *Continuous
+	c          *client
+	store      engine.Backuper
+	tempParent string // the directory for temporary files
+	rate       int64
+	awaitLog   func(ctx context.Context, change uint64) error // returns once the log is stored up to a change
+	busy       string                                         // the marker of the copy in progress; "" if there is none
+	latest     baseline
+	checks     checkState
+	pruning    pruneState
 
 	mu   sync.Mutex
 	sure map[string]bool // the chunks that were found intact or corrupt since the latest copy
 }
 
-func newCopier(k *Continuous, store engine.Backuper, beside string, rate int64) *copier {
-	m := &copier{k: k, c: k.c.telling(k.copyFailed), store: store, beside: beside, rate: rate, awaitLog: k.awaitLog, sure: map[string]bool{}}
+func newCopier(k *Continuous, store engine.Backuper, tempParent string, rate int64) *copier {
+	m := &copier{k: k, c: k.c.onFailure(k.copyFailed), store: store, tempParent: tempParent, rate: rate, awaitLog: k.awaitLog, sure: map[string]bool{}}
 	m.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: k.watchEdits()}
 	return m
 }
@@ -105,7 +105,7 @@ func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 	if err != nil {
 		return report, 0, err
 	}
-	hidden, err := atomicfile.NewTempDir(m.beside)
+	hidden, err := atomicfile.NewTempDir(m.tempParent)
 	if err != nil {
 		return report, 0, err
 	}
@@ -210,8 +210,8 @@ func readLatestChunks(ctx context.Context, c *client) (chunks [][sha256.Size]byt
 	return nil, len(copies) == 0, nil
 }
 
-// mostDeflated is the number of new chunks above which a copy uses the faster compression.
-const mostDeflated = 1024
+// maxDeflated is the number of new chunks above which a copy uses the faster compression.
+const maxDeflated = 1024
 
 // storeChunks stores the chunks that a spool has kept, except those that are intact in the target,
 // and returns the number of bytes stored.
@@ -220,7 +220,7 @@ func (m *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 		return 0, err
 	}
 	codec := byte(codecDeflate)
-	if len(s.kept) > mostDeflated || m.k.Stats().Incomplete { // Speed matters more than size.
+	if len(s.kept) > maxDeflated || m.k.Stats().Incomplete { // Speed matters more than size.
 		codec = codecSnappy
 	}
 	err = inParallel(ctx, len(s.kept), func(ctx context.Context, i int) error {

@@ -113,8 +113,8 @@ func (f *finder) next(o *engine.Origin) (*generation, *startHead) {
 	return &generation{name: generationName(number, o.Opening), number: number, opening: o.Opening}, s
 }
 
-// mostEras is the maximum number of eras that a database keeps.
-const mostEras = 1000
+// maxEras is the maximum number of eras that a database keeps.
+const maxEras = 1000
 
 // erasOf returns the eras of the database that wrote g. They include at least g's own era.
 func (f *finder) erasOf(g *generation) []engine.Era {
@@ -140,7 +140,7 @@ func (f *finder) linkedEras(g *generation, s *startHead) (eras []engine.Era) {
 	if s.Follows != nil {
 		if before := f.named(s.Follows.Generation); before != nil && before.number < g.number {
 			eras = f.erasOf(before)
-			eras = slices.Clone(eras[max(0, len(eras)+1-mostEras):])
+			eras = slices.Clone(eras[max(0, len(eras)+1-maxEras):])
 			own.After = before.posAfter(s.Follows.Change)
 		}
 	}
@@ -159,7 +159,7 @@ func (g *generation) posAfter(change uint64) uint64 {
 
 // pos returns the generation's last position, or 0 if there is none.
 func (g *generation) pos() uint64 {
-	if m := g.newest(math.MaxUint64); m != nil {
+	if m := g.latestMoment(math.MaxUint64); m != nil {
 		return m.Pos
 	}
 	return 0
@@ -202,7 +202,7 @@ func (f *finder) unrelated(a, b *generation, x, y []engine.Era) uint64 {
 	case s == nil || len(s.eras) == 0:
 		return max(min(a.pos(), y[0].After), min(x[len(x)-1].After, y[len(y)-1].After))
 	}
-	return min(a.pos(), y[0].After) // nonzero only if more than mostEras eras lie in between
+	return min(a.pos(), y[0].After) // nonzero only if more than maxEras eras lie in between
 }
 
 // histories returns the last generation of each history, the latest first.
@@ -280,7 +280,7 @@ func (f *finder) sameStore(a, b *generation) bool {
 func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 	why := &HistoriesError{}
 	for _, end := range ends {
-		h := History{Newest: *end.newest(math.MaxUint64)}
+		h := History{Newest: *end.latestMoment(math.MaxUint64)}
 		for _, other := range ends {
 			if other != end {
 				h.Common.Pos = max(h.Common.Pos, f.common(end, other))
@@ -291,7 +291,7 @@ func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 			if !slices.ContainsFunc(f.erasOf(end), func(e engine.Era) bool { return e.ID == g.opening }) {
 				continue // It may be a copy that was opened after this history's own records.
 			}
-			if m := g.newest(min(h.Common.Pos, f.own(g, end))); m != nil {
+			if m := g.latestMoment(min(h.Common.Pos, f.own(g, end))); m != nil {
 				h.Common.Time = m.Time
 				break
 			}
@@ -301,18 +301,18 @@ func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 	return &MomentError{Wanted: when, Why: why}
 }
 
-// newestOf returns the latest Moment of the history that contains to.
-func (f *finder) newestOf(to target) Moment {
+// latestOfHistory returns the latest Moment of the history that contains to.
+func (f *finder) latestOfHistory(to target) Moment {
 	g, ends := to.g, f.histories()
 	if slices.Contains(ends, g) {
 		ends = nil
 	}
 	for _, end := range ends {
 		if slices.Contains(f.history(end), g) && to.pos <= f.own(g, end) {
-			return *end.newest(math.MaxUint64)
+			return *end.latestMoment(math.MaxUint64)
 		}
 	}
-	return *g.newest(math.MaxUint64)
+	return *g.latestMoment(math.MaxUint64)
 }
 
 // copied returns the time of the latest full copy whose manifest is intact and from which the log
@@ -348,13 +348,13 @@ func (f *finder) belongsTo(store string) bool {
 	return empty
 }
 
-// besides returns the latest Moment of a history that the new generation g does not continue, or
+// otherHistory returns the latest Moment of a history that the new generation g does not continue, or
 // nil if there is none.
-func (f *finder) besides(g *generation, s *startHead) *Moment {
+func (f *finder) otherHistory(g *generation, s *startHead) *Moment {
 	f.starts[g] = s
 	for _, end := range f.histories() {
 		if end.pos() > f.common(end, g) {
-			return end.newest(math.MaxUint64)
+			return end.latestMoment(math.MaxUint64)
 		}
 	}
 	return nil

@@ -125,19 +125,19 @@ func onlyStarted(t *testing.T, target backup.Target) string {
 	return newest
 }
 
-// said is what was logged.
-type said struct {
+// syncBuffer is what was logged.
+type syncBuffer struct {
 	sync.Mutex
 	text strings.Builder
 }
 
-func (s *said) Write(b []byte) (int, error) {
+func (s *syncBuffer) Write(b []byte) (int, error) {
 	s.Lock()
 	defer s.Unlock()
 	return s.text.Write(b)
 }
 
-func (s *said) String() string {
+func (s *syncBuffer) String() string {
 	s.Lock()
 	defer s.Unlock()
 	return s.text.String()

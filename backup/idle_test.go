@@ -262,7 +262,7 @@ func TestPrune_DeletesRefused(t *testing.T) {
 		o.Backup.Keep, o.Backup.KeepFor = 1, hour
 		const runs, hours = 3, 4
 		for run := range runs {
-			log := &said{}
+			log := &syncBuffer{}
 			o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 			g := openGames(t, path, o)
 			for i := range hours {

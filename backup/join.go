@@ -10,10 +10,10 @@ import (
 
 // Small segments are joined, so that a week's log does not consist of a million objects.
 const (
-	joinAfter  = 64        // segments that make a batch
-	joinBytes  = 4 << 20   // bytes of changes that make a batch
-	joinFewest = 8         // segments; a shorter run is not worth uploading again
-	joinLeast  = 256 << 10 // bytes of changes in a segment that is large enough already
+	joinAfter       = 64        // segments that make a batch
+	joinBytes       = 4 << 20   // bytes of changes that make a batch
+	minJoinSegments = 8         // segments; a shorter run is not worth uploading again
+	largeSegment    = 256 << 10 // bytes of changes in a segment that is large enough already
 
 	// joinSpan limits the time that a batch spans, and the age of changes that are joined from
 	// memory. Otherwise joining could keep changes beyond their expiry, or bring them back.
@@ -47,7 +47,7 @@ func newJoiner(w *logWriter) *joiner { return &joiner{w: w, wake: make(chan stru
 
 // add adds a stored segment to the open batch. It does not wait, and does not keep p.
 func (j *joiner) add(p *packed) {
-	large := len(p.body) >= joinLeast
+	large := len(p.body) >= largeSegment
 	if parts := j.open.parts; len(parts) > 0 && (large || parts[len(parts)-1].last+1 != p.first || p.to.Sub(parts[0].from) > joinSpan) {
 		j.submit()
 	}
@@ -67,7 +67,7 @@ func (j *joiner) add(p *packed) {
 // submit closes the open batch, and queues it if it is worth joining.
 func (j *joiner) submit() {
 	b := j.open
-	if j.open = (batch{}); len(b.parts) < joinFewest {
+	if j.open = (batch{}); len(b.parts) < minJoinSegments {
 		return
 	}
 	j.mu.Lock()
@@ -90,7 +90,7 @@ func (j *joiner) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		err := j.joinAll(ctx, j.w.k.c.telling(nil))
+		err := j.joinAll(ctx, j.w.k.c.onFailure(nil))
 		switch log := j.w.k.log; {
 		case err == nil || warned || ctx.Err() != nil:
 		case errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported):

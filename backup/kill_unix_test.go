@@ -25,9 +25,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// deadly is a Target in a directory that kills the process at one of its calls: before it, after
+// killingTarget is a Target in a directory that kills the process at one of its calls: before it, after
 // it, or in the middle of what it stores.
-type deadly struct {
+type killingTarget struct {
 	backup.Target
 	dir   string
 	left  atomic.Int64 // calls until then
@@ -39,7 +39,7 @@ func die() {
 	select {}
 }
 
-func (d *deadly) call(fn func() error, half func()) error {
+func (d *killingTarget) call(fn func() error, half func()) error {
 	if d.left.Add(-1) != 0 {
 		return fn()
 	}
@@ -53,7 +53,7 @@ func (d *deadly) call(fn func() error, half func()) error {
 	return nil
 }
 
-func (d *deadly) Put(ctx context.Context, name string, data []byte) error {
+func (d *killingTarget) Put(ctx context.Context, name string, data []byte) error {
 	return d.call(func() error { return d.Target.Put(ctx, name, data) }, func() {
 		file := filepath.Join(d.dir, name)
 		_ = os.MkdirAll(filepath.Dir(file), 0o700)
@@ -61,11 +61,11 @@ func (d *deadly) Put(ctx context.Context, name string, data []byte) error {
 	})
 }
 
-func (d *deadly) Delete(ctx context.Context, name string) error {
+func (d *killingTarget) Delete(ctx context.Context, name string) error {
 	return d.call(func() error { return d.Target.Delete(ctx, name) }, func() {})
 }
 
-func (d *deadly) List(ctx context.Context, prefix string) (names []string, err error) {
+func (d *killingTarget) List(ctx context.Context, prefix string) (names []string, err error) {
 	err = d.call(func() (err error) { names, err = d.Target.List(ctx, prefix); return err }, func() {})
 	return names, err
 }
@@ -81,7 +81,7 @@ func TestKillChild(t *testing.T) {
 	}
 	n, err := strconv.Atoi(at)
 	require.NoError(t, err)
-	target := &deadly{Target: backup.Dir(filepath.Join(dir, "backup")), dir: filepath.Join(dir, "backup"), where: n / 3}
+	target := &killingTarget{Target: backup.Dir(filepath.Join(dir, "backup")), dir: filepath.Join(dir, "backup"), where: n / 3}
 	target.left.Store(int64(n%40 + 1))
 	g := openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Target: target, Every: 50 * time.Millisecond, Keep: 2, KeepFor: time.Millisecond}})
 	for i := 0; ; i++ {
@@ -129,7 +129,7 @@ func TestContinuous_Kill(t *testing.T) {
 		}
 		require.NoError(t, err, "%d", first+n*7)
 		restored++
-		requireWhole(t, path, acked, r)
+		requireComplete(t, path, acked, r)
 	}
 	t.Log(restored, "restored,", refused, "refused at first")
 
@@ -143,9 +143,9 @@ func TestContinuous_Kill(t *testing.T) {
 	assert.Equal(t, g.contents(t), contents(t, last))
 }
 
-// requireWhole checks that a restored file has all records of each game up to its last one, and
+// requireComplete checks that a restored file has all records of each game up to its last one, and
 // none that the database did not have.
-func requireWhole(t *testing.T, path string, acked map[string]int, r backup.Restored) {
+func requireComplete(t *testing.T, path string, acked map[string]int, r backup.Restored) {
 	t.Helper()
 	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})
 	require.NoError(t, err)

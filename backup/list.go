@@ -46,7 +46,7 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 	}
 	var all []Generation
 	for _, g := range f.all {
-		one := Generation{Name: g.name, Newest: g.newest(math.MaxUint64), Gaps: g.gaps()}
+		one := Generation{Name: g.name, Newest: g.latestMoment(math.MaxUint64), Gaps: g.gaps()}
 		if s := f.starts[g]; s != nil {
 			if one.Database = s.Store; s.Follows != nil {
 				one.Follows = s.Follows.Generation

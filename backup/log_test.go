@@ -27,13 +27,13 @@ func neverAnswer(ctx context.Context, _, _ string) error { return backup.Hang(ct
 type shipping struct {
 	games
 	*backup.Bucket
-	warnings *said
+	warnings *syncBuffer
 }
 
 // simulateLog runs a test on a fake clock, starting when the first full copy has been stored.
 func simulateLog(t *testing.T, latency time.Duration, o backup.Options, test func(*testing.T, shipping)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := shipping{Bucket: &backup.Bucket{Latency: latency}, warnings: &said{}}
+		s := shipping{Bucket: &backup.Bucket{Latency: latency}, warnings: &syncBuffer{}}
 		o.Target, o.Delay = s.Bucket, cmp.Or(o.Delay, backup.DefaultDelay)
 		logger := slog.New(slog.NewTextHandler(s.warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		s.games = openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: o, Logger: logger, NoVerify: true})
@@ -114,7 +114,7 @@ func TestLog_Outage(t *testing.T) {
 	t.Parallel()
 	simulateLog(t, 30*time.Millisecond, backup.Options{Every: 24 * time.Hour}, func(t *testing.T, s shipping) {
 		for _, outage := range []time.Duration{5 * time.Second, 75 * time.Second, 10 * time.Minute, 40 * time.Minute} {
-			for _, hook := range []backup.Hook{backup.Refuse("", backup.ErrAway), neverAnswer} {
+			for _, hook := range []backup.Hook{backup.Refuse("", backup.ErrTransient), neverAnswer} {
 				s.SetHook(hook)
 				s.playFor(t, outage, outage/20)
 				s.SetHook(nil)
@@ -177,7 +177,7 @@ func TestJoin_Resumes(t *testing.T) {
 	}{
 		"no permission":  {onlyDeletes(refuse, "none"), 0, 1},
 		"locked objects": {onlyDeletes(refuse, "probe"), 1, 1},
-		"errors":         {onlyDeletes(backup.Refuse("", backup.ErrAway), "probe"), 1, 0},
+		"errors":         {onlyDeletes(backup.Refuse("", backup.ErrTransient), "probe"), 1, 0},
 		"no answer":      {onlyDeletes(neverAnswer, "probe"), 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -31,8 +31,8 @@ type Memory struct {
 // Fault returns what is left of the bytes of a request, and its error.
 type Fault func(call int, what, name string, b []byte) ([]byte, error)
 
-// ErrAway is an error that passes.
-var ErrAway = errors.New("503: reduce your request rate")
+// ErrTransient is an error that passes.
+var ErrTransient = errors.New("503: reduce your request rate")
 
 func (m *Memory) do(what, name string, b []byte) ([]byte, error) {
 	m.Lock()

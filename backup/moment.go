@@ -218,7 +218,7 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 				to, best = one, rank
 			}
 		}
-		if near := g.newest(min(when.Pos, f.own(g, end))); near != nil && (refused.Nearest == nil || near.Pos > refused.Nearest.Pos) {
+		if near := g.latestMoment(min(when.Pos, f.own(g, end))); near != nil && (refused.Nearest == nil || near.Pos > refused.Nearest.Pos) {
 			refused.Nearest = near
 		}
 	}
@@ -292,8 +292,8 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 		return to, &MomentError{Wanted: when, Why: errNoMoment}
 	}
 	to.parted = parted
-	if last := to.g.newest(math.MaxUint64); when.Time.After(last.Time) && (f.unsaved(to, end) || f.pruned(to.g, end, t)) {
-		return to, &MomentError{Wanted: when, Why: errGap, Nearest: to.g.newest(to.pos)}
+	if last := to.g.latestMoment(math.MaxUint64); when.Time.After(last.Time) && (f.unsaved(to, end) || f.pruned(to.g, end, t)) {
+		return to, &MomentError{Wanted: when, Why: errGap, Nearest: to.g.latestMoment(to.pos)}
 	}
 	return to, nil
 }
@@ -374,12 +374,12 @@ func (g *generation) until(change uint64) *Moment {
 	part := *g
 	part.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last > change })
 	part.copies = slices.DeleteFunc(slices.Clone(g.copies), func(c full) bool { return c.change > change })
-	return part.newest(math.MaxUint64)
+	return part.latestMoment(math.MaxUint64)
 }
 
-// newest returns the latest state of a generation up to a position, going by the names of its
+// latestMoment returns the latest state of a generation up to a position, going by the names of its
 // objects, or nil if there is none.
-func (g *generation) newest(upTo uint64) *Moment {
+func (g *generation) latestMoment(upTo uint64) *Moment {
 	var last uint64
 	var latest *segment
 	for i := range g.log {
@@ -398,18 +398,18 @@ func (g *generation) newest(upTo uint64) *Moment {
 	return &Moment{g.name, latest.pos, latest.to}
 }
 
-// newestWhole is like newest, but ignores corrupt segments at the end of the log.
-func (g *generation) newestWhole(ctx context.Context, c *client) *Moment {
-	whole := *g
-	whole.log = slices.Clone(g.log)
-	slices.SortStableFunc(whole.log, func(a, b segment) int { return cmp.Compare(a.last, b.last) })
-	for n := len(whole.log); n > 0; n-- {
-		if _, _, err := g.readSegment(ctx, c, &whole.log[n-1]); err == nil {
+// latestIntactMoment is like latestMoment, but ignores corrupt segments at the end of the log.
+func (g *generation) latestIntactMoment(ctx context.Context, c *client) *Moment {
+	intact := *g
+	intact.log = slices.Clone(g.log)
+	slices.SortStableFunc(intact.log, func(a, b segment) int { return cmp.Compare(a.last, b.last) })
+	for n := len(intact.log); n > 0; n-- {
+		if _, _, err := g.readSegment(ctx, c, &intact.log[n-1]); err == nil {
 			break
 		}
-		whole.log = whole.log[:n-1]
+		intact.log = intact.log[:n-1]
 	}
-	return whole.newest(math.MaxUint64)
+	return intact.latestMoment(math.MaxUint64)
 }
 
 // endsWith reports whether nothing was stored after the segment that begins with a change.

@@ -14,9 +14,9 @@ import (
 // and Health is failing. The log and Stats.Continuous describe how to restore that database.
 var ErrOther = errors.New("the target contains the backup of another database")
 
-// refuseOther records that the target belongs to another database, and returns an error that
+// rejectOther records that the target belongs to another database, and returns an error that
 // matches ErrOther. The usual cause is a server that has lost its disk and started with a new file.
-func (k *Continuous) refuseOther() error {
+func (k *Continuous) rejectOther() error {
 	restore := "restore the file with backup.Restore and the same Target"
 	if d, ok := k.opt.Target.(dir); ok {
 		restore = fmt.Sprintf("run `savepoint restore %s -from %s`", shellWord(k.path), shellWord(string(d)))
@@ -70,7 +70,7 @@ func (k *Continuous) watchOthers(ctx context.Context) {
 	if term, err := leaseTerm(k.opt.Target); term > 0 || err != nil {
 		return
 	}
-	w := watcher{k: k, c: k.c.telling(nil), quiet: quietLooks}
+	w := watcher{k: k, c: k.c.onFailure(nil), quiet: quietLooks}
 	for look, wait, seen := 0, firstLook, uint64(0); ; look++ {
 		select {
 		case <-time.After(wait):

@@ -60,7 +60,7 @@ func (p *packed) join(next *packed) {
 // seal creates the object, after the last change has been added. A large segment means heavy load,
 // so it gets the codec that takes less processor time from the writes.
 func (p *packed) seal() error {
-	if len(p.body) >= joinLeast {
+	if len(p.body) >= largeSegment {
 		return p.sealWith(codecSnappy)
 	}
 	return p.sealWith(codecDeflate)

@@ -176,7 +176,7 @@ func (f *finder) nows(last time.Time) []time.Time {
 func (f *finder) protected(now time.Time, keep int, age time.Duration) map[string]bool {
 	stays := f.followedCopy(now, age)
 	for _, end := range append(f.histories(), f.salvagedEnds()...) {
-		if now.Sub(end.newest(math.MaxUint64).Time) > age {
+		if now.Sub(end.latestMoment(math.MaxUint64).Time) > age {
 			continue
 		}
 		own := map[string]bool{}

@@ -16,9 +16,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// madeUp puts a random backup into a target: generations that continue each other or not, with full
+// putRandomBackup puts a random backup into a target: generations that continue each other or not, with full
 // copies, and clocks that jump.
-func madeUp(t *testing.T, c *client, rng *rand.Rand) {
+func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 	ctx := t.Context()
 	put := func(name string, head any, body []byte) {
 		object, err := seal(head, body)
@@ -103,7 +103,7 @@ func TestPrune_Random(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, long.Pick(4, 20), 1000)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		c := newClient(&Memory{})
-		madeUp(t, c, rng)
+		putRandomBackup(t, c, rng)
 		before := reachable(t, c)
 		all, err := readCatalog(t.Context(), c)
 		require.NoError(t, err)

@@ -91,7 +91,7 @@ func (m *copier) storeUnedited(ctx context.Context) {
 		return
 	}
 	if object, err := seal(&h, nil); err == nil {
-		_ = m.c.telling(nil).put(ctx, uneditedIn+k.writer.g.name, object) // It only saves work.
+		_ = m.c.onFailure(nil).put(ctx, uneditedIn+k.writer.g.name, object) // It only saves work.
 	}
 }
 

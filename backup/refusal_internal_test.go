@@ -37,17 +37,17 @@ func TestClient_TriesAgain(t *testing.T) {
 				})
 			}
 			var told error
-			c := newClient(target).telling(func(err error) { told = err })
-			refuse(tellAfter, ErrAway)
+			c := newClient(target).onFailure(func(err error) { told = err })
+			refuse(reportAfter, ErrTransient)
 			require.NoError(t, call(t.Context(), c))
-			assert.EqualValues(t, tellAfter+1, tries.Load())
-			assert.ErrorIs(t, told, ErrAway, "a call that fails for longer is reported meanwhile")
+			assert.EqualValues(t, reportAfter+1, tries.Load())
+			assert.ErrorIs(t, told, ErrTransient, "a call that fails for longer is reported meanwhile")
 
 			refuse(1, fmt.Errorf("403: %w", fs.ErrPermission))
 			assert.ErrorIs(t, call(t.Context(), c), fs.ErrPermission)
 			assert.EqualValues(t, 1, tries.Load())
 
-			refuse(1<<30, ErrAway)
+			refuse(1<<30, ErrTransient)
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
 			defer cancel()
 			err := call(ctx, c)
@@ -55,7 +55,7 @@ func TestClient_TriesAgain(t *testing.T) {
 
 			never := newClient(target)
 			never.doubt = 5 * time.Millisecond
-			assert.ErrorIs(t, call(t.Context(), never), ErrAway, "it has never worked: the settings may be wrong")
+			assert.ErrorIs(t, call(t.Context(), never), ErrTransient, "it has never worked: the settings may be wrong")
 		})
 	}
 }
@@ -137,7 +137,7 @@ func TestReadChunks(t *testing.T) {
 			defer target.Unlock()
 			pages[prefix]++
 			if n%20 == 0 {
-				return nil, ErrAway
+				return nil, ErrTransient
 			}
 			return b, nil
 		})

@@ -62,7 +62,7 @@ type restorer struct {
 	corrupt []string // the names of the full copies that could not be read
 	last    *Moment  // the last point that was reached
 	before  *Moment  // the one before last
-	damage  error    // why the log could not be read
+	logErr  error    // why the log could not be read
 
 	applied target // the last change that the file contains
 }
@@ -157,10 +157,10 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 	if err != nil {
 		return r.withFirst(ctx, f, err)
 	}
-	r.report.Newest = f.newestOf(to)
+	r.report.Newest = f.latestOfHistory(to)
 	routes := f.routes(to)
 	if len(routes) == 0 {
-		return r.refuse(ctx, f, to, errors.New("no complete full copy precedes it"))
+		return r.noRouteError(ctx, f, to, errors.New("no complete full copy precedes it"))
 	}
 	hidden, err := atomicfile.NewTempDir(dir)
 	if err != nil {
@@ -174,7 +174,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 	defer temp.Close()
 	if err := r.tryRoutes(ctx, routes, temp); err != nil {
 		if errors.As(err, new(*copyError)) {
-			return r.refuse(ctx, f, to, err)
+			return r.noRouteError(ctx, f, to, err)
 		}
 		return err
 	}
@@ -220,15 +220,15 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 	return cmp.Or(inLog, inCopy)
 }
 
-// refuse returns the error for a point in time that no route reaches. The error names the latest
+// noRouteError returns the error for a point in time that no route reaches. The error names the latest
 // earlier point that has a route.
-func (r *restorer) refuse(ctx context.Context, f *finder, to target, why error) error {
+func (r *restorer) noRouteError(ctx context.Context, f *finder, to target, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
 	for _, g := range f.ancestors(to.g) {
 		if g == to.g || g.pos() > min(to.pos, f.own(g, to.g)) || !r.hasCopy(ctx, f.routes(target{g: g, change: g.last()})) {
 			continue
 		}
-		if e.Nearest = g.newestWhole(ctx, r.c); e.Nearest != nil {
+		if e.Nearest = g.latestIntactMoment(ctx, r.c); e.Nearest != nil {
 			break
 		}
 	}
@@ -302,14 +302,14 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	if err := file.writeTo(ctx, r.c, to); err != nil {
 		return copyFailure(ctx, err)
 	}
-	r.damage, r.applied = nil, target{g: way.g, change: h.Change}
+	r.logErr, r.applied = nil, target{g: way.g, change: h.Change}
 	r.last = &Moment{Generation: way.g.name, Pos: h.Pos, Time: h.Time}
 	r.before = r.last
 	r.report.Copy, r.report.Machines, r.report.Bytes, r.report.Changes = h.Time, h.Machines, h.Bytes, 0
 	if len(way.log) > 0 {
 		applied, err := bolt.Apply(ctx, to.Name(), &r.opt, r.changes(ctx, log), way.until)
-		if r.damage != nil && ctx.Err() == nil {
-			return &MomentError{Wanted: r.when, Why: r.damage, Nearest: r.last}
+		if r.logErr != nil && ctx.Err() == nil {
+			return &MomentError{Wanted: r.when, Why: r.logErr, Nearest: r.last}
 		}
 		if err != nil {
 			return err
@@ -340,7 +340,7 @@ func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engi
 				}
 				if err != nil {
 					if isMissing(err) {
-						r.damage = err
+						r.logErr = err
 					}
 					yield(engine.Change{Number: next}, err)
 					return

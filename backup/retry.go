@@ -25,12 +25,12 @@ const (
 	entireListTime = 15 * time.Minute
 
 	longestPause = 4 * time.Second // after a failed try
-	tellAfter    = 5               // tries, after which a call is reported as failing
+	reportAfter  = 5               // tries, after which a call is reported as failing
 
 	// How long a call is retried. A method that has never worked may never do so, because of a
 	// wrong setting or a missing permission.
-	patience = 10 * time.Minute
-	doubt    = 15 * time.Second
+	retryLimit = 10 * time.Minute
+	doubt      = 15 * time.Second
 )
 
 // firstPause follows the first failed try. Tests shorten it.
@@ -80,7 +80,7 @@ type tries[T any] struct {
 }
 
 // call calls fn until it succeeds, fails with a final error, ctx is done, or the client runs out of
-// patience. fn is the application's code, so it may block, panic or end its goroutine.
+// retryLimit. fn is the application's code, so it may block, panic or end its goroutine.
 func call[T any](ctx context.Context, c *client, r *request, fn func(context.Context) (T, error)) (value T, err error) {
 	if c.to == nil {
 		return value, errNoTarget
@@ -125,10 +125,10 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			t.drop(t.first)
 			limit *= 2
 		}
-		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.c.patience(t.r.method) {
+		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.c.retryLimit(t.r.method) {
 			return none, err
 		}
-		if t.count >= tellAfter && t.c.failing != nil {
+		if t.count >= reportAfter && t.c.failing != nil {
 			t.c.failing(t.r.describe(err))
 		}
 		if ended != nil && t.first == nil {
@@ -240,10 +240,10 @@ func (c *client) backoff() time.Duration {
 	return n * n * time.Millisecond
 }
 
-// patience returns how long a call of a method is retried.
-func (c *client) patience(method string) time.Duration {
+// retryLimit returns how long a call of a method is retried.
+func (c *client) retryLimit(method string) time.Duration {
 	if _, ok := c.worked.Load(method); ok {
-		return patience
+		return retryLimit
 	}
 	return c.doubt
 }

@@ -72,7 +72,7 @@ func TestCall_IgnoresContext(t *testing.T) {
 	eachRequest(t, func(t *testing.T, b *Bucket, c *client, do func() error) {
 		never := make(chan struct{})
 		defer close(never)
-		b.SetHook(func(context.Context, string, string) error { <-never; return ErrAway })
+		b.SetHook(func(context.Context, string, string) error { <-never; return ErrTransient })
 		for end := time.Now().Add(24 * time.Hour); time.Now().Before(end); {
 			require.ErrorIs(t, do(), context.DeadlineExceeded)
 		}
@@ -152,7 +152,7 @@ func TestList_Pages(t *testing.T) {
 		b.SetHook(func(ctx context.Context, _, _ string) error {
 			switch requests.Add(1) {
 			case 3:
-				return ErrAway
+				return ErrTransient
 			case 6:
 				return Hang(ctx)
 			}

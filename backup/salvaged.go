@@ -62,7 +62,7 @@ func (f *finder) salvagedEnds() (ends []*generation) {
 // lostEras returns the eras that preceded those of a generation if a salvage lost them all. It
 // assumes that the salvaged file is the one that last wrote to the backup.
 func (f *finder) lostEras(g *generation, eras []engine.Era) []engine.Era {
-	if eras[0].After == 0 || len(eras) >= mostEras {
+	if eras[0].After == 0 || len(eras) >= maxEras {
 		return nil
 	}
 	for _, older := range slices.Backward(f.all) {

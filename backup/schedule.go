@@ -14,14 +14,14 @@ const (
 	// copy uploads many chunks for a few changed pages each, which only pays off after that many
 	// changes.
 	hourlyLog = 64 << 20
-	// mostIdleLog is the same for a log of only notes and snapshots, which every restart stores.
-	mostIdleLog = 1 << 20
-	// mostSegments is the number of segments that call for a copy, however short they are. Only a
+	// maxIdleLog is the same for a log of only notes and snapshots, which every restart stores.
+	maxIdleLog = 1 << 20
+	// maxSegments is the number of segments that call for a copy, however short they are. Only a
 	// log whose segments cannot be joined reaches it.
-	mostSegments = 10_000
-	// mostPeriods is the maximum number of periods (Options.Every) for which a copy is postponed if
+	maxSegments = 10_000
+	// maxPeriods is the maximum number of periods (Options.Every) for which a copy is postponed if
 	// the database has changed.
-	mostPeriods = 24
+	maxPeriods = 24
 )
 
 // shortPeriod is the Options.Every below which an idle database gets full copies too. Programs use
@@ -32,7 +32,7 @@ var shortPeriod = time.Second
 // data leaves the backup only through later copies, so it is a small part of KeepFor, short enough
 // for Keep copies to fit into KeepFor, and no longer than the distance between thinned copies.
 func (o *Options) maxCopyAge() time.Duration {
-	periods := mostPeriods * min(o.Every, thinAfter)
+	periods := maxPeriods * min(o.Every, thinAfter)
 	return max(o.Every, min(periods, thinAfter, o.KeepFor/time.Duration(max(o.Keep, 7))))
 }
 

@@ -112,7 +112,7 @@ func (m *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways
 // rememberStart reads the start of the generation, so that restoreStart can store it again.
 func (m *copier) rememberStart(ctx context.Context) {
 	// Without it, the generation's own full copies can still be restored.
-	_ = m.c.telling(nil).read(ctx, m.k.writer.g.object(startName), maxStart, func(b []byte) error {
+	_ = m.c.onFailure(nil).read(ctx, m.k.writer.g.object(startName), maxStart, func(b []byte) error {
 		_, err := unseal(b, "start", new(startHead))
 		if err == nil {
 			m.checks.start = b
@@ -135,7 +135,7 @@ func (m *copier) restoreStart(ctx context.Context) error {
 // chunks.
 func (m *copier) checkCopy(ctx context.Context, way *route, there map[string]bool) error {
 	b := &m.latest
-	if b.name == "" || m.checks.turn%mostPeriods == 0 {
+	if b.name == "" || m.checks.turn%maxPeriods == 0 {
 		h, chunks, err := way.g.readCopy(ctx, m.c, &way.copy)
 		if err != nil {
 			return err
@@ -172,7 +172,7 @@ func (m *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 func (m *copier) sampleStep(chunks int) int {
 	o := &m.k.opt
 	if _, local := o.Target.(dir); local || strings.HasPrefix(strings.ToLower(o.URL), "file:") {
-		return min(chunks, mostPeriods)
+		return min(chunks, maxPeriods)
 	}
 	return chunks
 }
@@ -235,7 +235,7 @@ func (m *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				b.read[part.g.name] = next
 				next++
 			}
-			if b.segments++; b.segments >= mostSegments || b.changed && b.bytes >= limit || b.bytes >= max(limit, mostIdleLog) {
+			if b.segments++; b.segments >= maxSegments || b.changed && b.bytes >= limit || b.bytes >= max(limit, maxIdleLog) {
 				b.hidden = b.hidden || !own || !seen(next)
 				return true, nil
 			}

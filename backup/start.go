@@ -32,7 +32,7 @@ func (w *logWriter) start(ctx context.Context) error {
 	next, s := f.next(&o)
 	s.Term, s.Time = term, storedTime(since) // The target may have been unreachable since then.
 	if !f.belongsTo(s.Store) {
-		return k.refuseOther()
+		return k.rejectOther()
 	}
 	for _, g := range slices.Backward(f.all) {
 		if o.Before == 0 || g.opening != o.Before {
@@ -55,7 +55,7 @@ func (w *logWriter) start(ctx context.Context) error {
 	if err != nil {
 		return k.explain(err)
 	}
-	if other := f.besides(next, s); other != nil && term == 0 {
+	if other := f.otherHistory(next, s); other != nil && term == 0 {
 		k.log.Warn("the continuous backup contains newer records than this file, so a restore will have to choose between two histories; if this file is a test copy, give it a different backup location",
 			"file", k.path, "position", o.Pos, "newest", other.String())
 	}

@@ -28,7 +28,7 @@ type release struct {
 	Major   uint16 // of the kind "game"; default 1
 	Fault   fault
 	PauseAt string        // a step at which the server waits for the test
-	Timeout time.Duration // default patience
+	Timeout time.Duration // default waitLimit
 	Keys    string        // a key file
 	Backup  backup.Options
 
@@ -76,7 +76,7 @@ type stores struct {
 // options completes o. The server logs to out, and reads a byte from resume to continue after
 // PauseAt.
 func (r release) options(o handover.Options, out io.Writer, resume io.Reader) handover.Options {
-	o.Path, o.Timeout = r.Path, cmp.Or(r.Timeout, patience)
+	o.Path, o.Timeout = r.Path, cmp.Or(r.Timeout, waitLimit)
 	o.Logger = slog.New(&stepLogger{out: out, pauseAt: r.PauseAt, resume: resume})
 	o.DB = &savepoint.Options{Backup: r.Backup, Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	if r.Keys != "" {

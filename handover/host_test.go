@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// patience limits every wait that should not time out.
-	patience = 2 * time.Minute
+	// waitLimit limits every wait that should not time out.
+	waitLimit = 2 * time.Minute
 
 	// releaseVariable holds a release as JSON, and turns the test binary into that server.
 	releaseVariable = "SAVEPOINT_HANDOVER_RELEASE"
@@ -243,7 +243,7 @@ func (s *server) stop() {
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(waitLimit); !done(); time.Sleep(2 * time.Millisecond) {
 		require.True(t, time.Now().Before(deadline), "gave up waiting until %s", what)
 	}
 }

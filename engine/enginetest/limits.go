@@ -15,27 +15,27 @@ func testLimits(s *subject) {
 	longest := strings.Repeat("k", max(l.MaxKey, 1024))
 	s.store(grow("a", 0, 1), grow(longest, 0, 1))
 	before := s.all()
-	refuse := func(w engine.Write) {
+	reject := func(w engine.Write) {
 		s.t.Helper()
 		out := s.commit(step(w))
 		require.ErrorIs(s.t, out[0].Err, engine.ErrTooLarge)
 		require.Nil(s.t, out[0].Pos)
 		require.Equal(s.t, before, s.all())
 	}
-	refuse(grow(longest+"k", 0, 1))
+	reject(grow(longest+"k", 0, 1))
 	if l.MaxItems == 0 {
 		return
 	}
-	whole := grow("a", 1, uint64(l.MaxItems)-1) // the head is the last item
-	refuse(with(whole, 5))
-	more := whole
+	largest := grow("a", 1, uint64(l.MaxItems)-1) // the head is the last item
+	reject(with(largest, 5))
+	more := largest
 	more.Drop = []uint64{0}
-	refuse(more)
+	reject(more)
 	if l.AtomicAcross {
-		out := s.commit(step(whole, grow("b", 0, 1)))
+		out := s.commit(step(largest, grow("b", 0, 1)))
 		require.ErrorIs(s.t, out[0].Err, engine.ErrTooLarge)
 	}
-	s.store(whole)
+	s.store(largest)
 }
 
 func testMaxSeq(s *subject) {

@@ -47,10 +47,10 @@ func testSecond(s *subject) {
 	}
 }
 
-// testSecondAtOnce has two engines write to one machine concurrently. A write may be accepted only
+// testSecondConcurrent has two engines write to one machine concurrently. A write may be accepted only
 // if the token that it is based on is current, so a counter in the head must equal the number of
 // accepted writes.
-func testSecondAtOnce(s *subject) {
+func testSecondConcurrent(s *subject) {
 	o := s.shared()
 	const writes = 300
 	var wg sync.WaitGroup
@@ -121,8 +121,8 @@ func testSecondSwap(s *subject) {
 	require.Equal(s.t, uint64(2*each), binary.BigEndian.Uint64(value))
 }
 
-// newsWithin is how long a notification from another engine may take.
-const newsWithin = 10 * time.Second
+// notifyTimeout is how long a notification from another engine may take.
+const notifyTimeout = 10 * time.Second
 
 func testListen(s *subject) {
 	l, ok := s.e.(engine.Listener)
@@ -136,7 +136,7 @@ func testListen(s *subject) {
 	go func() { ended <- l.Listen(ctx, func(machine string) { heard <- machine }) }()
 	await := func(machine string) {
 		s.t.Helper()
-		for end := time.After(newsWithin); ; {
+		for end := time.After(notifyTimeout); ; {
 			select {
 			case m := <-heard:
 				if m == machine || m == "" {
@@ -166,7 +166,7 @@ func testListen(s *subject) {
 	select {
 	case err := <-ended:
 		require.ErrorIs(s.t, err, engine.ErrClosed)
-	case <-time.After(newsWithin):
+	case <-time.After(notifyTimeout):
 		require.Fail(s.t, "Listen is still running after Close")
 	}
 }
@@ -185,7 +185,7 @@ func testOwner(s *subject) {
 	require.NoError(s.t, next.Held())
 	select {
 	case <-first.Lost():
-	case <-time.After(newsWithin):
+	case <-time.After(notifyTimeout):
 		require.Fail(s.t, "the first engine has not noticed that it lost the store")
 	}
 	require.ErrorIs(s.t, first.Held(), engine.ErrLost)

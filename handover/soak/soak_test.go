@@ -26,8 +26,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// patience limits each wait, so that a hang fails the test with the servers' logs.
-const patience = 2 * time.Minute
+// waitLimit limits each wait, so that a hang fails the test with the servers' logs.
+const waitLimit = 2 * time.Minute
 
 // TestHandovers checks that no request fails and no move is lost in 50 handovers, nor in the
 // attempts of broken releases between them, and that the backup continues without a new full copy.
@@ -102,7 +102,7 @@ func (s *soak) keyPath() string { return filepath.Join(s.dir, "keys") }
 // await polls a condition, and watches the lease and the clients in the meantime.
 func (s *soak) await(what string, done func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitLimit); ; time.Sleep(10 * time.Millisecond) {
 		s.checkLease()
 		s.checkClients()
 		if done() {
@@ -246,7 +246,7 @@ func (s *soak) stop() {
 	require.NoError(t, s.serving.cmd.Process.Signal(syscall.SIGTERM))
 	select {
 	case <-s.serving.exited:
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		t.Fatal("the last release ignores SIGTERM")
 	}
 	for _, p := range s.processes {

@@ -23,8 +23,8 @@ type File struct {
 	Chosen time.Time
 }
 
-// startPatience is how long a file that may start without the store waits for it.
-const startPatience = 3 * time.Second
+// startTimeout is how long a file that may start without the store waits for it.
+const startTimeout = 3 * time.Second
 
 // Join takes the lease and checks that the open file may continue the backup. The error matches
 // engine.ErrLocked, backup.ErrOther or backup.ErrStale if it may not, and engine.ErrUnavailable if
@@ -55,9 +55,9 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 	if optional && predecessor != nil {
 		return nil
 	}
-	var impatient <-chan time.Time
+	var timeout <-chan time.Time
 	if optional {
-		impatient = time.After(startPatience)
+		timeout = time.After(startTimeout)
 	}
 	var err error
 	for err == nil {
@@ -66,7 +66,7 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 			if err == nil || !optional || j.contested.Load() || permanent(err) || refused(err) {
 				return unavailable(err)
 			}
-		case <-impatient:
+		case <-timeout:
 			if !j.contested.Load() {
 				err = errors.New("the store has not responded yet")
 			}

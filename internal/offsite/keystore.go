@@ -31,7 +31,7 @@ func CheckKeyStore(ctx context.Context, store keystore.Store, log *slog.Logger) 
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	_, err := v.List(ctx, probeName+"/none") // This proves that a missing key will be reported as missing.
 	if permanent(err) {

@@ -100,7 +100,7 @@ func (s *server) reply() reply {
 			s.t.Fatalf("%s has exited: %v\n%s", s.name, s.cmd.ProcessState, s.log())
 		}
 		return r
-	case <-time.After(patience):
+	case <-time.After(waitLimit):
 		s.signal(syscall.SIGQUIT) // writes the goroutines to the log
 		s.wait()
 		s.t.Fatalf("%s does not reply", s.name)

@@ -26,8 +26,8 @@ const (
 	keyBucket    = "studio-keys"
 	prefix       = "games"
 
-	// patience limits every wait. Only a failing test reaches it.
-	patience = 3 * time.Minute
+	// waitLimit limits every wait. Only a failing test reaches it.
+	waitLimit = 3 * time.Minute
 )
 
 // A site is a MinIO server and the settings that all game servers of a drill share.
@@ -157,7 +157,7 @@ func (s *site) remove(bucket, name string) (undo func()) {
 // await waits until done reports true.
 func await(t testing.TB, what string, done func() bool) {
 	t.Helper()
-	for limit := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
+	for limit := time.Now().Add(waitLimit); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(limit) {
 			t.Fatalf("timed out waiting until %s", what)
 		}
