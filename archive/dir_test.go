@@ -24,7 +24,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// documents opens a database in memory with the archive a, whose clock does not move.
+// documents opens an in-memory database with a fixed clock and the archive a.
 func documents(t *testing.T, a archive.Archive) *savepoint.Store[savepoint.Doc] {
 	t.Helper()
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -36,10 +36,10 @@ func documents(t *testing.T, a archive.Archive) *savepoint.Store[savepoint.Doc] 
 	return s
 }
 
-// owner is the tag of the database in the name of a segment, which is random.
+// owner matches the database's random tag in the name of a segment.
 var owner = regexp.MustCompile(`\.[0-9a-f]{8}\b`)
 
-// files returns the text of each file below dir, by its name from there without the owner.
+// files returns the text of each file below dir, keyed by its relative path without the owner tag.
 func files(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -61,8 +61,8 @@ func files(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// The files of an archive are found and read for ever: their names and their lines are those in
-// testdata, and those of file format 1 are read by TestDir_Get_Format1.
+// Archive files must stay readable forever, so their names and lines must match those in testdata.
+// TestDir_Get_Format1 covers the files of format 1.
 func TestDir_Files(t *testing.T) {
 	dir := t.TempDir()
 	s, ctx, id := documents(t, archive.Dir(dir)), t.Context(), "Game Ü/1"
@@ -84,7 +84,7 @@ func TestDir_Files(t *testing.T) {
 	assert.Equal(t, want, files(t, dir))
 }
 
-// TestDir_Get_Format1 reads the segments that a build of file format 1 has written.
+// TestDir_Get_Format1 reads segments that were written by a build with file format 1.
 func TestDir_Get_Format1(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "docs", "87"), 0o777))

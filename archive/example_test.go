@@ -17,7 +17,7 @@ type hit struct{ Points int }
 
 func (e hit) Apply(c *counter, _ savepoint.Meta) error { c.N += e.Points; return nil }
 
-// The log of a machine leaves the file and comes back.
+// A machine's log is moved to the archive and then brought back into the file.
 func ExampleDir() {
 	path, err := os.MkdirTemp("", "archive")
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// TestDir_Put_Syncs records what is synced when: the segment before it has its name, then each
-// directory that got a new entry. A sync that fails is the error of Put, and no segment has its
-// name before it was synced.
+// TestDir_Put_Syncs checks the order of syncs: first the segment, before it is renamed, then each
+// directory that has a new entry. Put returns the error of a failed sync, and no segment gets its
+// final name before it has been synced.
 func TestDir_Put_Syncs(t *testing.T) {
 	defer func() { atomicfile.Sync = (*os.File).Sync }()
 	root := t.TempDir()

@@ -22,7 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// load appends to games and notes how long each append took.
+// load appends to games and records the latency of each append.
 type load struct {
 	games
 	mu   sync.Mutex
@@ -55,7 +55,7 @@ func (l *load) write(b testing.TB, writers int) (stop func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-// p99 runs fn and returns the time that 99 % of the appends took at most meanwhile.
+// p99 runs fn and returns the 99th percentile of the append latency while it ran.
 func (l *load) p99(fn func()) float64 {
 	l.mu.Lock()
 	l.took = nil
@@ -70,10 +70,10 @@ func (l *load) p99(fn func()) float64 {
 	return l.took[len(l.took)*99/100]
 }
 
-// BenchmarkBackupFile compares db.BackupFile with a plain copy of the file that is synced, in
-// turns, while goroutines append, and without them. The file has 50 MB, or as many as BACKUP_MB
-// says. The times are medians, and so is the p99 of the appends during each copy, each backup, and
-// in a second without either.
+// BenchmarkBackupFile alternates between db.BackupFile and a plain, synced copy of the file, both
+// with and without concurrent appends. The file size is 50 MB, or BACKUP_MB. It reports median
+// times, and the median p99 append latency during a copy, during a backup, and during one second
+// with neither.
 func BenchmarkBackupFile(b *testing.B) {
 	for _, c := range []struct {
 		name    string

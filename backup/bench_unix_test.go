@@ -22,7 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// appendFor appends from 64 goroutines for a time, and returns how many records a second.
+// appendFor appends from 64 goroutines for the duration d, and returns the records per second.
 func (g games) appendFor(b testing.TB, d time.Duration) float64 {
 	var all sync.WaitGroup
 	var counts [64]int
@@ -51,22 +51,22 @@ func median(x []float64) float64 {
 	return x[len(x)/2]
 }
 
-// processorTime returns what the process has used so far.
+// processorTime returns the CPU time that the process has used so far.
 func processorTime(b testing.TB) time.Duration {
 	var u syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkContinuous_Appends compares appends of 64 goroutines with a continuous backup and
-// without one, in pairs: how many there are, and how much processor time each takes, until all are
-// in the backup. BACKUP_TARGET is a directory for the backup, which may be on another disk.
+// BenchmarkContinuous_Appends compares appends from 64 goroutines with and without a continuous
+// backup, in paired runs. It measures the throughput and the CPU time per append, until all of them
+// are in the backup. BACKUP_TARGET sets the backup's directory, which may be on another disk.
 func BenchmarkContinuous_Appends(b *testing.B) {
 	dir := b.TempDir()
 	off := openGames(b, filepath.Join(dir, "off.db"), savepoint.Options{NoVerify: true})
 	on := openGames(b, filepath.Join(dir, "on.db"), savepoint.Options{NoVerify: true, Backup: backup.Options{Target: backup.Dir(filepath.Join(cmp.Or(os.Getenv("BACKUP_TARGET"), dir), "backup"))}})
 	on.stored(b)
-	_, err := off.db.BackupFile(b.Context(), filepath.Join(dir, "copy.db")) // it makes the journal grow, as the full copy does
+	_, err := off.db.BackupFile(b.Context(), filepath.Join(dir, "copy.db")) // grows the journal, as a full copy does
 	require.NoError(b, err)
 	for _, g := range []games{off, on, off, on} {
 		g.appendFor(b, time.Second)
@@ -89,7 +89,7 @@ func BenchmarkContinuous_Appends(b *testing.B) {
 	b.ReportMetric(median(fast), "appends/s")
 }
 
-// BenchmarkCopy compares a full copy and a restore with a plain copy of the file that is synced.
+// BenchmarkCopy compares a full copy and a restore with a plain, synced copy of the file.
 func BenchmarkCopy(b *testing.B) {
 	dir := b.TempDir()
 	path := filepath.Join(dir, "games.db")

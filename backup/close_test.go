@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestClose_ShortRuns: after a Close without an error everything can be restored, however short the
-// run was, and whichever requests were refused once.
+// TestClose_ShortRuns checks that everything can be restored after a successful Close, however
+// short the run was and whichever requests failed once.
 func TestClose_ShortRuns(t *testing.T) {
 	t.Parallel()
 	for journal := range 2 {
@@ -44,8 +44,8 @@ func TestClose_ShortRuns(t *testing.T) {
 	}
 }
 
-// TestContinuous_Refused: a store refuses a part of all requests, as S3 does where there are many.
-// Nothing fails for that: neither a full copy, nor Close, Restore, Prune or Check.
+// TestContinuous_Refused uses a store that rejects a fraction of all requests, as S3 does under
+// load. Full copies, Close, Restore, Prune and Check must still succeed.
 func TestContinuous_Refused(t *testing.T) {
 	t.Parallel()
 	target, rng := &backup.Memory{}, rand.New(rand.NewPCG(long.Seed(t), 0))
@@ -76,8 +76,8 @@ func TestContinuous_Refused(t *testing.T) {
 	assert.Equal(t, want, contents(t, restored))
 }
 
-// TestContinuous_NoDirectory: a directory that is missing does not keep a server from its start.
-// Health says at once what to do, and so does Close.
+// TestContinuous_NoDirectory checks that a missing directory does not prevent a server from
+// starting. Health immediately reports how to fix it, and so does Close.
 func TestContinuous_NoDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -97,8 +97,8 @@ func TestContinuous_NoDirectory(t *testing.T) {
 	assert.Len(t, contents(t, restored), 3)
 }
 
-// TestClose_InterruptsCleanup closes the database while it tidies up after a full copy, which is no
-// reason for a warning.
+// TestClose_InterruptsCleanup closes the database during the cleanup after a full copy, which must
+// not log a warning.
 func TestClose_InterruptsCleanup(t *testing.T) {
 	t.Parallel()
 	for _, call := range []string{"delete", "list"} {

@@ -307,8 +307,8 @@ func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64)
 // target accepts writes.
 var ErrBehind = errors.New("the continuous backup is missing changes (the database file is complete)")
 
-// maxCopyAtClose is the size of the largest file that Close makes a full copy of. A larger one would
-// delay shutdown too long.
+// maxCopyAtClose is the size of the largest file that Close makes a full copy of. A larger one
+// would delay shutdown too long.
 const maxCopyAtClose = 512 << 20
 
 // Close stores the remaining changes. It also stores a full copy if the last change cannot be

@@ -19,8 +19,9 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestContinuous_BadTarget: a target fails, panics, ends its goroutine, stores halves and returns
-// halves, at random. Writes go on, and once it is well again the backup has everything.
+// TestContinuous_BadTarget uses a target that randomly fails, panics, exits its goroutine, and
+// truncates what it stores or returns. Writes continue, and the backup is complete once the target
+// has recovered.
 func TestContinuous_BadTarget(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -66,9 +67,9 @@ func TestContinuous_BadTarget(t *testing.T) {
 	assert.Empty(t, found.Problems)
 }
 
-// TestContinuous_Away: a target does not answer. Writes and Close do not wait for it, the memory is
-// bounded, and health reports it. When it is back a new full copy makes the backup complete; what
-// was dropped is a gap.
+// TestContinuous_Away uses a target that does not respond. Writes and Close do not wait for it,
+// memory use is bounded, and Health reports the outage. When the target is reachable again, a new
+// full copy completes the backup; the dropped changes leave a gap.
 func TestContinuous_Away(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}
@@ -116,7 +117,7 @@ func TestContinuous_Away(t *testing.T) {
 	assert.True(t, err == nil || errors.Is(err, context.DeadlineExceeded), "%v", err)
 }
 
-// TestContinuous_Other: the backup of another database stays as it is.
+// TestContinuous_Other checks that the backup of another database is left unchanged.
 func TestContinuous_Other(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}
@@ -135,8 +136,8 @@ func TestContinuous_Other(t *testing.T) {
 	assert.Equal(t, before, target.Copied().Objects)
 }
 
-// TestContinuous_HalfCopy: the process before was killed while it stored the only full copy. The
-// next one makes another at once.
+// TestContinuous_HalfCopy simulates a process that was killed while storing the only full copy. The
+// next process makes a new one immediately.
 func TestContinuous_HalfCopy(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}
@@ -148,7 +149,7 @@ func TestContinuous_HalfCopy(t *testing.T) {
 		restored, _ := restore(t, target, backup.Moment{})
 		assert.Equal(t, g.contents(t), contents(t, restored))
 		require.NoError(t, g.db.Close())
-		target.Lock() // Close does not wait for a call of the target that it has cancelled
+		target.Lock() // Close does not wait for a target call that it has canceled
 		for name, b := range target.Objects {
 			if strings.Contains(name, "/copies/") {
 				target.Objects[name] = b[:len(b)/2]

@@ -23,12 +23,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// A costCase is a load, and the limits of what its backup may cost.
+// A costCase is a workload, and the limits on the cost of its backup.
 type costCase struct {
-	rate                int // moves a second
+	rate                int // moves per second
 	delay               time.Duration
 	noDelete, encrypted bool
-	hours               int     // that a full run measures
+	hours               int     // measured by a full run
 	ratio               float64 // limit of the bytes uploaded per byte of growth
 	quick               bool    // it also runs without SAVEPOINT_LONG
 }

@@ -15,8 +15,8 @@ func TestTails(t *testing.T) {
 		edit bool
 		want tail
 	}{
-		{5, false, tailUnknown}, // repeated from the previous opening
-		{5, false, tailUnknown}, // the notes at the opening
+		{5, false, tailUnknown}, // repeated from the previous Open
+		{5, false, tailUnknown}, // the notes that Open writes
 		{5, false, tailUnknown}, // a note
 		{6, false, tailRecord},
 		{6, false, tailRecord},

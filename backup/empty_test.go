@@ -67,7 +67,7 @@ func (s *server) killedDuringCopy(work func()) *backup.Memory {
 	return left
 }
 
-// TestRestore_Empty tells a target without a backup from a broken backup.
+// TestRestore_Empty checks that a target without a backup is distinguished from a broken backup.
 func TestRestore_Empty(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -145,8 +145,9 @@ func TestRestore_Empty(t *testing.T) {
 	})
 }
 
-// TestRestore_AbortiveGeneration kills servers that had to begin with a full copy before it was
-// stored. The latest moment ignores them unless they have stored a record or an edit.
+// TestRestore_AbortiveGeneration kills servers that had to start with a full copy, before that copy
+// is stored. A restore of the latest state ignores them unless they have stored a record or an
+// edit.
 func TestRestore_AbortiveGeneration(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

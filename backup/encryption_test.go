@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 )
 
-// TestRestore_Encrypted restores the backup of a database whose key was changed: nobody reads the
-// backup or restores from it without the keys.
+// TestRestore_Encrypted restores the backup of a database whose key was rotated. The backup cannot
+// be read or restored without the keys.
 func TestRestore_Encrypted(t *testing.T) {
 	t.Parallel()
 	dir, ctx := t.TempDir(), t.Context()

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// played makes a database in dir with a continuous backup in dir/backup, in which a game got four
-// moves. Then its file is lost.
+// played creates a database in dir with a continuous backup in dir/backup, and makes four moves in
+// a game. It then removes the database file.
 func played(dir string) {
 	ctx := context.Background()
 	path := filepath.Join(dir, "games.db")
@@ -54,8 +54,8 @@ func tempDir() string {
 	return dir
 }
 
-// The disk with the database is lost. Its backup is restored, as it was at the end and as it was
-// two moves before.
+// The disk with the database is lost. The backup is restored twice: to the latest state, and to the
+// state two moves earlier.
 func ExampleRestore() {
 	dir := tempDir()
 	defer os.RemoveAll(dir)
@@ -129,10 +129,10 @@ func ExamplePrune() {
 	// Output: full copies removed: 0
 }
 
-// bucket is the client of a store of objects.
+// bucket is the client of an object store.
 type bucket struct{ objects map[string][]byte }
 
-// objects is a Target in such a store: each method is a call of the client.
+// objects is a Target for that store. Each method calls the client.
 type objects struct{ *bucket }
 
 func (o objects) Put(_ context.Context, name string, data []byte) error {
@@ -162,7 +162,7 @@ func (o objects) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-// A store of objects becomes a Target with four short methods.
+// Four short methods turn an object store into a Target.
 func ExampleTarget() {
 	var target backup.Target = objects{&bucket{map[string][]byte{}}}
 	generations, err := backup.List(context.Background(), target)

@@ -37,7 +37,7 @@ func Example_url() {
 		if err := db.Close(); err != nil {
 			log.Fatal(err)
 		}
-		os.RemoveAll(disk) // The machine is lost.
+		os.RemoveAll(disk) // The host is lost.
 	}
 	// Output:
 	// move 1

@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 )
 
-// TestDir_PutBesideDelete: a Delete that removes the directory of the last object in it does not
-// fail the Put of the next one.
+// TestDir_PutBesideDelete checks that a Put succeeds while a concurrent Delete removes the last
+// object in the same directory, and with it the directory.
 func TestDir_PutBesideDelete(t *testing.T) {
 	d := Dir(t.TempDir())
 	var both sync.WaitGroup
@@ -37,8 +37,8 @@ func TestDir_PutBesideDelete(t *testing.T) {
 	both.Wait()
 }
 
-// TestDir_Faults lets each sync of a Put fail in turn, as on a full disk: the object that was there
-// stays, or the new one is complete, and nothing else is left.
+// TestDir_Faults fails each sync of a Put in turn, as a full disk would. Either the old object
+// remains or the new one is complete, and no other file is left behind.
 func TestDir_Faults(t *testing.T) {
 	defer func(real func(*os.File) error) { atomicfile.Sync = real }(atomicfile.Sync)
 	real, path := atomicfile.Sync, t.TempDir()
@@ -77,7 +77,7 @@ func TestDir_Faults(t *testing.T) {
 
 func copierTo(t Target) *copier { return newCopier(New("x.db", Options{Target: t}, nil), nil, "", 0) }
 
-// storeFile stores the chunks of a file as a full copy does, but in the smallest size.
+// storeFile stores the chunks of a file as a full copy does, but with the smallest chunk size.
 func storeFile(t *testing.T, m *copier, file []byte) (s *spool, stored int64, err error) {
 	known, _, err := m.knownChunks(t.Context())
 	require.NoError(t, err)
@@ -93,8 +93,8 @@ func storeFile(t *testing.T, m *copier, file []byte) (s *spool, stored int64, er
 	return s, stored, err
 }
 
-// TestKnownChunks: a chunk that no full copy names may be half of one, which a killed process has
-// left: it is not known.
+// TestKnownChunks checks that a chunk that no full copy lists does not count as known, because a
+// killed process may have left it incomplete.
 func TestKnownChunks(t *testing.T) {
 	m := copierTo(Dir(t.TempDir()))
 	c := m.c
@@ -110,7 +110,7 @@ func TestKnownChunks(t *testing.T) {
 	assert.Equal(t, known, again)
 }
 
-// TestFollowed: a log is continued only where no change can be missing in between.
+// TestFollowed checks that a log is continued only if no change can be missing in between.
 func TestFollowed(t *testing.T) {
 	c := newClient(Dir(t.TempDir()))
 	for _, test := range []struct {
@@ -120,8 +120,8 @@ func TestFollowed(t *testing.T) {
 		{lsn: 10, from: 10, first: 1},
 		{lsn: 10, from: 7, repeated: 5, first: 4},
 		{lsn: 12, from: 7, repeated: 5, first: 6},
-		{lsn: 13, from: 7, repeated: 5}, // the file was set back
-		{lsn: 6, from: 7, repeated: 5},  // what came after it is in the journal no more
+		{lsn: 13, from: 7, repeated: 5}, // the file was rolled back
+		{lsn: 6, from: 7, repeated: 5},  // the changes after it are no longer in the journal
 		{lsn: 0, from: 0},               // there was no journal
 	} {
 		var p packed
@@ -141,9 +141,9 @@ func TestFollowed(t *testing.T) {
 	}
 }
 
-// TestFinder_Refuses: a moment for which changes may be missing is refused with the nearest one
-// before, and so is the newest moment where two databases have stored their changes at the same
-// time.
+// TestFinder_Refuses checks that a point in time for which changes may be missing is rejected, with
+// the nearest earlier one in the error. The latest state is also rejected if two databases have
+// stored their changes concurrently.
 func TestFinder_Refuses(t *testing.T) {
 	c := newClient(Dir(t.TempDir()))
 	hour := func(n int) time.Time { return time.Date(2026, 12, 21, n, 0, 0, 0, time.UTC) }

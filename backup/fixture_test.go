@@ -84,8 +84,7 @@ func (g games) contents(t testing.TB) map[string]string {
 	return all
 }
 
-// expecting is a target that counts the objects that are read after it was told how many there will
-// be.
+// expecting is a target that counts the objects that are read after Expect was called.
 type expecting struct {
 	backup.Target
 	read, expected atomic.Int64
@@ -110,8 +109,8 @@ func (e *expecting) Get(ctx context.Context, name string) (io.ReadCloser, error)
 	return r, err
 }
 
-// restore restores a moment to a new file. It reads as many objects as it has told the target
-// before.
+// restore restores a point in time to a new file, and checks the number of objects read against the
+// number that was passed to Expect.
 func restore(t testing.TB, target backup.Target, when backup.Moment) (string, backup.Restored) {
 	t.Helper()
 	path, told := filepath.Join(t.TempDir(), "restored.db"), &expecting{Target: target}

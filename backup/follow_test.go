@@ -326,7 +326,7 @@ func loseDisks(t *testing.T, rng *rand.Rand, losses int) {
 			unsaved = record()
 		})
 		arrival := rng.IntN(5)
-		if !f.leased && arrival > 2 { // Without a lease, they would make the latest moment ambiguous.
+		if !f.leased && arrival > 2 { // Without a lease, they would make the latest state ambiguous.
 			arrival = 0
 		}
 		switch arrival {

@@ -13,15 +13,15 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// copiesUpTo is a store whose copies have this change.
+// copiesUpTo is a store whose full copies end at this change.
 type copiesUpTo uint64
 
 func (c copiesUpTo) Backup(_ context.Context, path string, _ engine.BackupOptions) (engine.BackupReport, error) {
 	return engine.BackupReport{Change: uint64(c), Time: time.Now()}, os.WriteFile(path, []byte("a store"), 0o600)
 }
 
-// TestFullCopy_Requests: a full copy settles the requests for changes that it has, and no other
-// ones.
+// TestFullCopy_Requests checks that a full copy satisfies only the requests for changes that it
+// contains.
 func TestFullCopy_Requests(t *testing.T) {
 	for change, left := range map[uint64]int{5: 0, 6: 1} {
 		dir := t.TempDir()

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestContinuous_FullDisk: the disk of the target is full, in the middle of a full copy or of the
-// log. Writes go on, and once there is space the backup has everything.
+// TestContinuous_FullDisk fills the target's disk in the middle of a full copy or of the log.
+// Writes continue, and the backup is complete once there is space again.
 func TestContinuous_FullDisk(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("root only: mounting a small disk")

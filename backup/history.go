@@ -246,7 +246,7 @@ func (f *finder) history(end *generation) (all []*generation) {
 		eras := f.erasOf(g)
 		began := min(g.pos(), eras[len(eras)-1].After)
 		if s := f.starts[g]; s != nil {
-			began = min(began, s.Pos) // It is lower if the opening repeated changes.
+			began = min(began, s.Pos) // It is lower if Open repeated changes.
 		}
 		if g == end || began <= f.common(g, end) && f.sameStore(g, end) {
 			all = append(all, g)
@@ -348,8 +348,8 @@ func (f *finder) belongsTo(store string) bool {
 	return empty
 }
 
-// otherHistory returns the latest Moment of a history that the new generation g does not continue, or
-// nil if there is none.
+// otherHistory returns the latest Moment of a history that the new generation g does not continue,
+// or nil if there is none.
 func (f *finder) otherHistory(g *generation, s *startHead) *Moment {
 	f.starts[g] = s
 	for _, end := range f.histories() {

@@ -16,32 +16,32 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// worldFile is a database as far as its history matters: a number for each record, and its eras.
+// worldFile models the history of a database file: a number for each record, and its eras.
 type worldFile struct {
 	records []int
 	eras    []engine.Era
 }
 
-// world writes the generations that openings of several files leave in one target.
+// world writes the generations that result from opening several files with one target.
 type world struct {
 	t     *testing.T
 	c     *client
 	rng   *rand.Rand
 	now   time.Time
 	last  uint64           // generation
-	old   bool             // as release 0.1 has written them
+	old   bool             // use the format of release 0.1
 	has   map[string][]int // records, by the name of the generation that ends with them
-	from  map[string]int   // how many of them were there when it began
+	from  map[string]int   // how many of those records existed when the generation began
 	when  map[string]time.Time
 	made  int          // records
 	saved map[int]bool // records written in a run that had a backup
 }
 
-// open is an opening of a file that adds records. The backup has it if stored is true.
+// open simulates opening a file and adding records. The run is backed up if stored is true.
 func (w *world) open(f *worldFile, records int, stored bool) {
 	pos := uint64(len(f.records))
 	before := slices.Clone(f.eras)
-	for n := len(f.eras); n > 0 && f.eras[n-1].After >= pos; n-- { // an era without positions makes room
+	for n := len(f.eras); n > 0 && f.eras[n-1].After >= pos; n-- { // an era without positions is replaced
 		f.eras = f.eras[:n-1]
 	}
 	opening := w.rng.Uint64()
@@ -88,8 +88,8 @@ func (f *worldFile) restored(records int) *worldFile {
 	return &worldFile{f.records[:records:records], eras}
 }
 
-// at returns how many records of a state the files that lead to it had at a time, -1 if there was
-// none.
+// at returns how many of the records in state existed at time t in the files that produced it, or
+// -1 if there was no such file.
 func (w *world) at(state []int, t time.Time) int {
 	most := -1
 	for name, other := range w.has {
@@ -104,9 +104,9 @@ func (w *world) at(state []int, t time.Time) int {
 	return most
 }
 
-// TestHistories_Random opens, copies and brings back files at random, with and without a backup.
-// The histories are those states in the backup that are not the beginning of another one. At each
-// time a history has the records that it had then, and none of another one.
+// TestHistories_Random opens, copies and restores files at random, with and without a backup. The
+// histories must be the states in the backup that are not a prefix of another state. At each point
+// in time, a history must contain the records that it had then, and none from another history.
 func TestHistories_Random(t *testing.T) {
 	several := 0
 	for seed := range long.Seeds(t, long.N(t, long.Pick(30, 100), 10000)) {
@@ -186,8 +186,9 @@ func TestHistories_Random(t *testing.T) {
 	assert.Positive(t, several)
 }
 
-// TestHistories_BetweenOpenings: the position at which a database was opened again is in both
-// generations, or in all three. It is restored from the one that has a full copy before it.
+// TestHistories_BetweenOpenings checks the position at which a database was reopened, which is in
+// two or all three generations. It must be restored from the generation that has a full copy before
+// it.
 func TestHistories_BetweenOpenings(t *testing.T) {
 	for copied := range 3 {
 		w, file := newWorld(t, 1), &worldFile{}
@@ -203,7 +204,8 @@ func TestHistories_BetweenOpenings(t *testing.T) {
 	}
 }
 
-// TestHistories_Old: release 0.1 has stored which generation another one continues, and no eras.
+// TestHistories_Old reads a backup from release 0.1, which stored the generation that each one
+// continues, but no eras.
 func TestHistories_Old(t *testing.T) {
 	for name, test := range map[string]struct {
 		copied, real int // records that are written to a copy of the file, and to the file after it was copied
@@ -232,8 +234,8 @@ func TestHistories_Old(t *testing.T) {
 	}
 }
 
-// TestPrune_Histories: a copy of the database that stores many full copies does not remove those of
-// the original.
+// TestPrune_Histories checks that a copy of the database that stores many full copies does not
+// remove the original's.
 func TestPrune_Histories(t *testing.T) {
 	w := newWorld(t, 1)
 	f := &worldFile{}

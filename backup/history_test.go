@@ -15,13 +15,14 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestRestore_Histories: a copy of the database is written to with the same backup. Restore says
-// so, and returns what is named; what was only looked at does not count.
+// TestRestore_Histories writes to a copy of the database that uses the same backup. Restore reports
+// both histories, and restores the one that is specified. A copy that was only read does not count
+// as a history.
 func TestRestore_Histories(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		moves    int  // that the copy gets
-		together bool // the database is open meanwhile
+		moves    int  // made in the copy
+		together bool // the original is open at the same time
 	}{
 		"a copy that is looked at":   {0, false},
 		"a test copy":                {2, false},
@@ -94,8 +95,8 @@ func TestRestore_Histories(t *testing.T) {
 	}
 }
 
-// TestContinuous_Restore_NotOpened: a file that could be opened for reading only does not say what
-// its history is. It gets the one that the backup has.
+// TestContinuous_Restore_NotOpened restores a file that could only be opened read-only, so its
+// history is unknown. The history in the backup is used.
 func TestContinuous_Restore_NotOpened(t *testing.T) {
 	t.Parallel()
 	dir, o := t.TempDir(), backup.Options{Target: &backup.Memory{}}
@@ -109,7 +110,7 @@ func TestContinuous_Restore_NotOpened(t *testing.T) {
 	assert.Equal(t, want, contents(t, restored))
 }
 
-// onlyStarted removes all but the start of the newest generation, and returns its name.
+// onlyStarted removes all objects of the latest generation except its start, and returns its name.
 func onlyStarted(t *testing.T, target backup.Target) string {
 	t.Helper()
 	all, err := backup.List(t.Context(), target)
@@ -125,7 +126,7 @@ func onlyStarted(t *testing.T, target backup.Target) string {
 	return newest
 }
 
-// syncBuffer is what was logged.
+// syncBuffer collects log output. It is safe for concurrent use.
 type syncBuffer struct {
 	sync.Mutex
 	text strings.Builder

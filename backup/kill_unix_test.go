@@ -25,12 +25,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// killingTarget is a Target in a directory that kills the process at one of its calls: before it, after
-// it, or in the middle of what it stores.
+// killingTarget is a directory Target that kills the process at one of its calls: before the call,
+// after it, or halfway through storing an object.
 type killingTarget struct {
 	backup.Target
 	dir   string
-	left  atomic.Int64 // calls until then
+	left  atomic.Int64 // calls until the kill
 	where int
 }
 
@@ -57,7 +57,7 @@ func (d *killingTarget) Put(ctx context.Context, name string, data []byte) error
 	return d.call(func() error { return d.Target.Put(ctx, name, data) }, func() {
 		file := filepath.Join(d.dir, name)
 		_ = os.MkdirAll(filepath.Dir(file), 0o700)
-		_ = os.WriteFile(file, data[:len(data)/2], 0o600) // as a store without atomic writes leaves it
+		_ = os.WriteFile(file, data[:len(data)/2], 0o600) // as a store without atomic writes would leave it
 	})
 }
 
@@ -72,8 +72,8 @@ func (d *killingTarget) List(ctx context.Context, prefix string) (names []string
 
 const killVariable = "SAVEPOINT_BACKUP_KILL"
 
-// TestKillChild is the process that TestContinuous_Kill kills: it writes "game seq" for each record
-// that is acknowledged.
+// TestKillChild is the process that TestContinuous_Kill kills. It prints "game seq" for each
+// acknowledged record.
 func TestKillChild(t *testing.T) {
 	at, dir := os.Getenv(killVariable), os.Getenv(killVariable+"_DIR")
 	if at == "" {
@@ -92,9 +92,9 @@ func TestKillChild(t *testing.T) {
 	}
 }
 
-// TestContinuous_Kill kills a process at each call that it makes of its target, again and again
-// with the same database and the same backup. What can be restored after each kill is a state that
-// the database had, and the next process goes on with the backup.
+// TestContinuous_Kill kills a process at each of its calls to the target in turn, always with the
+// same database and backup. After each kill, the restored state must be one that the database had,
+// and the next process must continue the backup.
 func TestContinuous_Kill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -143,8 +143,8 @@ func TestContinuous_Kill(t *testing.T) {
 	assert.Equal(t, g.contents(t), contents(t, last))
 }
 
-// requireComplete checks that a restored file has all records of each game up to its last one, and
-// none that the database did not have.
+// requireComplete checks that a restored file contains all records of each game up to its last one,
+// and none that the database did not contain.
 func requireComplete(t *testing.T, path string, acked map[string]int, r backup.Restored) {
 	t.Helper()
 	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})

@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestMain lets more tests run at once than there are processors: a continuous backup waits most of
-// the time.
+// TestMain runs more tests in parallel than there are processors, because a continuous backup
+// spends most of its time waiting.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	flag.Set("test.parallel", "8")

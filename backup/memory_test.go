@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// Hurry makes the pauses of a continuous backup short.
+// Hurry shortens the delays of a continuous backup.
 func Hurry() { shipEvery, firstPause = 3*time.Millisecond, time.Millisecond }
 
-// Memory is a Target in memory with the rules of S3: a list has pages of 1,000 names, each a
-// request, in the order of their bytes; what was stored is seen by the next request; to delete what
-// is not there is no error. The fault is asked before each request, and may change what is put or
-// got.
+// Memory is an in-memory Target that behaves like S3. Lists are sorted bytewise, in pages of 1,000
+// names with one request each. A stored object is visible to the next request. Deleting a missing
+// object is not an error. The Fault is called before each request, and may change the data that is
+// stored or returned.
 type Memory struct {
 	sync.Mutex
 	Objects map[string][]byte
@@ -28,10 +28,10 @@ type Memory struct {
 	fault   Fault
 }
 
-// Fault returns what is left of the bytes of a request, and its error.
+// A Fault returns the bytes that a request stores or returns instead of b, and the request's error.
 type Fault func(call int, what, name string, b []byte) ([]byte, error)
 
-// ErrTransient is an error that passes.
+// ErrTransient is a temporary error.
 var ErrTransient = errors.New("503: reduce your request rate")
 
 func (m *Memory) do(what, name string, b []byte) ([]byte, error) {
@@ -45,14 +45,14 @@ func (m *Memory) do(what, name string, b []byte) ([]byte, error) {
 	return fault(n, what, name, b)
 }
 
-// SetFault sets the fault, and counts requests from 1 again.
+// SetFault sets the fault, and restarts the numbering of requests at 1.
 func (m *Memory) SetFault(fault Fault) {
 	m.Lock()
 	defer m.Unlock()
 	m.calls, m.fault = 0, fault
 }
 
-// Put stores what the fault leaves of the data, also beside an error.
+// Put stores the data that the fault returns, even if it also returns an error.
 func (m *Memory) Put(_ context.Context, name string, data []byte) error {
 	b, err := m.do("put", name, data)
 	m.Lock()

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestDir_Owner: a generation that root begins is for the user who owns the directory.
+// TestDir_Owner checks that a generation that root creates belongs to the owner of the directory.
 func TestDir_Owner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away")

@@ -19,8 +19,8 @@ func packedOf(numbers ...uint64) *packed {
 	return p
 }
 
-// TestPacked: the object of a segment has the changes that were not skipped, and those of segments
-// that were joined.
+// TestPacked checks that a segment's object contains the changes that were not skipped, and the
+// changes of joined segments.
 func TestPacked(t *testing.T) {
 	p := packedOf(1, 2, 3, 4)
 	require.NoError(t, p.skip(2))

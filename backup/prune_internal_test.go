@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// putRandomBackup puts a random backup into a target: generations that continue each other or not, with full
-// copies, and clocks that jump.
+// putRandomBackup stores a random backup in a target. Its generations may or may not continue each
+// other, and have full copies and clock jumps.
 func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 	ctx := t.Context()
 	put := func(name string, head any, body []byte) {
@@ -64,7 +64,8 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 	}
 }
 
-// reachable returns the moments that can be restored, each with the full copies that lead to it.
+// reachable returns the points in time that can be restored, each with the full copies that it can
+// be restored from.
 func reachable(t *testing.T, c *client) map[string][]string {
 	ctx := t.Context()
 	f, err := newFinder(ctx, c)
@@ -96,8 +97,8 @@ func reachable(t *testing.T, c *client) map[string][]string {
 	return found
 }
 
-// TestPrune_Random prunes random backups: what a full copy that stays leads to can still be
-// restored, the newest copies stay, and nothing is left that no copy needs.
+// TestPrune_Random prunes random backups. Every state that a remaining full copy could restore must
+// still be restorable, the latest copies must remain, and no object may be left that no copy needs.
 func TestPrune_Random(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, long.Pick(4, 20), 1000)) {
@@ -147,7 +148,7 @@ func TestPrune_Random(t *testing.T) {
 			require.NoError(t, err)
 			again, err := prune(t.Context(), c, keep, keepFor, 0)
 			require.NoError(t, err)
-			if len(left) == len(all) { // without a generation the histories may be others, and keep fewer copies
+			if len(left) == len(all) { // removing a generation may change the histories, which may then keep fewer copies
 				assert.Zero(t, again, "seed %d: a pass that removes no generation removes everything", seed)
 				break
 			}
@@ -183,8 +184,8 @@ func TestPrune_Thinning(t *testing.T) {
 	}
 }
 
-// TestPrune_Busy: while a full copy is made, chunks that no copy names yet stay. What a killed
-// process has left goes a day later.
+// TestPrune_Busy checks that unreferenced chunks are kept while a full copy is in progress. Chunks
+// left by a killed process are removed a day later.
 func TestPrune_Busy(t *testing.T) {
 	c := newClient(Dir(t.TempDir()))
 	chunk := make([]byte, minChunk)
@@ -255,7 +256,7 @@ func TestGapsAfter(t *testing.T) {
 	assert.Len(t, before.gapsAfter(nil), 2)
 }
 
-// TestNames: what has another form than the name of an object is left out.
+// TestNames checks that names that do not have the form of an object's name are ignored.
 func TestNames(t *testing.T) {
 	g := generation{name: generationName(12, 5)}
 	now := time.Date(2026, 12, 21, 5, 11, 47, 123456000, time.UTC)

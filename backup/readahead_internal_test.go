@@ -115,7 +115,7 @@ func quietLog(generations, segments int) *finder {
 	return f
 }
 
-// BenchmarkFind finds a moment and plans its route in a backup of 200,000 segments.
+// BenchmarkFind finds a point in time and plans its route in a backup of 200,000 segments.
 func BenchmarkFind(b *testing.B) {
 	for name, f := range map[string]*finder{"1generation": quietLog(1, 200_000), "500generations": quietLog(500, 400)} {
 		for by, when := range map[string]Moment{"latest": {}, "position": {Pos: 150_001}, "time": {Time: firstTime.Add(150_001 * time.Second)}} {

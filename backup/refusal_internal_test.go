@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClient_TriesAgain: each call is tried again until it works, its ctx ends, or its error says
-// that it never will.
+// TestClient_TriesAgain checks that each call is retried until it succeeds, its ctx is done, or its
+// error is permanent.
 func TestClient_TriesAgain(t *testing.T) {
 	calls := map[string]func(ctx context.Context, c *client) error{
 		"put":    func(ctx context.Context, c *client) error { return c.put(ctx, "a", []byte("b")) },
@@ -26,7 +26,7 @@ func TestClient_TriesAgain(t *testing.T) {
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
 			target := &Memory{Objects: map[string][]byte{"a": nil}, Puts: map[string]int{}}
-			var tries atomic.Int64 // a call that was given up may still run
+			var tries atomic.Int64 // an abandoned call may still be running
 			refuse := func(times int, err error) {
 				tries.Store(0)
 				target.SetFault(func(n int, _, _ string, b []byte) ([]byte, error) {
@@ -60,8 +60,8 @@ func TestClient_TriesAgain(t *testing.T) {
 	}
 }
 
-// TestStoreChunks_Interrupted: a full copy that was interrupted goes on with what it had. The next
-// process reads what is there, and does not store it again, but for what is half.
+// TestStoreChunks_Interrupted checks that an interrupted full copy resumes where it stopped. The
+// next process reads the existing chunks, and stores only the incomplete ones again.
 func TestStoreChunks_Interrupted(t *testing.T) {
 	target := &Memory{}
 	file := make([]byte, 60*minChunk)
@@ -123,7 +123,8 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	}
 }
 
-// TestReadChunks: many chunks are listed in parts, few of them at once.
+// TestReadChunks checks that a large number of chunks is listed in parts, and a small number with a
+// single list.
 func TestReadChunks(t *testing.T) {
 	for _, each := range []int{0, 1, fewChunks + 1} {
 		target := &Memory{Objects: map[string][]byte{"generations/x": nil}, Puts: map[string]int{}}

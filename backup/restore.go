@@ -220,8 +220,8 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 	return cmp.Or(inLog, inCopy)
 }
 
-// noRouteError returns the error for a point in time that no route reaches. The error names the latest
-// earlier point that has a route.
+// noRouteError returns the error for a point in time that no route reaches. The error names the
+// latest earlier point that has a route.
 func (r *restorer) noRouteError(ctx context.Context, f *finder, to target, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
 	for _, g := range f.ancestors(to.g) {

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestRestore_Moments restores the newest moment, and earlier ones by their position and their
-// time, over several openings of the database.
+// TestRestore_Moments restores the latest state, and earlier states by position and by time, from a
+// database that was opened several times.
 func TestRestore_Moments(t *testing.T) {
 	t.Parallel()
 	for name, journal := range map[string]int64{"journal": 0, "without journal": -1} {
@@ -64,8 +64,8 @@ func TestRestore_Moments(t *testing.T) {
 	}
 }
 
-// TestRestore_Damaged damages each object of a backup in turn: what is restored is what the
-// database had, or the error names the object and a moment that can be restored.
+// TestRestore_Damaged corrupts each object of a backup in turn. Either the restored state is one
+// that the database had, or the error names the object and a point in time that can be restored.
 func TestRestore_Damaged(t *testing.T) {
 	t.Parallel()
 	target := &backup.Memory{}
@@ -92,7 +92,7 @@ func TestRestore_Damaged(t *testing.T) {
 			r, err := backup.Restore(t.Context(), damaged, path, backup.Moment{})
 			if moment := (*backup.MomentError)(nil); errors.As(err, &moment) {
 				refused++
-				if strings.HasPrefix(name, "chunks/") && moment.Nearest == nil { // all full copies have it
+				if strings.HasPrefix(name, "chunks/") && moment.Nearest == nil { // all full copies use this chunk
 					continue
 				}
 				require.NotNil(t, moment.Nearest, "%s: %v", name, err)
@@ -109,8 +109,8 @@ func TestRestore_Damaged(t *testing.T) {
 	assert.Positive(t, refused)
 }
 
-// TestRestore_NoCompleteCopy: a moment is only named as the nearest one if it has a full copy that
-// was stored completely.
+// TestRestore_NoCompleteCopy checks that a point in time is reported as the nearest one only if its
+// full copy was stored completely.
 func TestRestore_NoCompleteCopy(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -126,7 +126,7 @@ func TestRestore_NoCompleteCopy(t *testing.T) {
 	copies, err := filepath.Glob(filepath.Join(dir, "backup", "generations", "*", "copies", "*"))
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(copies), 2)
-	for _, path := range copies { // as where the process ended while it was stored
+	for _, path := range copies { // as if the process had died while storing it
 		info, err := os.Stat(path)
 		require.NoError(t, err)
 		require.NoError(t, os.Truncate(path, info.Size()/2))

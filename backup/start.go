@@ -42,7 +42,7 @@ func (w *logWriter) start(ctx context.Context) error {
 			if s.Copied, err = f.copied(ctx, g, s.Follows.Change); err != nil {
 				return err
 			}
-			break // An interrupted start may have left an earlier, empty generation of that opening.
+			break // An interrupted start may have left an earlier, empty generation for that Open.
 		}
 	}
 	if err := endCopies(ctx, k.c, o.Before, s.eras); err != nil {

@@ -155,7 +155,7 @@ func (s *server) generation() string {
 	return all[len(all)-1].Name
 }
 
-// restored returns the contents of a moment.
+// restored returns the contents of the database at a point in time.
 func (s *server) restored(when backup.Moment) (string, error) {
 	path := filepath.Join(filepath.Dir(s.path), "restored.db")
 	if _, err := backup.Restore(s.t.Context(), s.target, path, when); err != nil {
@@ -184,7 +184,7 @@ func (s *server) requireFails(when backup.Moment) *backup.MomentError {
 	return e
 }
 
-// rollBack replaces the stopped server's file by a moment of its current history.
+// rollBack replaces the stopped server's file with a state from its current history.
 func (s *server) rollBack(when backup.Moment) {
 	when.Generation = s.generation()
 	require.NoError(s.t, os.Remove(s.path))
@@ -428,7 +428,7 @@ func TestRestore_InsideTransaction(t *testing.T) {
 }
 
 // TestRestore_SameTimeAgain rolls back repeatedly to a time between the start of a run and its
-// first record. Only that opening's generation holds the state.
+// first record. Only that run's generation contains the state.
 func TestRestore_SameTimeAgain(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(s *server){

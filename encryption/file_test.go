@@ -35,7 +35,7 @@ func TestFile(t *testing.T) {
 	_, err = keys.Key(3)
 	require.ErrorIs(t, err, encryption.ErrKey)
 
-	utf16 := "\xFF\xFE" // as a shell of Windows saves it
+	utf16 := "\xFF\xFE" // as a Windows shell saves it
 	for _, c := range "1 " + secret("a") + "\r\n" {
 		utf16 += string([]byte{byte(c), 0})
 	}
@@ -67,7 +67,7 @@ func TestFile(t *testing.T) {
 		_, err := keys.Current()
 		require.ErrorIs(t, err, encryption.ErrKey, "%v", mode)
 	}
-	write("1 "+secret("a"), 0o440) // as a mounted secret has
+	write("1 "+secret("a"), 0o440) // the permissions of a mounted secret
 	_, err = keys.Current()
 	require.NoError(t, err)
 	_, err = encryption.File(filepath.Dir(path)).Current()

@@ -42,7 +42,8 @@ func TestKey_New(t *testing.T) {
 	assert.Zero(t, encryption.Key{}.ID())
 }
 
-// TestKey_IsNotShown prints a key in every way that a log or an error may.
+// TestKey_IsNotShown formats a key in every way that a log or an error might, and checks that the
+// secret never appears.
 func TestKey_IsNotShown(t *testing.T) {
 	random := []byte("0123456789abcdefghijklmnopqrstuv")
 	k, err := encryption.NewKey(9, random)

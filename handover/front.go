@@ -73,7 +73,7 @@ func newFront(s *http.Server, log *slog.Logger) (*front, error) {
 	return f, nil
 }
 
-// observe installs the front's hooks in s, ahead of the program's own.
+// observe installs the front's hooks in s, ahead of the application's own.
 func (f *front) observe(s *http.Server) {
 	connState, connContext := s.ConnState, s.ConnContext
 	s.Handler = f

@@ -80,7 +80,7 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 	go func() {
 		defer close(done)
 		err := shutdownLeaving(t.db, 2*next.timeout+closeTimeout, leaving)
-		if !called { // The program has closed the database itself.
+		if !called { // The application has closed the database itself.
 			_ = leaving.LastCall() // It sets refused.
 		}
 		if refused != nil {

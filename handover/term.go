@@ -26,7 +26,7 @@ type term struct {
 	cancel  context.CancelFunc // cancels the context of start
 }
 
-// stop ends the program's background work. The database stays open.
+// stop ends the application's background work. The database stays open.
 func (t *term) stop() error {
 	t.cancel()
 	if c, ok := t.handler.(io.Closer); ok {
@@ -50,7 +50,7 @@ func (p *process) openReleased(ctx context.Context, finished <-chan struct{}) (*
 	}
 }
 
-// newTerm runs the program's register and start.
+// newTerm runs the application's register and start.
 func (p *process) newTerm(ctx context.Context, db *savepoint.DB) (*term, error) {
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	t := &term{db: db, cancel: cancel}
@@ -73,8 +73,8 @@ func (p *process) newTerm(ctx context.Context, db *savepoint.DB) (*term, error) 
 	return t, nil
 }
 
-// guard runs the program's code in f. It stops waiting when ctx is done, and turns a panic into an
-// error, so that the caller can close the file cleanly.
+// guard runs the application's code in f. It stops waiting when ctx is done, and turns a panic into
+// an error, so that the caller can close the file cleanly.
 func guard(ctx context.Context, f func() error) error {
 	result := make(chan error, 1)
 	go func() {

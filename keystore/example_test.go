@@ -13,13 +13,13 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// A game is purged after a backup was made. Nobody can read it in the backup any more.
+// A game is purged after a backup was made. It can then no longer be read from the backup either.
 func ExampleDir() {
 	dir, err := os.MkdirTemp("", "keystore")
 	must(err)
 	defer os.RemoveAll(dir)
 	ctx := context.Background()
-	keys := keystore.Dir(filepath.Join(dir, "keys")) // in earnest on a disk that no backup takes along
+	keys := keystore.Dir(filepath.Join(dir, "keys")) // in production, use a disk that is not backed up
 	open := func(name string) (*savepoint.DB, *savepoint.Store[savepoint.Doc]) {
 		db, err := savepoint.Open(filepath.Join(dir, name), &savepoint.Options{KeyStore: keys})
 		must(err)

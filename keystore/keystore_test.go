@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// TestDir stores, replaces and deletes keys: a file that somebody has kept open holds nothing of a
-// deleted one. Only the owner can read them.
+// TestDir stores, replaces and deletes keys. A deleted key cannot be read even through a file that
+// is still open, and only the owner can read the keys.
 func TestDir(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "keys")
 	s, ctx := keystore.Dir(root), t.Context()

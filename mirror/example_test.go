@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// A directory gets the newest snapshot of each game. Close stores one of each game that was played,
-// so the directory is complete then.
+// A directory receives the latest snapshot of each game. Close stores a snapshot of each game that
+// was played, so the directory is complete afterwards.
 func ExampleDir() {
 	dir, err := os.MkdirTemp("", "mirror")
 	if err != nil {

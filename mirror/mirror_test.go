@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// TestMirrors puts, replaces, gets and deletes values in each mirror of the package. A value that a
-// caller changes afterwards stays as it was.
+// TestMirrors puts, replaces, gets and deletes values in each mirror of the package. A stored value
+// is not affected if the caller later modifies its slice.
 func TestMirrors(t *testing.T) {
 	dir := t.TempDir()
 	for name, m := range map[string]mirror.Mirror{"memory": mirror.Memory(1000), "directory": mirror.Dir(filepath.Join(dir, "new", "m"))} {
@@ -43,7 +43,8 @@ func TestMirrors(t *testing.T) {
 	}
 }
 
-// TestDir_Names refuses names that lead out of the directory, or to a file that is being written.
+// TestDir_Names checks that names are rejected if they point outside the directory, or to a file
+// that is being written.
 func TestDir_Names(t *testing.T) {
 	parent := t.TempDir()
 	m := mirror.Dir(filepath.Join(parent, "m"))
@@ -58,8 +59,8 @@ func TestDir_Names(t *testing.T) {
 	assert.Empty(t, entries)
 }
 
-// TestMemory_Bounded fills a memory of 1,000 bytes: the oldest values leave it, and one that is too
-// large takes the place of none.
+// TestMemory_Bounded fills a mirror of 1,000 bytes. The oldest values are evicted, and a value that
+// is too large evicts no others.
 func TestMemory_Bounded(t *testing.T) {
 	m, ctx := mirror.Memory(1000), t.Context()
 	has := func(name string) bool { _, err := m.Get(ctx, name); return err == nil }

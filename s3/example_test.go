@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/s3"
 )
 
-// This example makes s3://bucket/prefix use the program's own client. Register it before the
+// This example makes s3://bucket/prefix use the application's own client. Register it before the
 // database is opened.
 func ExampleNew() {
 	cfg, err := config.LoadDefaultConfig(context.Background(), config.WithSharedConfigProfile("backups"))

@@ -47,9 +47,9 @@ func testSecond(s *subject) {
 	}
 }
 
-// testSecondConcurrent has two engines write to one machine concurrently. A write may be accepted only
-// if the token that it is based on is current, so a counter in the head must equal the number of
-// accepted writes.
+// testSecondConcurrent has two engines write to one machine concurrently. A write may be accepted
+// only if the token that it is based on is current, so a counter in the head must equal the number
+// of accepted writes.
 func testSecondConcurrent(s *subject) {
 	o := s.shared()
 	const writes = 300

@@ -56,7 +56,7 @@ func serve(release string) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	// With the default Timeout, a process on a loaded machine could be killed for being slow.
+	// With the default Timeout, a process on a busy host could be killed for being slow.
 	o := handover.Options{Path: databasePath, DB: options, Listen: listen, Timeout: waitLimit}
 	rehearsed := false
 	return handover.Serve(ctx, o, func(db *savepoint.DB) (stores, error) {

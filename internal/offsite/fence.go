@@ -11,7 +11,7 @@ type pager interface {
 	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 }
 
-// Target returns the location as a target that refuses changes unless [Site.Held] returns nil.
+// Target returns the location as a target that rejects changes unless [Site.Held] returns nil.
 func (s *Site) Target() backup.Target {
 	f := fenced{s.target, s}
 	if pages, ok := s.target.(pager); ok {

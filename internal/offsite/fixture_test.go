@@ -160,7 +160,7 @@ func inStudio(t *testing.T, test func(t *testing.T, s *studio)) {
 	})
 }
 
-// A server is a disk with a program. Its options may be changed before each start.
+// A server is a disk and an application. Its options may be changed before each start.
 type server struct {
 	t           *testing.T
 	path        string

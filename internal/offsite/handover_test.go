@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 
-// handOver replaces the server's process, and returns how long nobody could write.
+// handOver replaces the server's process, and returns how long writes were unavailable.
 func (v *server) handOver() (gap time.Duration, shutdown <-chan error) {
 	old, released, finished, result := v.db, make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	var stopped time.Time
@@ -93,7 +93,8 @@ func TestHandover_DuringOutage(t *testing.T) {
 	})
 }
 
-// The lease passes in the background. That is no outage, and calls that need the lease wait.
+// The lease is transferred in the background. That is not an outage, and calls that need the lease
+// wait for it.
 func TestHandover_WhileTheLeasePasses(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server().start().play("g", 1).play("purged", 1)

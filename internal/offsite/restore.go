@@ -25,7 +25,8 @@ func (s *Site) missing() bool {
 }
 
 // Restore does nothing if the file exists. Otherwise it takes the lease and restores the latest
-// moment. It leaves the path free only if the store has answered that there is no backup.
+// state. It succeeds without creating a file only if the store has responded that there is no
+// backup.
 func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	if !s.missing() {
 		return nil

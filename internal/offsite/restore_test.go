@@ -134,7 +134,7 @@ func TestRestore_RolledBackDisk(t *testing.T) {
 	})
 }
 
-// Adopting a copy is a decision for it, so it replaces a backup that has later changes.
+// Adopting a copy is an explicit choice, so the copy replaces a backup that has later changes.
 func TestRestore_AdoptedCopy(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a, b := s.server().start().play("g", 1), s.server()
