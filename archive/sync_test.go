@@ -37,7 +37,7 @@ func TestDir_Put_Syncs(t *testing.T) {
 		}
 		if !info.IsDir() {
 			for _, name := range names() {
-				assert.Regexp(t, `^\.new-`, name, "a segment has its name before its bytes are durable")
+				assert.Regexp(t, `^\.new-`, name, "a segment was renamed before it was synced")
 			}
 			synced = append(synced, "segment")
 			return nil

@@ -63,7 +63,7 @@ func ExampleRestore() {
 
 	ctx := context.Background()
 	target := backup.Dir(filepath.Join(dir, "backup", "games.db"))
-	newest, err := backup.Restore(ctx, target, filepath.Join(dir, "games.db"), backup.Moment{})
+	latest, err := backup.Restore(ctx, target, filepath.Join(dir, "games.db"), backup.Moment{})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func ExampleRestore() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("newest: position", newest.Moment.Pos)
+	fmt.Println("latest: position", latest.Moment.Pos)
 	fmt.Println("earlier: position", earlier.Moment.Pos)
 
 	_, err = backup.Restore(ctx, target, filepath.Join(dir, "later.db"), backup.Moment{Pos: 9})
@@ -80,7 +80,7 @@ func ExampleRestore() {
 		fmt.Println("there is no position 9, the nearest is", e.Nearest.Pos)
 	}
 	// Output:
-	// newest: position 4
+	// latest: position 4
 	// earlier: position 2
 	// there is no position 9, the nearest is 4
 }
@@ -112,8 +112,8 @@ func ExampleCheck() {
 	for _, p := range found.Problems {
 		fmt.Println(p)
 	}
-	fmt.Println("every moment can be restored:", found.OK())
-	// Output: every moment can be restored: true
+	fmt.Println("every point in time can be restored:", found.OK())
+	// Output: every point in time can be restored: true
 }
 
 func ExamplePrune() {

@@ -211,9 +211,9 @@ func TestHistories_Old(t *testing.T) {
 		copied, real int // records that are written to a copy of the file, and to the file after it was copied
 		want         []int
 	}{
-		"a copy with fewer records":      {1, 5, []int{11, 15}},
-		"a copy that was only looked at": {0, 5, []int{15}},
-		"a copy that goes on":            {5, 0, []int{15}},
+		"a copy with fewer records": {1, 5, []int{11, 15}},
+		"a copy that was only read": {0, 5, []int{15}},
+		"a copy that is written to": {5, 0, []int{15}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
@@ -260,7 +260,7 @@ func TestPrune_Histories(t *testing.T) {
 			left = append(left, w.has[g.Name])
 		}
 	}
-	assert.Equal(t, [][]int{f.records, other.records[:len(other.records)-2], other.records}, left, "the moments after the last copy but one can be restored too")
+	assert.Equal(t, [][]int{f.records, other.records[:len(other.records)-2], other.records}, left, "the states after the second to last copy can be restored too")
 }
 
 // putCopy adds an empty full copy to the end of the latest generation of a file.

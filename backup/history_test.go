@@ -24,9 +24,9 @@ func TestRestore_Histories(t *testing.T) {
 		moves    int  // made in the copy
 		together bool // the original is open at the same time
 	}{
-		"a copy that is looked at":   {0, false},
+		"a copy that is only read":   {0, false},
 		"a test copy":                {2, false},
-		"both at once":               {2, true},
+		"both open concurrently":     {2, true},
 		"a copy that has more moves": {20, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestRestore_Histories(t *testing.T) {
 				require.ErrorAs(t, err, &several, "%v", when)
 				var moment *backup.MomentError
 				require.ErrorAs(t, err, &moment)
-				assert.Nil(t, moment.Nearest, "a program that takes the nearest moment would choose a history")
+				assert.Nil(t, moment.Nearest, "a caller that restores Nearest would implicitly choose a history")
 				require.Len(t, several.Histories, 2)
 				for _, h := range several.Histories {
 					want, records := wantReal, 5
@@ -115,15 +115,15 @@ func onlyStarted(t *testing.T, target backup.Target) string {
 	t.Helper()
 	all, err := backup.List(t.Context(), target)
 	require.NoError(t, err)
-	newest := all[len(all)-1].Name
-	names, err := target.List(t.Context(), "generations/"+newest)
+	latest := all[len(all)-1].Name
+	names, err := target.List(t.Context(), "generations/"+latest)
 	require.NoError(t, err)
 	for _, name := range names {
 		if !strings.HasSuffix(name, "/start") {
 			require.NoError(t, target.Delete(t.Context(), name))
 		}
 	}
-	return newest
+	return latest
 }
 
 // syncBuffer collects log output. It is safe for concurrent use.

@@ -18,7 +18,7 @@ import (
 // TestDir_Owner checks that a generation that root creates belongs to the owner of the directory.
 func TestDir_Owner(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can give files away")
+		t.Skip("only root can change the owner of a file")
 	}
 	const user = 12345
 	dir := t.TempDir()

@@ -130,7 +130,7 @@ func TestPrune_Random(t *testing.T) {
 			stays[name] = true
 		}
 		for _, name := range copies[max(0, len(copies)-keep):] {
-			assert.True(t, stays[name], "seed %d: %s is one of the newest %d", seed, name, keep)
+			assert.True(t, stays[name], "seed %d: %s is one of the latest %d", seed, name, keep)
 		}
 		after := reachable(t, c)
 		for moment, from := range before {
@@ -139,7 +139,7 @@ func TestPrune_Random(t *testing.T) {
 					assert.Contains(t, after[moment], name, "seed %d: %s", seed, moment)
 				}
 				if times[copies[len(copies)-1]].Sub(times[name]).Abs() <= keepFor {
-					assert.NotEmpty(t, after[moment], "seed %d: %s is not old enough to go", seed, moment)
+					assert.NotEmpty(t, after[moment], "seed %d: %s is not old enough to be removed", seed, moment)
 				}
 			}
 		}

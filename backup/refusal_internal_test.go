@@ -41,7 +41,7 @@ func TestClient_TriesAgain(t *testing.T) {
 			refuse(reportAfter, ErrTransient)
 			require.NoError(t, call(t.Context(), c))
 			assert.EqualValues(t, reportAfter+1, tries.Load())
-			assert.ErrorIs(t, told, ErrTransient, "a call that fails for longer is reported meanwhile")
+			assert.ErrorIs(t, told, ErrTransient, "a call that keeps failing is reported while it is retried")
 
 			refuse(1, fmt.Errorf("403: %w", fs.ErrPermission))
 			assert.ErrorIs(t, call(t.Context(), c), fs.ErrPermission)
@@ -90,7 +90,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	for _, from := range []int{20, 20, 1} {
 		refuseFrom(from)
 		require.ErrorIs(t, store(m), fs.ErrPermission)
-		require.Eventually(t, func() bool { return m.c.running.Load() == 0 }, time.Minute, time.Millisecond, "calls that were given up still store")
+		require.Eventually(t, func() bool { return m.c.running.Load() == 0 }, time.Minute, time.Millisecond, "abandoned calls may still store chunks")
 	}
 	reads := 0
 	target.SetFault(func(_ int, what, _ string, b []byte) ([]byte, error) {
@@ -109,7 +109,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 		again += target.Puts[name] - 1
 		half = name
 	}
-	assert.LessOrEqual(t, again, 3*copyWorkers, "only those may be stored again that were under way when another one was refused")
+	assert.LessOrEqual(t, again, 3*copyWorkers, "only chunks that were in flight when another one was rejected may be stored again")
 	puts := maps.Clone(target.Puts)
 	target.Objects[half] = target.Objects[half][:10]
 	require.NoError(t, store(copierTo(target)))

@@ -47,7 +47,7 @@ func TestRestore_Moments(t *testing.T) {
 			require.ErrorAs(t, err, &early)
 			require.NotNil(t, early.First, "%v", err)
 			_, r := restore(t, target, *early.First)
-			assert.Equal(t, r.Copy, r.Moment.Time, "the first moment is that of the first full copy")
+			assert.Equal(t, r.Copy, r.Moment.Time, "the earliest point in time is the first full copy")
 			assert.ErrorContains(t, err, "the earliest available point in time is "+r.Moment.String())
 
 			restored, r := restore(t, target, backup.Moment{})
