@@ -40,7 +40,7 @@ func addrOf(owner string) (string, error) {
 		err = errForm
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w: the owner of the shard: %w", engine.ErrCorrupt, err)
+		return "", fmt.Errorf("%w: decode the shard's owner: %w", engine.ErrCorrupt, err)
 	}
 	return string(body[8:]), nil
 }
@@ -50,7 +50,7 @@ func ownedBy(owner string) string {
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprintf("the process %x at %q owns the shard", owner[:8], addr)
+	return fmt.Sprintf("the shard is owned by process %x at %q", owner[:8], addr)
 }
 
 // grant is a lease granted by the cluster.
@@ -146,7 +146,7 @@ func (s *store) renew(ctx context.Context, within time.Duration) {
 func (s *store) regain(ctx context.Context) error {
 	g, err := s.grant(ctx)
 	if err != nil {
-		return nothingStored(fmt.Errorf("%w: the lease was over: %w", engine.ErrUnavailable, err))
+		return nothingStored(fmt.Errorf("%w: the lease has expired and could not be reacquired: %w", engine.ErrUnavailable, err))
 	}
 	s.holder = ""
 	stored, err := s.send(ctx, s.taking(g))

@@ -21,14 +21,14 @@ func (s *store) findLimits(ctx context.Context) (err error) {
 		return s.takes(ctx, slices.Repeat([]clientv3.Op{clientv3.OpGet(s.at(ownerKey), clientv3.WithKeysOnly())}, n))
 	})
 	if errors.Is(err, engine.ErrTooLarge) {
-		return fmt.Errorf("set --max-txn-ops of the cluster to at least %d: %w", defaultOps, err)
+		return fmt.Errorf("set the cluster's --max-txn-ops to at least %d: %w", defaultOps, err)
 	}
 	if err == nil && s.opt.MaxRequestBytes > defaultRequest {
 		s.opt.MaxRequestBytes, err = most(1<<20, s.opt.MaxRequestBytes, 64<<10, func(n int) (bool, error) {
 			return s.takes(ctx, []clientv3.Op{clientv3.OpPut(s.at(ownerKey), strings.Repeat("x", n-requestBytes))})
 		})
 		if errors.Is(err, engine.ErrTooLarge) {
-			return fmt.Errorf("set MaxCallSendMsgSize of the client and --max-request-bytes of the cluster to at least %d: %w", 1<<20, err)
+			return fmt.Errorf("set the client's MaxCallSendMsgSize and the cluster's --max-request-bytes to at least %d: %w", 1<<20, err)
 		}
 	}
 	s.joined = cost{s.opt.MaxTxnOps, s.opt.MaxRequestBytes}

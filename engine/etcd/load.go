@@ -186,7 +186,7 @@ func (l *loading) snapshots() []uint64 {
 
 func (l *loading) snapshot(seq uint64, kvs []*mvccpb.KeyValue) engine.Item {
 	it := engine.Item{Part: engine.PartSnapshot, Seq: seq, Last: seq}
-	err := errors.New("it is missing")
+	err := errors.New("the snapshot is missing")
 	if len(kvs) > 0 {
 		it.Bytes, err = unseal(of(snapshotKey, l.head.Number, seq), kvs[0].Value)
 	}

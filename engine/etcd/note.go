@@ -30,7 +30,7 @@ func (s *store) Note(ctx context.Context, name string) ([]byte, error) {
 func noteOf(key string, answer *etcdserverpb.ResponseOp) (value []byte, err error) {
 	for _, kv := range answer.GetResponseRange().Kvs {
 		if value, err = unseal(key, kv.Value); err != nil {
-			return nil, fmt.Errorf("%w: the note %q: %w", engine.ErrCorrupt, key[len(noteKey):], err)
+			return nil, fmt.Errorf("%w: note %q: %w", engine.ErrCorrupt, key[len(noteKey):], err)
 		}
 	}
 	return value, nil
@@ -68,7 +68,7 @@ func (s *store) SwapNote(ctx context.Context, name string, old, value []byte) (s
 // swap sets a note if may accepts its current value.
 func (s *store) swap(ctx context.Context, name string, value []byte, may func(have []byte) bool) (swapped bool, err error) {
 	if most := s.Limits().MaxStep; len(value) > most {
-		return false, fmt.Errorf("%w: note of %d bytes, at most %d", engine.ErrTooLarge, len(value), most)
+		return false, fmt.Errorf("%w: the note is %d bytes, but the limit is %d", engine.ErrTooLarge, len(value), most)
 	}
 	key := noteKey + name
 	err = s.write(ctx, func(ctx context.Context) error {

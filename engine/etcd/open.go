@@ -65,7 +65,7 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 func OwnerOf(ctx context.Context, client *clientv3.Client, shard string) (addr string, err error) {
 	opt := Options{Shard: shard}
 	if err := opt.complete(); err != nil {
-		return "", fmt.Errorf("etcd: owner of a shard: %w", err)
+		return "", fmt.Errorf("etcd: look up the owner of a shard: %w", err)
 	}
 	s := &store{opt: opt}
 	r, err := client.Txn(ctx).Then(clientv3.OpGet(s.at(ownerKey)), clientv3.OpGet(s.at(stateKey), clientv3.WithKeysOnly())).Commit()
@@ -79,7 +79,7 @@ func OwnerOf(ctx context.Context, client *clientv3.Client, shard string) (addr s
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("etcd: owner of shard %q: %w", opt.Shard, err)
+		return "", fmt.Errorf("etcd: look up the owner of shard %q: %w", opt.Shard, err)
 	}
 	return addr, nil
 }
@@ -126,7 +126,7 @@ func (s *store) open(ctx context.Context) error {
 
 func (s *store) openToRead() error {
 	if s.known.raw == "" {
-		return fmt.Errorf("%w: it does not exist, and is opened for reading only", fs.ErrNotExist)
+		return fmt.Errorf("%w: the shard does not exist, and cannot be created in read-only mode", fs.ErrNotExist)
 	}
 	s.report = engine.OpenReport{Clean: true, ReadOnly: engine.ErrReadOnly}
 	return nil
@@ -193,7 +193,7 @@ func decodeEras(value []byte) (eras []engine.Era, err error) {
 		}
 	}
 	if err = errors.Join(err, f.err()); err != nil {
-		return nil, fmt.Errorf("%w: the eras of the positions: %w", engine.ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: decode the shard's eras: %w", engine.ErrCorrupt, err)
 	}
 	return eras, nil
 }
@@ -233,7 +233,7 @@ func (s *store) Close() error {
 	t.ops = append(t.ops, clientv3.OpDelete(s.at(ownerKey)))
 	_, err := s.send(ctx, t)
 	if err != nil {
-		return fmt.Errorf("etcd: close shard %q: it is free when the lease of this process is over: %w", s.opt.Shard, err)
+		return fmt.Errorf("etcd: close shard %q: the shard stays locked until this process's lease expires: %w", s.opt.Shard, err)
 	}
 	_, _ = s.client.Revoke(ctx, clientv3.LeaseID(s.lease.id.Load())) // No key is attached to the lease anymore.
 	return nil

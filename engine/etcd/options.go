@@ -81,19 +81,19 @@ func (o *Options) complete() error {
 	}
 	switch {
 	case len(o.Shard) > maxShard || strings.ContainsRune(o.Shard, 0):
-		return fmt.Errorf("Options.Shard %q: a name of at most %d bytes without zero bytes is needed", o.Shard, maxShard)
+		return fmt.Errorf("invalid Options.Shard %q: use a name of at most %d bytes, without zero bytes", o.Shard, maxShard)
 	case o.Shared && o.ReadOnly:
-		return errors.New("Options.Shared and Options.ReadOnly exclude each other: what is read only does not write")
+		return errors.New("cannot set both Options.Shared and Options.ReadOnly: Shared is only for engines that write")
 	case o.Lease < time.Second || o.Lease%time.Second != 0:
-		return fmt.Errorf("Options.Lease is %v: a number of whole seconds is needed", o.Lease)
+		return fmt.Errorf("Options.Lease is %v: use a positive whole number of seconds", o.Lease)
 	case o.Timeout < 0:
-		return fmt.Errorf("Options.Timeout is %v: use a time above zero, or 0 for the default", o.Timeout)
+		return fmt.Errorf("Options.Timeout is %v: use a positive duration, or 0 for the default", o.Timeout)
 	case o.MaxTxnOps < defaultOps:
 		return fmt.Errorf("Options.MaxTxnOps is %d: the engine needs at least %d, which is etcd's default", o.MaxTxnOps, defaultOps)
 	case o.MaxRequestBytes < 1<<20:
 		return fmt.Errorf("Options.MaxRequestBytes is %d: the engine needs at least %d", o.MaxRequestBytes, 1<<20)
 	case o.QuotaBackendBytes < 0:
-		return fmt.Errorf("Options.QuotaBackendBytes is %d: use the --quota-backend-bytes of the cluster, or 0", o.QuotaBackendBytes)
+		return fmt.Errorf("Options.QuotaBackendBytes is %d: use the cluster's --quota-backend-bytes, or 0", o.QuotaBackendBytes)
 	}
 	return nil
 }

@@ -59,5 +59,5 @@ func (s *store) status(ctx context.Context) (r *clientv3.StatusResponse, err err
 			return r, err
 		}
 	}
-	return nil, fmt.Errorf("%w: no member responds: %w", engine.ErrUnavailable, err)
+	return nil, fmt.Errorf("%w: no cluster member is responding: %w", engine.ErrUnavailable, err)
 }

@@ -74,11 +74,11 @@ func (s *state) encode() string {
 func decodeState(value string) (s state, err error) {
 	body, err := unseal(stateKey, []byte(value))
 	if err != nil {
-		return s, fmt.Errorf("%w: the state of the shard: %w", engine.ErrCorrupt, err)
+		return s, fmt.Errorf("%w: decode the shard's state: %w", engine.ErrCorrupt, err)
 	}
 	f := fields{rest: body}
 	if v := f.some(1); f.wrong || v[0] != format {
-		return s, fmt.Errorf("%w: the shard has format %x, and this version knows %d", engine.ErrNewer, v, format)
+		return s, fmt.Errorf("%w: the shard has format %x, but this version supports format %d", engine.ErrNewer, v, format)
 	}
 	s.number, s.pos = f.number(), f.number()
 	flags := f.number()

@@ -85,7 +85,7 @@ const (
 	maxAttempt  = 8 * time.Second
 )
 
-var errClient = errors.New("the client of the cluster is closed: close the engine first")
+var errClient = errors.New("the etcd client is closed: close the engine before its client")
 
 // attempt sends a transaction. n is the number of earlier attempts.
 func (s *store) attempt(ctx context.Context, n int, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, error) {
@@ -161,12 +161,12 @@ func refusal(err error) error {
 	case errors.Is(err, rpctypes.ErrNoSpace):
 		return fmt.Errorf("%w: %w: compact and defragment the cluster, disarm its alarm, or raise its --quota-backend-bytes", engine.ErrDiskFull, err)
 	case code == codes.PermissionDenied:
-		return fmt.Errorf("%w: the user of the client needs to read and write all keys that start with the name of the shard: %w", fs.ErrPermission, err)
+		return fmt.Errorf("%w: the etcd user needs read and write permission for all keys that start with the shard's name: %w", fs.ErrPermission, err)
 	case errors.Is(err, rpctypes.ErrTooManyOps):
-		return fmt.Errorf("%w: %w: raise --max-txn-ops of the cluster, and Options.MaxTxnOps", engine.ErrTooLarge, err)
+		return fmt.Errorf("%w: %w: raise the cluster's --max-txn-ops and Options.MaxTxnOps", engine.ErrTooLarge, err)
 	// The client's size limit has no distinct error.
 	case errors.Is(err, rpctypes.ErrRequestTooLarge), code == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max"):
-		return fmt.Errorf("%w: %w: raise --max-request-bytes of the cluster, MaxCallSendMsgSize of the client, and Options.MaxRequestBytes", engine.ErrTooLarge, err)
+		return fmt.Errorf("%w: %w: raise the cluster's --max-request-bytes, the client's MaxCallSendMsgSize and Options.MaxRequestBytes", engine.ErrTooLarge, err)
 	}
 	return err
 }

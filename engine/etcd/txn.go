@@ -92,7 +92,7 @@ func (t *txn) add(ctx context.Context, step *engine.Step, out *engine.Result) (f
 		return false, nil
 	}
 	if t.cost.ops+total.ops > t.s.opt.MaxTxnOps || t.cost.bytes+total.bytes > t.s.opt.MaxRequestBytes {
-		out.Err = fmt.Errorf("%w: step of %d operations and %d bytes: the cluster takes %d and %d at once", engine.ErrTooLarge,
+		out.Err = fmt.Errorf("%w: the step needs %d operations and %d bytes, but the limit per transaction is %d operations and %d bytes", engine.ErrTooLarge,
 			t.cost.ops+total.ops, t.cost.bytes+total.bytes, t.s.opt.MaxTxnOps, t.s.opt.MaxRequestBytes)
 		return true, nil
 	}
@@ -129,7 +129,7 @@ func (t *txn) refuse(step *engine.Step) error {
 			continue
 		}
 		if n := len(w.Restore); n > 0 && w.Restore[n-1].Pos > t.next.pos {
-			return fmt.Errorf("write to machine %q: an event cannot be restored at position %d, which was not assigned yet", w.Machine, w.Restore[n-1].Pos)
+			return fmt.Errorf("write to machine %q: cannot restore an event at position %d, which has not been assigned yet", w.Machine, w.Restore[n-1].Pos)
 		}
 		taken := w.Seq - w.Expect
 		if taken > engine.MaxSeq-t.next.pos-positions {

@@ -11,8 +11,8 @@ import (
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errSum     = errors.New("its checksum is wrong")
-	errForm    = errors.New("its form is wrong")
+	errSum     = errors.New("checksum mismatch")
+	errForm    = errors.New("malformed value")
 )
 
 // seal returns body with its checksum appended. It may overwrite the spare capacity of body.

@@ -60,9 +60,9 @@ func (s *shard) explain(err error) error {
 	case code == codeDiskFull:
 		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
 	case code == codeForbidden:
-		err = fmt.Errorf("%w: the role needs the schema and all that is in it: %w", fs.ErrPermission, err)
+		err = fmt.Errorf("%w: the role needs privileges on the schema and on everything in it: %w", fs.ErrPermission, err)
 	case is("28"):
-		err = fmt.Errorf("%w: set a role and a password in the URL that the server accepts: %w", fs.ErrPermission, err)
+		err = fmt.Errorf("%w: check the role and the password in the URL: %w", fs.ErrPermission, err)
 	case code == codeTooMany:
 		if !errors.Is(err, engine.ErrUnavailable) {
 			err = fmt.Errorf("%w: %w", engine.ErrUnavailable, err)
@@ -80,7 +80,7 @@ func (s *shard) explain(err error) error {
 
 // needs describes how many connections a pgbouncer must provide.
 func (s *shard) needs() string {
-	return fmt.Sprintf("if the URL leads to pgbouncer, its pool (default_pool_size) needs %d connections for each shard, or one for each shard and %d for each process",
+	return fmt.Sprintf("if the URL points to pgbouncer, its pool (default_pool_size) needs %d connections for each shard, or one for each shard and %d for each process",
 		s.reads+2, poolFactor*s.reads+2)
 }
 
@@ -89,7 +89,7 @@ func (s *shard) needs() string {
 type behind struct{}
 
 func (behind) Error() string {
-	return "the server lacks the last writes that were acknowledged, as an asynchronous standby does that was promoted: open the shard again, to go on with what is there"
+	return "the server has lost the latest acknowledged writes (was an asynchronous standby promoted?): open the shard again to continue with the remaining data"
 }
 
 // Is reports whether target is engine.ErrLost.

@@ -131,9 +131,9 @@ func (s *shard) holding(ctx context.Context, db RowQuerier) (h holding, err erro
 
 func (h holding) String() string {
 	if h.owner == nil {
-		return "others write to it"
+		return "other processes are writing to the shard"
 	}
-	return fmt.Sprintf("the process %x at %q owns it, and its lease has %v left", *h.owner, h.addr, max(h.left, 0).Round(time.Millisecond))
+	return fmt.Sprintf("the shard is owned by process %x at %q, whose lease expires in %v", *h.owner, h.addr, max(h.left, 0).Round(time.Millisecond))
 }
 
 // take makes this node the owner of the shard or, in shared mode, lets all nodes write. It waits up

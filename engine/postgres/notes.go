@@ -13,7 +13,7 @@ func (w *writer) setNote(ctx context.Context, name string, value []byte, swap bo
 		var b pgx.Batch
 		w.fence(&b, 0, 0, &r)
 		if swap {
-			b.Queue(w.shard.sql("SELECT @.refuse('SV001', 'the note has another value') WHERE (SELECT value FROM @.notes WHERE name = $1) IS DISTINCT FROM $2::bytea"), []byte(name), old)
+			b.Queue(w.shard.sql("SELECT @.refuse('SV001', 'the note does not have the expected value') WHERE (SELECT value FROM @.notes WHERE name = $1) IS DISTINCT FROM $2::bytea"), []byte(name), old)
 		}
 		if value == nil {
 			b.Queue(w.shard.sql("DELETE FROM @.notes WHERE name = $1"), []byte(name))

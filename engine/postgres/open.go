@@ -80,7 +80,7 @@ func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 	w.tracking = e.shard.added[changedColumn].Load() && e.shard.added[trackedColumn].Load()
 	e.report.Clean = true
 	if o.ReadOnly {
-		e.report.ReadOnly = fmt.Errorf("%w: it was opened with Options.ReadOnly", engine.ErrReadOnly)
+		e.report.ReadOnly = fmt.Errorf("%w: the shard was opened with Options.ReadOnly", engine.ErrReadOnly)
 	} else if err = w.within(ctx, o.Wait, func(ctx context.Context) (err error) {
 		e.report.Clean, err = w.open(ctx, c, o)
 		return err
@@ -128,7 +128,7 @@ func (w *writer) within(ctx context.Context, more time.Duration, do func(context
 	defer cancel()
 	err := do(within)
 	if err != nil && within.Err() != nil && ctx.Err() == nil {
-		return fmt.Errorf("%w: no answer within %v: %s: %w", engine.ErrUnavailable, limit, w.shard.needs(), err)
+		return fmt.Errorf("%w: no response within %v: %s: %w", engine.ErrUnavailable, limit, w.shard.needs(), err)
 	}
 	return err
 }

@@ -74,15 +74,15 @@ func (o *Options) complete() error {
 	}
 	switch {
 	case len(o.Shard) > maxShard || strings.ContainsAny(o.Shard, "\x00$"):
-		return fmt.Errorf("Options.Shard %q: a name of at most %d bytes without zero bytes and $ is needed", o.Shard, maxShard)
+		return fmt.Errorf("invalid Options.Shard %q: use a name of at most %d bytes, without zero bytes or $", o.Shard, maxShard)
 	case strings.HasPrefix(o.Shard, "pg_"):
-		return fmt.Errorf("Options.Shard %q: PostgreSQL keeps names that start with pg_ for itself", o.Shard)
+		return fmt.Errorf("invalid Options.Shard %q: PostgreSQL reserves names that start with pg_", o.Shard)
 	case o.Shared && o.ReadOnly:
-		return errors.New("Options.Shared and Options.ReadOnly exclude each other: what is read only does not write")
+		return errors.New("cannot set both Options.Shared and Options.ReadOnly: Shared is only for engines that write")
 	case o.Lease < time.Second:
-		return fmt.Errorf("Options.Lease is %v: at least 1s is needed", o.Lease)
+		return fmt.Errorf("Options.Lease is %v: use at least 1s", o.Lease)
 	case o.Timeout < 0:
-		return fmt.Errorf("Options.Timeout is %v: use a time above zero, or 0 for the default", o.Timeout)
+		return fmt.Errorf("Options.Timeout is %v: use a positive duration, or 0 for the default", o.Timeout)
 	case o.MaxStep < 1<<20 || o.MaxStep > maxMaxStep:
 		return fmt.Errorf("Options.MaxStep is %d: use %d to %d bytes, or 0 for the default", o.MaxStep, 1<<20, maxMaxStep)
 	}

@@ -135,7 +135,7 @@ func (s *shard) format(ctx context.Context, c *pgx.Conn) (format int, exists boo
 	case err != nil, tables == 0:
 		return 0, exists, err
 	case !ours:
-		return 0, exists, fmt.Errorf("%w: the schema has tables of something else", engine.ErrForeign)
+		return 0, exists, fmt.Errorf("%w: the schema contains tables that do not belong to savepoint", engine.ErrForeign)
 	}
 	err = c.QueryRow(ctx, s.sql("SELECT format FROM @.state")).Scan(&format)
 	return format, exists, err
@@ -148,11 +148,11 @@ func (s *shard) migrate(ctx context.Context, c *pgx.Conn, readOnly bool) (create
 	case err != nil, format == len(migrations):
 		return false, err
 	case format > len(migrations):
-		return false, fmt.Errorf("%w: it has format %d, and this version knows up to %d", engine.ErrNewer, format, len(migrations))
+		return false, fmt.Errorf("%w: the shard has format %d, but this version supports only formats up to %d", engine.ErrNewer, format, len(migrations))
 	case readOnly && format == 0:
-		return false, fmt.Errorf("%w: nobody has opened it for writing yet", fs.ErrNotExist)
+		return false, fmt.Errorf("%w: the shard has never been opened for writing", fs.ErrNotExist)
 	case readOnly:
-		return false, fmt.Errorf("it has format %d, and this version reads %d: open it once for writing", format, len(migrations))
+		return false, fmt.Errorf("the shard has format %d, but this version reads format %d: open it once for writing to upgrade it", format, len(migrations))
 	}
 	tx, err := c.Begin(ctx)
 	if err != nil {

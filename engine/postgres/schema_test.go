@@ -36,12 +36,12 @@ func TestOpen_Refuses(t *testing.T) {
 		"no rights":             {c.urlAs("nobody", "postgres", ""), postgres.Options{}, fs.ErrPermission, "the role needs"},
 		"tables of others":      {c.url(""), postgres.Options{Shard: "foreigner"}, engine.ErrForeign, `"foreigner"`},
 		"another table state":   {c.url(""), postgres.Options{Shard: "other"}, engine.ErrForeign, `"other"`},
-		"nothing to read":       {c.url(""), postgres.Options{Shard: "new", ReadOnly: true}, fs.ErrNotExist, "nobody has opened it"},
+		"nothing to read":       {c.url(""), postgres.Options{Shard: "new", ReadOnly: true}, fs.ErrNotExist, "has never been opened for writing"},
 		"loses what is written": {c.url("&synchronous_commit=off"), postgres.Options{}, nil, "synchronous_commit = off"},
 		"name too long":         {c.url(""), postgres.Options{Shard: fmt.Sprintf("%064d", 1)}, nil, "Options.Shard"},
 		"$ in the name":         {c.url(""), postgres.Options{Shard: "a$b"}, nil, "Options.Shard"},
 		"short lease":           {c.url(""), postgres.Options{Lease: time.Millisecond}, nil, "Options.Lease"},
-		"shared and read only":  {c.url(""), postgres.Options{Shared: true, ReadOnly: true}, nil, "exclude each other"},
+		"shared and read only":  {c.url(""), postgres.Options{Shared: true, ReadOnly: true}, nil, "cannot set both Options.Shared and Options.ReadOnly"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := postgres.Open(t.Context(), x.url, x.o)

@@ -108,7 +108,7 @@ func (w *writer) begin(ctx context.Context, c *pgx.Conn, first bool) error {
 			off = "synchronous_commit"
 		}
 		if off != "" {
-			return fmt.Errorf("the server has %s = off, and loses acknowledged writes when its machine fails: set it to on, or set Options.AcceptLoss", off)
+			return fmt.Errorf("the server has %s = off, so it can lose acknowledged writes if its host fails: set it to on, or set Options.AcceptLoss", off)
 		}
 		if commit == "off" {
 			commit = "on"
@@ -166,7 +166,7 @@ func (s *shard) checkSession(ctx context.Context, c *pgx.Conn) error {
 	return nil
 }
 
-var errPooled = errors.New("the URL leads to a pgbouncer that shares its connections between programs: set pool_mode = session there, or use the URL of the server")
+var errPooled = errors.New("the URL points to a pgbouncer that shares server connections between clients: set pool_mode = session in pgbouncer, or connect to the server directly")
 
 // notice records a warning from the server. A warning during a commit means that the standby may
 // not have the transaction.
@@ -181,5 +181,5 @@ func (w *writer) warned() error {
 	if w.warning.Load() == nil {
 		return nil
 	}
-	return fmt.Errorf("the server has warned: %s", *w.warning.Swap(nil))
+	return fmt.Errorf("warning from the server: %s", *w.warning.Swap(nil))
 }

@@ -131,7 +131,7 @@ func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change, tracking bool
 			) AS x(kind, schema, phase, deleted, n) GROUP BY 1, 2, 3, 4 HAVING sum(x.n) <> 0
 			ON CONFLICT (kind, schema, phase, deleted) DO UPDATE SET machines = c.machines + EXCLUDED.machines
 		)
-		SELECT @.refuse('SV001', 'a machine is not where the writer expects it') WHERE (SELECT count(*) FROM u) <> cardinality($1::bytea[])`),
+		SELECT @.refuse('SV001', 'the head of a machine differs from what the writer expects') WHERE (SELECT count(*) FROM u) <> cardinality($1::bytea[])`),
 		h.keys, h.tokens, h.phases, h.heads, h.seqs, h.offsets, h.kinds, h.schemas, h.deleted, h.crcs, expects, was, cuts, drops, int64(p.positions), withEvent)
 }
 

@@ -110,7 +110,7 @@ func (e *Engine) upgrade(ctx context.Context) {
 		}
 		forbidden := codeOf(err) == codeForbidden
 		if forbidden {
-			err = fmt.Errorf("open the shard with the role that owns its tables, until they are added: %w", err)
+			err = fmt.Errorf("open the shard with the role that owns its tables until the indexes have been added: %w", err)
 		}
 		if forbidden || wait == time.Minute && !warned && !errors.Is(err, errUpgradeBusy) {
 			slog.Warn("postgres: cannot add indexes to the shard; queries by time and followers' lists remain slow", "shard", e.shard.name, "error", err)

@@ -27,7 +27,7 @@ func headChecksum(machine string, seq uint64, token, bytes []byte) int32 {
 	return int32(crc32.Update(uint32(checksum(machine, seq, bytes)), castagnoli, token))
 }
 
-var errChecksum = errors.New("its bytes are not those that were written: the checksum differs")
+var errChecksum = errors.New("checksum mismatch: the stored bytes differ from those that were written")
 
 func damage(machine, part string, seq uint64) error {
 	return &engine.Damage{Machine: machine, Part: part, Seq: seq, Why: errChecksum}

@@ -141,7 +141,7 @@ func sleep(ctx context.Context, d time.Duration) {
 // refused returns the error for a writer that is not allowed to write.
 func (w *writer) refused() error {
 	if w.lease == nil {
-		return fmt.Errorf("%w: a process owns the shard, and no other one may write", engine.ErrLocked)
+		return fmt.Errorf("%w: the shard is owned by another process, and only its owner may write", engine.ErrLocked)
 	}
 	return w.lease.end(engine.ErrLost)
 }
@@ -225,7 +225,7 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 		return false, r, err
 	}
 	if epoch <= w.epoch && sent {
-		return false, r, errors.New("the row of this process in the table nodes is gone")
+		return false, r, errors.New("this process's row is missing from the nodes table")
 	}
 	if w.append, err = w.prepareAppend(ctx, c); err != nil {
 		return false, r, err

@@ -149,7 +149,7 @@ func TestRefusal_NoRights(t *testing.T) {
 	require.NoError(t, e.Close())
 	_, err = etcd.Open(ctx, client, etcd.Options{Shard: "other"})
 	require.ErrorIs(t, err, fs.ErrPermission)
-	require.ErrorContains(t, err, "all keys that start with the name of the shard")
+	require.ErrorContains(t, err, "all keys that start with the shard's name")
 }
 
 // TestHealth: while no answer comes from the cluster, the health says so at once.
