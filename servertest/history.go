@@ -78,7 +78,7 @@ func (h *history) requireLinearizable(t *testing.T) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	require.NotEmpty(t, h.ops)
-	require.Equal(t, porcupine.Ok, porcupine.CheckOperationsTimeout(model, h.ops, time.Minute), "no order explains the %d answers", len(h.ops))
+	require.Equal(t, porcupine.Ok, porcupine.CheckOperationsTimeout(model, h.ops, time.Minute), "the history of %d calls is not linearizable", len(h.ops))
 }
 
 // model is the sequential specification of one ledger.

@@ -121,7 +121,7 @@ func testDifferentMachines(s *servers) {
 			break
 		}
 	}
-	require.Equal(s, 2*machines*each, n, "the feed has the records of both")
+	require.Equal(s, 2*machines*each, n, "the feed contains the records of both servers")
 }
 
 func testLoad(s *servers) {
@@ -133,7 +133,7 @@ func testLoad(s *servers) {
 			require.NoError(s, h.load(s.Context(), a.Store, "m"))
 			require.NoError(s, h.load(s.Context(), b.Store, "m"))
 			require.NoError(s, a.View(s.Context(), "m", func(st *savepoint.State[ledger]) error {
-				assert.Equal(s, 2*n+i+1, st.Value.N, "what one acknowledged, all see")
+				assert.Equal(s, 2*n+i+1, st.Value.N, "a write that one server acknowledged is visible on all servers")
 				return nil
 			}))
 		}
@@ -176,8 +176,8 @@ func testAtOnce(s *servers, goroutines int) {
 		}
 	}
 	wg.Wait()
-	s.Logf("%d added, %d refused for a conflict", acked.Load(), refused.Load())
-	require.Less(s, refused.Load(), int64(400/20), "writes that the caller has to make again")
+	s.Logf("%d added, %d rejected with a conflict", acked.Load(), refused.Load())
+	require.Less(s, refused.Load(), int64(400/20), "writes that the caller has to retry")
 	s.requireSound(kindOf("ledger", savepoint.Hybrid), "m", int(acked.Load()))
 	h.requireLinearizable(s.T)
 }
@@ -190,7 +190,7 @@ func testGo(s *servers) {
 	}
 	acks := []*savepoint.Ack{a.Go(s.Context(), "m", added{"a", "2"}), a.Go(s.Context(), "m", added{"a", "3"})}
 	for _, ack := range acks {
-		require.NoError(s, ack.Err(), "a machine that is not in use is compared first")
+		require.NoError(s, ack.Err(), "an idle machine is compared with the store before it is used")
 	}
 	s.requireSound(kindOf("ledger", savepoint.Hybrid), "m", 4)
 }
@@ -257,7 +257,7 @@ func testKinds(s *servers) {
 	for _, c := range counts {
 		machines[c.Kind] += c.Machines
 	}
-	require.Len(s, machines, 60, "each kind has a number, and no other one has it")
+	require.Len(s, machines, 60, "each kind has a unique number")
 	two := 0
 	for kind, n := range machines {
 		require.LessOrEqual(s, n, int64(2), "kind %d", kind)
@@ -265,7 +265,7 @@ func testKinds(s *servers) {
 			two++
 		}
 	}
-	require.Equal(s, 20, two, "a kind that both have registered has one number")
+	require.Equal(s, 20, two, "a kind that both servers registered has a single number")
 }
 
 func testPurged(s *servers) {
@@ -326,11 +326,11 @@ func testSnapshotOnly(s *servers) {
 		want = 3
 	} else {
 		require.ErrorIs(s, ack.Err(), savepoint.ErrConflict)
-		require.Error(s, flushed, "Flush tells that something was not stored")
+		require.Error(s, flushed, "Flush reports that a write was not stored")
 	}
 	st, err := a.Load(s.Context(), "m")
 	require.NoError(s, err)
-	require.Equal(s, want, st.Value.N, "what was not stored is gone from memory")
+	require.Equal(s, want, st.Value.N, "a write that was not stored is discarded from memory")
 	l := s.requireSound(k, "m", want)
 	require.Equal(s, 1, l.Who["b"])
 }
@@ -368,7 +368,7 @@ func testAcross(s *servers) {
 		})
 	}
 	wg.Wait()
-	s.Logf("%d stored, %d refused for a conflict", acked.Load(), refused.Load())
+	s.Logf("%d stored, %d rejected with a conflict", acked.Load(), refused.Load())
 	require.Less(s, refused.Load(), int64(10))
 	k := kindOf("ledger", savepoint.Hybrid)
 	l, r := s.requireSound(k, "l", int(acked.Load())), s.requireSound(k, "r", int(acked.Load()))

@@ -115,7 +115,7 @@ func (f *FSM) Transition() error {
 	f.mu.Unlock()
 	if p == nil {
 		if next := f.AvailableTransitions(); len(next) > 0 && f.Cannot(next[0]) {
-			return fmt.Errorf("complete a transition of %s %q: a callback has begun it through Event.FSM, which stores nothing", f.store.Kind(), f.id)
+			return fmt.Errorf("complete a transition of %s %q: a callback started it through Event.FSM, which stores nothing", f.store.Kind(), f.id)
 		}
 		return f.FSM.Transition()
 	}

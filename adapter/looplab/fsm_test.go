@@ -268,7 +268,7 @@ func TestFSM_MetadataThatWouldChange(t *testing.T) {
 	d := door(t, s, fsm.Callbacks{"after_open": func(_ context.Context, e *fsm.Event) { e.FSM.SetMetadata("count", 1) }}, "count")
 	d.SetMetadata("count", 1)
 	err := d.Event(t.Context(), "open")
-	assert.ErrorContains(t, err, `fire open at door "d-1": the metadata "count" has the type int`)
+	assert.ErrorContains(t, err, `fire open at door "d-1": metadata "count" has type int`)
 	assert.Equal(t, "closed", d.Current())
 	assert.Empty(t, stored(t, s))
 	d.DeleteMetadata("count")

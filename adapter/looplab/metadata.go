@@ -20,7 +20,7 @@ func (f *FSM) metadata() (map[string]any, error) {
 		switch value.(type) {
 		case string, bool, int64, float64:
 		default:
-			return nil, fmt.Errorf("the metadata %q has the type %T, which would come back as another one: use a string, bool, int64 or float64", key, value)
+			return nil, fmt.Errorf("metadata %q has type %T, which would be loaded as a different type: use a string, bool, int64 or float64", key, value)
 		}
 		if now == nil {
 			now = map[string]any{}

@@ -95,7 +95,7 @@ func (s *Store) load(ctx context.Context, id string) (State, error) {
 func (s *Store) save(ctx context.Context, id, from string, ev savepoint.Event[State]) error {
 	_, err := s.Update(context.WithoutCancel(ctx), id, func(m *savepoint.Machine[State]) error {
 		if have := m.State().State; have != from {
-			return fmt.Errorf("%w: the FSM is in state %s and the stored machine in %s, because another FSM was used for it, or SetState: get a new FSM from the Store",
+			return fmt.Errorf("%w: the FSM is in state %s but the stored machine is in state %s, because another FSM has changed it or SetState was called: get a new FSM from the Store",
 				savepoint.ErrConflict, from, have)
 		}
 		return m.Append(ev)

@@ -94,7 +94,7 @@ func (m *Machine) load(ctx context.Context) (stateless.State, []any, error) {
 func (m *Machine) save(ctx context.Context, to stateless.State, args ...any) error {
 	f := firingOf(ctx)
 	if f == nil || f.machine != m {
-		return fmt.Errorf("fire at %s %q: the trigger was fired through the StateMachine of a Machine: call Fire or FireCtx of the Machine itself",
+		return fmt.Errorf("fire at %s %q: the trigger was fired through the Machine's embedded StateMachine: call Fire or FireCtx of the Machine itself",
 			m.store.Kind(), m.id)
 	}
 	return f.store(ctx, to, args)

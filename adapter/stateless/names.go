@@ -17,7 +17,7 @@ type names struct{ of reflect.Type }
 func namesOf(state any) (names, error) {
 	t := reflect.TypeOf(state)
 	if t == nil {
-		return names{}, fmt.Errorf("the initial state is nil: use a constant of the type of your states")
+		return names{}, fmt.Errorf("the initial state is nil: use a constant of your state type")
 	}
 	_, reads := reflect.New(t).Interface().(encoding.TextUnmarshaler)
 	_, writes := state.(encoding.TextMarshaler)
@@ -27,27 +27,27 @@ func namesOf(state any) (names, error) {
 	case t.Kind() == reflect.String, t.Kind() != reflect.Pointer && t.Comparable() && reads && writes, isInt && named:
 		return names{t}, nil
 	case isInt:
-		return names{}, fmt.Errorf("states of the type %v have no names, and their numbers would mean other states once a constant is inserted: "+
-			"give the type a method String (go run golang.org/x/tools/cmd/stringer writes it)", t)
+		return names{}, fmt.Errorf("states of type %v have no names, and inserting a constant would change the meaning of their numbers: "+
+			"give the type a String method (go run golang.org/x/tools/cmd/stringer generates one)", t)
 	}
-	return names{}, fmt.Errorf("states of the type %v have no names: use a type of strings, or give it the methods MarshalText and UnmarshalText", t)
+	return names{}, fmt.Errorf("states of type %v have no names: use a string type, or give the type MarshalText and UnmarshalText methods", t)
 }
 
 // name returns the name of a state, after checking that the name converts back to the same state.
 func (n names) name(state any) (string, error) {
 	if t := reflect.TypeOf(state); t != n.of {
-		return "", fmt.Errorf("the state %v has the type %v, and the initial state has %v: use one type for all states", state, t, n.of)
+		return "", fmt.Errorf("state %v has type %v, but the initial state has type %v: use one type for all states", state, t, n.of)
 	}
 	name, err := n.text(state)
 	if err != nil {
-		return "", fmt.Errorf("the name of a state of the type %v: %w", n.of, err)
+		return "", fmt.Errorf("get the name of a state of type %v: %w", n.of, err)
 	}
 	back, err := n.state(name)
 	if err != nil {
-		return "", fmt.Errorf("the state %v of the type %v cannot be found again by its name: %w", state, n.of, err)
+		return "", fmt.Errorf("state %v of type %v cannot be restored from its name: %w", state, n.of, err)
 	}
 	if back != state {
-		return "", fmt.Errorf("two states of the type %v have the name %q: give each its own", n.of, name)
+		return "", fmt.Errorf("two states of type %v are named %q: give each a unique name", n.of, name)
 	}
 	return name, nil
 }
@@ -78,7 +78,7 @@ func (n names) state(name string) (any, error) {
 	}
 	if u, ok := v.Interface().(encoding.TextUnmarshaler); ok {
 		if err := u.UnmarshalText([]byte(name)); err != nil {
-			return nil, fmt.Errorf("the state %q as %v: %w", name, n.of, err)
+			return nil, fmt.Errorf("parse state %q as %v: %w", name, n.of, err)
 		}
 		return v.Elem().Interface(), nil
 	}
@@ -95,5 +95,5 @@ func (n names) state(name string) (any, error) {
 			return number.Interface(), nil
 		}
 	}
-	return nil, fmt.Errorf("no constant of the type %v has the name %q: if it was renamed, add a savepoint.Migration of the state", n.of, name)
+	return nil, fmt.Errorf("no constant of type %v is named %q: if it was renamed, add a savepoint.Migration for the state", n.of, name)
 }

@@ -43,7 +43,7 @@ func TestRegister_Integers(t *testing.T) {
 	lampNames = []string{"off", "dimmed", "shining", "broken"}
 	run(func(m *stateless.Machine) {
 		_, err := m.State(t.Context())
-		assert.ErrorContains(t, err, `load lamp "l-1": no constant of the type stateless_test.lamp has the name "on"`)
+		assert.ErrorContains(t, err, `load lamp "l-1": no constant of type stateless_test.lamp is named "on"`)
 	})
 }
 
@@ -72,14 +72,14 @@ func TestRegister_Types(t *testing.T) {
 		{initial: "A", next: "B"},
 		{initial: word("A"), next: word("B")},
 		{initial: seat{1, 2}, next: seat{3, 4}},
-		{initial: word("A"), next: "B", unstored: "the state B has the type string, and the initial state has stateless_test.word"},
-		{initial: twins(0), next: twins(1), unstored: `have the name "twin"`},
+		{initial: word("A"), next: "B", unstored: "state B has type string, but the initial state has type stateless_test.word"},
+		{initial: twins(0), next: twins(1), unstored: `are named "twin"`},
 		{initial: lamp(0), next: lamp(9), unstored: "index out of range"},
-		{initial: twins(-1), refused: `have the name "twin"`},
-		{initial: plain(0), refused: "give the type a method String"},
-		{initial: 0, refused: "give the type a method String"},
-		{initial: true, refused: "use a type of strings"},
-		{initial: &seat{}, refused: "use a type of strings"},
+		{initial: twins(-1), refused: `are named "twin"`},
+		{initial: plain(0), refused: "give the type a String method"},
+		{initial: 0, refused: "give the type a String method"},
+		{initial: true, refused: "use a string type"},
+		{initial: &seat{}, refused: "use a string type"},
 		{initial: nil, refused: "the initial state is nil"},
 	} {
 		t.Run(fmt.Sprintf("%T(%[1]v) to %T", c.initial, c.next), func(t *testing.T) {

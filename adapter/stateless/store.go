@@ -92,7 +92,7 @@ func (s *Store) save(ctx context.Context, id, from string, f Fired) error {
 	}
 	_, err := s.Update(context.WithoutCancel(ctx), id, func(m *savepoint.Machine[State]) error {
 		if have := m.State().State; have != from {
-			return fmt.Errorf("%w: the machine has gone from state %s to %s meanwhile; fire again if that is still right",
+			return fmt.Errorf("%w: a concurrent write moved the machine from state %s to %s; fire the trigger again if it still applies",
 				savepoint.ErrConflict, from, have)
 		}
 		return m.Append(f)
