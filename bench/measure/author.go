@@ -80,7 +80,7 @@ type Authored struct {
 func Author(dir string, games int, shape string, duration time.Duration) (r Authored, err error) {
 	rate := Shapes[shape]
 	if rate == nil {
-		return r, fmt.Errorf("no shape %q", shape)
+		return r, fmt.Errorf("unknown shape %q", shape)
 	}
 	db, err := savepoint.Open(filepath.Join(dir, "game.db"), nil)
 	if err != nil {
@@ -269,7 +269,7 @@ func (h *authorWorker) contest(id string, seq uint64, due time.Time) error {
 		won = 1
 	}
 	if errs[won] != nil || !errors.Is(errs[1-won], savepoint.ErrConflict) {
-		return fmt.Errorf("of two moves after seq %d one must be refused: %w", seq, errors.Join(errs[:]...))
+		return fmt.Errorf("one of two concurrent moves after seq %d must be rejected: %w", seq, errors.Join(errs[:]...))
 	}
 	h.r.Latencies[Refused].Add(took[1-won])
 	return nil

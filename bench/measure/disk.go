@@ -111,7 +111,7 @@ func (p *Probe) Calm() bool {
 }
 
 func (p *Probe) String() string {
-	return fmt.Sprintf("a synced write of 4 KiB takes %v when the disk is calm; %d cells started when it was not", p.best.Round(time.Microsecond), p.Busy)
+	return fmt.Sprintf("a synced write of 4 KiB takes %v when the disk is idle; %d cells started while it was busy", p.best.Round(time.Microsecond), p.Busy)
 }
 
 // Close removes the file.

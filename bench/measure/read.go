@@ -23,7 +23,7 @@ type Reading struct {
 }
 
 // ErrNoReading means that a store cannot find one machine's events without reading all.
-var ErrNoReading = errors.New("has no way to read one machine")
+var ErrNoReading = errors.New("cannot read a single machine")
 
 // Read fills a store and returns its loads per second.
 func Read(p peer.Peer, dir string, load *workload.Load, o Reading) (rate float64, err error) {

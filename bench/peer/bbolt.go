@@ -39,7 +39,7 @@ func openBolt(dir string, _ *workload.Load) (Store, error) {
 	})
 }
 
-func (s *boltStore) Start(*Append) (Pending, error) { panic("peer: bbolt is used in batches") }
+func (s *boltStore) Start(*Append) (Pending, error) { panic("peer: bbolt supports only Batch") }
 
 func (s *boltStore) Batch(as []*Append) error {
 	return s.db.Update(func(tx *bbolt.Tx) error {

@@ -39,7 +39,7 @@ type Reporter interface{ OpenReport() engine.OpenReport }
 // OpenReport returns the report of the engine.
 func (s *engineStore) OpenReport() engine.OpenReport { return s.engine.(Reporter).OpenReport() }
 
-func (s *engineStore) Start(*Append) (Pending, error) { panic("peer: an engine is used in batches") }
+func (s *engineStore) Start(*Append) (Pending, error) { panic("peer: an engine supports only Batch") }
 
 func (s *engineStore) Batch(as []*Append) error {
 	if n := len(as); cap(s.steps) < n {

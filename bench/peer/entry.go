@@ -18,7 +18,7 @@ func appendEntry(to []byte, a *Append) []byte {
 	return append(to, a.Event.Bytes...)
 }
 
-var errEntry = errors.New("entry of a log is damaged")
+var errEntry = errors.New("corrupt log entry")
 
 // readEntry returns the machine and seq of an entry.
 func readEntry(b []byte) (machine string, seq uint64, err error) {

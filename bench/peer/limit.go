@@ -54,7 +54,7 @@ func preallocate(path string, size int64) error {
 	return err
 }
 
-func (s *limitStore) Start(*Append) (Pending, error) { panic("peer: the limit is used in batches") }
+func (s *limitStore) Start(*Append) (Pending, error) { panic("peer: limit supports only Batch") }
 
 func (s *limitStore) Batch(as []*Append) error {
 	s.scratch = s.scratch[:0]

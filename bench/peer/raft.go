@@ -29,7 +29,7 @@ func (s *raftStore) start() (err error) {
 	return err
 }
 
-func (s *raftStore) Start(*Append) (Pending, error) { panic("peer: a log is used in batches") }
+func (s *raftStore) Start(*Append) (Pending, error) { panic("peer: a log supports only Batch") }
 
 func (s *raftStore) Batch(as []*Append) error {
 	n, now := 0, time.Now()

@@ -125,7 +125,7 @@ func openSQLite(driver, path string) (Store, error) {
 	})
 }
 
-func (s *sqliteStore) Start(*Append) (Pending, error) { panic("peer: SQLite is used in batches") }
+func (s *sqliteStore) Start(*Append) (Pending, error) { panic("peer: SQLite supports only Batch") }
 
 func (s *sqliteStore) Batch(as []*Append) error { return inTransaction(&s.sqliteDB, as, s.one) }
 

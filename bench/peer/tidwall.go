@@ -34,7 +34,7 @@ func openTidwall(dir string, _ *workload.Load) (Store, error) {
 	return s, nil
 }
 
-func (s *tidwallStore) Start(*Append) (Pending, error) { panic("peer: a log is used in batches") }
+func (s *tidwallStore) Start(*Append) (Pending, error) { panic("peer: a log supports only Batch") }
 
 func (s *tidwallStore) Batch(as []*Append) error {
 	s.batch.Clear()

@@ -85,5 +85,5 @@ func New(name string, machines, events int, path string) (*Load, error) {
 	case "random":
 		return random(machines, events)
 	}
-	return nil, fmt.Errorf("no payload %q: use one of %v", name, Ways)
+	return nil, fmt.Errorf("unknown payload %q: use one of %v", name, Ways)
 }

@@ -23,7 +23,7 @@ import (
 func main() {
 	addr := flag.String("http", "127.0.0.1:8080", "the `address` to listen on")
 	path := flag.String("db", "games.db", "the database `file`")
-	turnTime := flag.Duration("turn", 30*time.Second, "the time for a move at new tables")
+	turnTime := flag.Duration("turn", 30*time.Second, "the time limit for a move at new tables")
 	flag.Parse()
 
 	// Every save is durable, so the server can stop at any time without closing the database.

@@ -46,7 +46,7 @@ func (f *fleet) run(ctx context.Context) error {
 		if err == nil {
 			f.balance(ctx, share, free)
 		} else if ctx.Err() == nil {
-			log.Printf("the database does not answer: %v", err)
+			log.Printf("the database is not responding: %v", err)
 		}
 		select {
 		case <-tick:
@@ -57,7 +57,7 @@ func (f *fleet) run(ctx context.Context) error {
 	defer cancel()
 	_, err := f.db.Exec(last, "DELETE FROM servers WHERE addr = $1", f.addr)
 	f.tasks.Wait()
-	log.Print("has given all shards back")
+	log.Print("released all shards")
 	return err
 }
 

@@ -27,10 +27,10 @@ func run(ctx context.Context, args []string) error {
 		return errors.New(usage)
 	}
 	f := flag.NewFlagSet("cluster "+args[0], flag.ExitOnError)
-	db := f.String("db", os.Getenv("DATABASE_URL"), "server, gateway: the `URL` of PostgreSQL; the default is $DATABASE_URL")
-	addr := f.String("addr", "127.0.0.1:7000", "the `address` of the server or the gateway; play: that of the gateway")
-	lease := f.Duration("lease", 5*time.Second, "server: how long the games of a server that was killed wait for another one")
-	players := f.Int("players", 100, "play: the number of players, each in a game of its own")
+	db := f.String("db", os.Getenv("DATABASE_URL"), "server, gateway: the PostgreSQL `URL`; the default is $DATABASE_URL")
+	addr := f.String("addr", "127.0.0.1:7000", "server, gateway: the `address` to listen on; play: the gateway's address")
+	lease := f.Duration("lease", 5*time.Second, "server: how long the games of a killed server wait before another server takes over")
+	players := f.Int("players", 100, "play: the number of players, each in a separate game")
 	think := f.Duration("think", 200*time.Millisecond, "play: how long a player thinks about a move")
 	if err := f.Parse(args[1:]); err != nil {
 		return err

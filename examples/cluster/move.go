@@ -37,7 +37,7 @@ func (m Move) event() (game.Event, error) {
 	case "played":
 		return game.Played{Seat: seat, Pieces: m.Pieces}, nil
 	}
-	return nil, fmt.Errorf("%q is not a move of a player", m.Name)
+	return nil, fmt.Errorf("%q is not a move that a player can make", m.Name)
 }
 
 // moveOf returns the Move that makes the event in the game at seq.

@@ -82,9 +82,9 @@ func (p *player) connect(ctx context.Context) (over bool, err error) {
 func (p *player) see(v View) error {
 	switch {
 	case v.Refused != "":
-		return fmt.Errorf("the move %+v was refused: %s", *p.move, v.Refused)
+		return fmt.Errorf("the move %+v was rejected: %s", *p.move, v.Refused)
 	case v.Seq < p.seq:
-		return fmt.Errorf("it went back from move %d to %d: acknowledged moves are lost", p.seq, v.Seq)
+		return fmt.Errorf("the game went back from move %d to move %d: acknowledged moves were lost", p.seq, v.Seq)
 	case p.move != nil && v.Seq > p.move.Seq:
 		p.acked(*p.move, time.Since(p.since))
 		p.move = nil

@@ -30,7 +30,7 @@ func serve(ctx context.Context, url, addr string, lease time.Duration) error {
 	server := &http.Server{Handler: mux}
 	go server.Serve(listener)
 	defer server.Close()
-	log.Printf("listens on %s", f.addr)
+	log.Printf("listening on %s", f.addr)
 	return f.run(ctx)
 }
 
@@ -40,7 +40,7 @@ func (f *fleet) connect(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
 	s := f.open(shardOf(id))
 	if s == nil {
-		http.Error(w, "another server has this game: ask the gateway again", http.StatusMisdirectedRequest)
+		http.Error(w, "this server does not own the game: reconnect through the gateway", http.StatusMisdirectedRequest)
 		return
 	}
 	conn, err := websocket.Accept(w, r, nil)

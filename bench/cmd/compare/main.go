@@ -27,7 +27,7 @@ import (
 type config struct {
 	dir, out       string
 	quick, million bool
-	grown          int // the growth scenario has only stores of so many machines; 0 = all
+	grown          int // the growth scenario measures only stores with this many machines; 0 = all
 	only           []string
 	payloads       []string
 	peers          []peer.Peer
@@ -68,7 +68,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	defer os.RemoveAll(c.dir)
 	kind, memory := measure.Device(c.dir)
 	if memory {
-		return fmt.Errorf("%s is in a file system of type %s, which is not durable: name a directory on a disk with -dir", c.dir, kind)
+		return fmt.Errorf("%s is on a file system of type %s, which is not durable: specify a directory on a disk with -dir", c.dir, kind)
 	}
 	if c.profile != "" {
 		f, err := os.Create(c.profile)
@@ -102,23 +102,23 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.Int64Var(&peer.Journal, "journal", 0, "size of savepoint's journal in bytes (Options.Journal); 0 = its default")
 	f.Int64Var(&peer.Cache, "cache", 0, "Cache.Bytes of "+peer.APIDefault+"; 0 = its default")
 	f.SetOutput(stderr)
-	f.StringVar(&c.dir, "dir", "", "directory on a real disk to store in (default: .data below the working directory)")
+	f.StringVar(&c.dir, "dir", "", "data directory, on a real disk (default: .data in the working directory)")
 	f.StringVar(&c.out, "out", "", "write Markdown and SVG charts to this directory, for example results")
-	f.IntVar(&c.grown, "grown", 0, "growth: only stores of so many machines; 0 = all")
+	f.IntVar(&c.grown, "grown", 0, "growth: measure only stores with this many machines; 0 = all")
 	f.BoolVar(&c.quick, "quick", false, "first results within a minute: 1 and 64 writers, 10,000 machines, two rounds")
-	f.BoolVar(&c.million, "million", false, "scenario open: a store of a million events too")
-	f.StringVar(&only, "only", "", "scenarios, with commas: "+strings.Join(scenarios, ", "))
-	f.StringVar(&payloads, "payload", "games", "payloads, with commas: "+strings.Join(workload.Ways, ", ")+", or all")
-	f.StringVar(&peers, "peers", "", "peers, with commas; ours are added if none of them is named (default all)")
-	f.StringVar(&writers, "writers", "1,8,64,512", "numbers of writers")
-	f.StringVar(&machines, "machines", "1,100,10000", "numbers of machines")
-	f.IntVar(&c.rounds, "rounds", 7, "rounds; figures that are quoted need seven")
+	f.BoolVar(&c.million, "million", false, "open, growth: also measure larger stores, with a million events or more")
+	f.StringVar(&only, "only", "", "comma-separated scenarios: "+strings.Join(scenarios, ", "))
+	f.StringVar(&payloads, "payload", "games", "comma-separated payloads: "+strings.Join(workload.Ways, ", ")+", or all")
+	f.StringVar(&peers, "peers", "", "comma-separated peers; savepoint's own are added if none of them is listed (default all)")
+	f.StringVar(&writers, "writers", "1,8,64,512", "comma-separated numbers of writers")
+	f.StringVar(&machines, "machines", "1,100,10000", "comma-separated numbers of machines")
+	f.IntVar(&c.rounds, "rounds", 7, "number of rounds; use at least seven for figures that you publish")
 	f.DurationVar(&c.duration, "duration", 2*time.Second, "duration of each cell")
 	f.DurationVar(&c.sustained, "sustained", 10*time.Second, "duration of each sustained cell, and of each shape of the author's load")
-	f.DurationVar(&c.wait, "wait", 5*time.Second, "how long to wait for a calm disk before each cell")
-	f.Uint64Var(&c.seed, "seed", 1, "seed of the order of the peers in each round")
-	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file of the recorded games")
-	f.StringVar(&c.traces, "traces", "", "tail: keep a trace in this directory whenever an append takes over 50 ms, for go tool trace")
+	f.DurationVar(&c.wait, "wait", 5*time.Second, "how long to wait for the disk to be idle before each cell")
+	f.Uint64Var(&c.seed, "seed", 1, "random seed for the order of the peers in each round")
+	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file that contains the recorded games")
+	f.StringVar(&c.traces, "traces", "", "tail: save a trace in this directory whenever an append takes over 50 ms, for go tool trace")
 	f.StringVar(&c.profile, "cpuprofile", "", "write a CPU profile of the whole run to this file")
 	if err := f.Parse(args); err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	}
 	for _, s := range c.only {
 		if !slices.Contains(scenarios, s) {
-			return nil, fmt.Errorf("no scenario %q: use some of %v", s, scenarios)
+			return nil, fmt.Errorf("unknown scenario %q: choose from %v", s, scenarios)
 		}
 	}
 	names := list(peers)
@@ -191,7 +191,7 @@ func numbers(text string) (ns []int, err error) {
 	for _, s := range list(text) {
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("%q is not a number above zero", s)
+			return nil, fmt.Errorf("%q is not a positive integer", s)
 		}
 		ns = append(ns, n)
 	}

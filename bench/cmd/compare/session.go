@@ -202,7 +202,7 @@ func (s *session) finish() error {
 		s.say("\nTime ran out: some cells have fewer rounds, or none.")
 	}
 	for _, f := range s.failed {
-		s.say("\nLeft out: %s", f)
+		s.say("\nOmitted: %s", f)
 	}
 	defer func() { // the last lines, whatever the files do
 		fmt.Fprintln(s.out)
