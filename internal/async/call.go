@@ -7,7 +7,7 @@ import "fmt"
 func Call(method string, fn func() error) <-chan error {
 	result := make(chan error, 1)
 	go func() {
-		err := fmt.Errorf("%s has ended its goroutine", method)
+		err := fmt.Errorf("%s called runtime.Goexit", method)
 		defer func() {
 			if v := recover(); v != nil {
 				err = fmt.Errorf("%s panicked: %v", method, v)

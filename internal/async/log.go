@@ -21,7 +21,7 @@ func NewLog(l *slog.Logger) (*Queue, *slog.Logger) {
 		h.to, h.least = l.Handler, math.MinInt
 	}
 	h.queue = NewQueue(maxLines, func(dropped, failed int64) {
-		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were lost, because the log handler was too slow or panicked", 0)
+		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because the log handler was too slow or panicked", 0)
 		r.Add("dropped", dropped, "failed", failed)
 		pass(h.to(), r)
 	})

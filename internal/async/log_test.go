@@ -78,7 +78,7 @@ func TestQueue_BadHandler(t *testing.T) {
 		var lines []string
 		told := int64(0)
 		for _, l := range h.lines {
-			if !strings.Contains(l, "were lost") {
+			if !strings.Contains(l, "were dropped") {
 				lines = append(lines, l)
 				continue
 			}

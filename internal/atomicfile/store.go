@@ -17,7 +17,7 @@ type Store struct{ Dir, Package string }
 func (s Store) Path(name string) (string, error) {
 	local := filepath.FromSlash(name)
 	if !filepath.IsLocal(local) || strings.HasPrefix(filepath.Base(local), ".") {
-		return "", fmt.Errorf("%s: %q is not the name of a file below a directory", s.Package, name)
+		return "", fmt.Errorf("%s: %q is not a valid file name inside the directory", s.Package, name)
 	}
 	return filepath.Join(s.Dir, local), nil
 }

@@ -148,7 +148,7 @@ func (m *Marks) Await(ctx context.Context, wait func(context.Context) error) err
 	return wait(ctx)
 }
 
-var errImpatient = errors.New("time to look at the stack")
+var errImpatient = errors.New("waited long enough to check for a nested call")
 
 // stack returns the names of the functions on the stack of the calling goroutine,
 // the innermost first.
@@ -199,7 +199,7 @@ func findNested(stack []string, number, own int) error {
 			if own--; own >= 0 {
 				continue
 			}
-			return fmt.Errorf("%w: %s in %s, which %s runs and this call waits for: make the call before it or after it",
+			return fmt.Errorf("%w: %s was called from %s, which %s is running, and would deadlock: move the call out of the callback",
 				ErrNested, call, function, outermost(stack[i+1:]))
 		case strings.HasPrefix(name, module+"."):
 			if found = function != ""; !found {

@@ -10,7 +10,7 @@ import (
 
 // ErrGaveWay is returned from a wait that would have blocked other calls. The caller must release
 // all its locks, wait for the one that it did not get, and start over.
-var ErrGaveWay = fmt.Errorf("%w: this call holds up others: return the error, and the callback runs again", ErrBusy)
+var ErrGaveWay = fmt.Errorf("%w: this call is blocking others: return this error so that the callback is retried", ErrBusy)
 
 // errTooLong is the ErrGaveWay for a wait that timed out.
 var errTooLong = fmt.Errorf("%w", ErrGaveWay)

@@ -22,7 +22,7 @@ const (
 
 	// unshare is the fix for a pointer or map that is reached twice, which includes cycles.
 	unshare = "store an index or an ID in one of the two places, or " + useKeep + ", which preserves shared pointers and cycles"
-	flatten = "store an index or an ID instead of a pointer that leads back, or " + useKeep + ", which preserves cycles"
+	flatten = "store an index or an ID instead of a pointer that forms a cycle, or " + useKeep + ", which preserves cycles"
 	shrink  = "split the data over several machines, or pack it into a []byte"
 
 	useDocumentKeys = "use keys of one type"
@@ -34,9 +34,9 @@ var (
 	unexportedField = cause{"unexported fields are not stored",
 		useKeep + ", which stores them, or export the field with the tag `json:\"-\"` so that JSON sent to clients does not reveal it, or, if it is only a cache, " + useTag}
 	foreignType = cause{"a type from another module has parts that cannot be stored",
-		"copy the data that you need into a type of your own, or wrap it in a type with MarshalBinary and UnmarshalBinary methods, or, if it holds no data of the game, " + useTag}
+		"copy the data that you need into a type of your own, or wrap it in a type with MarshalBinary and UnmarshalBinary methods, or, if it holds no game data, " + useTag}
 	protobufMessage = cause{"protobuf messages need an adapter",
-		`add import _ "github.com/liap-tui/savepoint/protobuf" to your program`}
+		`add import _ "github.com/liap-tui/savepoint/protobuf" to your application`}
 	lock = cause{"locks cannot be stored",
 		"remove the field (calls on one machine are serialized), or " + useKeep + ", which skips locks, or " + useTag + " (a pointer is then nil)"}
 	concurrentValue = cause{"atomic values and sync.Map cannot be stored",

@@ -90,7 +90,7 @@ type Decoder struct {
 func (d *Decoder) Unmarshal(b []byte, v any) error {
 	rv := reflect.ValueOf(v)
 	if rv.Kind() != reflect.Pointer || rv.IsNil() {
-		return fmt.Errorf("decode into %T: want a pointer that is not nil", v)
+		return fmt.Errorf("decode into %T: want a non-nil pointer", v)
 	}
 	t := rv.Type().Elem()
 	exts, err := scan(b, maxDepth, maxElements, false)
@@ -192,7 +192,7 @@ func unmarshalMsg(b []byte, to msgUnmarshaler, p *plan, v reflect.Value) (err er
 		return err
 	}
 	if len(rest) != 0 {
-		return fmt.Errorf("UnmarshalMsg left %d of %d bytes", len(rest), len(b))
+		return fmt.Errorf("UnmarshalMsg left %d of %d bytes unread", len(rest), len(b))
 	}
 	if p.tidy != nil {
 		return p.tidy(v)

@@ -138,7 +138,7 @@ func (p *parser) value() (any, error) {
 
 func (p *parser) byte() (byte, error) {
 	if p.i >= len(p.b) {
-		return 0, fmt.Errorf("byte %d: the bytes end before the value", p.i)
+		return 0, fmt.Errorf("byte %d: unexpected end of data", p.i)
 	}
 	p.i++
 	return p.b[p.i-1], nil
@@ -147,7 +147,7 @@ func (p *parser) byte() (byte, error) {
 // take returns the next n bytes of the input, not a copy.
 func (p *parser) take(n int) ([]byte, error) {
 	if n > len(p.b)-p.i {
-		return nil, fmt.Errorf("byte %d: a length of %d, %d bytes are left", p.i, n, len(p.b)-p.i)
+		return nil, fmt.Errorf("byte %d: the length is %d, but only %d bytes remain", p.i, n, len(p.b)-p.i)
 	}
 	p.i += n
 	return p.b[p.i-n : p.i : p.i], nil
@@ -214,7 +214,7 @@ func (p *parser) enter(n int) error {
 		return fmt.Errorf("byte %d: nested deeper than %d", p.i-1, maxDepth)
 	}
 	if n > len(p.b)-p.i {
-		return fmt.Errorf("byte %d: %d values are claimed, %d bytes are left", p.i-1, n, len(p.b)-p.i)
+		return fmt.Errorf("byte %d: %d values are declared, but only %d bytes remain", p.i-1, n, len(p.b)-p.i)
 	}
 	return nil
 }
@@ -329,7 +329,7 @@ func (p *parser) textKey() (s string, ok bool, err error) {
 }
 
 func keyError(at int, key any) error {
-	return fmt.Errorf("byte %d: a map of a document has string keys only or int64 keys only, and this one has a key that is %s", at, kindName(key))
+	return fmt.Errorf("byte %d: a map in a document must have only string keys or only int64 keys, but this one has a key that is %s", at, kindName(key))
 }
 
 func kindName(v any) string {
@@ -470,7 +470,7 @@ func checkKeys(b []byte, i int) (end int, err error) {
 			kind := keyKindOf(b[i:])
 			kinds |= kind
 			if kind == noKey || kinds&textKey != 0 && kinds != textKey || kinds&(negativeKey|largeKey) == negativeKey|largeKey {
-				return i, fmt.Errorf("byte %d: a map in an any has string keys only or int64 keys only: %s", i, useDocumentKeys)
+				return i, fmt.Errorf("byte %d: a map in an any must have only string keys or only int64 keys: %s", i, useDocumentKeys)
 			}
 			if i, err = checkKeys(b, i); err != nil {
 				return i, err

@@ -91,7 +91,7 @@ func TestNormalize_Errors(t *testing.T) {
 		"func":          {func() {}, "unsupported func()"},
 		"a loop":        {loop, "nested deeper than 64"},
 		"a map in it":   {m, "nested deeper than 64"},
-		"self":          {self, "a pointer that leads to itself"},
+		"self":          {self, "a pointer refers to itself"},
 		"65 deep":       {deep, "nested deeper than 0"},
 		"method panics": {[]any{generated{Text: "panic"}}, "panic: out of cards"},
 	} {

@@ -65,7 +65,7 @@ type severalError struct {
 
 func (e *severalError) Error() string {
 	m, _ := encodedBy(e.typ)
-	return fmt.Sprintf("%s has written %d values: write one, such as an array (EncodeArrayLen) of them", methodNames[m].encode, e.values)
+	return fmt.Sprintf("%s wrote %d values: write exactly one, such as an array (see EncodeArrayLen)", methodNames[m].encode, e.values)
 }
 
 // countValues returns the number of values in b, or 0 if one of them is malformed.
@@ -158,7 +158,7 @@ func (d *libraryReader) read(r *reader, p *plan, b []byte, x slot) (err error) {
 		return err
 	}
 	if d.i != len(d.b) {
-		return fmt.Errorf("%d of %d bytes were read", d.i, len(d.b))
+		return fmt.Errorf("only %d of %d bytes were read", d.i, len(d.b))
 	}
 	if p.tidy != nil {
 		return p.tidy(v)

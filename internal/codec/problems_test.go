@@ -152,7 +152,7 @@ func TestProblems_TwoValues(t *testing.T) {
 	assert.Equal(t, []string{"(value).All[][]" + text}, problemsOf[struct{ All map[string][]twoValues }]())
 	assert.Empty(t, problemsOf[struct{ At twoRaw }](), "what it writes for other values is not known")
 	_, err := codec.Marshal(twoRaw{[]byte{1, 0x92, 2, 3, 4}})
-	assert.ErrorContains(t, err, "MarshalMsgpack has written 3 values")
+	assert.ErrorContains(t, err, "MarshalMsgpack wrote 3 values")
 }
 
 func TestProblems(t *testing.T) {

@@ -200,7 +200,7 @@ func (r *reader) list(p *plan, i int, x slot) (int, *ShapeError) {
 	}
 	if p.op == opArray {
 		if n > p.typ.Len() {
-			return i, &ShapeError{Why: fmt.Sprintf("%d elements are stored, and the type is %v", n, p.typ)}
+			return i, &ShapeError{Why: fmt.Sprintf("%d elements are stored, but the type is %v", n, p.typ)}
 		}
 	} else {
 		v := p.value(x)
@@ -441,9 +441,9 @@ func misfit(b []byte, i int, t reflect.Type) *ShapeError {
 		}
 	}
 	if err != nil {
-		return &ShapeError{Why: fmt.Sprintf("what is stored is no document, and the type is %v: %v", t, err)}
+		return &ShapeError{Why: fmt.Sprintf("the stored value is not a valid document and cannot be loaded as %v: %v", t, err)}
 	}
-	return &ShapeError{Why: fmt.Sprintf("%s is stored, and the type is %v", noun(v), t)}
+	return &ShapeError{Why: fmt.Sprintf("%s is stored, but the type is %v", noun(v), t)}
 }
 
 // noun describes the type of a document, for messages.

@@ -52,7 +52,7 @@ func RegisterType(name string, t reflect.Type) error {
 		return fmt.Errorf("the name is already registered for %v: choose a different name", other)
 	}
 	if other, ok := NameOfType(t); ok {
-		return fmt.Errorf("%v is already registered as %q: a type has one name", t, other)
+		return fmt.Errorf("%v is already registered as %q: a type can have only one name", t, other)
 	}
 	next := &typeTable{types: map[string]reflect.Type{name: t}, names: map[reflect.Type]string{t: name}}
 	if old := registry.Load(); old != nil {

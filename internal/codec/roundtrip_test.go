@@ -389,7 +389,7 @@ func TestMarshal_Refuses(t *testing.T) {
 		"a ring":               {ring, "nested deeper than 64"},
 		"with its path":        {node{Kids: []*node{nil, {Kids: []*node{ring}}}}, ": Kids[1].Kids[0].Kids[0].Kids[0]"},
 		"a path with keys":     {map[stringName]any{"a": map[int]any{3: struct{ Hands [2]any }{[2]any{1, func() {}}}}}, `: ["a"][3].Hands[1]: `},
-		"a pointer to itself":  {self, "a pointer leads to itself"},
+		"a pointer to itself":  {self, "a pointer refers to itself"},
 		"a key twice":          {map[any]int{1: 1, int8(1): 2}, "two keys of a map have the same encoding"},
 		"65 deep":              {deep, "nested deeper than 64"},
 		"4,000,001 elements":   {make([]bool, 4_000_001), "more than 4000000 elements"},
@@ -397,8 +397,8 @@ func TestMarshal_Refuses(t *testing.T) {
 		"mixed keys in an any": {struct{ A any }{map[any]any{1: 1, "a": map[string]bool{}}}, "which cannot be stored: (value) (key interface {})"},
 		"keys of no type":      {[]any{map[any]int{uint64(math.MaxUint64): 1, -1: 1}}, "which cannot be stored: (value) (key interface {})"},
 		"struct keys":          {[]any{map[any]int{point{}: 1}}, "which cannot be stored: (value) (key interface {})"},
-		"an empty raw message": {[]any{msgpack.RawMessage{}}, "msgpack.RawMessage: byte 0: the bytes end, 1 more values are claimed"},
-		"a raw message of two": {msgpack.RawMessage{1, 2}, "has written 2 values: write one"},
+		"an empty raw message": {[]any{msgpack.RawMessage{}}, "msgpack.RawMessage: byte 0: unexpected end of data, expected 1 more values"},
+		"a raw message of two": {msgpack.RawMessage{1, 2}, "wrote 2 values: write exactly one"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := codec.Marshal(tt.v)
@@ -415,14 +415,14 @@ func TestUnmarshal_Refuses(t *testing.T) {
 	var p point
 	assert.ErrorContains(t, codec.Unmarshal(append(good, 0), &p), "1 bytes follow the value")
 	assert.ErrorContains(t, codec.Unmarshal(good[:len(good)-1], &p), "byte")
-	assert.ErrorContains(t, codec.Unmarshal(nil, &p), "the bytes end")
-	assert.ErrorContains(t, codec.Unmarshal(good, p), "want a pointer")
-	assert.ErrorContains(t, codec.Unmarshal(good, nil), "want a pointer")
-	assert.ErrorContains(t, codec.Unmarshal(good, (*point)(nil)), "want a pointer")
+	assert.ErrorContains(t, codec.Unmarshal(nil, &p), "unexpected end of data")
+	assert.ErrorContains(t, codec.Unmarshal(good, p), "want a non-nil pointer")
+	assert.ErrorContains(t, codec.Unmarshal(good, nil), "want a non-nil pointer")
+	assert.ErrorContains(t, codec.Unmarshal(good, (*point)(nil)), "want a non-nil pointer")
 	var s string
-	assert.ErrorContains(t, codec.Unmarshal(good, &s), "decode string: a map is stored, and the type is string")
+	assert.ErrorContains(t, codec.Unmarshal(good, &s), "decode string: a map is stored, but the type is string")
 	var m map[string]any
-	assert.EqualError(t, codec.Unmarshal([]byte{0x81, 1, 1}, &m), "decode map[string]interface {}: a map with integer keys is stored, and the type is map[string]interface {}")
+	assert.EqualError(t, codec.Unmarshal([]byte{0x81, 1, 1}, &m), "decode map[string]interface {}: a map with integer keys is stored, but the type is map[string]interface {}")
 	assert.ErrorContains(t, codec.Unmarshal([]byte{0x90}, &m), "an array is stored")
 	var l []any
 	assert.ErrorContains(t, codec.Unmarshal([]byte{0x80}, &l), "a map is stored")
@@ -635,13 +635,13 @@ func TestDocument_Errors(t *testing.T) {
 		b    []byte
 		want string
 	}{
-		"mixed keys":        {b: []byte{0x82, 1, 1, 0xa1, 'a', 1}, want: "byte 3: a map of a document has string keys only or int64 keys only, and this one has a key that is of type string"},
-		"mixed the other":   {b: []byte{0x82, 0xa1, 'a', 1, 1, 1}, want: "and this one has a key that is of type int64"},
+		"mixed keys":        {b: []byte{0x82, 1, 1, 0xa1, 'a', 1}, want: "byte 3: a map in a document must have only string keys or only int64 keys, but this one has a key that is of type string"},
+		"mixed the other":   {b: []byte{0x82, 0xa1, 'a', 1, 1, 1}, want: "but this one has a key that is of type int64"},
 		"float keys":        {v: map[any]int{1.0: 1}, want: "a key that is of type float64"},
 		"bool keys":         {v: map[any]int{true: 1}, want: "a key that is of type bool"},
 		"struct keys":       {v: map[any]int{point{}: 1}, want: "a key that is a map"},
 		"nil key":           {b: []byte{0x81, 0xc0, 1}, want: "a key that is nil"},
-		"keys of no type":   {v: map[any]int{uint64(math.MaxUint64): 1, -1: 1}, want: "and this one has a key that is"},
+		"keys of no type":   {v: map[any]int{uint64(math.MaxUint64): 1, -1: 1}, want: "but this one has a key that is"},
 		"same key":          {b: []byte{0x82, 0xa1, 'a', 1, 0xa1, 'a', 1}, want: "the same key twice"},
 		"same integer":      {b: []byte{0x82, 1, 1, 0xcc, 1, 1}, want: "the same key twice"},
 		"unknown extension": {b: []byte{0xd4, 9, 0}, want: "a document cannot hold an extension of type 9 with 1 bytes"},

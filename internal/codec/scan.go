@@ -106,7 +106,7 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 			if partial {
 				return exts, nil
 			}
-			return exts, fmt.Errorf("byte %d: the bytes end, %d more values are claimed", i, pending)
+			return exts, fmt.Errorf("byte %d: unexpected end of data, expected %d more values", i, pending)
 		}
 		left--
 		pending--
@@ -146,7 +146,7 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 			return exts, fmt.Errorf("byte %d: nested deeper than %d", i-1, depth)
 		}
 		if pending > len(b)-i && !partial {
-			return exts, fmt.Errorf("byte %d: %d values are claimed, %d bytes are left", i-1, pending, len(b)-i)
+			return exts, fmt.Errorf("byte %d: %d values are declared, but only %d bytes remain", i-1, pending, len(b)-i)
 		}
 		if total > elements {
 			return exts, fmt.Errorf("byte %d: more than %d elements", i-1, elements)
@@ -167,7 +167,7 @@ func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool,
 	case l.class == unknown:
 		return i, -1, false, fmt.Errorf("byte %d: 0x%02x does not start a value", i-1, c)
 	case w > len(b)-i:
-		return i, -1, true, fmt.Errorf("byte %d: 0x%02x needs %d more bytes, %d are left", i-1, c, w, len(b)-i)
+		return i, -1, true, fmt.Errorf("byte %d: 0x%02x needs %d more bytes, but only %d remain", i-1, c, w, len(b)-i)
 	case l.class == fixed:
 		return i + w, -1, false, nil
 	case l.class == fixedExt:
@@ -185,7 +185,7 @@ func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool,
 		n++ // its type
 	}
 	if n > len(b)-i {
-		return i, -1, true, fmt.Errorf("byte %d: a length of %d, %d bytes are left", i-1-w, n, len(b)-i)
+		return i, -1, true, fmt.Errorf("byte %d: the length is %d, but only %d bytes remain", i-1-w, n, len(b)-i)
 	}
 	if l.class == extension {
 		exts.note(i-1-w, c, b[i], b[i+1:i+n])

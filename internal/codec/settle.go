@@ -108,7 +108,7 @@ type settling struct {
 var settlings = sync.Pool{New: func() any { return new(settling) }}
 
 // errUnsettled aborts any walk but the last.
-var errUnsettled = errors.New("something is left to settle")
+var errUnsettled = errors.New("the value is not normalized")
 
 var errShared = errors.New("two parts of it share memory: " + unshare)
 
@@ -164,7 +164,7 @@ func (w *settling) wouldReplace(x any) error {
 	if _, isTime := x.(time.Time); isTime {
 		return w.wouldChange(notUTC)
 	}
-	return w.wouldChange("holds a %T that comes back as a different type or as nil", x)
+	return w.wouldChange("holds a %T that would be loaded as a different type or as nil", x)
 }
 
 const notUTC = "is a time that is not in UTC"
@@ -269,7 +269,7 @@ func (w *settling) omit(f *settlePart, x slot) error {
 		x.clear(f.typ)
 		w.changed = true
 	case !zero:
-		return w.wouldChange("is not stored, and comes back as its zero value")
+		return w.wouldChange("is not stored, and would be loaded as its zero value")
 	}
 	return nil
 }
@@ -281,7 +281,7 @@ func (w *settling) pointer(p *settlePlan, x slot) error {
 	}
 	if p.toNil && storedAsNil(x.follow().value(p.typ.Elem())) {
 		if w.keep {
-			return w.wouldChange("is a pointer to nil, which comes back as nil")
+			return w.wouldChange("is a pointer to nil, which would be loaded as nil")
 		}
 		x.clear(p.typ)
 		w.changed = true

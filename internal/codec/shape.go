@@ -81,7 +81,7 @@ func CompareShapes(old, new string) ([]Change, error) {
 	c := comparison{steps: 1 << 20}
 	c.compare(a, b, "")
 	if c.steps <= 0 {
-		return nil, errors.New("compare shapes: the types hold one another in too many ways")
+		return nil, errors.New("compare shapes: the types are too complex, because they refer to each other in too many ways")
 	}
 	return c.list, nil
 }
@@ -456,7 +456,7 @@ func parseShape(text string) (*shape, error) {
 	p := shapeParser{text: text}
 	s, err := p.shape()
 	if err == nil && p.i != len(text) {
-		err = errors.New("more follows")
+		err = errors.New("unexpected trailing text")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%.40q at %d: %w", text, p.i, err)
@@ -475,7 +475,7 @@ type shapeParser struct {
 func (p *shapeParser) shape() (s *shape, err error) {
 	start := p.i
 	if p.depth++; p.depth > 200 {
-		return nil, errors.New("nested too deep")
+		return nil, errors.New("nested too deeply")
 	}
 	defer func() { p.depth-- }()
 	s = &shape{len: -1}
@@ -527,7 +527,7 @@ func (p *shapeParser) shape() (s *shape, err error) {
 	default:
 		s.kind, s.name = 'w', p.until(" ]})[")
 		if s.name == "" {
-			err = errors.New("no type")
+			err = errors.New("missing type")
 		} else if s.name == "bytes" && p.take("[") {
 			if s.len, err = p.number("]"); err == nil && !p.take("]") {
 				err = errors.New("no ]")
@@ -548,11 +548,11 @@ func (p *shapeParser) fields(s *shape, end byte) error {
 			return nil
 		}
 		if len(s.fields) > 0 && !p.take(" ") {
-			return errors.New("no space between two fields")
+			return errors.New("missing space between two fields")
 		}
 		name := p.until(":")
 		if !p.take(":") || name != strings.TrimSpace(name) || name == "" {
-			return errors.New("no name")
+			return errors.New("missing field name")
 		}
 		f := shapeField{name: name}
 		f.name, f.alias, _ = strings.Cut(name, "|")

@@ -42,11 +42,11 @@ func (p *shapeParser) variants(s *shape) error {
 	p.structs = append(p.structs, s)
 	for !p.take("}") {
 		if len(s.variants) > 0 && !p.take(" ") {
-			return errors.New("no space between two types")
+			return errors.New("missing space between two types")
 		}
 		quoted, err := strconv.QuotedPrefix(p.text[p.i:])
 		if p.i += len(quoted); err != nil || !p.take(":") {
-			return errors.New("no name of a type")
+			return errors.New("missing type name")
 		}
 		var v shapeField
 		if v.name, err = strconv.Unquote(quoted); err != nil {

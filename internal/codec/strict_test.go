@@ -66,17 +66,17 @@ func TestStrict_Paths(t *testing.T) {
 	}{
 		{m{"Players": []any{m{}, m{}, m{"Name": "a", "Silver": 1}}}, "Players[2].Silver", "stored, but the type has no such field"},
 		{m{"Players": []any{m{}, m{"Gold": 1000}}}, "Players[1].Gold", "1000 does not fit int8"},
-		{m{"Players": m{}}, "Players", "a map is stored, and the type is []codec_test.seat"},
+		{m{"Players": m{}}, "Players", "a map is stored, but the type is []codec_test.seat"},
 		{m{"Scores": m{"a b": -1}}, `Scores["a b"]`, "-1 does not fit uint16"},
-		{m{"Scores": map[int]int{7: 1}}, `Scores[7]`, "an integer is stored, and the type is string"},
-		{m{"Hands": map[int]any{3: m{}}}, "Hands[3]", "a map is stored, and the type is []uint8"},
+		{m{"Scores": map[int]int{7: 1}}, `Scores[7]`, "an integer is stored, but the type is string"},
+		{m{"Hands": map[int]any{3: m{}}}, "Hands[3]", "a map is stored, but the type is []uint8"},
 		{m{"Host": m{"Gold": 0.5}}, "Host.Gold", "0.5 does not fit int8"},
-		{m{"Host": m{"Gold": "1"}}, "Host.Gold", "a string is stored, and the type is int8"},
+		{m{"Host": m{"Gold": "1"}}, "Host.Gold", "a string is stored, but the type is int8"},
 		{m{"s": 128}, "s", "128 does not fit int8"},
 		{m{"Pair": []any{m{}, m{"x": nil}}}, "Pair[1].x", "no such field"},
-		{m{"Pair": []any{m{}, m{}, m{}}}, "Pair", "3 elements are stored, and the type is [2]codec_test.seat"},
+		{m{"Pair": []any{m{}, m{}, m{}}}, "Pair", "3 elements are stored, but the type is [2]codec_test.seat"},
 		{m{"Coins": nil}, "Coins", "no such field"},
-		{[]any{1}, "", "an array is stored, and the type is codec_test.game"},
+		{[]any{1}, "", "an array is stored, but the type is codec_test.game"},
 		{5, "", "an integer is stored"},
 	} {
 		refuses[game](t, tt.in, tt.path, tt.why)

@@ -107,7 +107,7 @@ func (w *writer) enter() bool {
 func (w *writer) hop() bool {
 	w.hops++
 	if w.hops > 16*maxDepth && w.err == nil {
-		w.err = errors.New("a pointer leads to itself: " + flatten)
+		w.err = errors.New("a pointer refers to itself: " + flatten)
 	}
 	return w.err == nil
 }

@@ -62,7 +62,7 @@ func (r *Reader) Read() (map[string]string, error) {
 			return nil, fmt.Errorf("the row has only %d of the header's %d cells: it may be truncated, or a line break is not in quotes",
 				len(cells), len(r.header))
 		case len(cells) > r.width || len(used) > len(r.header):
-			return nil, fmt.Errorf("the row has %d cells, but the header names %d: put values that contain %q in quotes",
+			return nil, fmt.Errorf("the row has %d cells, but the header has %d: put values that contain %q in quotes",
 				len(cells), len(r.header), r.Separator)
 		}
 		row := make(map[string]string, len(r.columns))

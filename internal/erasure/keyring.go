@@ -22,7 +22,7 @@ const (
 )
 
 // errSlow is the cause when the key store calls for a group of writes time out.
-var errSlow = fmt.Errorf("the key store has not returned for %v", storeTime)
+var errSlow = fmt.Errorf("the key store did not respond within %v", storeTime)
 
 // Owner is the database that keys belong to.
 type Owner struct {
@@ -148,7 +148,7 @@ func noKey(machine string, why error) error {
 func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
 	s, _, err := r.find(ctx, machine, id)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("the key store has none: the machine was purged since, or this is not its key store: %w", err)
+		err = fmt.Errorf("its key is not in the key store: the machine has since been purged, or this is the wrong key store: %w", err)
 	}
 	if err != nil {
 		return nil, noKey(machine, err)
@@ -208,7 +208,7 @@ func (r *Keyring) read(ctx context.Context, name string) (*record.Secret, error)
 }
 
 // errUnreadable means that the key store returned something that is not a valid key.
-var errUnreadable = errors.New("the key is damaged")
+var errUnreadable = errors.New("the key is corrupt")
 
 // has reports whether the key store still has a secret.
 func (r *Keyring) has(ctx context.Context, machine string, id record.SecretID) bool {
@@ -219,10 +219,10 @@ func (r *Keyring) has(ctx context.Context, machine string, id record.SecretID) b
 // call calls the key store. That is application code, so it may block, panic or call
 // runtime.Goexit.
 func (r *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, storeTime, fmt.Errorf("%s of the key store has not returned for %v", method, storeTime))
+	ctx, cancel := context.WithTimeoutCause(ctx, storeTime, fmt.Errorf("the key store's %s did not return within %v", method, storeTime))
 	defer cancel()
 	select {
-	case err := <-async.Call(method+" of the key store", func() error { return fn(ctx) }):
+	case err := <-async.Call("the key store's "+method, func() error { return fn(ctx) }):
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -237,7 +237,7 @@ func (r *Keyring) change(ctx context.Context, method, name string, fn func(ctx c
 	r.changing[name] = true
 	r.mu.Unlock()
 	if running {
-		return errors.New("an earlier call of the key store for this machine has not returned")
+		return errors.New("an earlier key store call for this machine has not returned yet")
 	}
 	return r.call(ctx, method, func(ctx context.Context) error {
 		defer func() {
@@ -282,7 +282,7 @@ func (r *Keyring) delete(ctx context.Context, machine string, id record.SecretID
 		}
 	}
 	if err := r.change(ctx, "Delete", name, func(ctx context.Context) error { return r.store.Delete(ctx, name) }); err != nil {
-		return noKey(machine, fmt.Errorf("the key store does not delete it: %w", err))
+		return noKey(machine, fmt.Errorf("it cannot be deleted from the key store: %w", err))
 	}
 	r.forget(machine)
 	return nil

@@ -162,7 +162,7 @@ func (e *encoder) failTooDeep(a address) {
 }
 
 func (e *encoder) failLeaf(a address, p *plan, err error) {
-	e.fail(a, fmt.Errorf("is a %v that would not come back: %w; to store it field by field, list %q in Kind.Packages, or omit it with Kind.Skip", p.typ, err, p.typ.PkgPath()))
+	e.fail(a, fmt.Errorf("is a %v that could not be loaded again: %w; to store it field by field, list %q in Kind.Packages, or omit it with Kind.Skip", p.typ, err, p.typ.PkgPath()))
 }
 
 // value appends the value at a, which is nested in depth maps and arrays.
@@ -441,7 +441,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case (ct == nil || ct.plan.external) && isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
 		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
-		e.fail(a, errors.New("holds a game, so the path probably leads through a server that has all games: name the pointer to it in Kind.External, or list that field in Kind.Skip"))
+		e.fail(a, errors.New("holds a game, so the path probably leads through a server that holds all games: name the pointer to it in Kind.External, or list that field in Kind.Skip"))
 	case ct == nil:
 		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
 	case ct.builtin && ct.name == "bool":

@@ -36,7 +36,7 @@ func (d *decoder) indexObjects() {
 		if key, value, _ := codec.ReadString(d.b, i); string(key) == objectsKey {
 			count, i, ok := codec.ReadMap(d.b, value)
 			if !ok {
-				d.failf("has an invalid table of objects")
+				d.failf("has an invalid object table")
 			}
 			for range count {
 				d.stored[d.id(i)] = codec.Skip(d.b, i, 1)
@@ -137,7 +137,7 @@ func (d *decoder) reference(p *plan, a address, i int) int {
 			o = d.create(p, id, body)
 			d.objects[id] = o
 		} else if o.pass == d.pass || o.nodeKey != d.keyFor(p, body) {
-			d.failf("has the object ID %d, which another value has too", id)
+			d.failf("has the object ID %d, which another value already uses", id)
 		}
 		o.pass = d.pass
 		d.bind(p, a, o)

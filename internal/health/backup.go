@@ -15,7 +15,7 @@ const maxBehind = time.Minute
 // Degraded, so that a server without its first full copy, or without its target, still gets
 // players.
 func (v *verdict) continuous() {
-	const retried = "it is retried, and writes continue"
+	const retried = "the backup keeps retrying, and writes continue"
 	c := &v.now.Continuous
 	switch {
 	case !c.On:
@@ -23,14 +23,14 @@ func (v *verdict) continuous() {
 		v.add(report.Failing, "backup_other_database", "%s", c.Error)
 	case c.Lease == "lost": // Nothing is retried, and the lease has its own reason.
 	case c.Behind > maxBehind:
-		v.add(report.Degraded, "continuous_backup", "the continuous backup is %v behind: %s: %s", c.Behind.Round(time.Second), cmp.Or(c.Error, "its target has not answered yet"), retried)
+		v.add(report.Degraded, "continuous_backup", "the continuous backup is %v behind: %s: %s", c.Behind.Round(time.Second), cmp.Or(c.Error, "its target has not responded yet"), retried)
 	case c.CopyError != "":
-		v.add(report.Degraded, "continuous_backup", "the last full copy for the continuous backup has failed: %s: %s", c.CopyError, retried)
+		v.add(report.Degraded, "continuous_backup", "the last full backup for the continuous backup failed: %s: %s", c.CopyError, retried)
 	case c.Incomplete:
-		v.add(report.Degraded, "backup_incomplete", "the latest changes cannot be restored until the continuous backup has found or stored a full copy: this ends by itself, and writes continue")
+		v.add(report.Degraded, "backup_incomplete", "the latest changes cannot be restored until the continuous backup has found or stored a full backup: this resolves itself, and writes continue")
 	}
 	if c.OtherServer {
-		v.add(report.Degraded, "backup_other_server", "another server writes a copy of this database to the same continuous backup: stop one of them, or give it a different backup location")
+		v.add(report.Degraded, "backup_other_server", "another server is backing up a copy of this database to the same location: stop one of them, or give it a different backup location")
 	}
 }
 
@@ -40,10 +40,10 @@ func (v *verdict) lease() {
 	case "uncertain":
 		status, effect := report.Degraded, "nothing is backed up"
 		if v.now.StrictLease {
-			status, effect = report.Failing, "writes are refused"
+			status, effect = report.Failing, "writes are rejected"
 		}
-		v.add(status, "backup_lease", "%s until the lease is confirmed: %s: check the store and the network", effect, cmp.Or(c.LeaseError, "the store has not answered yet"))
+		v.add(status, "backup_lease", "%s until the lease is confirmed: %s: check the store and the network", effect, cmp.Or(c.LeaseError, "the store has not responded yet"))
 	case "lost":
-		v.add(report.Failing, "backup_lease", "the lease of the backup is lost: %s: stop this server, and keep its file, which may contain moves that the backup lacks", cmp.Or(c.LeaseError, "another server holds it"))
+		v.add(report.Failing, "backup_lease", "the backup lease was lost: %s: stop this server, and keep its file, which may contain moves that the backup lacks", cmp.Or(c.LeaseError, "another server holds it"))
 	}
 }

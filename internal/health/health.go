@@ -144,14 +144,14 @@ func (v *verdict) add(s report.HealthStatus, what, format string, args ...any) {
 // available checks whether the store responds. An outage of a few seconds is only Degraded, because
 // calls wait for the store and players need not be sent elsewhere.
 func (v *verdict) available() {
-	const advice = "calls that need it wait, and all goes on when it responds: look at its server and the network"
+	const advice = "calls that need it are waiting, and will continue when it responds: check its server and the network"
 	status := report.Degraded
 	if v.now.Unsure != nil || v.now.Unavailable > silent {
 		status = report.Failing
 	}
 	switch took := v.now.Unavailable; {
 	case took > 0:
-		v.add(status, "unavailable", "the store has not responded since %s, for %v: %s", v.at.Add(-took).UTC().Format(time.RFC3339), took.Round(time.Millisecond), advice)
+		v.add(status, "unavailable", "the store has not responded since %s (%v ago): %s", v.at.Add(-took).UTC().Format(time.RFC3339), took.Round(time.Millisecond), advice)
 	case v.now.Unsure != nil:
 		v.add(status, "unavailable", "%v: %s", v.now.Unsure, advice)
 	}
@@ -159,14 +159,14 @@ func (v *verdict) available() {
 
 func (v *verdict) writing() {
 	if v.now.Stopped != nil {
-		v.add(report.Failing, "stopped", "nothing can be written any more: %v: open the database again", v.now.Stopped)
+		v.add(report.Failing, "stopped", "the database no longer accepts writes: %v: reopen it", v.now.Stopped)
 	}
 	if took := v.now.Queue.Committing; took > hangs && v.now.Unavailable == 0 {
-		v.add(report.Failing, "hangs", "the disk has been storing writes for %v, and others wait for that: look at the disk", took.Round(time.Second))
+		v.add(report.Failing, "hangs", "a commit has been running for %v and is blocking other writes: check the disk", took.Round(time.Second))
 	}
 	full := float64(v.now.Queue.Steps) / float64(max(1, v.now.Queue.Limit))
 	if v.limits.Queue > 0 && full > v.limits.Queue {
-		v.add(report.Degraded, "queue", "%d writes are queued, of %d at most: the disk is too slow for them", v.now.Queue.Steps, v.now.Queue.Limit)
+		v.add(report.Degraded, "queue", "%d writes are queued (the limit is %d): the disk cannot keep up", v.now.Queue.Steps, v.now.Queue.Limit)
 	}
 }
 
@@ -175,15 +175,15 @@ func (v *verdict) disk() {
 		return
 	}
 	free := float64(v.now.DiskFree) / float64(v.now.DiskBytes)
-	says := fmt.Sprintf("the disk has %d MB left, %.1f %%", v.now.DiskFree>>20, 100*free)
+	says := fmt.Sprintf("the disk has %d MB free (%.1f%%)", v.now.DiskFree>>20, 100*free)
 	if v.DiskFull > 0 {
-		says += fmt.Sprintf(", which is full in %v if the file grows as it does now", v.DiskFull.Round(time.Minute))
+		says += fmt.Sprintf(" and will be full in %v at the file's current growth rate", v.DiskFull.Round(time.Minute))
 	}
 	switch {
 	case free < v.limits.DiskFree/5:
-		v.add(report.Failing, "disk", "%s: make space now", says)
+		v.add(report.Failing, "disk", "%s: free up space now", says)
 	case free < v.limits.DiskFree, v.DiskFull > 0 && v.DiskFull < soon:
-		v.add(report.Degraded, "disk", "%s: make space, or set a RetentionPolicy", says)
+		v.add(report.Degraded, "disk", "%s: free up space, or set a RetentionPolicy", says)
 	}
 }
 
@@ -192,7 +192,7 @@ func (v *verdict) latency() {
 	commits.Merge(&v.now.Commits)
 	commits.Subtract(&v.before.Commits)
 	if l := commits.Summary(); v.limits.WriteLatency > 0 && l.P99 > v.limits.WriteLatency && l.Count > 0 {
-		v.add(report.Degraded, "write_latency", "the slowest hundredth of %d commits took %v or longer, the limit is %v: look at the disk", l.Count, l.P99.Round(time.Millisecond), v.limits.WriteLatency)
+		v.add(report.Degraded, "write_latency", "the 99th percentile latency of %d commits is %v (the limit is %v): check the disk", l.Count, l.P99.Round(time.Millisecond), v.limits.WriteLatency)
 	}
 }
 
@@ -202,19 +202,19 @@ func (v *verdict) errors() {
 		switch {
 		case failed < minErrors:
 		case failed > fine:
-			v.add(report.Failing, what, "%d %s failed, and %d did not: %s", failed, name, fine, advice)
+			v.add(report.Failing, what, "%d %s failed and %d succeeded: %s", failed, name, fine, advice)
 		case failed > fine/100:
-			v.add(report.Degraded, what, "%d %s failed, and %d did not: %s", failed, name, fine, advice)
+			v.add(report.Degraded, what, "%d %s failed and %d succeeded: %s", failed, name, fine, advice)
 		}
 	}
-	judge("failed_writes", "writes", "the disk may be full; the log says why", v.now.FailedWrites-v.before.FailedWrites, v.now.Saves-v.before.Saves)
-	judge("failed_reads", "reads", "a new version of the program may not fit what is stored; the log says why", v.now.FailedReads-v.before.FailedReads, v.now.Loads-v.before.Loads)
+	judge("failed_writes", "writes", "the disk may be full; see the log", v.now.FailedWrites-v.before.FailedWrites, v.now.Saves-v.before.Saves)
+	judge("failed_reads", "reads", "a new version of the application may be incompatible with the stored data; see the log", v.now.FailedReads-v.before.FailedReads, v.now.Loads-v.before.Loads)
 }
 
 func (v *verdict) failures() {
 	part := func(limit float64, what, name string, failed, all int64) {
 		if limit > 0 && failed > 0 && float64(failed) > limit*float64(all) {
-			v.add(report.Degraded, what, "%d of %d %s failed, the limit is %.1f %%: the log says why", failed, all, name, 100*limit)
+			v.add(report.Degraded, what, "%d of %d %s failed (the limit is %.1f%%): see the log", failed, all, name, 100*limit)
 		}
 	}
 	failed := func(c *Counts, name string) int64 { return c.Errors[name].Failed }
@@ -238,45 +238,45 @@ func (v *verdict) cache() {
 	if n := v.now.CacheMachines; n > 0 && a.Live+a.Encoded >= n {
 		limit = "Options.Cache.Machines"
 	}
-	v.add(report.Degraded, "hit_rate", "%.0f %% of %d uses found the machine in memory, the limit is %.0f %%: raise %s", 100*float64(hits)/float64(uses), uses, 100*v.limits.HitRate, limit)
+	v.add(report.Degraded, "hit_rate", "the cache hit rate is %.0f%% over %d lookups (the minimum is %.0f%%): raise %s", 100*float64(hits)/float64(uses), uses, 100*v.limits.HitRate, limit)
 }
 
 // data checks the stored data and how the application uses it.
 func (v *verdict) data() {
 	if n := v.now.Quarantined; n > 0 {
-		v.add(report.Degraded, "quarantine", "%d machines are in quarantine, because they cannot be rebuilt: DB.Quarantined lists them, Store.Recover brings them back", n)
+		v.add(report.Degraded, "quarantine", "%d machines are quarantined because they cannot be rebuilt: list them with DB.Quarantined, and repair them with Store.Recover", n)
 	}
 	if n := v.now.Unusable; n > 0 {
-		v.add(report.Degraded, "program", "the program cannot rebuild %d machines, which are whole: the log has its errors; start the version before, or a corrected one", n)
+		v.add(report.Degraded, "program", "the application cannot rebuild %d machines whose data is intact: see the log for the errors, and deploy a fix or the previous version", n)
 	}
 	if d := v.now.Verification; d.Diverged > 0 {
-		v.add(report.Degraded, "divergence", "the replay of %d machines differs from what is stored, last of %s %q at %d: Store.Verify says more", d.Diverged, d.Kind, d.ID, d.Seq)
+		v.add(report.Degraded, "divergence", "the replay of %d machines differs from their stored state, most recently %s %q at seq %d: run Store.Verify for details", d.Diverged, d.Kind, d.ID, d.Seq)
 	}
 	if d := v.now.Scrub; d.Damaged > 0 {
 		whose := d.Part
 		if d.Kind != "" {
 			whose = fmt.Sprintf("%s %d of %s %q", d.Part, d.Seq, d.Kind, d.ID)
 		}
-		v.add(report.Degraded, "damage", "%d damaged values in the file, last %s: keep a backup from before; Store.Recover mends a machine, DB.Damages has the bytes", d.Damaged, whose)
+		v.add(report.Degraded, "damage", "%d corrupt values in the file, most recently %s: keep a backup from before the corruption; Store.Recover repairs a machine, and DB.Damages returns the corrupt bytes", d.Damaged, whose)
 	}
 	if n := v.now.Scrub.Lost; n > 0 {
-		v.add(report.Failing, "lost_pages", "%d parts of the file do not hold what was written to them, because the disk has lost writes: restore a backup, or salvage the file", n)
+		v.add(report.Failing, "lost_pages", "%d parts of the file do not contain what was written to them, because the disk has lost writes: restore a backup, or salvage the file", n)
 	}
 	if limit, since := v.limits.Backup, v.now.Backup; limit > 0 && v.now.Uptime > limit && (since.IsZero() || v.at.Sub(since) > limit) {
-		v.add(report.Degraded, "backup", "there was no backup for longer than %v: DB.BackupFile makes one", limit)
+		v.add(report.Degraded, "backup", "no backup has been taken for more than %v: call DB.BackupFile", limit)
 	}
 	if m := v.now.Mirrors; m.Failing > 0 {
-		v.add(report.Degraded, "mirror", "%d mirrors fail, and get no snapshots of machines: %s", m.Failing, m.Error)
+		v.add(report.Degraded, "mirror", "%d mirrors are failing and are not receiving snapshots: %s", m.Failing, m.Error)
 	}
 	if m := v.now.Mutations; m.Count > 0 {
 		function := m.Function
 		if m.Source != "" {
 			function += " (" + m.Source + ")"
 		}
-		v.add(report.Degraded, "mutation", "%s has changed %s of a %s, which only events may change: append an event whose Apply makes the change", function, cmp.Or(m.Field, "the state"), m.Kind)
+		v.add(report.Degraded, "mutation", "%s changed %s of a %s, which only events may change: append an event whose Apply makes the change", function, cmp.Or(m.Field, "the state"), m.Kind)
 	}
 	if d := v.now.Nondeterminism; d.Count > 0 {
-		v.add(report.Degraded, "nondeterminism", "Apply of %s/%s gives another %s when it is called again, so the full state is stored with each such event: use Meta.Time and Meta.Rand, or store the value in the event", d.Kind, d.Event, cmp.Or(d.Field, "state"))
+		v.add(report.Degraded, "nondeterminism", "Apply of %s/%s produces a different %s when it is called again, so the full state is stored with each such event: use Meta.Time and Meta.Rand, or store the value in the event", d.Kind, d.Event, cmp.Or(d.Field, "state"))
 	}
 	for _, loss := range v.now.Losses {
 		v.add(report.Degraded, "lossy", "%s", loss)
@@ -288,6 +288,6 @@ func (v *verdict) data() {
 		v.add(report.Degraded, "timers", "%s", problem)
 	}
 	if n := len(v.now.Unregistered); n > 0 {
-		v.add(report.Degraded, "unregistered", "the database has machines of kinds that the program does not register: %q", v.now.Unregistered)
+		v.add(report.Degraded, "unregistered", "the database contains machines of kinds that the application has not registered: %q", v.now.Unregistered)
 	}
 }

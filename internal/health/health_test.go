@@ -173,7 +173,7 @@ func TestJudge_Forecast(t *testing.T) {
 	assert.Less(t, h.DiskFull, 24*time.Hour)
 	assert.Equal(t, "disk", h.Reasons[0].What)
 	assert.Equal(t, report.Degraded, h.Status, "a forecast sends no players away")
-	assert.Contains(t, h.Reasons[0].Text, "is full in")
+	assert.Contains(t, h.Reasons[0].Text, "will be full in")
 	assert.Positive(t, h.QueueFull)
 }
 

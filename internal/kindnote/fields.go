@@ -103,13 +103,13 @@ func (f *LostField) Problem() string {
 		return fmt.Sprintf("%s: the database may hold values of type %q, %s; list a migration if the type was replaced, or list %q in Kind.Without "+
 			"to load such values as nil (in an any, as maps)", what, name, whyUnregistered(name), f)
 	case f.What == codec.Retyped:
-		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: list a migration, or give the new field another name and list %q in Kind.Without if the old one may be lost", what, at, f.From, f.To, f)
+		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: list a migration, or give the new field a different name and list %q in Kind.Without if the old one may be lost", what, at, f.From, f.To, f)
 	case f.older:
-		return fmt.Sprintf("%s: this program is older than the last one, and has no field for %s (%s), which would be lost: start the newer program again, or accept the loss with %s=true or Options.AcceptLostFields", what, at, f.From, AcceptVariable)
+		return fmt.Sprintf("%s: this version of the application is older than the previous one to run, and has no field for %s (%s), which would be lost: run the newer version again, or accept the loss with %s=true or Options.AcceptLostFields", what, at, f.From, AcceptVariable)
 	case f.now != "":
-		return fmt.Sprintf("%s: the database has %s (%s), and the program has not: if it is called %s now, tag that field `msgpack:\"%s,alias:%s\"` or list a migration; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
+		return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: if it was renamed to %s, tag that field `msgpack:\"%s,alias:%s\"` or list a migration; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
 	}
-	return fmt.Sprintf("%s: the database has %s (%s), and the program has not: list a migration, or list %q in Kind.Without if it may be lost", what, at, f.From, f)
+	return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: list a migration, or list %q in Kind.Without if it may be lost", what, at, f.From, f)
 }
 
 // whyUnregistered says why the type that was stored under name can no longer be loaded, and how to
@@ -231,6 +231,6 @@ func (f *Fields) ignore(kind, field string) {
 		return
 	}
 	if f.ignored = append(f.ignored, field); len(f.ignored) == 1 {
-		f.Log.Warn("old records have fields that no program since has had: they are left out", "kind", kind, "first", field)
+		f.Log.Warn("ignoring fields of old records that no later version of the application has declared", "kind", kind, "first", field)
 	}
 }

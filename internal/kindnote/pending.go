@@ -58,9 +58,9 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 			err := u.storeLocked(ctx, eng, eng.SwapNote, steps[i].Writes[j].Kind)
 			switch {
 			case errors.Is(err, engine.ErrInDoubt): // only the note is in doubt, not the steps
-				return fmt.Errorf("%w: the note of the kind: %v", engine.ErrNothingStored, err)
+				return fmt.Errorf("%w: kind metadata: %v", engine.ErrNothingStored, err)
 			case err != nil:
-				return fmt.Errorf("the note of the kind: %w", errors.Join(engine.ErrNothingStored, err))
+				return fmt.Errorf("kind metadata: %w", errors.Join(engine.ErrNothingStored, err))
 			}
 		}
 	}
@@ -113,4 +113,4 @@ func (u *Pending) storeLocked(ctx context.Context, eng engine.Engine, swap SwapF
 type SwapFunc func(ctx context.Context, name string, old, value []byte) (bool, error)
 
 // ErrChanged means that another process has changed the note of a kind since it was read.
-var ErrChanged = errors.New("another process has registered the kind at the same time: open the database in one process, or set Options.Shared in all of them")
+var ErrChanged = errors.New("another process registered the kind concurrently: open the database in only one process, or set Options.Shared in all of them")

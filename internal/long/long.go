@@ -61,7 +61,7 @@ func fraction(s string) (float64, error) {
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	if err != nil || !(f > 0 && f <= 1) {
-		return 0, fmt.Errorf("%s=%q: want a number above 0 and up to 1, or nothing for the quick sizes", Variable, s)
+		return 0, fmt.Errorf("%s=%q: want a number above 0 and at most 1, or an empty value for the quick sizes", Variable, s)
 	}
 	return f, nil
 }
@@ -82,7 +82,7 @@ func Pick[T any](quick, all T) T {
 func Sample(t testing.TB, chosen bool) {
 	t.Helper()
 	if !chosen && Quick() {
-		t.Skipf("one of several cases that run with %s set, as make check does", Variable)
+		t.Skipf("only a sample of these cases runs unless %s is set, as in make check", Variable)
 	}
 }
 
@@ -91,7 +91,7 @@ func Sample(t testing.TB, chosen bool) {
 func Sweep(t testing.TB) {
 	t.Helper()
 	if Quick() {
-		t.Skipf("it takes seconds, and runs with %s set, as make check does", Variable)
+		t.Skipf("slow test: runs only if %s is set, as in make check", Variable)
 	}
 }
 
@@ -117,7 +117,7 @@ func Seeds(t testing.TB, n int) iter.Seq[uint64] {
 	default:
 		var err error
 		if first, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatalf("%s=%q: want a number, new, or nothing for the seeds of every run", SeedVariable, s)
+			t.Fatalf("%s=%q: want a number, \"new\", or an empty value for the default seeds", SeedVariable, s)
 		}
 		n = 1
 	}

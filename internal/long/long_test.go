@@ -121,7 +121,7 @@ func TestSeeds(t *testing.T) {
 	assert.EqualValues(t, 77, long.Seed(t))
 	assert.True(t, long.Repeats())
 	t.Setenv(long.SeedVariable, "often")
-	assert.Contains(t, run(t, func(t testing.TB) { rounds(t) }).failed, "want a number, new")
+	assert.Contains(t, run(t, func(t testing.TB) { rounds(t) }).failed, `want a number, "new"`)
 }
 
 // TestSeeds_Repeat: a failed round prints the command that repeats it.

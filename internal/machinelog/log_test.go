@@ -151,8 +151,8 @@ func TestCopy_ReadsAsTheEngine(t *testing.T) {
 	_, err = l.Copy(ctx, Records(0, 9))
 	require.ErrorIs(t, err, engine.ErrDamaged)
 	_, err = copied.Snapshot(ctx, 1)
-	require.ErrorContains(t, err, "later")
+	require.ErrorContains(t, err, "after the requested point")
 	slices.Reverse(c.Records)
 	_, err = copied.Copy(ctx, Records(0, 9))
-	require.ErrorContains(t, err, "record 2 comes after 6")
+	require.ErrorContains(t, err, "record 2 is out of order: it follows record 6")
 }

@@ -34,7 +34,7 @@ const (
 )
 
 // ErrFull is returned by Remove if too many removals are queued.
-var ErrFull = errors.New("too many removals wait for the mirror")
+var ErrFull = errors.New("too many removals are queued for the mirror")
 
 // Counts holds the statistics of an outbox.
 type Counts struct {
@@ -254,7 +254,7 @@ func (o *Outbox) Get(ctx context.Context, name string) ([]byte, error) {
 	select {
 	case o.gets <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%d calls of Get have not returned", maxGets)
+		return nil, fmt.Errorf("%d calls to Get have not returned", maxGets)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, getTime, fmt.Errorf("Get has not returned for %v", getTime))
 	defer cancel()

@@ -180,7 +180,7 @@ func TestOutbox_Blocked(t *testing.T) {
 		}
 		began = time.Now()
 		_, err := o.Get(t.Context(), "b")
-		require.ErrorContains(t, err, "8 calls of Get have not returned")
+		require.ErrorContains(t, err, "8 calls to Get have not returned")
 		require.Zero(t, time.Since(began))
 		require.ErrorContains(t, o.Counts().Err, "has not returned")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -32,7 +32,7 @@ func (c *numbers) check(number string, periods int, move string) error {
 		if second {
 			want += ".."
 		}
-		return fmt.Errorf("%q is where %q would follow: a move is missing or there twice, or the number is wrong",
+		return fmt.Errorf("found %q, expected %q: a move is missing or duplicated, or the number is wrong",
 			strings.TrimSpace(number+strings.Repeat(".", min(periods, 3))+" "+move), want+" "+move)
 	}
 	c.plain = second && number != "" && !dotted

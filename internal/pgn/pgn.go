@@ -123,18 +123,18 @@ func (r *reader) take(t token) error {
 		return r.held.grow(text)
 	case annotated:
 		if t.text == "$" {
-			return errors.New("a $ is before no number")
+			return errors.New("$ is not followed by a number")
 		}
 		return r.annotate(t.line, t.text)
 	case period:
 		r.periods++
 		return nil
 	case closing:
-		return errors.New("a ) ends no variation")
+		return errors.New("unexpected ) outside a variation")
 	}
 	if t.text != "0000" && strings.Trim(t.text, "0123456789") == "" {
 		if numbered {
-			return fmt.Errorf("the number %s is after the number %s, and no move is between them", t.text, r.number)
+			return fmt.Errorf("move number %s follows move number %s without a move between them", t.text, r.number)
 		}
 		r.number, r.periods, r.numbered = t.text, 0, true
 		return nil
@@ -144,7 +144,7 @@ func (r *reader) take(t token) error {
 
 func (o *object) grow(text string) error {
 	if o.size += len(text) + 16; o.size > longest {
-		return fmt.Errorf("more than %d MiB of comments and variations belong to one move", longest>>20)
+		return fmt.Errorf("one move has more than %d MiB of comments and variations", longest>>20)
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (r *reader) tag(t token) error {
 		case at > 0 && have == t.text:
 			return nil
 		case at > 0:
-			return fmt.Errorf("the tag %s is there twice, with %q and %q", t.name, have, t.text)
+			return fmt.Errorf("the tag %s occurs twice, with %q and %q", t.name, have, t.text)
 		case at == 0:
 			g.block = nil
 		}
@@ -225,7 +225,7 @@ func (r *reader) variation() (string, error) {
 		case err != nil:
 			return "", err
 		case t.kind == end || t.kind == tag:
-			return "", errors.New("a variation does not end")
+			return "", errors.New("a variation is not closed")
 		case t.kind == opening:
 			depth++
 		case t.kind == closing:
@@ -234,7 +234,7 @@ func (r *reader) variation() (string, error) {
 			text, r.kept = append(appendWords(text, r.kept), '\n'), r.kept[:0]
 		}
 		if len(text)+len(r.kept) > longest {
-			return "", fmt.Errorf("a variation is longer than %d MiB: does its end lack?", longest>>20)
+			return "", fmt.Errorf("a variation is longer than %d MiB: is its closing parenthesis missing?", longest>>20)
 		}
 	}
 	return string(appendWords(text, r.kept[:len(r.kept)-1])), nil
@@ -263,9 +263,9 @@ func (r *reader) word(t token) error {
 	}
 	if !moves.MatchString(t.text) {
 		if r.games == 0 {
-			return fmt.Errorf("%.40q is no move: is this a file in PGN?", t.text)
+			return fmt.Errorf("%.40q is not a move: is this a PGN file?", t.text)
 		}
-		return fmt.Errorf("%.40q is no move", t.text)
+		return fmt.Errorf("%.40q is not a move", t.text)
 	}
 	if r.game != nil && r.game.ended {
 		if err := r.finish(t.line); err != nil {
@@ -302,7 +302,7 @@ func (r *reader) position() (position, error) {
 	if r.number != "" {
 		var err error
 		if n, err = strconv.ParseInt(r.number, 10, 32); err != nil {
-			return p, fmt.Errorf("%.40s is no number of a move", r.number)
+			return p, fmt.Errorf("%.40s is not a valid move number", r.number)
 		}
 	}
 	if fen, ok := r.game.tags["FEN"].(string); ok {
@@ -323,7 +323,7 @@ func (r *reader) position() (position, error) {
 func (r *reader) result(line int, result string) error {
 	r.number, r.periods = "", 0
 	if r.game != nil && r.game.ended {
-		return fmt.Errorf("%s is a second result", result)
+		return fmt.Errorf("unexpected second result %s", result)
 	}
 	r.begin(line)
 	r.game.ended = true

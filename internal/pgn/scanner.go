@@ -153,13 +153,13 @@ func (s *scanner) until(last byte, line int) (string, error) {
 		b, err := s.byte()
 		if last == '}' && (err != nil || b == '\n' || b == last) {
 			if begin > 0 && headLine.Match(text[begin:]) {
-				return "", fmt.Errorf(`the end } of a comment is missing: the head of a game is in it, %.60q`, text[begin:])
+				return "", fmt.Errorf(`a comment is missing its closing }: it contains the game header %.60q`, text[begin:])
 			}
 			begin = len(text) + 1
 		}
 		if last == '}' && err == nil && b == '{' {
 			if move := moveIn(text[seen:]); move != "" {
-				return "", fmt.Errorf("the end } of a comment is missing: the move %s and another { are in it", move)
+				return "", fmt.Errorf("a comment is missing its closing }: it contains the move %s and another {", move)
 			}
 			seen = len(text)
 		}
@@ -167,11 +167,11 @@ func (s *scanner) until(last byte, line int) (string, error) {
 		case errors.Is(err, io.EOF) && last == '\n' || err == nil && b == last:
 			return utf8Text(text), nil
 		case errors.Is(err, io.EOF):
-			return "", fmt.Errorf("the file ends before %q, which ends the comment", last)
+			return "", fmt.Errorf("the file ends inside a comment: missing %q", last)
 		case err != nil:
 			return "", err
 		case len(text) == longest:
-			return "", fmt.Errorf("a comment is longer than %d MiB: does its end %q lack?", longest>>20, last)
+			return "", fmt.Errorf("a comment is longer than %d MiB: is its closing %q missing?", longest>>20, last)
 		}
 		text = append(text, b)
 	}
@@ -249,7 +249,7 @@ func (s *scanner) tag(t *token) error {
 		name = append(name, b)
 	}
 	if t.name = strings.TrimSpace(utf8Text(name)); s.peek(0) != '"' || !tagName.MatchString(t.name) {
-		return errors.New(`a [ begins a tag such as [White "Ann"], and this is none`)
+		return errors.New(`invalid tag: [ must begin a tag such as [White "Ann"]`)
 	}
 	s.byte()
 	for {

@@ -206,7 +206,7 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 		}
 	}
 	if r.Bad {
-		return errors.New("event envelope ends early")
+		return errors.New("event envelope is truncated")
 	}
 	e.Payload = r.B
 	return nil

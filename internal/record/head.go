@@ -109,7 +109,7 @@ func (h *Head) Parse(b []byte, owner string) error {
 		return fmt.Errorf("head: %w", errEncrypted)
 	}
 	if shape != headShape && shape != headShapeOld {
-		return fmt.Errorf("%w: head of shape %d", ErrNewer, shape)
+		return fmt.Errorf("%w: head format %d", ErrNewer, shape)
 	}
 	*h = Head{Deleted: r.Byte() == 1}
 	h.Version = r.Uvarint()

@@ -37,7 +37,7 @@ func Sealed(b []byte) bool { return len(b) > 0 && b[0] == SealedForm }
 
 // ErrOtherSecret means that a value was encrypted with a different secret, one from an earlier life
 // of the machine.
-var ErrOtherSecret = errors.New("encrypted with another key")
+var ErrOtherSecret = errors.New("encrypted with a different key")
 
 // Secret is the data key of one machine.
 type Secret struct {
@@ -99,7 +99,7 @@ func SecretOfHead(b []byte) (id SecretID, ok bool) {
 // ParseSecret reads a secret.
 func ParseSecret(b []byte) (*Secret, error) {
 	if len(b) != 1+secretIDLen+secretKeyLen || b[0] != 1 {
-		return nil, fmt.Errorf("it has %d bytes, and is no key that this version knows", len(b))
+		return nil, fmt.Errorf("its %d bytes are not in a key format that this version supports", len(b))
 	}
 	block, err := aes.NewCipher(b[1+secretIDLen:])
 	if err != nil {
@@ -199,7 +199,7 @@ func (s *Secret) seal(dst, b, additional []byte) []byte {
 
 func (s *Secret) open(b, additional []byte) ([]byte, error) {
 	if len(b) < secretIDLen+nonceLen {
-		return nil, errors.New("an encrypted value ends early")
+		return nil, errors.New("an encrypted value is truncated")
 	}
 	if SecretID(b) != s.id {
 		return nil, ErrOtherSecret

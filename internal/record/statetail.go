@@ -37,7 +37,7 @@ func (s *StateTail) Append(dst []byte) []byte {
 // Parse decodes a StateTail. State and Records alias b.
 func (s *StateTail) Parse(b []byte) error {
 	if !IsStateTail(b) {
-		return errors.New("not a state with its tail")
+		return errors.New("not an encoded state with a tail of records")
 	}
 	r := wire.Reader{B: b[1:]}
 	*s = StateTail{Seq: r.Uvarint(), Version: r.Uvarint(), State: r.Bytes()}
@@ -45,7 +45,7 @@ func (s *StateTail) Parse(b []byte) error {
 		s.Records = append(s.Records, r.Bytes())
 	}
 	if r.Bad {
-		return errors.New("the tail of a state ends early")
+		return errors.New("the state's tail of records is truncated")
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (s *Scrub) Run(ctx context.Context, db Store) {
 	s.mu.Unlock()
 	for ; db.Rest(ctx, max(0, wait)) == nil; wait = db.Every {
 		if err := s.pass(ctx, db); err != nil && ctx.Err() == nil {
-			db.Log.Warn("the file was not read to its end in the background", "error", err)
+			db.Log.Warn("background scrub of the file did not finish", "error", err)
 		}
 	}
 	s.save(context.WithoutCancel(ctx), db, true)
@@ -135,7 +135,7 @@ func (s *Scrub) pass(ctx context.Context, db Store) error {
 		return err
 	}
 	for _, d := range rep.Differs {
-		db.Log.Error("the file does not hold what was written to it: its disk has lost writes, or has put them in another place; a backup from before has them", "difference", d.String())
+		db.Log.Error("the file does not contain what was written to it: the disk has lost or misplaced writes; an earlier backup contains them", "difference", d.String())
 	}
 	s.mu.Lock()
 	s.progress.Found.Lost += int64(len(rep.Differs))
@@ -154,7 +154,7 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 		return
 	}
 	kind, id := db.Split(d.Machine)
-	db.Log.Error("damage in the file: backups from before have the good bytes; Store.Recover mends a machine", "kind", kind, "id", id, "part", d.Part, "seq", d.Seq, "error", d.Why)
+	db.Log.Error("corruption found in the file: earlier backups contain the intact data; use Store.Recover to repair a machine", "kind", kind, "id", id, "part", d.Part, "seq", d.Seq, "error", d.Why)
 	s.keeping.Lock()
 	defer s.keeping.Unlock()
 	all, err := s.Damages(ctx, db)
@@ -177,7 +177,7 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 		err = db.Save(ctx, noteDamages, b)
 	}
 	if err != nil {
-		db.Log.Warn("damaged bytes were not kept", "error", err)
+		db.Log.Warn("failed to save a copy of the corrupt bytes", "error", err)
 	}
 }
 
@@ -232,6 +232,6 @@ func (s *Scrub) save(ctx context.Context, db Store, now bool) {
 		err = db.Save(ctx, noteProgress, b)
 	}
 	if err != nil {
-		db.Log.Debug("the progress of reading the file was not stored", "error", err)
+		db.Log.Debug("failed to save the progress of the scrub", "error", err)
 	}
 }

@@ -55,7 +55,7 @@ func Parse(file []byte) ([]Setting, error) {
 	p.dec.UseNumber()
 	first, err := p.next()
 	if err == nil && first != json.Delim('{') {
-		err = p.errorf("the file begins with %v: begin with {", first)
+		err = p.errorf("the file begins with %v: it must begin with {", first)
 	}
 	if err == nil {
 		err = p.object("")
@@ -64,7 +64,7 @@ func Parse(file []byte) ([]Setting, error) {
 		return nil, err
 	}
 	if _, err := p.dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, p.errorf("something follows the last }: remove it, or a } before it")
+		return nil, p.errorf("unexpected text after the closing }: remove it, or remove an extra } before it")
 	}
 	return p.found, nil
 }
@@ -91,9 +91,9 @@ func (p *parser) next() (json.Token, error) {
 	switch {
 	case errors.As(err, &syntax):
 		at := p.wrong(int(syntax.Offset), err.Error())
-		return nil, fmt.Errorf("line %d: the file has to be JSON: %s", 1+bytes.Count(p.file[:at], []byte("\n")), p.advice(at, err))
+		return nil, fmt.Errorf("line %d: the file is not valid JSON: %s", 1+bytes.Count(p.file[:at], []byte("\n")), p.advice(at, err))
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return nil, p.errorf("the file ends before the settings do: is a } missing?")
+		return nil, p.errorf("unexpected end of file: is a } missing?")
 	case err != nil:
 		return nil, p.errorf("%w", err)
 	}
@@ -139,7 +139,7 @@ func (p *parser) object(around string) error {
 		}
 		key, line := around+t.(string), p.line()
 		if i := slices.IndexFunc(p.found, func(s Setting) bool { return s.Key == key || strings.HasPrefix(s.Key, key+".") }); i >= 0 {
-			return p.errorf("%s is there twice, first in line %d: remove one", key, p.found[i].Line)
+			return p.errorf("%s is set twice, first on line %d: remove one", key, p.found[i].Line)
 		}
 		if t, err = p.next(); err != nil {
 			return err
@@ -173,7 +173,7 @@ func (p *parser) list(key string) ([]string, error) {
 			return list, err
 		}
 		if _, nested := t.(json.Delim); nested || t == nil {
-			return nil, p.errorf("%s has %v in its list: use texts in quotes", key, t)
+			return nil, p.errorf("%s has %v in its list: use quoted strings", key, t)
 		}
 		list = append(list, fmt.Sprint(t))
 	}

@@ -31,20 +31,20 @@ func TestParse(t *testing.T) {
 
 func TestParse_BadFiles(t *testing.T) {
 	for file, says := range map[string]string{
-		"":                                  "line 1: the file ends before the settings do",
-		"[]":                                "line 1: the file begins with [: begin with {",
-		"strategy = hybrid":                 "line 1: the file has to be JSON: invalid character",
-		"{\n\"a\": 1,\n}":                   "line 3: the file has to be JSON: remove the comma before }",
-		"{\n\"a\": 1\n\"b\": 2}":            "line 3: the file has to be JSON: a comma is missing",
+		"":                                  "line 1: unexpected end of file",
+		"[]":                                "line 1: the file begins with [: it must begin with {",
+		"strategy = hybrid":                 "line 1: the file is not valid JSON: invalid character",
+		"{\n\"a\": 1,\n}":                   "line 3: the file is not valid JSON: remove the comma before }",
+		"{\n\"a\": 1\n\"b\": 2}":            "line 3: the file is not valid JSON: a comma is missing",
 		"{\n\"a\": \"\xFC\"}":               "line 2: character 7, after \"\\\"a\\\": \\\"\", is not UTF-8: save the file as UTF-8",
-		"{\n\"a\": 1\n":                     "line 2: the file ends before the settings do",
-		"{\n\"a\": 1,\n\"a\": 2}":           "line 3: a is there twice, first in line 2",
-		"{\"a\": {\"b\": 1}, \"a\": {}}":    "line 1: a is there twice",
+		"{\n\"a\": 1\n":                     "line 2: unexpected end of file",
+		"{\n\"a\": 1,\n\"a\": 2}":           "line 3: a is set twice, first on line 2",
+		"{\"a\": {\"b\": 1}, \"a\": {}}":    "line 1: a is set twice",
 		"{\"a\": [1,\n{}]}":                 "line 2: a has { in its list",
-		"{} {}":                             "line 1: something follows the last }",
-		"{} x":                              "follows the last }",
-		"\xFF\xFE{\x00}":                    "half a character",
-		"{\n// a comment\n\"strategy\": 1}": "line 2: the file has to be JSON: remove the comment",
+		"{} {}":                             "line 1: unexpected text after the closing }",
+		"{} x":                              "after the closing }",
+		"\xFF\xFE{\x00}":                    "an incomplete character",
+		"{\n// a comment\n\"strategy\": 1}": "line 2: the file is not valid JSON: remove the comment",
 	} {
 		_, err := Parse([]byte(file))
 		assert.ErrorContains(t, err, says, "%q", file)

@@ -26,7 +26,7 @@ var (
 	forFlag      = flag.Duration("swarm.for", 0, "start no more seeds after this time")
 	shrinkFlag   = flag.Duration("swarm.shrink", 10*time.Second, "time to shrink each kind of failure")
 	traceFlag    = flag.Int("swarm.trace", 30, "number of steps to print for a failed run")
-	parallelFlag = flag.Int("swarm.parallel", 2*runtime.GOMAXPROCS(0), "number of seeds to run at once")
+	parallelFlag = flag.Int("swarm.parallel", 2*runtime.GOMAXPROCS(0), "number of seeds to run concurrently")
 )
 
 // Config describes a swarm test.

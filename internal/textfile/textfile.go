@@ -93,7 +93,7 @@ func encodingOf(text []byte) (order binary.ByteOrder, mark int) {
 	return nil, 0
 }
 
-var errHalf = errors.New("it is UTF-16 with half a character: save it as UTF-8")
+var errHalf = errors.New("it is UTF-16 with an incomplete character: save it as UTF-8")
 
 // appendUTF16 converts UTF-16 to UTF-8 and appends it to dst. It stops with an error at an
 // incomplete character.
@@ -146,7 +146,7 @@ func Valid(text []byte) error {
 // ValidLine returns an error that locates the first byte of a line that is zero or not UTF-8.
 func ValidLine(line []byte) error {
 	if bytes.IndexByte(line, 0) >= 0 {
-		return errors.New("it has a zero character: the file is no text, or has to be saved as UTF-8")
+		return errors.New("it contains a NUL character: the file is not text, or must be saved as UTF-8")
 	}
 	if utf8.Valid(line) {
 		return nil

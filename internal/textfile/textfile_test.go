@@ -81,9 +81,9 @@ func TestLines_OtherEncodings(t *testing.T) {
 	}
 	half := append(saved("one\ntwo\nthree")["UTF-16 big and mark"], 0)
 	_, err := textfile.UTF8(half)
-	assert.ErrorContains(t, err, "line 3: it is UTF-16 with half a character")
+	assert.ErrorContains(t, err, "line 3: it is UTF-16 with an incomplete character")
 	_, err = io.ReadAll(textfile.NewReader(bytes.NewReader(half)))
-	assert.ErrorContains(t, err, "half a character")
+	assert.ErrorContains(t, err, "an incomplete character")
 }
 
 // TestLines_Longest reads lines around the limit, and around the size of the buffer.

@@ -100,7 +100,7 @@ func dateWithYearLast(part []string, format string) (time.Time, error) {
 		day, month = month, day
 	} else if format != "dmy" {
 		return time.Time{}, &AmbiguousError{
-			Problem: fmt.Sprintf("%.40s is no time that starts with the year", text),
+			Problem: fmt.Sprintf("%.40s is not a time that starts with the year", text),
 			Formats: `"dmy" if the day comes first, or "mdy" if the month does`,
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Help describes the accepted forms of a time, for messages.
-const Help = `a time such as 2026-12-21T08:30:00Z or "08:30" (UTC; the last one), or how long ago: 10m or 2d`
+const Help = `a time such as 2026-12-21T08:30:00Z or "08:30" (UTC, most recent), or an age such as 10m or 2d`
 
 // Past parses a time that is not in the future. text is a date with an optional time of day, a time
 // of day alone, which means its most recent occurrence, or a duration before now. The default time
@@ -56,7 +56,7 @@ func read(text string, now time.Time) (t time.Time, unit time.Duration, err erro
 	case err != nil:
 		return t, 0, err
 	case w == nil:
-		return t, 0, fmt.Errorf("%q is no moment: use %s", text, Help)
+		return t, 0, fmt.Errorf("%q is not a point in time: use %s", text, Help)
 	case w.date:
 		t, err = w.moment()
 	default:
@@ -129,7 +129,7 @@ func Number(v float64) (time.Time, error) {
 }
 
 func noTime(v any) error {
-	return fmt.Errorf("%v is no time: use a date and time, or a number of seconds since 1970", v)
+	return fmt.Errorf("%v is not a time: use a date and time, or a number of seconds since 1970", v)
 }
 
 // longUnits matches weeks and days, which time.ParseDuration does not support.
@@ -147,7 +147,7 @@ func Duration(text string) (time.Duration, error) {
 		short, err = time.ParseDuration(rest)
 	}
 	if days += 7 * weeks; err != nil || strings.ContainsAny(rest, "+-") || time.Duration(days) > (math.MaxInt64-short)/day {
-		return 0, fmt.Errorf("%q is no duration: use one such as 10m, 24h or 7d", text)
+		return 0, fmt.Errorf("%q is not a duration: use a value such as 10m, 24h or 7d", text)
 	}
 	return time.Duration(days)*day + short, nil
 }

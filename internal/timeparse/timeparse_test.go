@@ -101,16 +101,16 @@ func TestPast(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"2026-12-22 00:11": "is in the future: it is 2026-12-22 00:10:00 UTC now", "2026-12-23": "in the future",
-		"": "no moment", "yesterday": "no moment", "24:00": "no moment", "2026-02-29": "no moment", "2026-13-01": "no moment", "08:60": "no moment", "2026-12-21-03": "no moment",
-		"--10m": "no moment", "+10m": "no moment", "1d-2h": "no moment", "9999w99999d": "no moment", "2026121": "no moment", "12": "no moment",
-		"08:30 CET": "is no time zone", "08:30 PM": "is no time zone", "08:30 Europe/Atlantis": "not known here", "08:30+25:00": "no offset", "08:30+01:75": "no offset",
+		"": "not a point in time", "yesterday": "not a point in time", "24:00": "not a point in time", "2026-02-29": "not a point in time", "2026-13-01": "not a point in time", "08:60": "not a point in time", "2026-12-21-03": "not a point in time",
+		"--10m": "not a point in time", "+10m": "not a point in time", "1d-2h": "not a point in time", "9999w99999d": "not a point in time", "2026121": "not a point in time", "12": "not a point in time",
+		"08:30 CET": "is not a time zone", "08:30 PM": "is not a time zone", "08:30 Europe/Atlantis": "unknown on this host", "08:30+25:00": "not a valid time zone offset", "08:30+01:75": "not a valid time zone offset",
 	} {
 		_, err := timeparse.Past(text, now)
 		assert.ErrorContains(t, err, want, text)
 	}
 	for _, text := range []string{"08:30", "10m", "1957", "soon"} {
 		_, err := timeparse.Date(text)
-		assert.ErrorContains(t, err, text+" is no time", "only a person means such a text")
+		assert.ErrorContains(t, err, text+" is not a time", "only a person means such a text")
 	}
 }
 
@@ -120,12 +120,12 @@ func TestPast_ClocksChange(t *testing.T) {
 	const spring, autumn = "2026-03-29T", "2026-10-25T" // at 01:00 UTC in Berlin: from 02:00 to 03:00, and from 03:00 to 02:00
 	for _, c := range []struct{ now, text, want string }{
 		{spring + "12:00:00Z", "01:59 Europe/Berlin", "2026-03-29T00:59:00Z"},
-		{spring + "12:00:00Z", "02:30 Europe/Berlin", "there was no 02:30 on 2026-03-29"},
-		{spring + "12:00:00Z", "2026-03-29 02:30 Europe/Berlin", "there was no 02:30 on 2026-03-29"},
+		{spring + "12:00:00Z", "02:30 Europe/Berlin", "02:30 on 2026-03-29 does not exist"},
+		{spring + "12:00:00Z", "2026-03-29 02:30 Europe/Berlin", "02:30 on 2026-03-29 does not exist"},
 		{spring + "12:00:00Z", "03:00 Europe/Berlin", "2026-03-29T01:00:00Z"},
 		{spring + "00:30:00Z", "02:30 Europe/Berlin", "2026-03-28T01:30:00Z"}, // the day before had one
 		{autumn + "00:45:00Z", "02:30 Europe/Berlin", "2026-10-25T00:30:00Z"}, // it has been once yet
-		{autumn + "12:00:00Z", "02:30 Europe/Berlin", "it was 02:30 on 2026-10-25 twice in this time zone, as the clocks were put back: use 2026-10-25T02:30:00+02:00 or 2026-10-25T02:30:00+01:00"},
+		{autumn + "12:00:00Z", "02:30 Europe/Berlin", "02:30 on 2026-10-25 occurred twice in this time zone, because the clocks were put back: use 2026-10-25T02:30:00+02:00 or 2026-10-25T02:30:00+01:00"},
 		{autumn + "12:00:00Z", "2026-10-25 02:30 Europe/Berlin", "twice"},
 		{autumn + "12:00:00Z", "2026-10-25 02:30+01:00", "2026-10-25T01:30:00Z"},
 		{autumn + "12:00:00Z", "03:00 Europe/Berlin", "2026-10-25T02:00:00Z"},

@@ -88,11 +88,11 @@ func zoneOf(offset, name string) (*time.Location, error) {
 	case strings.Contains(name, "/"):
 		zone, err := time.LoadLocation(name)
 		if err != nil {
-			return nil, fmt.Errorf("the time zone %s is not known here: use an offset such as +01:00", name)
+			return nil, fmt.Errorf("the time zone %s is unknown on this host: use an offset such as +01:00", name)
 		}
 		return zone, nil
 	case name != "": // most abbreviations are ambiguous
-		return nil, fmt.Errorf("%q is no time zone: use an offset such as +01:00, or a name such as Europe/Berlin", name)
+		return nil, fmt.Errorf("%q is not a time zone: use an offset such as +01:00, or a name such as Europe/Berlin", name)
 	case offset == "" || offset[0] >= 'A':
 		return time.UTC, nil
 	}
@@ -101,7 +101,7 @@ func zoneOf(offset, name string) (*time.Location, error) {
 	for i, unit := range []int{3600, 60, 1} {
 		n, _ := strconv.Atoi(digits[2*i : 2*i+2])
 		if n >= 60 || i == 0 && n > 18 {
-			return nil, fmt.Errorf("%s is no offset of a time zone", offset)
+			return nil, fmt.Errorf("%s is not a valid time zone offset", offset)
 		}
 		seconds += n * unit
 	}
@@ -146,11 +146,11 @@ func (w *written) last(now time.Time) (time.Time, error) {
 func (w *written) only(wall time.Time, all []time.Time) (time.Time, error) {
 	switch len(all) {
 	case 0:
-		return time.Time{}, fmt.Errorf("%q: there was no %s in this time zone, as the clocks were put forward", w.text, wall.Format("15:04 on 2006-01-02"))
+		return time.Time{}, fmt.Errorf("%q: %s does not exist in this time zone, because the clocks were put forward", w.text, wall.Format("15:04 on 2006-01-02"))
 	case 1:
 		return all[0].UTC(), nil
 	}
-	return time.Time{}, fmt.Errorf("%q: it was %s twice in this time zone, as the clocks were put back: use %s or %s", w.text, wall.Format("15:04 on 2006-01-02"),
+	return time.Time{}, fmt.Errorf("%q: %s occurred twice in this time zone, because the clocks were put back: use %s or %s", w.text, wall.Format("15:04 on 2006-01-02"),
 		all[0].Format(time.RFC3339Nano), all[1].Format(time.RFC3339Nano))
 }
 

@@ -22,7 +22,7 @@ const maxAddress = 103
 // to. Closing the listener does not remove the socket's file.
 func Listen(path string) (l *net.UnixListener, err error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() != fs.ModeSocket {
-		return nil, fmt.Errorf("%s is no socket: move it away", path)
+		return nil, fmt.Errorf("%s exists and is not a socket: move or remove it", path)
 	}
 	// No other user can enter this directory, and so connect before the mode is set.
 	private, err := atomicfile.NewTempDir(filepath.Dir(path))

@@ -49,7 +49,7 @@ func TestListen_KeepsOtherFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	_, err := Listen(path)
-	require.ErrorContains(t, err, "move it away")
+	require.ErrorContains(t, err, "move or remove it")
 }
 
 // Systems other than Linux also listen through a link.
