@@ -28,6 +28,7 @@ type games struct {
 
 func openGames(t testing.TB, path string, o savepoint.Options) games {
 	t.Helper()
+	o.Health.DiskFree = -1 // Health must not depend on how full the test host's disk is.
 	db, err := savepoint.Open(path, &o)
 	require.NoError(t, err)
 	s, err := savepoint.Register(db, document.Kind("games"))

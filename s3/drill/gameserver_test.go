@@ -115,6 +115,7 @@ func (s *gameServer) open(path string, answer *reply) error {
 	}
 	options.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	answer.Settings = options.Sources()
+	options.Health.DiskFree = -1 // Health must not depend on how full the test host's disk is.
 	if s.db, err = savepoint.Open(path, options); err != nil {
 		return err
 	}
