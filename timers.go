@@ -198,7 +198,7 @@ func (r *timerRun) read(ctx context.Context) error {
 		if feeds {
 			return r.follow(ctx, feed, from)
 		}
-		if err := wait(ctx, timersAgain); err != nil {
+		if err := pace.Rest(ctx, timersAgain); err != nil {
 			return err
 		}
 	}
@@ -294,7 +294,7 @@ func (r *timerRun) follow(ctx context.Context, feed engine.Feeder, from uint64) 
 			err = r.look(ctx, slices.Compact(ids))
 		}
 		if err == nil {
-			err = wait(ctx, timersPause)
+			err = pace.Rest(ctx, timersPause)
 		}
 		if err == nil {
 			select {
@@ -318,18 +318,9 @@ func (r *timerRun) retryUnavailable(ctx context.Context, fn func() error) error 
 			return err
 		}
 		r.logFailure("timers are delayed until the store is available", "", err)
-		if err := wait(ctx, timersPause); err != nil {
+		if err := pace.Rest(ctx, timersPause); err != nil {
 			return err
 		}
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 const (
 	warnSameDisk = "stores its changes in the same" // the backup is next to the file
 	warnUnclean  = "not closed"                     // after a kill
-	warnSetBack  = "backup has newer records"       // after a restore
+	warnSetBack  = "backup contains newer records"  // after a restore
 
 	warnNotNormalized = "that is not normalized" // after the move "stamp"
 	warnSlowWalk      = "normalizing the state"  // on a busy host
