@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// open opens the file in dir with what is beside the one in with, and closes it at the end of the
-// test.
+// open opens the database file in dir, using the keys, archive and other companion files in the
+// directory with. It closes the database when the test ends.
 func open(t *testing.T, dir, with string) *compat.Games {
 	t.Helper()
 	o := compat.Options(with)
@@ -55,7 +55,7 @@ func requireBackup(t *testing.T, dir, want string) {
 	require.Equal(t, want, holds(t, open(t, restored, dir)), "restored from the continuous backup")
 }
 
-// harm damages all events and snapshots of a closed file.
+// harm corrupts all events and snapshots in a closed file.
 func harm(t *testing.T, path string) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, nil)
@@ -77,8 +77,9 @@ func harm(t *testing.T, path string) {
 	}))
 }
 
-// TestReleases_Files: what a release has stored opens, and has everything that this release found
-// in it. It can be saved, restored from its backup, written to, closed and opened again.
+// TestReleases_Files checks that each database of an earlier release opens, and has the contents
+// that were recorded by that release. It must also be possible to back it up, restore it from its
+// continuous backup, write to it, and reopen it.
 func TestReleases_Files(t *testing.T) {
 	t.Parallel()
 	paths, err := filepath.Glob("../../testdata/compat/*/*.zip")
@@ -151,9 +152,10 @@ func TestReleases_Files(t *testing.T) {
 	}
 }
 
-// TestReleases_Purge: the first release gave equal names to the machines of all databases that
-// share a directory. So Purge deletes there what is proven to be the machine's own, and leaves the
-// rest and says so, unless the program says that there is no other database.
+// TestReleases_Purge covers the first release, which used the same object names for the machines of
+// all databases that share a directory. In such a directory, Purge deletes only what provably
+// belongs to the machine, and reports what it had to leave, unless Options.OnlyUser declares that
+// there is no other database.
 func TestReleases_Purge(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -1,8 +1,10 @@
-// Package compat has the databases of testdata/compat: Play writes one with all that a program can
-// store, and Holds says what is in it. The release that wrote a file has said so too, and every
-// later one has to find the same. Command write, in the folder of that name, makes the files.
+// Package compat writes and checks the databases in testdata/compat. [Play] fills a database with
+// everything that an application can store, and [Games.Holds] describes its contents. Each database
+// is kept with the description from the release that wrote it, and every later release must produce
+// the same description. The command in the subdirectory write creates the files.
 //
-// Both are compiled with the release that writes, so they use only the API of 0.2.0.
+// This package and that command are compiled against the release that writes the files, so they use
+// only the API of 0.2.0.
 package compat
 
 import (
@@ -23,7 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// What a directory with a database has in it. Only the file is in each.
+// These are the names in a database's directory. Of the first group, only File always exists.
 const (
 	File     = "games.db"
 	Archive  = File + ".archive"
@@ -32,12 +34,12 @@ const (
 	Mirror   = "mirror"
 	Backup   = "backup"
 
-	Now        = "holds.json"      // what Holds has returned
+	Now        = "holds.json"      // the result of Holds
 	Unarchived = "unarchived.json" // the same after Unarchive, if there was an archive
-	Position   = "position.txt"    // where the reader of the feed is, as it keeps that outside of the database
+	Position   = "position.txt"    // the feed reader's position, as it would store it outside the database
 )
 
-// Copy writes a directory of testdata/compat to dir.
+// Copy copies a database directory from testdata/compat to dir.
 func Copy(dir string, from fs.FS) error {
 	if err := os.CopyFS(dir, from); err != nil {
 		return err
@@ -48,7 +50,8 @@ func Copy(dir string, from fs.FS) error {
 	return nil
 }
 
-// Options returns what opens the database in dir with all that is beside it.
+// Options returns the options for opening the database in dir, with whichever archive, keys, mirror
+// and backup exist next to it.
 func Options(dir string) *savepoint.Options {
 	there := func(name string) (path string, ok bool) {
 		path = filepath.Join(dir, name)
@@ -74,7 +77,7 @@ func Options(dir string) *savepoint.Options {
 	return o
 }
 
-// Table is a state with a field of each sort.
+// Table is a state with fields of many different types.
 type Table struct {
 	Phase   string
 	Turn    int
@@ -205,10 +208,10 @@ var newPurse = savepoint.Kind[Purse]{
 	},
 }
 
-// Games are the kinds of a database, registered.
+// Games is a database with its registered kinds.
 type Games struct {
 	DB      *savepoint.DB
-	tables  []*savepoint.Store[Table] // one for each strategy, and with a key store one of erasable machines
+	tables  []*savepoint.Store[Table] // one per strategy, plus an erasable kind if there is a key store
 	rooms   *savepoint.Store[savepoint.Doc]
 	purses  *savepoint.Store[Purse]
 	matches *savepoint.Store[Match]
@@ -230,7 +233,7 @@ func Open(dir string, o *savepoint.Options) (*Games, error) {
 	return g, nil
 }
 
-// Register makes the kinds known to a database.
+// Register registers the kinds with db.
 func Register(db *savepoint.DB, erasable bool) (*Games, error) {
 	g := &Games{DB: db}
 	if err := g.registerTables(erasable); err != nil {
@@ -261,7 +264,7 @@ func (g *Games) registerTables(erasable bool) error {
 	return err
 }
 
-// Purge purges a machine of a kind of tables.
+// Purge purges a machine of one of the Table kinds.
 func (g *Games) Purge(ctx context.Context, kind, id string) error {
 	for _, s := range g.tables {
 		if s.Kind() == kind {

@@ -12,9 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// Holds returns, as JSON, what the database says about all that it has: each machine with its
-// heads, records, snapshots, revisions and recoveries, its state at each point; and the order of
-// all records.
+// Holds returns the contents of the database as JSON: each machine with its head, records,
+// snapshots, revisions, recoveries and its state at each point, and the order of all records.
 func (g *Games) Holds(ctx context.Context) (string, error) {
 	kinds := map[string]any{}
 	for _, s := range g.tables {
@@ -37,8 +36,8 @@ func (g *Games) Holds(ctx context.Context) (string, error) {
 	return string(b), errors.Join(err, err2, err3)
 }
 
-// Mirrored returns, as JSON, the newest state of each machine that has a snapshot of it, and so has
-// it in a mirror.
+// Mirrored returns, as JSON, the current state of each machine that has a snapshot of that state.
+// Those are the states that a mirror contains.
 func (g *Games) Mirrored(ctx context.Context) (string, error) {
 	states := map[string]any{}
 	for _, s := range g.tables {
@@ -107,8 +106,8 @@ func holds[S any](ctx context.Context, s *savepoint.Store[S]) map[string]any {
 	return machines
 }
 
-// fields returns the fields of a struct that JSON shows and that are not zero. A later release may
-// add fields, which must be zero for these files or hidden from JSON, as Meta.Drew is.
+// fields returns the nonzero fields of a struct that are visible in JSON. A later release may add
+// fields, which must be zero for these files or hidden from JSON, as Meta.Drew is.
 func fields(of any) map[string]any {
 	m := map[string]any{}
 	for v, i := reflect.ValueOf(of), 0; i < v.NumField(); i++ {
@@ -119,7 +118,8 @@ func fields(of any) map[string]any {
 	return m
 }
 
-// known has the errors by words of its own: theirs may change. The first that matches counts.
+// known maps errors to fixed words, because error messages may change between releases. The first
+// match is used.
 var known = []struct {
 	err  error
 	word string
@@ -139,7 +139,7 @@ func said(err error) any {
 	return nil
 }
 
-// Verify replays each machine, and returns what differs from what is stored.
+// Verify replays each machine, and returns an error for any difference from the stored states.
 func (g *Games) Verify(ctx context.Context) (err error) {
 	for _, s := range g.tables {
 		err = errors.Join(err, verify(ctx, s))
@@ -161,7 +161,8 @@ func verify[S any](ctx context.Context, s *savepoint.Store[S]) (found error) {
 	return found
 }
 
-// Write appends an event to each machine, and repeats a write that the tables had.
+// Write appends an event to each machine, and retries an earlier write to each Table kind with the
+// same idempotency key.
 func (g *Games) Write(ctx context.Context) (err error) {
 	for _, s := range g.tables {
 		h, again := s.Append(ctx, "long", joined{"bob"}, savepoint.By("system"), savepoint.Key(Repeated))
@@ -193,7 +194,7 @@ func write[S any](ctx context.Context, s *savepoint.Store[S], events ...savepoin
 	return nil
 }
 
-// Unarchive brings the logs of all tables back from the archive.
+// Unarchive restores the logs of all tables from the archive.
 func (g *Games) Unarchive(ctx context.Context) (found int, err error) {
 	for _, s := range g.tables {
 		for h, err := range s.List(ctx, savepoint.ListOptions{Deleted: true}) {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	Repeated = "again"  // the key of a write that each table has seen
-	Reader   = "reader" // of the feed
+	Repeated = "again"  // the idempotency key of an earlier write to each table
+	Reader   = "reader" // the name of the feed reader
 )
 
 // A script collects the errors of calls that must succeed.
@@ -29,8 +29,8 @@ func (c *script) did(what string, err error) {
 
 func (c *script) wrote(_ savepoint.Head, err error) { c.did("write", err) }
 
-// Play writes to an empty database what a program can store. It returns before the database is
-// closed, so that a caller may kill the process instead.
+// Play fills an empty database with everything that an application can store. It does not close the
+// database, so that the caller may kill the process instead.
 func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 	c := &script{Context: ctx}
 	g := &Games{DB: db}
@@ -74,8 +74,8 @@ func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 	return c.err
 }
 
-// play writes the machines of one kind of tables: all sorts under Hybrid, some under the other
-// strategies.
+// play writes the machines of one Table kind. Hybrid kinds get every scenario, and the other
+// strategies get a subset.
 func (c *script) play(s *savepoint.Store[Table]) {
 	begin := func(id string, moves int) {
 		c.wrote(s.Append(c, id, joined{"ann"}, savepoint.By("ann"), savepoint.Because("friends"), savepoint.Tag("first", "friendly")))
@@ -128,7 +128,7 @@ func (c *script) play(s *savepoint.Store[Table]) {
 	c.did("compact", err)
 }
 
-// GoOn writes after the database was opened again, with a new version of the purse.
+// GoOn makes further writes after the database has been reopened with version 2 of the purse kind.
 func (g *Games) GoOn(ctx context.Context) error {
 	c := &script{Context: ctx}
 	for _, s := range g.tables {
@@ -140,7 +140,7 @@ func (g *Games) GoOn(ctx context.Context) error {
 	return c.err
 }
 
-// Endless writes to two machines, and calls wrote after each write, until an error.
+// Endless writes to two machines until an error occurs, and calls wrote after each write.
 func (g *Games) Endless(ctx context.Context, wrote func()) error {
 	for {
 		for _, id := range []string{"mended", "compacted"} {

@@ -43,7 +43,7 @@ func Downtime(t *testing.T, open func() engine.Engine, hang func(engine.Engine) 
 	}
 	serve := func(e engine.Engine) *savepoint.Store[turn] {
 		s := start(e)
-		go func() { _ = s.RunTimers(t.Context()) }() // It ends with the database.
+		go func() { _ = s.RunTimers(t.Context()) }() // It returns when the database is closed.
 		eventually(func() bool {
 			note, _ := e.Note(t.Context(), "downtime")
 			return note != nil && s.DB().Stats().Timers["turn"].Running

@@ -1,5 +1,5 @@
-// Package shardtest contains tests that the modules of the network engines share: of what earlier
-// releases have stored, and of what one owner of a shard leaves for the next.
+// Package shardtest contains tests that the network engine modules share. They cover data stored by
+// earlier releases, and what one owner of a shard leaves for the next.
 package shardtest
 
 import (
@@ -16,26 +16,26 @@ import (
 	"github.com/liap-tui/savepoint/internal/compat"
 )
 
-// Variable names the directory for the dump of a release. Without it Run tests those that are
-// there.
+// Variable is the environment variable that names the directory to which Run writes a dump for the
+// current release. If it is not set, Run tests the existing dumps.
 const Variable = "COMPAT_WRITE"
 
 // Store is a server with one shard for the test.
 type Store struct {
 	Name    string
-	Open    func(t *testing.T) engine.Engine // the shard, which is made if it is not there
+	Open    func(t *testing.T) engine.Engine // opens the shard, creating it if necessary
 	Dump    func(t *testing.T) []byte
-	Restore func(t *testing.T, dump []byte) // in place of what the shard has
+	Restore func(t *testing.T, dump []byte) // replaces the contents of the shard
 }
 
-// A shard is what a release has stored, and what it has found in it.
+// A shard is a dump of what a release stored, with that release's result of Games.Holds.
 type shard struct {
 	Dump  []byte
 	Holds string
 }
 
-// Run restores the dump of each release in a directory, finds in it what the release has found, and
-// goes on with it.
+// Run restores the dump of each release in dir, checks that it has the contents that the release
+// recorded, and then writes to it and reopens it.
 func (s Store) Run(t *testing.T, dir string) {
 	if to := os.Getenv(Variable); to != "" {
 		s.write(t, filepath.Join(to, s.Name+".json.gz"))

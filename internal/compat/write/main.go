@@ -1,10 +1,10 @@
-// Command write makes the files of testdata/compat with the release that it is compiled with:
-// databases in several conditions, each with what this release finds in it.
+// Command write creates the files in testdata/compat, using the release that it is compiled
+// against. It writes databases in several conditions, each with a description of its contents.
 //
 //	make compat RELEASE=v1.2.0
 //
-// runs it in a copy of that commit, and puts its files into testdata/compat/v1.2.0. For a release
-// without a tag, add COMMIT=hash. A release of which there are files is never written again.
+// runs it in a copy of that commit, and puts the files in testdata/compat/v1.2.0. For a release
+// without a tag, add COMMIT=hash. The files of a release are never rewritten.
 package main
 
 import (
@@ -24,7 +24,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/compat"
 )
 
-// conditions are the ways in which a database is left. Each writes one to a directory.
+// conditions lists the conditions in which a database can be left. Each function writes such a
+// database to dir.
 var conditions = map[string]func(ctx context.Context, dir string) error{
 	"closed":    closed,
 	"killed":    killed,
@@ -50,7 +51,8 @@ func main() {
 	}
 }
 
-// write packs what a condition leaves, and what this release finds in a copy of it.
+// write creates a zip file with the database that condition leaves, and with the contents that this
+// release reads from a copy of it.
 func write(ctx context.Context, path string, condition func(context.Context, string) error) error {
 	dir, err := os.MkdirTemp("", "compat")
 	if err != nil {
@@ -78,7 +80,8 @@ func write(ctx context.Context, path string, condition func(context.Context, str
 	return errors.Join(z.AddFS(os.DirFS(left)), z.Close(), f.Close())
 }
 
-// answer writes to another directory what this release finds in dir.
+// answer reads the database in dir, and writes the results that later releases must reproduce to
+// the directory to.
 func answer(ctx context.Context, dir, to string) error {
 	g, err := compat.Open(dir, nil)
 	if err != nil {
@@ -110,11 +113,11 @@ func answer(ctx context.Context, dir, to string) error {
 
 var seconds atomic.Int64
 
-// clock is a second later at each call, so that the times of the records take little space.
+// clock advances by one second per call, so that the times of the records take little space.
 func clock() time.Time { return time.Date(2026, 1, 1, 0, 0, int(seconds.Add(1)), 0, time.UTC) }
 
-// play writes the games to a new database in dir, with directories of the given names beside it. It
-// closes the database and goes on with it.
+// play writes the games to a new database in dir, after creating the named directories next to it.
+// It then reopens the database, makes further writes, and returns it open.
 func play(ctx context.Context, dir string, hidden bool, beside ...string) (*compat.Games, error) {
 	for _, name := range beside {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
@@ -137,7 +140,7 @@ func play(ctx context.Context, dir string, hidden bool, beside ...string) (*comp
 	if err != nil {
 		return nil, err
 	}
-	for range 2 { // the age of a record begins with the first pass
+	for range 2 { // the age of a record counts from the first pass
 		_, err2 := g.DB.Retain(ctx)
 		err = errors.Join(err, err2)
 		time.Sleep(10 * time.Millisecond)
@@ -153,8 +156,8 @@ func closed(ctx context.Context, dir string) error {
 	return g.DB.Close()
 }
 
-// encrypted has two keys, of which the first was replaced, hidden ids, and machines with keys of
-// their own. Its backup begins with the second key.
+// encrypted writes a database with hidden IDs, per-machine keys, and two encryption keys, the
+// second of which has replaced the first. Its backup starts after the second key was added.
 func encrypted(ctx context.Context, dir string) error {
 	key := func(id int) string { return fmt.Sprintf("%d %064x\n", id, id) }
 	path := filepath.Join(dir, compat.KeyFile)
@@ -180,7 +183,7 @@ func encrypted(ctx context.Context, dir string) error {
 	return errors.Join(err, err2, g.DB.Close())
 }
 
-// vacuumed is a file that a vacuum made, and that was written to since.
+// vacuumed writes a file that was vacuumed and then written to again.
 func vacuumed(ctx context.Context, dir string) error {
 	g, err := play(ctx, dir, false)
 	if err != nil {
@@ -190,7 +193,7 @@ func vacuumed(ctx context.Context, dir string) error {
 	return errors.Join(err, g.GoOn(ctx), g.DB.Close())
 }
 
-// saved is a backup, as BackupFile writes it.
+// saved writes a backup with BackupFile.
 func saved(ctx context.Context, dir string) error {
 	return elsewhere(ctx, dir, func(g *compat.Games) error {
 		_, err := g.DB.BackupFile(ctx, filepath.Join(dir, compat.File))
@@ -198,7 +201,7 @@ func saved(ctx context.Context, dir string) error {
 	})
 }
 
-// copied is a copy of the file that was made while it was in use.
+// copied writes a plain copy of a file that is in use.
 func copied(ctx context.Context, dir string) error {
 	return elsewhere(ctx, dir, func(g *compat.Games) error {
 		b, err := os.ReadFile(g.DB.Path())
@@ -206,7 +209,7 @@ func copied(ctx context.Context, dir string) error {
 	})
 }
 
-// elsewhere calls fn with games that are not in dir.
+// elsewhere plays the games in a temporary directory next to dir, and calls fn with them.
 func elsewhere(ctx context.Context, dir string, fn func(*compat.Games) error) error {
 	other := dir + "-elsewhere"
 	defer os.RemoveAll(other)
@@ -220,11 +223,11 @@ func elsewhere(ctx context.Context, dir string, fn func(*compat.Games) error) er
 	return errors.Join(fn(g), g.DB.Close())
 }
 
-// victim in the environment makes this program write until it is killed.
+// victim is the environment variable that makes this command write until it is killed.
 const victim = "COMPAT_VICTIM"
 
-// killed is what a process leaves that is killed while it writes. The newest records are in the
-// journal only.
+// killed leaves the files of a process that was killed while writing. The latest records are only
+// in the journal.
 func killed(ctx context.Context, dir string) error {
 	cmd := exec.CommandContext(ctx, os.Args[0], dir)
 	cmd.Env, cmd.Stderr = append(os.Environ(), victim+"=1"), os.Stderr
