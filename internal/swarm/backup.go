@@ -47,7 +47,8 @@ func (w *world) opBackupFile(name) {
 	}
 }
 
-// opMoment remembers a moment of the continuous backup: a time, or the position of a new record.
+// opMoment remembers a restore point of the continuous backup: a time, or the position of a new
+// record.
 func (w *world) opMoment(n name) {
 	w.flush()
 	w.eventually("the continuous backup has no full copy", func() error {
@@ -82,7 +83,7 @@ func distinctTime() time.Time {
 	return next()
 }
 
-// opRestore continues from an earlier moment, or from the end of the continuous backup.
+// opRestore continues from an earlier restore point, or from the end of the continuous backup.
 func (w *world) opRestore(name) {
 	i := w.rng.IntN(1000) % (len(w.moments) + 1)
 	if i == len(w.moments) && !w.on("continuous") {
@@ -105,7 +106,7 @@ func (w *world) opRestore(name) {
 	w.Restored = true
 	w.changeTimeline()
 
-	// What Purge and Redact have removed from the key store and the archive does not come back.
+	// What Purge and Redact have removed from the key store and the archive is not restored.
 	var erased []name
 	for _, n := range w.Model.names() {
 		purged := slices.Contains(w.Purged[m.purged:], n)
@@ -137,7 +138,7 @@ func (w *world) copyFile(from, to string) {
 	w.must("copy a file", os.WriteFile(to, b, 0o600))
 }
 
-// restoreContinuous restores a moment of the timeline that the database is on.
+// restoreContinuous restores a point in time on the database's current timeline.
 func (w *world) restoreContinuous(at backup.Moment) {
 	target := backup.Dir(filepath.Join(w.file("backup"), filepath.Base(w.path())))
 	if w.on("url") {
@@ -168,7 +169,7 @@ func (w *world) opSalvage(name) {
 	w.checkAll()
 }
 
-// salvage replaces the closed file by a salvaged copy, which must lack nothing.
+// salvage replaces the closed file with a salvaged copy, which must be complete.
 func (w *world) salvage() {
 	w.log("salvage")
 	to := w.file("salvaged.db")

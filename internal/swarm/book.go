@@ -14,7 +14,7 @@ type book struct {
 	LastBatch int    // the number of rows in the latest posting
 }
 
-// A row is what a projection has made of one record.
+// A row is a projection's result for one record.
 type row struct {
 	Kind     int
 	ID       string
@@ -25,7 +25,7 @@ type row struct {
 	Full     bool  // Gold replaces the gold, as after an undo
 }
 
-// A fate says how a projection has learned of a record.
+// A fate describes how a projection learned of a record.
 type fate int
 
 const (

@@ -183,7 +183,8 @@ func (b *burst) vacuum(name) *call {
 	return c
 }
 
-// backup returns a BackupFile, whose copy must show the games at one moment of the burst.
+// backup returns a BackupFile, whose copy must show the games at a single point in time during the
+// burst.
 func (b *burst) backup(name) *call {
 	w := b.w
 	path := w.file(fmt.Sprintf("burst-%d-%d.db", w.Tick, len(b.threads)))

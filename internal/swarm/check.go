@@ -49,10 +49,10 @@ func (w *world) checkStored() {
 		games += int(k.Machines + k.Deleted)
 	}
 	w.same("Kinds: number of games", kinds, machines, games)
-	// A run makes many calls that must fail, so the rates of failures say nothing.
+	// A run makes many calls that must fail, so the failure rates are meaningless.
 	rates := []string{"failed_reads", "failed_writes", "failed_recoveries"}
 	for _, r := range w.db.Health().Reasons {
-		starting := r.What == "backup_incomplete" // The full copy runs in the background.
+		starting := r.What == "backup_incomplete" // The full backup runs in the background.
 		if !starting && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) {
 			w.fail("Health: "+r.What, "%s", r.Text)
 		}
@@ -165,7 +165,7 @@ func (w *world) checkNamedPoints(n name) {
 	}
 }
 
-// unreadable reports whether err says truthfully why the state at seq cannot be returned.
+// unreadable reports whether err is a valid reason why the state at seq cannot be returned.
 func (w *world) unreadable(n name, seq uint64, err error) bool {
 	m := w.Model[n]
 	return errors.Is(err, sp.ErrDeleted) && m.record(seq).Deleted ||
@@ -310,7 +310,7 @@ func (w *world) sameState(what string, n name, seq uint64, st sp.State[game]) {
 	phase, version := w.phase(w.Version, r.State.Core.Stage), int(st.Version.Major)
 	want := head{seq, r.Revision, phase, r.Deleted, r.Active, r.Version}
 	got := head{st.Seq, st.Revision, st.Phase, st.Deleted, st.Updated.UnixMicro(), version}
-	if seq == m.First { // no record is there to have a time and a version
+	if seq == m.First { // there is no record with a time and a version
 		want.Updated, want.Version = got.Updated, got.Version
 	}
 	w.sameGame(what+": state", m.place(n, seq), r.State, st.Value)

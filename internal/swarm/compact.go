@@ -76,7 +76,7 @@ func (w *world) opCompact(n name) {
 	}
 	rep, err := w.stores[n.Kind].Compact(ctx, n.ID, sp.AtSeq(seq))
 	if want == nil && errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.Base) {
-		w.readBase(n, m.Base, m.Base) // the program cannot verify records of a newer version
+		w.readBase(n, m.Base, m.Base) // the application cannot verify records of a newer version
 		return
 	}
 	if w.expect("Compact", want, err); err != nil {

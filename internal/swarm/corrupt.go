@@ -53,7 +53,8 @@ func (w *world) opCorrupt(n name) {
 			w.use("corrupt")
 		}
 	})
-	// A continuous backup does not expect its file to be edited between two runs of the program.
+	// A continuous backup does not expect its file to be edited between two runs of the
+	// application.
 	if fresh && repair && !w.on("continuous") && !(w.on("tally") && hit(tallyID)) {
 		w.repairAndPurge(victims)
 	} else {
@@ -144,7 +145,7 @@ func corruptFile(path string, selected func(id string) bool, records bool) (err 
 		numbers := map[uint64]bool{}
 		c := tx.Bucket([]byte("machines")).Cursor()
 		for key, head := c.First(); key != nil; key, head = c.Next() {
-			id := key[min(len(key), 1+int(key[0])):] // it follows the kind and the length of that
+			id := key[min(len(key), 1+int(key[0])):] // the ID follows the length-prefixed kind
 			numbers[format.PeekHeader(head).Number] = selected(string(id))
 		}
 		for _, bucket := range buckets {
@@ -152,7 +153,7 @@ func corruptFile(path string, selected func(id string) bool, records bool) (err 
 				return err
 			}
 		}
-		// With the checksums of its pages, the file would be rejected as a whole.
+		// With page checksums, the entire file would be rejected.
 		return tx.Bucket([]byte("counters")).Delete([]byte("sums"))
 	})
 	if err != nil {

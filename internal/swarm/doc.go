@@ -8,7 +8,7 @@
 //
 // A run that fails is shrunk to fewer features and operations, and is reported with the command
 // that repeats it. The other seeds continue, and failures of the same kind are grouped. A seed
-// determines the operations but not the scheduling of goroutines or the moment of a kill, so a
+// determines the operations but not the scheduling of goroutines or the timing of a kill, so a
 // race may need -count to show again.
 //
 // # Package keep

@@ -173,7 +173,7 @@ func (d *draft) save(g game) error {
 	return nil
 }
 
-// addSaved adds a record with a whole state that the program has saved.
+// addSaved adds a record with a full state that the application has saved.
 func (d *draft) addSaved(g game) {
 	r := d.add("_replaced", "saved")
 	r.State, r.Undo, r.Redo = g, push(r.Undo, d.seq()-1), nil
@@ -205,8 +205,8 @@ func (d *draft) mark(seq uint64) error {
 	return nil
 }
 
-// target returns the seq to which an undo, a redo or a RevertTo leads, and a stored record with the
-// same state.
+// target returns the seq that an undo, a redo or a RevertTo returns to, and a stored record with
+// the same state.
 func (d *draft) target(s step) (to, source uint64, err error) {
 	if d.stored == 0 {
 		return 0, 0, sp.ErrNotFound

@@ -18,7 +18,7 @@ func (w *world) opExport(name) {
 	renamed := w.storedName(w.KeepKind) != w.kindName(w.KeepKind)
 	w.close()
 	typedExport, typedImport := !w.sometimes("stock", 2), !w.sometimes("stock", 2)
-	if renamed { // Only the program knows the new name.
+	if renamed { // Only the application knows the new name.
 		typedExport, typedImport = true, true
 	}
 	w.log("export and import; with the types of package keep: %t and %t", typedExport, typedImport)

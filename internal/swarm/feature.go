@@ -113,7 +113,7 @@ var features = []feature{
 	{"rehearse", 45, nil, anywhere},
 	{"downtime", 60, []string{"timers"}, anywhere},
 
-	// Failures and the ways back from them.
+	// Failures and recovery.
 	{"kill", 35, nil, durable},
 	{"corrupt", 60, []string{"mirrors"}, fileOnly},
 	{"continuous", 25, nil, fileOnly},

@@ -14,7 +14,7 @@ type game struct {
 	Gold int64
 }
 
-// core is the part of the state that all versions of the program share.
+// core is the part of the state that all versions of the application share.
 type core struct {
 	Stage    int64 // 0, 1 or stageOver; see setup.phase
 	Players  []string

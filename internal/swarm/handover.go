@@ -13,8 +13,8 @@ import (
 var errCalledOff = errors.New("the handover is called off")
 
 // opHandover closes and opens the file as package handover does. A game moves after Shutdown has
-// done its slow work, and the next opening overlaps with the end of the backup. Sometimes the
-// handover is called off instead.
+// done its slow work, and the next Open overlaps with the end of the backup. Sometimes the handover
+// is canceled instead.
 func (w *world) opHandover(n name) {
 	w.log("a handover begins")
 	w.flush()
@@ -61,8 +61,8 @@ func (w *world) opHandover(n name) {
 	w.maybeCheckAll()
 }
 
-// opRehearse checks that the running program passes its own rehearsal, on the open database and on
-// the extract that a successor would get.
+// opRehearse checks that the running application passes its own rehearsal, on the open database and
+// on the extract that a successor would get.
 func (w *world) opRehearse(name) {
 	w.log("Rehearse")
 	w.flush()
@@ -77,7 +77,8 @@ func (w *world) opRehearse(name) {
 	w.must("remove the extract", os.Remove(path))
 }
 
-// opDowntime stops the program for a while, and checks that DB.Downtime counts exactly that time.
+// opDowntime stops the application for a while, and checks that DB.Downtime counts exactly that
+// time.
 func (w *world) opDowntime(name) {
 	if w.on("clockback") || w.on("shared") {
 		return // Records may then be later than the clock, or there is no downtime.

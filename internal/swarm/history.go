@@ -17,8 +17,8 @@ func (w *world) hasLog(n name) bool {
 // reach returns the error of reading a game at a seq.
 //
 // Before the base of the log, that depends on which untagged snapshots are still kept, which the
-// model does not track. There reach asks the database, and accepts only the errors that say that
-// the state is gone.
+// model does not track. In that case reach queries the database, and accepts only errors that
+// report that the state is gone.
 func (w *world) reach(n name, seq uint64) error {
 	m := w.Model[n]
 	switch {
@@ -43,7 +43,7 @@ func (w *world) reach(n name, seq uint64) error {
 	switch r := m.record(seq); {
 	case r.Deleted && seq == m.seq():
 		return sp.ErrDeleted
-	case r.Deleted && r.Version > w.Version: // both errors are true
+	case r.Deleted && r.Version > w.Version: // both errors apply
 		if _, err := w.stores[n.Kind].at(n.ID, sp.AtSeq(seq)); errors.Is(err, sp.ErrDeleted) {
 			return sp.ErrDeleted
 		}

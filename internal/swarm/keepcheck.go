@@ -19,8 +19,8 @@ import (
 // originKey is the key under which a migrated game carries its stored form. It must stay in memory.
 const originKey = "$before"
 
-// storedName returns the name under which the games of a kind are stored. It is the only one that
-// a tool without the program's kinds knows.
+// storedName returns the name under which the games of a kind are stored. It is the only name known
+// to a tool that lacks the application's kinds.
 func (w *world) storedName(k int) string {
 	note, _, err := kindnote.Read(ctx, bridge.Of(w.db).Engine(), w.kindName(k))
 	w.must("read the note of a kind", err)

@@ -14,7 +14,7 @@ import (
 )
 
 // A table is the game as a server that uses package keep would write it. M is the form of its
-// money, which differs between the versions of the program.
+// money, which differs between the versions of the application.
 type table[M any] struct {
 	mu   sync.Mutex
 	conn io.Closer
@@ -73,7 +73,7 @@ type (
 	wallet struct{ purse struct{ cents int64 } }
 )
 
-// keepMigrations lead to versions 2 and 3. The first works on structs, the second on documents.
+// keepMigrations migrate to versions 2 and 3. The first works on structs, the second on documents.
 var keepMigrations = []keep.Migration{
 	{
 		From: schemaVersion(1), To: schemaVersion(2),

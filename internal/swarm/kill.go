@@ -17,7 +17,7 @@ import (
 )
 
 // To test crashes, a child process takes over the database, performs some operations, and kills
-// itself in the middle of one. Before each call it notes the states in which a game may be found,
+// itself in the middle of one. Before each call it records the states in which a game may be found,
 // and after the call which one is durable. The parent then checks that:
 //
 //  1. Each game is in a state that the child announced, and has every acknowledged write.
@@ -145,7 +145,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	w.moveClock(1)
 	w.connect(ctx, w.path(), w.options(warnings...))
 	w.allowRepeats()
-	for _, n := range purging { // a caller who gets no answer calls again
+	for _, n := range purging { // a caller that gets no response retries
 		if err := w.stores[n.Kind].Purge(ctx, n.ID); !errors.Is(err, sp.ErrNotFound) {
 			w.must("Purge after a kill", err)
 		}

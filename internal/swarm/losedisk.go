@@ -10,7 +10,7 @@ import (
 var urlWarnings = []string{
 	"creating a new database",
 	"the file from the backup", "restoring it from the backup", "waiting for the first full copy",
-	"this file replaces the history", // after a restore of an earlier moment
+	"this file replaces the history", // after a restore to an earlier point in time
 }
 
 // url returns the URL of a directory that outlives the disk of the database.
@@ -18,7 +18,7 @@ func (s *setup) url(name string) string {
 	return "file://" + filepath.ToSlash(filepath.Join(string(filepath.Separator), s.file(name)))
 }
 
-// opLoseDisk stops the program, and starts it on another, empty disk.
+// opLoseDisk stops the application, and starts it on a new, empty disk.
 func (w *world) opLoseDisk(name) {
 	w.close()
 	w.loseDisk()

@@ -7,14 +7,15 @@ import (
 	sp "github.com/liap-tui/savepoint"
 )
 
-// convert adds the records with which Migrate brings a game to a version. The program does not
-// have the Phase function of an older version, so the records may have its own name for the phase.
+// convert adds the records with which Migrate brings a game to a version. The application does not
+// have the Phase function of an older version, so the records may use the current version's name
+// for the phase.
 func (d *draft) convert(version int) {
 	old := *d.last()
 	r := d.add("_replaced", "migrated")
 	r.Version = version
 	if old.Version > d.w.Version {
-		r.State = d.w.initial(d.name) // a newer program has deleted the game, and this one cannot read its state
+		r.State = d.w.initial(d.name) // a newer version has deleted the game, and this one cannot read its state
 	}
 	if old.Deleted {
 		r := d.add("_deleted", "migrated")
@@ -22,7 +23,7 @@ func (d *draft) convert(version int) {
 	}
 }
 
-// migrateUp is Migrate to the version of the program.
+// migrateUp is Migrate to the application's current version.
 func (d *draft) migrateUp() {
 	if d.stored > 0 && d.last().Version < d.w.Version {
 		d.convert(d.w.Version)
@@ -64,7 +65,7 @@ func (d *draft) takeBack(version int) {
 	d.w.must("the model", d.delete())
 }
 
-// discards reports whether a rollback to record seq of a version takes back any moves. The library
+// discards reports whether a rollback to record seq of a version discards any moves. The library
 // cannot tell what a record was if it is compacted or under SnapshotOnly, so then a dry run
 // decides.
 func (d *draft) discards(seq uint64, version int) bool {
@@ -118,7 +119,7 @@ func migrateStore(s store, o sp.MigrateOptions) error {
 	return errors.Join(rep.Failed...)
 }
 
-// opDeploy replaces the program by another version, which need not be the next one.
+// opDeploy replaces the application with a different version, which need not be the next one.
 func (w *world) opDeploy(name) {
 	newest := 2
 	if w.on("version3") {

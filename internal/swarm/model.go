@@ -48,7 +48,7 @@ type machine struct {
 
 	Base     uint64 // the log starts after this seq
 	MaxBase  uint64 // the highest Base so far
-	Floor    uint64 // the Base that Unarchive leads back to
+	Floor    uint64 // the Base that Unarchive restores
 	Leftover uint64 // records up to here predate SnapshotOnly, and may be stored even before Base
 
 	BaseUnknown  bool // Base may have moved; it is read from the database at the next start
@@ -82,7 +82,7 @@ type record struct {
 	Life       int // the number of deletions, less those that were reverted
 	Revision   uint64
 	Mark       uint64   // the seq that the latest error mark names
-	Undo, Redo []uint64 // stacks of the seqs that BeforeLast and BeforeUndo lead to
+	Undo, Redo []uint64 // stacks of the seqs that BeforeLast and BeforeUndo resolve to
 }
 
 // maintenance reports whether a record is neither activity nor a move. That includes the deletion
@@ -165,7 +165,7 @@ func (m *machine) keyed(key, content string) (uint64, error) {
 	return 0, nil
 }
 
-// top returns where the next undo or redo leads.
+// top returns the target of the next undo or redo.
 func (m *machine) top(stack []uint64) (uint64, error) {
 	if len(stack) == 0 || stack[len(stack)-1] < m.Base {
 		return 0, sp.ErrNoPoint

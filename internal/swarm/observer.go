@@ -53,8 +53,8 @@ func (w *world) stopObservers() {
 	w.observers.running.Wait()
 }
 
-// excused reports whether an observer may get an error. An observer does not know what the game
-// looks like at the moment of its call, so it may ask for something that is not there.
+// excused reports whether an observer may get an error. An observer does not know the state of the
+// game at the time of its call, so it may request something that does not exist.
 func (w *world) excused(err error) bool {
 	switch {
 	case errors.Is(err, sp.ErrCorrupt):
@@ -69,7 +69,7 @@ func (w *world) excused(err error) bool {
 	return err == nil || isAny(err, sp.ErrNotFound, sp.ErrNoPoint, sp.ErrCompacted, context.Canceled)
 }
 
-// rest waits for a moment and reports whether the observer should continue.
+// rest waits briefly and reports whether the observer should continue.
 func rest(running context.Context, d time.Duration) bool {
 	select {
 	case <-running.Done():

@@ -122,7 +122,7 @@ func (w *world) disconnect() {
 	}
 }
 
-// open starts the program.
+// open starts the application.
 func (w *world) open(warnings ...string) {
 	w.connect(ctx, w.path(), w.options(warnings...))
 	w.start()
@@ -146,7 +146,7 @@ func (w *world) start() {
 	w.settle()
 }
 
-// close stops the program.
+// close stops the application.
 func (w *world) close() {
 	w.stopObservers()
 	w.awaitRetention()
@@ -197,7 +197,7 @@ func (w *world) maybeCheckAll() {
 	}
 }
 
-// opReopen restarts the program, possibly with a different configuration.
+// opReopen restarts the application, possibly with a different configuration.
 func (w *world) opReopen(n name) {
 	w.close()
 	if w.sometimes("rename", 2) && w.Naming != importedName {

@@ -40,8 +40,8 @@ func preview[S any](s *sp.Store[S], id string, first func(*sp.Machine[S]) error,
 	return r, nil
 }
 
-// ancestors returns the records that lead to the state after record seq, latest first. It leaves
-// out the ones that were taken back.
+// ancestors returns the records that produce the state after record seq, latest first. It omits the
+// ones that were reverted.
 func (m *machine) ancestors(seq uint64) (seqs []uint64) {
 	for seq > m.First {
 		seqs = append(seqs, seq)

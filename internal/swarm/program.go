@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// The game comes in three versions of its program:
+// The application comes in three versions:
 //
 //   - Version 1 counts Gold, and has the events "move", "add" and "idle".
 //   - Version 2 counts Coins, ten for each piece of gold. It renames "add" to "earn" and drops
@@ -105,7 +105,8 @@ func moveOf(event any) (move, bool) {
 
 func schemaVersion(major int) sp.Version { return sp.V(uint16(major), 0, 0) }
 
-// migrations lists the changes in order. Each version of the program has those that lead to it.
+// migrations lists the changes in order. Each version of the application has the migrations up to
+// that version.
 var migrations = []sp.Migration{
 	{
 		From: schemaVersion(1), To: schemaVersion(2),

@@ -260,7 +260,7 @@ func (w *world) provoked(r report.HealthReason) bool {
 		return w.projections.skipped.Load()
 	case "projection_stuck":
 		return strings.Contains(r.Text, errOutage.Error())
-	case "projection_lag": // on a very slow machine
+	case "projection_lag": // on a very slow host
 		return w.HeldAt > 0
 	}
 	return false

@@ -23,7 +23,7 @@ func (w *world) randomGame() name {
 	return name{w.rng.IntN(maxKinds) % len(w.Strategies), randomID(w.rng)}
 }
 
-// randomMove returns a move, which the rules may refuse.
+// randomMove returns a move, which the rules may reject.
 func (w *world) randomMove() move {
 	n, who, unique := w.rng.Int64N(1000), pick(w.rng, players), w.rng.Int64()
 	switch r := w.rng.IntN(20); {

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// A setup describes the program that opens the database next. Operations change it between a
+// A setup describes the application that opens the database next. Operations change it between a
 // Close and the following Open.
 type setup struct {
 	On         featureSet
@@ -100,7 +100,7 @@ func (s *setup) path() string {
 	return filepath.Join(s.Dir, fmt.Sprint("disk", s.Disk), name)
 }
 
-// phase returns what a version of the program calls a stage.
+// phase returns the name that a version of the application uses for a stage.
 func (s *setup) phase(version int, stage int64) string {
 	if s.On["newphases"] {
 		switch {
@@ -113,7 +113,7 @@ func (s *setup) phase(version int, stage int64) string {
 	return [...]string{"open", "play", "over"}[stage]
 }
 
-// legal returns Kind.Legal for a version of the program.
+// legal returns Kind.Legal for a version of the application.
 func (s *setup) legal(version int) map[string][]string {
 	legal := map[string][]string{}
 	for stage := range int64(3) {

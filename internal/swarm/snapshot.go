@@ -83,7 +83,7 @@ func (w *world) opDeleteSnapshot(n name) {
 		return
 	}
 	if old.hasNewer(int(info.Version.Major), info.Seq) {
-		return // a rollback with Restore needs it, and the model assumes that it is there
+		return // a rollback with Restore needs it, and the model assumes that it exists
 	}
 	m := old.clone()
 	m.untag(func(seq uint64) bool { return seq == info.Seq })

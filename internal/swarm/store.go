@@ -15,8 +15,8 @@ import (
 // ctx is the context of every call that is not meant to be canceled.
 var ctx = context.Background()
 
-// A store is a savepoint.Store of any version of the program. The methods that depend on the state
-// type are replaced by ones that take and return the types of the model.
+// A store is a savepoint.Store of any version of the application. The methods that depend on the
+// state type are replaced by ones that take and return the types of the model.
 type store interface {
 	Delete(context.Context, string, ...sp.WriteOption) (sp.Head, error)
 	Mark(context.Context, string, uint64, error, ...sp.WriteOption) (sp.Head, error)
@@ -54,7 +54,7 @@ type eventStore interface {
 	save(id string, g game, opts ...sp.WriteOption) (sp.Head, error)
 }
 
-// An entry is a record as the program reads it.
+// An entry is a record as the application reads it.
 type entry struct {
 	sp.Meta
 	move  *move // nil unless the record has an event of the game

@@ -50,7 +50,7 @@ type Engine struct {
 	Drop func(Location) error
 }
 
-// A Location identifies a database of an [Engine] and says how to open it.
+// A Location identifies a database of an [Engine] and specifies how to open it.
 type Location struct {
 	Address string // as returned by Engine.Start
 	Name    string // unique to the run

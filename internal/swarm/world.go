@@ -11,7 +11,7 @@ import (
 )
 
 // A world is a database together with its model. Only the goroutine that runs the operations uses
-// it, except where a field says otherwise.
+// it, except where a field's comment states otherwise.
 type world struct {
 	handover
 	env environment
