@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// recorder is a handler that keeps the lines, after a function of the test has seen them.
+// recorder is a log handler that passes each message to the hook before, and then records the line.
 type recorder struct {
 	slog.Handler
 	before func(line string)
@@ -42,9 +42,9 @@ func newRecorder(before func(string)) *recorder {
 	return &recorder{Handler: slog.NewTextHandler(&bytes.Buffer{}, nil), before: before}
 }
 
-// TestQueue_BadHandler logs from many goroutines through a handler that panics, ends its goroutine
-// or works, at random. The lines that it takes keep their order, the others are counted, and the
-// handler is told how many they are.
+// TestQueue_BadHandler logs from many goroutines through a handler that randomly panics, calls
+// runtime.Goexit or succeeds. The lines that it accepts stay in order. The others are counted, and
+// the count is reported to the handler.
 func TestQueue_BadHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := long.Seed(t)
@@ -94,8 +94,9 @@ func TestQueue_BadHandler(t *testing.T) {
 	})
 }
 
-// TestQueue_BlockedHandler: nobody waits for a handler that blocks, Flush not longer than its
-// limit. Lines beyond maxLines are dropped, and the handler is told so when it goes on.
+// TestQueue_BlockedHandler checks that a blocked handler does not block logging, and that Flush
+// waits no longer than its limit. Lines beyond maxLines are dropped, which is reported to the
+// handler when it resumes.
 func TestQueue_BlockedHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
@@ -116,7 +117,7 @@ func TestQueue_BlockedHandler(t *testing.T) {
 	})
 }
 
-// TestQueue_With: attributes and groups reach the handler as if it was called directly.
+// TestQueue_With checks that attributes and groups reach the handler as if it were called directly.
 func TestQueue_With(t *testing.T) {
 	var want, got bytes.Buffer
 	noTime := &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
@@ -135,8 +136,8 @@ func TestQueue_With(t *testing.T) {
 	require.Equal(t, want.String(), got.String())
 }
 
-// TestLog_Default: without a logger, warnings and errors go to the program's default, also if that
-// is set later.
+// TestLog_Default checks that without a logger, warnings and errors go to the application's default
+// logger, even if that is set later.
 func TestLog_Default(t *testing.T) {
 	var got bytes.Buffer
 	defer slog.SetDefault(slog.Default())

@@ -21,9 +21,9 @@ func names(t *testing.T, dir string) (out []string) {
 	return out
 }
 
-// TestWrite lets each sync, and the writing itself, fail in turn: the file is as it was, or
-// complete, and nothing else is left. A Write that a crash has interrupted leaves a file that
-// Remove removes, and one of another name stays.
+// TestWrite makes the write and each sync fail in turn. The file must be either unchanged or
+// completely written, and no temporary file may remain. Remove must also delete the temporary file
+// that a crashed Write left behind, but not one that belongs to a different name.
 func TestWrite(t *testing.T) {
 	defer func() { Sync = (*os.File).Sync }()
 	dir := filepath.Join(t.TempDir(), "a", "b")
@@ -58,7 +58,7 @@ func TestWrite(t *testing.T) {
 	require.NoError(t, Remove(filepath.Join(dir, "none", "x")))
 }
 
-// TestRename: a file gets a name only if no other file has it.
+// TestRename checks that Rename never replaces an existing file.
 func TestRename(t *testing.T) {
 	dir := t.TempDir()
 	from, to := filepath.Join(dir, "from"), filepath.Join(dir, "to")

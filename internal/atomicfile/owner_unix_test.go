@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestBelong: what root makes in the directory of another user is for that user.
+// TestBelong checks that what root creates in another user's directory is owned by that user.
 func TestBelong(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away")

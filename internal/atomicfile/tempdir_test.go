@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTempDir: a directory that a process holds stays, and one that a killed process has left goes
-// with the next one. Without a lock file it is one of an older release, which stays for a day.
+// TestTempDir checks that NewTempDir removes the directories of killed processes, and keeps those
+// that are still locked. A directory without a lock file comes from an older release, and is kept
+// for a day.
 func TestTempDir(t *testing.T) {
 	parent := t.TempDir()
 	held, err := NewTempDir(parent)
@@ -20,7 +21,7 @@ func TestTempDir(t *testing.T) {
 	killed, err := NewTempDir(parent)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(killed.Path, "half"), make([]byte, 100), 0o600))
-	require.NoError(t, killed.lock.Close()) // as the end of a process does
+	require.NoError(t, killed.lock.Close()) // as if the process had exited
 	old := func(name string, age time.Duration) string {
 		path := filepath.Join(parent, name)
 		require.NoError(t, os.Mkdir(path, 0o700))

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestLock_InOrder lets calls wait for a lock: each gets it in the order in which they came, those
-// whose ctx ends do not, and a call that comes while others wait does not pass them.
+// TestLock_InOrder checks that waiting calls acquire a lock in the order of their arrival, except
+// for calls whose ctx is canceled. A new call does not overtake those that are already waiting.
 func TestLock_InOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMarks(10)
@@ -47,9 +47,9 @@ func TestLock_InOrder(t *testing.T) {
 	})
 }
 
-// TestLock_NoLostWakeUp lets many calls take a lock, some with a ctx that ends at the moment at
-// which the lock becomes free: one at a time has it, and in the end it is free. If a wake-up were
-// lost, all would wait, which synctest reports.
+// TestLock_NoLostWakeUp makes many calls contend for a lock, some with a ctx that is canceled just
+// as the lock is released. Only one call may hold the lock at a time, and it must be free at the
+// end. A lost wake-up would block all calls, which synctest reports as a deadlock.
 func TestLock_NoLostWakeUp(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestWaiter_YoungestOfACircleGivesWay lets each of some waiters hold one lock and wait for that of
-// another, in random order: of those that wait in a circle the youngest gives way, and nobody else
-// does.
+// TestWaiter_YoungestOfACircleGivesWay makes each of several waiters hold one lock and wait for
+// another waiter's lock, in random order. The youngest waiter in each cycle must give way, and no
+// other may.
 func TestWaiter_YoungestOfACircleGivesWay(t *testing.T) {
 	for seed := range uint64(500) {
 		synctest.Test(t, func(t *testing.T) {
@@ -37,7 +37,7 @@ func TestWaiter_YoungestOfACircleGivesWay(t *testing.T) {
 			}
 			synctest.Wait()
 			for i := range n {
-				youngest, next := i, wants[i] // of the circle that i is in, if it is in one
+				youngest, next := i, wants[i] // the youngest in i's cycle, if i is in one
 				for range n {
 					if next == i {
 						break
@@ -56,9 +56,9 @@ func TestWaiter_YoungestOfACircleGivesWay(t *testing.T) {
 	}
 }
 
-// TestWaiter_LimitOfAWait: a waiter that holds a lock gives way after maxHold where another lock
-// does not become free, the next one at once. One that has given way before is more patient, and
-// one that holds nothing waits as long as it takes.
+// TestWaiter_LimitOfAWait checks how long a waiter that holds one lock waits for another that stays
+// locked. The first waiter gives way after maxHold, and the next one immediately. A waiter that has
+// given way before waits longer, and one that holds no lock waits indefinitely.
 func TestWaiter_LimitOfAWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMarks(10)

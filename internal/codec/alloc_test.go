@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Appending an event of plain fields, by value or by pointer, allocates nothing: each Append of a
-// program does it.
+// Encoding an event with plain fields, by value or by pointer, must not allocate, because it
+// happens on every Store.Append.
 func TestAppend_AllocatesNothing(t *testing.T) {
 	type event struct {
 		Seat  int

@@ -38,7 +38,7 @@ type cardGame struct {
 	Extra   map[string]any
 }
 
-// newCardGame is a state of about 1.5 KB, encoded.
+// newCardGame returns a state that encodes to about 1.5 KB.
 func newCardGame() cardGame {
 	g := cardGame{
 		Phase: "turn", Turn: 2, Round: 7,
@@ -104,7 +104,7 @@ func benchmarkUnmarshal[T any](b *testing.B, v any) {
 	}
 }
 
-// BenchmarkLibrary is the bare library with its coders reused, to compare with.
+// BenchmarkLibrary is the baseline: the msgpack library alone, with its encoder and decoder reused.
 func BenchmarkLibrary(b *testing.B) {
 	b.Run("marshal event", func(b *testing.B) { benchmarkLibraryMarshal(b, played{Seat: 3, Card: "7H", Fast: true}) })
 	b.Run("marshal state", func(b *testing.B) { benchmarkLibraryMarshal(b, newCardGame()) })

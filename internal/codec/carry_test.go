@@ -10,9 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestDocument_CarriesWhatIsAccepted makes random types in which Problems finds nothing, and values
-// of them. Each value has a document, and from the encoded document the same value comes back: a
-// migration that changes nothing loses nothing.
+// TestDocument_CarriesWhatIsAccepted generates random types without Problems, and values of those
+// types. Each value must convert to a document, and the encoded document must decode to the same
+// value, so that a migration that changes nothing loses nothing.
 func TestDocument_CarriesWhatIsAccepted(t *testing.T) {
 	codec.UseTypes(t, effects)
 	for seed := range uint64(long.N(t, 500, 50_000)) {

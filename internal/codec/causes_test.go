@@ -136,7 +136,7 @@ func TestCauses_AreGrouped(t *testing.T) {
 	assert.Contains(t, got[1], "lobby.send (func()), lobby.Done (chan int), lobby.Quit (chan int): channels")
 }
 
-// TestWriteErrors_NameAWayOut goes through the values that are rejected when they are written.
+// TestWriteErrors_NameAWayOut checks the advice for each value that is rejected when it is written.
 func TestWriteErrors_NameAWayOut(t *testing.T) {
 	codec.UseTypes(t, effects)
 	type state struct {

@@ -42,7 +42,7 @@ func assertDifference[T any](t *testing.T, a, b T, want string) {
 	assert.Equal(t, want, path)
 }
 
-// roundTripOf returns what the binary or text methods of v bring back.
+// roundTripOf encodes and decodes v with its own binary or text methods, and returns the result.
 func roundTripOf[T any](t *testing.T, v *T) *T {
 	t.Helper()
 	back := new(T)

@@ -120,7 +120,7 @@ func TestEqual(t *testing.T) {
 		{map[string]any{"a": math.NaN()}, map[string]any{"a": math.NaN()}, true}, {map[string]any{}, map[int64]any{}, true},
 		{map[string]any{"1": true}, map[int64]any{1: true}, false}, {map[int64]any{1: true}, map[int64]any{1: true}, true}, {map[int64]any{1: true}, map[int64]any{1: false}, false},
 		{map[string]any{}, []any{}, false},
-		// Not documents.
+		// These values are not documents.
 		{1, int64(1), true}, {doc{"a": 1}, map[string]any{"a": int64(1)}, true}, {doc{"a": 1}, doc{"a": 2}, false}, {point{1, 2}, point{1, 2}, true},
 		{[]any(nil), nil, true}, {map[string]any(nil), nil, true}, {[]byte(nil), nil, true}, {[]any(nil), []any{}, false}, {make(chan int), make(chan int), false},
 		{map[string]any{"a": 1}, map[string]any{"a": int64(1)}, true},

@@ -25,17 +25,21 @@ func seeds(f *testing.F) {
 	}
 }
 
-// allocated is how many bytes were ever allocated, to some 100 KiB. Unlike runtime.ReadMemStats it
-// stops nothing.
+// allocated returns the total number of bytes allocated so far, accurate to a few hundred KiB.
+// Unlike runtime.ReadMemStats, it does not stop the world.
 func allocated() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
 }
 
-// Guarantees: (1) Scan never panics, (2) it and what follows allocate at most 16 MiB for up to 64
-// KiB, (3) what Scan accepts Document decodes or refuses without a panic, and what Document decodes
-// comes back from Marshal, (4) what Scan refuses no door takes.
+// FuzzScan checks that:
+//
+//   - Scan never panics.
+//   - Scan and Document together allocate at most 16 MiB for an input of up to 64 KiB.
+//   - If Scan accepts an input, Document decodes or rejects it without a panic, and a decoded
+//     document survives a round trip through Marshal.
+//   - If Scan rejects an input, so do Document and Unmarshal.
 func FuzzScan(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -77,8 +81,8 @@ func FuzzScan(f *testing.F) {
 	})
 }
 
-// Guarantees: Unmarshal into typed values of many kinds (1) never panics, (2) allocates at most 64
-// MiB for up to 16 KiB, (3) returns values that are unchanged after Marshal and Unmarshal.
+// FuzzUnmarshal decodes into values of many types. Unmarshal must never panic, must allocate at
+// most 64 MiB for an input of up to 16 KiB, and must return values that survive another round trip.
 func FuzzUnmarshal(f *testing.F) {
 	type mixed struct {
 		A, Time any
@@ -125,8 +129,8 @@ func FuzzUnmarshal(f *testing.F) {
 	})
 }
 
-// Guarantee: Normalize, then Marshal, then Document returns an equal document, and so does Marshal,
-// then Document; also for a struct with a field of type any.
+// FuzzRoundTrip checks that Marshal followed by Document returns an equal document, whether or not
+// Normalize is called first. The same must hold for a struct with a field of type any.
 func FuzzRoundTrip(f *testing.F) {
 	for i := range 20 {
 		r := rand.New(rand.NewPCG(uint64(i), 0))
@@ -175,7 +179,7 @@ func FuzzRoundTrip(f *testing.F) {
 	})
 }
 
-// A grower makes Go values of many types from bytes.
+// A grower generates Go values of many types from a sequence of bytes.
 type grower struct{ b []byte }
 
 func (g *grower) byte() int {

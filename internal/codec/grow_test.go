@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// named are types that reflect.StructOf cannot make: with names, methods, embedded structs, or that
-// contain themselves.
+// named lists types that reflect.StructOf cannot create, because they have names, methods or
+// embedded structs, or are recursive.
 var named = []reflect.Type{
 	reflect.TypeFor[suit](), reflect.TypeFor[time.Duration](), reflect.TypeFor[stringName](), reflect.TypeFor[node](), reflect.TypeFor[*node](), reflect.TypeFor[tree](), reflect.TypeFor[loop](),
 	reflect.TypeFor[arrayed](), reflect.TypeFor[point](), reflect.TypeFor[nested](), reflect.TypeFor[beforeEmbed](), reflect.TypeFor[embedsScalar2](), reflect.TypeFor[keeper](), reflect.TypeFor[cardGame](),
@@ -67,7 +67,7 @@ type (
 	}
 )
 
-// IsZero is what omitempty asks: 7 is nothing, too.
+// IsZero is called for omitempty. It treats 7 as empty too.
 func (z zeroes) IsZero() bool { return z == 0 || z == 7 }
 
 var scalars = []reflect.Type{
@@ -76,8 +76,8 @@ var scalars = []reflect.Type{
 	reflect.TypeFor[float32](), reflect.TypeFor[float64](), reflect.TypeFor[string](), reflect.TypeFor[[]byte](), reflect.TypeFor[time.Time](), reflect.TypeFor[any](),
 }
 
-// typ makes a type without Problems from bytes. The order of its choices is stable, so that bytes
-// that differ little make types that differ little.
+// typ generates a type without Problems from the bytes. It makes its choices in a stable order, so
+// that similar bytes produce similar types.
 func (g *grower) typ(depth int) reflect.Type {
 	kind := g.byte()
 	if depth > 3 {
@@ -133,8 +133,8 @@ func (g *grower) structure(depth int) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// fill sets v, of any type without Problems, to a value made from bytes. Maps and slices are small,
-// and most are not nil.
+// fill sets v to a value generated from the bytes. v may be of any type without Problems. Maps and
+// slices are small, and most are not nil.
 func (g *grower) fill(v reflect.Value, depth int) {
 	switch {
 	case v.Type() == reflect.TypeFor[time.Time]():
@@ -176,7 +176,7 @@ func (g *grower) fill(v reflect.Value, depth int) {
 			v.Set(reflect.New(v.Type().Elem()))
 			g.fill(v.Elem(), depth+1)
 			if k := v.Elem().Kind(); (k == reflect.Map || k == reflect.Slice || k == reflect.Interface) && v.Elem().IsNil() {
-				v.SetZero() // a pointer to nil comes back as nil
+				v.SetZero() // a pointer to nil decodes as nil
 			}
 		}
 	case reflect.Slice:
@@ -195,7 +195,7 @@ func (g *grower) fill(v reflect.Value, depth int) {
 		for range n - 1 {
 			key, elem := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
 			g.fill(key, depth+1)
-			if key.CanUint() && key.Uint() > math.MaxInt64 { // no document has such a key
+			if key.CanUint() && key.Uint() > math.MaxInt64 { // too large for a document key
 				key.SetUint(key.Uint() >> 1)
 			}
 			g.fill(elem, depth+1)

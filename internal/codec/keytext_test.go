@@ -115,8 +115,8 @@ func TestKeys_AreSortedLikeStrings(t *testing.T) {
 	assert.Equal(t, again, b)
 }
 
-// TestKeys_Rejected checks that both the encoder and the Settler reject a key that would not come
-// back. The Settler must, because a state is not encoded after every event.
+// TestKeys_Rejected checks that both the encoder and the Settler reject a key that would not
+// survive a round trip. The Settler must do so because a state is not encoded after every event.
 func TestKeys_Rejected(t *testing.T) {
 	for _, tt := range []struct {
 		key  any

@@ -20,8 +20,7 @@ type chain struct {
 	own  map[string]*chain
 }
 
-// TestMemoryOf_HasAnEnd measures values of a type that contains itself, with fields that no other
-// package may read.
+// TestMemoryOf_HasAnEnd measures values of a recursive type with unexported fields.
 func TestMemoryOf_HasAnEnd(t *testing.T) {
 	one := codec.MemoryOf(&chain{})
 	c := &chain{Big: big.NewInt(7), At: time.Now(), own: map[string]*chain{"x": nil}}

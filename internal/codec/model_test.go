@@ -21,9 +21,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// model reads b into v by the rules of Unmarshal, one after the other and as simply as possible:
-// every value is cut out by the library, numbers are compared as big ones. It returns the path at
-// which it fails.
+// model is a reference implementation of Unmarshal that decodes b into v. It applies the rules one
+// by one and as simply as possible: the msgpack library extracts every value, and numbers are
+// compared with math/big. If it fails, it returns the path of the failure.
 func model(b []byte, v reflect.Value) (path string, ok bool) {
 	dec := msgpack.NewDecoder(bytes.NewReader(b))
 	c := b[0]
@@ -90,7 +90,7 @@ func encodesItself(t reflect.Type) bool {
 	return own.(bool)
 }
 
-// modelNumber sets v to x if that is the same number.
+// modelNumber sets v to x, and reports whether v can represent x exactly.
 func modelNumber(x any, v reflect.Value) bool {
 	from := reflect.ValueOf(x)
 	exact := func(v reflect.Value) *big.Float {
@@ -106,7 +106,7 @@ func modelNumber(x any, v reflect.Value) bool {
 		return nil
 	}
 	a := exact(from)
-	if a == nil { // NaN, or no number
+	if a == nil { // NaN, or not a number type
 		if from.CanFloat() && v.CanFloat() {
 			v.SetFloat(from.Float())
 			return true
@@ -130,7 +130,7 @@ func modelNumber(x any, v reflect.Value) bool {
 func raw(dec *msgpack.Decoder) []byte {
 	b, err := dec.DecodeRaw()
 	if err != nil {
-		panic(err) // it has been scanned
+		panic(err) // Scan has already accepted the input
 	}
 	return b
 }
@@ -158,7 +158,7 @@ func modelMap(dec *msgpack.Decoder, v reflect.Value, isMap bool) (string, bool) 
 		return "", false
 	}
 	n, _ := dec.DecodeMapLen()
-	if v.Type().ConvertibleTo(reflect.TypeFor[doc]()) { // as a whole
+	if v.Type().ConvertibleTo(reflect.TypeFor[doc]()) { // decoded in one piece, as a document
 		pairs := make([]any, 0, n)
 		for range n {
 			pairs = append(pairs, raw(dec), raw(dec))
@@ -246,9 +246,9 @@ func modelStruct(dec *msgpack.Decoder, v reflect.Value, isMap, isArray bool) (st
 	return "", true
 }
 
-// modelFields returns the fields of a struct with their names, the written one first. Embedded
-// structs are spread if none of their names is taken; the types of the tests embed no more than
-// that.
+// modelFields returns the fields of a struct and the names of each, starting with the name that is
+// written. An embedded struct is inlined unless one of its names is already in use. The test types
+// need no other rules for embedding.
 func modelFields(v reflect.Value) (fields []reflect.Value, names [][]string, tuple bool) {
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
@@ -287,8 +287,8 @@ func modelFields(v reflect.Value) (fields []reflect.Value, names [][]string, tup
 
 var pairs sync.Map // [2]uint64 -> [2]reflect.Type
 
-// twoTypes returns one of 4,096 types, and the same or one that differs little, all without
-// problems. There are few, because the runtime never forgets a type.
+// twoTypes returns one of 4,096 types, and a second type that is identical or slightly different.
+// Neither has Problems. The number is limited because the runtime never frees a type.
 func twoTypes(t *testing.T, shape uint16, change uint8) (old, new reflect.Type) {
 	key := [2]uint64{uint64(shape % 4096), uint64(change % 4)}
 	if p, ok := pairs.Load(key); ok {
@@ -319,10 +319,12 @@ func makeTwoTypes(shape uint16, change uint8) (old, new reflect.Type) {
 	return old, (&grower{b: b}).typ(0)
 }
 
-// checkCodec makes a value from bytes and encodes and decodes it. Guarantees: (1) the bytes are the
-// library's, but for the order of keys in maps, (2) they come back from what they decode to, (3)
-// Unmarshal into the same type, or one that differs, also from changed bytes, does what the model
-// does: the same value, or an error at the same path.
+// checkCodec generates a value from bytes, encodes it and decodes it. It checks that:
+//
+//   - The encoding equals the msgpack library's, except for the order of map keys.
+//   - The decoded value encodes to the same bytes again.
+//   - Unmarshal agrees with model: it returns the same value, or an error at the same path. This
+//     also holds for a different target type and for corrupted bytes.
 func checkCodec(t *testing.T, shape uint16, change uint8, damage uint32, in []byte) {
 	old, now := twoTypes(t, shape, change)
 	v := reflect.New(old)
@@ -374,14 +376,14 @@ func compareWithModel(t *testing.T, b []byte, typ reflect.Type) {
 	}
 	x, err := codec.Marshal(got.Interface())
 	if err != nil {
-		return // too large a key in a map
+		return // a map key is too large
 	}
 	if y, err := codec.Marshal(want.Interface()); err != nil || !bytes.Equal(x, y) {
 		t.Fatalf("%v:\n%x\nbecomes %+v, by the model %+v", typ, b, got.Elem(), want.Elem())
 	}
 }
 
-// samePath compares the path of an error with that of the model, in which keys may be stars.
+// samePath compares the path of an error with the model's path, in which "*" matches any key.
 func samePath(got, model string) bool {
 	parts := strings.Split(model, "[*]")
 	for i, part := range parts {
@@ -394,8 +396,8 @@ func samePath(got, model string) bool {
 	return len(parts) > 1 || got == ""
 }
 
-// library returns what the library alone makes of v. It is nil if a value in a map needs an
-// address, which the library does not give it.
+// library returns v as encoded by the msgpack library alone. It returns nil if a map value would
+// have to be addressable, which the library does not support.
 func library(t *testing.T, v any) (b []byte) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -413,7 +415,7 @@ func library(t *testing.T, v any) (b []byte) {
 	return out.Bytes()
 }
 
-// inOrder returns b with the entries of all its maps in the order of their bytes.
+// inOrder returns b with the entries of every map sorted by their encoded bytes.
 func inOrder(b []byte) []byte {
 	c := b[0]
 	isMap, isArray := c&0xf0 == 0x80 || c|1 == 0xdf, c&0xf0 == 0x90 || c|1 == 0xdd

@@ -17,7 +17,7 @@ type counting struct{ N int }
 func (c *counting) MarshalText() ([]byte, error) { c.N++; return []byte("x"), nil }
 func (c *counting) UnmarshalText([]byte) error   { return nil }
 
-// What an interface holds does not change, whatever a method of the pointer does.
+// Encoding does not modify a value in an interface, even if a pointer method changes its receiver.
 func TestOwn_InterfacesKeepTheirValue(t *testing.T) {
 	var v any = counting{1}
 	_, err := codec.Marshal(v)
@@ -36,8 +36,8 @@ func (l *lazy) DecodeMsgpack(d *msgpack.Decoder) (err error) {
 	return err
 }
 
-// A method that does not read its whole value is an error at its field, and the field after it is
-// not touched.
+// A method that decodes only part of its value causes an error at its field, and does not affect
+// the next field.
 func TestOwn_ReadsItsWholeValue(t *testing.T) {
 	type holder struct {
 		L lazy
@@ -51,7 +51,7 @@ func TestOwn_ReadsItsWholeValue(t *testing.T) {
 	assert.Contains(t, shape.Why, "2 of 3 bytes were read")
 }
 
-// mapped reads a map, whatever is stored.
+// mapped decodes a map, regardless of what is stored.
 type mapped struct{ M map[string]any }
 
 func (m mapped) EncodeMsgpack(e *msgpack.Encoder) error { return e.Encode(m.M) }
@@ -60,7 +60,8 @@ func (m *mapped) DecodeMsgpack(d *msgpack.Decoder) (err error) {
 	return err
 }
 
-// The library takes the body of a time for a map if it looks like one: here an empty one.
+// The msgpack library mistakes the body of a time for a map if it looks like one, such as an empty
+// map. Unmarshal must fail instead.
 func TestOwn_TimeIsNoMap(t *testing.T) {
 	for _, first := range []int64{0x80, 0xc0, 0xdf} {
 		b, err := codec.Marshal(map[string]any{"F": time.Unix(first<<24|0xffffff, 0)})
@@ -70,7 +71,7 @@ func TestOwn_TimeIsNoMap(t *testing.T) {
 	}
 }
 
-// odd writes a map that no document has.
+// odd encodes a map that is not valid in a document.
 type odd struct{ N int }
 
 func (odd) EncodeMsgpack(e *msgpack.Encoder) error  { return e.Encode(map[bool]int{true: 1}) }

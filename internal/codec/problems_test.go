@@ -131,20 +131,20 @@ type embedsGenerated struct {
 
 func problemsOf[T any]() []string { return codec.Problems(reflect.TypeFor[T]()) }
 
-// twoValues is what the documentation of msgpack shows.
+// twoValues encodes itself as two values, like the example in the msgpack documentation.
 type twoValues struct{ x, y int }
 
 func (p *twoValues) EncodeMsgpack(e *msgpack.Encoder) error { return e.EncodeMulti(p.x, p.y) }
 func (p *twoValues) DecodeMsgpack(d *msgpack.Decoder) error { return d.DecodeMulti(&p.x, &p.y) }
 
-// twoRaw writes no value at all where it is zero.
+// twoRaw writes its bytes verbatim, so its zero value writes nothing.
 type twoRaw struct{ b []byte }
 
 func (p twoRaw) MarshalMsgpack() ([]byte, error)  { return p.b, nil }
 func (p *twoRaw) UnmarshalMsgpack(b []byte) error { p.b = b; return nil }
 
-// TestProblems_TwoValues: a type that writes several values is refused before anything is written
-// with it.
+// TestProblems_TwoValues checks that a type that encodes itself as several values is rejected
+// before it is ever written.
 func TestProblems_TwoValues(t *testing.T) {
 	const text = " (EncodeMsgpack writes 2 values): an encoding method must write exactly one value; write an array: call EncodeArrayLen before the values"
 	assert.Equal(t, []string{"twoValues" + text}, problemsOf[twoValues]())
@@ -234,8 +234,8 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-// Problems is right about what the library does with a type: a value with all fields set is not
-// restored.
+// The problems that Problems reports are real: a value of each type, with all fields set, does not
+// survive a round trip.
 func TestProblems_AreReal(t *testing.T) {
 	n := 1
 	pn := (*int)(nil)

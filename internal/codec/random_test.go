@@ -14,11 +14,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A random makes types and values of them, the same ones for the same seed.
+// A random generates types and values. The same seed produces the same ones.
 type random struct {
 	*rand.Rand
-	wild bool                             // pointers and maps are shared as well, and an any holds what no document holds
-	old  map[reflect.Type][]reflect.Value // values by type, to be used again
+	wild bool                             // also share pointers and maps, and put non-document values in an any
+	old  map[reflect.Type][]reflect.Value // earlier values by type, for reuse
 }
 
 func newRandom(seed uint64) *random {
@@ -27,7 +27,7 @@ func newRandom(seed uint64) *random {
 
 func (r *random) one(n int) bool { return r.IntN(n) == 0 }
 
-// A ring is a type that contains itself.
+// A ring is a recursive type.
 type ring struct {
 	Name string
 	Next *ring
@@ -40,7 +40,7 @@ type (
 	rank   int16
 	tag    string
 	ratio  float32
-	spare  struct { // what its encoding leaves out
+	spare  struct { // has fields that the encoding omits
 		Kept  []int          `msgpack:",omitempty"`
 		Map   map[string]int `msgpack:",omitempty"`
 		Float float64        `msgpack:",omitempty"`
@@ -65,7 +65,7 @@ var keyTypes = []reflect.Type{
 	reflect.TypeFor[[3]byte](), reflect.TypeFor[netip.Addr](), reflect.TypeFor[time.Time](),
 }
 
-// accepted returns a type in which Problems finds nothing.
+// accepted returns a random type without Problems.
 func (r *random) accepted(depth int) reflect.Type {
 	for {
 		if t := r.typ(depth); codec.Problems(t) == nil {
@@ -107,7 +107,7 @@ func (r *random) structure(depth int) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-var started = time.Now() // has a monotonic reading
+var started = time.Now() // has a monotonic clock reading
 
 var zones = []*time.Location{time.UTC, time.FixedZone("east", 5*3600), time.Local}
 
@@ -119,7 +119,7 @@ func (r *random) value(typ reflect.Type) reflect.Value {
 	return v
 }
 
-// fill sets v to something.
+// fill sets v to a random value.
 func (r *random) fill(v reflect.Value, depth int) {
 	t := v.Type()
 	if r.wild && r.one(4) {
@@ -169,7 +169,7 @@ func (r *random) fill(v reflect.Value, depth int) {
 	case reflect.Pointer:
 		if depth > 0 && !r.one(4) {
 			v.Set(reflect.New(t.Elem()))
-			if !r.one(6) { // to nil, among others
+			if !r.one(6) { // otherwise it points to a zero value, which may be nil
 				r.fill(v.Elem(), depth-1)
 			}
 			r.keep(v)
@@ -215,7 +215,8 @@ func storable(k reflect.Value) bool {
 	return err == nil
 }
 
-// effect returns nil or a value of one of the types in effects: with wild, also of another type.
+// effect returns nil or a value of one of the types in effects. If r.wild is set, it may also
+// return a value of another type.
 func (r *random) effect(depth int) effect {
 	if depth <= 0 || r.one(5) {
 		return nil
@@ -228,7 +229,7 @@ func (r *random) effect(depth int) effect {
 	return v.Interface().(effect)
 }
 
-// few returns how many elements a slice or a map gets.
+// few returns a random length for a slice or a map.
 func (r *random) few(depth int) int {
 	if depth <= 0 {
 		return 0
@@ -236,14 +237,15 @@ func (r *random) few(depth int) int {
 	return r.IntN(4)
 }
 
-// keep notes a value that others may share, and a pointer to it.
+// keep remembers v, so that later values can share its memory.
 func (r *random) keep(v reflect.Value) {
 	if r.wild || v.Kind() == reflect.Slice && !refers(v.Type().Elem()) {
 		r.old[v.Type()] = append(r.old[v.Type()], reflect.ValueOf(v.Interface()))
 	}
 }
 
-// refers reports whether a t can hold a pointer or a map, which cannot be separated.
+// refers reports whether a value of type t can hold a pointer or a map. Settle cannot unshare
+// those.
 func refers(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Map, reflect.Interface:
@@ -270,7 +272,8 @@ func (r *random) time() time.Time {
 	return time.Unix(r.Int64N(1<<34), r.Int64N(1e9)).In(zones[r.IntN(len(zones))])
 }
 
-// any returns what a program may put into an any: with wild, also what cannot be stored.
+// any returns a value that an application might put in an any. If r.wild is set, it may be one that
+// cannot be stored.
 func (r *random) any(depth int) any {
 	if depth <= 0 || r.one(3) {
 		return []any{nil, true, int64(-5), uint64(math.MaxUint64), 0.5, "text", r.time(), 7, uint8(200), float32(0.1), rank(3), tag("x"), time.Second, uint64(8)}[r.IntN(14)]

@@ -32,7 +32,7 @@ type (
 	point  struct{ X, Y int }
 	base   struct{ ID, Rev int }
 	nested struct {
-		Rev string // declared before base, so base is not spread into the outer struct
+		Rev string // declared before base, so base is not inlined into the outer struct
 		base
 		Points []point
 	}
@@ -146,8 +146,8 @@ func TestMarshal_Deterministic(t *testing.T) {
 	}
 }
 
-// The keys of all maps are in order, also of those that documents do not have: numbers by size,
-// others by their bytes.
+// The keys of all maps are sorted, even in maps that documents cannot contain: numbers by value,
+// and other keys by their bytes.
 func TestMarshal_KeysInOrder(t *testing.T) {
 	type in struct{ B, A int }
 	keys := func(v any) (list []any) {
@@ -172,8 +172,8 @@ func TestMarshal_KeysInOrder(t *testing.T) {
 	assert.Equal(t, []any{`{"A":1,"B":2}`, `{"A":2,"B":1}`}, keys(map[in]int{{2, 1}: 1, {1, 2}: 2}))
 }
 
-// A type that encodes itself has no exported fields, and is stored nevertheless where omitempty
-// asks whether it is empty.
+// A type that encodes itself may have no exported fields. omitempty must not treat it as empty for
+// that reason.
 func TestMarshal_OmitEmptyKeepsOwnTypes(t *testing.T) {
 	type holder struct {
 		Addr netip.Addr `msgpack:",omitempty"`
@@ -195,7 +195,7 @@ func TestMarshal_CompactInts(t *testing.T) {
 	assert.Equal(t, []byte{0x93, 0x01, 0xff, 0xcc, 200}, b)
 }
 
-// The result belongs to the caller: later calls leave it alone.
+// The result belongs to the caller: later calls do not modify it.
 func TestMarshal_ResultIsTheCallers(t *testing.T) {
 	first, err := codec.Marshal("first")
 	require.NoError(t, err)
@@ -207,7 +207,7 @@ func TestMarshal_ResultIsTheCallers(t *testing.T) {
 	assert.Equal(t, want, string(first))
 }
 
-// No result shares memory with the bytes it came from.
+// A decoded value never shares memory with the input.
 func TestUnmarshal_SharesNothing(t *testing.T) {
 	type holder struct {
 		Text  string
@@ -268,8 +268,8 @@ func (g generated) MarshalMsg(b []byte) ([]byte, error) {
 	return append(b, g.Text...), nil
 }
 
-// generated has the methods that tinylib/msgp writes, in a form that cannot be mistaken for the
-// library's own.
+// generated has the methods that tinylib/msgp generates. Its encoding cannot be mistaken for the
+// msgpack library's.
 type generated struct {
 	Text string
 	kept []byte
@@ -292,13 +292,13 @@ func (g *generated) UnmarshalMsg(b []byte) ([]byte, error) {
 	return b[1+n:], nil
 }
 
-// Methods that the library would take, were it not for the other ones.
+// The msgpack library would use these methods, but the generated ones take precedence.
 func (g generated) MarshalText() ([]byte, error) { return []byte("text"), nil }
 func (g *generated) UnmarshalText([]byte) error  { return errSpilled }
 
 var errSpilled = errors.New("spilled")
 
-// pointerOnly is what tinylib/msgp writes for structs: MarshalMsg on the pointer.
+// pointerOnly has MarshalMsg on a pointer receiver, as tinylib/msgp generates it for structs.
 type pointerOnly struct{ N byte }
 
 func (p *pointerOnly) MarshalMsg(b []byte) ([]byte, error) { return append(b, p.N), nil }
@@ -356,7 +356,7 @@ func TestOwnMethods_Errors(t *testing.T) {
 	var th struct{ T thrower }
 	assert.ErrorContains(t, codec.Unmarshal(b, &th), "panic: thrown back")
 
-	// Neither leaves a broken coder in a pool.
+	// The panics must not leave a broken encoder or decoder in a pool.
 	TestRoundTrip(t)
 }
 
@@ -430,7 +430,7 @@ func TestUnmarshal_Refuses(t *testing.T) {
 	assert.Error(t, codec.Unmarshal([]byte{0x81, 0xa1, 'E', 0x01}, &f), "a panic of the library is an error")
 }
 
-// The result depends on the bytes alone, not on what was in the target.
+// The result depends only on the bytes, not on the previous contents of the target.
 func TestUnmarshal_Replaces(t *testing.T) {
 	b, err := codec.Marshal(map[string]any{"Name": "new"})
 	require.NoError(t, err)
@@ -508,7 +508,7 @@ func TestUnmarshal_Documents(t *testing.T) {
 	require.NoError(t, codec.Unmarshal(b, &got))
 	assert.Equal(t, wantH, got)
 
-	// Again: what was normalised stays as it is.
+	// A second round trip does not change the normalized value.
 	b, err = codec.Marshal(got)
 	require.NoError(t, err)
 	var again holder
@@ -543,8 +543,8 @@ func TestUnmarshal_TimesInUTC(t *testing.T) {
 	assert.Equal(t, utc, tm)
 }
 
-// A field that was a time and is a map now must be an error, whatever the time: the library takes
-// the body of an extension for a map, and 0xdf at its beginning for a map of billions.
+// Decoding any time into a field that is now a map must fail. The msgpack library would treat the
+// body of the extension as a map, and a leading 0xdf as a map with billions of entries.
 func TestUnmarshal_TimeIntoMap(t *testing.T) {
 	type before struct {
 		F time.Time
@@ -584,9 +584,9 @@ func TestUnmarshal_TimeIntoMap(t *testing.T) {
 	}
 }
 
-// A time that the library would take for an empty map, or for nil, and whose rest it would take for
-// the name and length of another field: the bytes add up, and the result would be wrong without an
-// error.
+// The msgpack library would read the first byte of this time as an empty map or nil, and the rest
+// as the name and length of another field. The lengths add up, so the result would be silently
+// wrong.
 func TestUnmarshal_TimeTakenForEmptyMap(t *testing.T) {
 	for _, first := range []byte{0x80, 0xc0} {
 		b := []byte{0x82, 0xa1, 'F', 0xd6, 0xff, first, 0xa1, 'X', 0xd9, 0xa1, 'G', 0xd9, 158}
@@ -606,7 +606,8 @@ func TestUnmarshal_TimeTakenForEmptyMap(t *testing.T) {
 	}
 }
 
-// What is no time does not reach the library, which might take it for a map.
+// An extension that is not a valid time never reaches the msgpack library, which might mistake it
+// for a map.
 func TestExtensions(t *testing.T) {
 	for name, ext := range map[string][]byte{
 		"of another type":    {0xc7, 5, 9, 0xdf, 0xff, 0xff, 0xff, 0xff},
@@ -668,8 +669,8 @@ func TestDocument_TimeOfMsgp(t *testing.T) {
 	assert.Equal(t, time.Unix(9, 7).UTC(), got)
 }
 
-// Guarantees: (1) concurrent calls do not see each other's buffers, (2) plans of types are made
-// safely (run with -race).
+// TestConcurrent checks that concurrent calls do not share buffers, and that the plans for types
+// are built without data races. Run it with -race.
 func TestConcurrent(t *testing.T) {
 	var wg sync.WaitGroup
 	for g := range 8 {

@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// bombs are small inputs that make a decoder without a scan allocate gigabytes, or overflow its
-// stack.
+// bombs returns small inputs that would make a decoder allocate gigabytes or overflow its stack if
+// they were not scanned first.
 func bombs() map[string][]byte {
 	wide := append([]byte{0xdd, 0x02, 0xfa, 0xf0, 0x80}, bytes.Repeat([]byte{0xc0}, 50_000_000)...)
 	return map[string][]byte{
@@ -30,8 +30,8 @@ func bombs() map[string][]byte {
 	}
 }
 
-// A bomb is an error for every door into the package, and takes little memory. What it takes of
-// time has a wide limit: others may use the processor.
+// Every entry point of the package rejects a bomb, and uses little memory to do so. The time limit
+// is generous because the host may be busy.
 func TestScan_Bombs(t *testing.T) {
 	for name, b := range bombs() {
 		t.Run(name, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestScan(t *testing.T) {
 		name string
 		b    []byte
 		lim  codec.Limits
-		want string // part of the error; empty: accepted
+		want string // part of the error, or empty if the input is accepted
 	}{
 		{name: "empty", b: nil, want: "byte 0: unexpected end of data"},
 		{name: "nil", b: []byte{0xc0}},
@@ -106,7 +106,7 @@ func TestScan(t *testing.T) {
 	}
 }
 
-// Every prefix of a valid value is refused, and so is the value with a byte more.
+// Every proper prefix of a valid value is rejected, and so is the value with an extra byte.
 func TestScan_Prefixes(t *testing.T) {
 	b, err := codec.Marshal(newCardGame())
 	require.NoError(t, err)
@@ -119,12 +119,12 @@ func TestScan_Prefixes(t *testing.T) {
 	}
 }
 
-// Scan and the library agree on the length of values with each first byte.
+// For every possible first byte, Scan and the msgpack library agree on the length of the value.
 func TestScan_AgreesWithTheLibrary(t *testing.T) {
 	for c := range 256 {
 		b := make([]byte, 1, 64)
 		b[0] = byte(c)
-		for len(b) < 40 { // zeros are lengths of zero, types and fixints
+		for len(b) < 40 { // a zero is valid as a length, an extension type or a fixint
 			if codec.Scan(b, codec.Limits{}) == nil {
 				break
 			}

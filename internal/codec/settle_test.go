@@ -15,9 +15,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestSettle_IsTheStoredForm makes random types and values that share slices and hold times of
-// every kind and odd values in an any. After Settle each is what comes back from its encoding, and
-// stays equal to it when the same is done to both.
+// TestSettle_IsTheStoredForm generates random types, and values that share slices, contain all
+// kinds of times, and hold unusual values in an any. After Settle, each value must equal the result
+// of a round trip, and the two must stay equal when both are modified in the same way.
 func TestSettle_IsTheStoredForm(t *testing.T) {
 	codec.UseTypes(t, effects)
 	none := 0
@@ -33,8 +33,9 @@ func TestSettle_IsTheStoredForm(t *testing.T) {
 	assert.Greater(t, none, 30, "types without a Settler")
 }
 
-// TestSettle_Refuses does the same with values that share pointers and maps, contain themselves,
-// and hold in an any what cannot be stored. Each is refused, or it is what comes back.
+// TestSettle_Refuses does the same with values that share pointers and maps, contain cycles, or
+// hold something in an any that cannot be stored. Each value must either be rejected or equal the
+// result of a round trip.
 func TestSettle_Refuses(t *testing.T) {
 	codec.UseTypes(t, effects)
 	good, refused := 0, 0
@@ -52,8 +53,8 @@ func TestSettle_Refuses(t *testing.T) {
 	assert.Greater(t, refused, 100)
 }
 
-// settled makes a value of a type, settles it, and compares it with what comes back. It returns the
-// error of Settle.
+// settled generates a value of type typ, settles it, and compares it with the result of a round
+// trip. It returns the error from Settle.
 func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 	t.Helper()
 	make := func() reflect.Value {
@@ -64,11 +65,11 @@ func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 	v := make()
 	if s := codec.SettlerOf(typ); s != nil {
 		checked, unsettled := s.Check(v.Interface()), s.Unsettled(v.Interface())
-		if !wild { // a wild value may contain itself where nothing is stored
+		if !wild { // a wild value may have a cycle in a field that is not stored
 			require.Empty(t, unequal(v.Elem(), make().Elem(), ""), "seed %d: Check changed a %v", seed, typ)
 		}
 		var err error
-		if unsettled != nil { // Otherwise the value must come back as it is.
+		if unsettled != nil { // Otherwise the value must survive a round trip as it is.
 			err = s.Settle(v.Interface())
 		} else {
 			require.NoError(t, checked, "seed %d: %v", seed, typ)
@@ -90,7 +91,7 @@ func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 	return nil
 }
 
-// reloaded returns a pointer to what comes back for *v.
+// reloaded encodes and decodes *v, and returns a pointer to the result.
 func reloaded(t *testing.T, v reflect.Value) reflect.Value {
 	t.Helper()
 	b, err := codec.Marshal(v.Interface())
@@ -100,9 +101,9 @@ func reloaded(t *testing.T, v reflect.Value) reflect.Value {
 	return back
 }
 
-// unequal returns the path of a difference between two values, empty if there is none. Unlike in a
-// comparison of documents, nil and empty differ, and so do times of different zones and numbers of
-// different types. NaN equals NaN.
+// unequal returns the path of a difference between two values, or "" if there is none. Unlike a
+// comparison of documents, it distinguishes nil from empty, times in different zones, and numbers
+// of different types. NaN equals NaN.
 func unequal(a, b reflect.Value, path string) string {
 	if a.Kind() != b.Kind() || a.IsValid() && a.Type() != b.Type() {
 		return fmt.Sprintf("%s is %v, and %v comes back", path, a, b)
@@ -160,8 +161,8 @@ func unequal(a, b reflect.Value, path string) string {
 	return ""
 }
 
-// meddle changes v here and there, as later events do: it appends to slices, and writes to
-// elements, fields and maps, in the order of their keys.
+// meddle makes random changes to v, as later events would. It appends to slices, and assigns to
+// elements, fields and map entries. It visits map entries in key order.
 func meddle(r *random, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
@@ -222,7 +223,8 @@ func cmpText(a, b string) int {
 	return 0
 }
 
-// TestSettle_NamesBothPaths settles values that cannot come back as they are: the error says where.
+// TestSettle_NamesBothPaths settles values that cannot survive a round trip, and checks the paths
+// in the error.
 func TestSettle_NamesBothPaths(t *testing.T) {
 	type player struct {
 		Name    string

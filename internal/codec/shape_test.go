@@ -50,7 +50,8 @@ func TestShape(t *testing.T) {
 	}
 }
 
-// Every change that old bytes would feel changes the shape; order and Go's names do not.
+// Every change to a type that affects how old values are decoded changes the shape. The order of
+// the fields and their Go names do not.
 func TestShape_Changes(t *testing.T) {
 	type game struct {
 		Turn  int
@@ -90,8 +91,8 @@ func TestShape_Changes(t *testing.T) {
 	assert.Len(t, slices.Compact(other), 6)
 }
 
-// The model of a struct's fields is the library's: the names of the shape are those that are
-// written.
+// Shape finds the same struct fields as the msgpack library: the names in the shape are the names
+// that are written.
 func TestShape_NamesAreWritten(t *testing.T) {
 	for _, v := range []any{everything{}, cardGame{}, explicit{}, embedding{}, beforeEmbed{}, embedsScalar2{}, mutexed{}, ptrEmbedding{}, interned{}, inlined{},
 		struct {

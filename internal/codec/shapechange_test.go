@@ -101,7 +101,7 @@ func TestCompareShapes(t *testing.T) {
 	}
 }
 
-// What is called no change widens, so it is one in the other direction.
+// Widening a type is not reported as a change, but the reverse is.
 func TestCompareShapes_Widening(t *testing.T) {
 	for _, tt := range [][2]string{
 		{"int8", "int16"}, {"int8", "int64"}, {"uint8", "int16"}, {"uint32", "int64"}, {"uint8", "uint64"}, {"float32", "float64"}, {"int32", "float64"}, {"uint16", "float32"},
@@ -131,7 +131,7 @@ func TestCompareShapes_Errors(t *testing.T) {
 		_, err = codec.CompareShapes("int64", bad)
 		assert.ErrorContains(t, err, "new shape", "%.20q", bad)
 	}
-	// One struct in another, reached on 2^40 ways.
+	// The innermost of these nested structs can be reached by 2^40 paths.
 	many := func(s string) string {
 		for n := 40; n > 0; n-- {
 			s = fmt.Sprintf("{A:%s B:#%d}", s, n+1)
@@ -142,9 +142,9 @@ func TestCompareShapes_Errors(t *testing.T) {
 	assert.ErrorContains(t, err, "in too many ways")
 }
 
-// checkShapes compares two types without problems: if no field is Retyped, then a value of the old
-// type is read into the new one, and what is asked to be dropped are fields that are Gone. If
-// nothing is Gone either, nothing is asked.
+// checkShapes compares two types without Problems. If no field is Retyped, it checks that a value
+// of the old type decodes into the new type, with a Drop function that allows only the fields that
+// are reported as Gone. It returns false if a field is Retyped.
 func checkShapes(t *testing.T, old, new reflect.Type, g *grower) (kept bool) {
 	changes, err := codec.CompareShapes(codec.Shape(old), codec.Shape(new))
 	if err != nil {
@@ -195,8 +195,9 @@ func TestCompareShapes_KeepsItsWord(t *testing.T) {
 	assert.Greater(t, kept, changed/10)
 }
 
-// Guarantees: CompareShapes (1) never panics and returns in bounded time, (2) finds no change
-// between equal texts, written in two ways, (3) reports parts of the texts.
+// FuzzCompareShapes checks that CompareShapes never panics and returns in bounded time, that it
+// finds no change between a shape and itself inside a longer array, and that the shapes it reports
+// are substrings of its arguments.
 func FuzzCompareShapes(f *testing.F) {
 	for _, typ := range named {
 		f.Add(codec.Shape(typ), codec.Shape(reflect.TypeFor[everything]()))

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// into decodes what in encodes to into a new T, and returns it with the error of shape.
+// into encodes in and decodes it into a new T. It returns the result and the ShapeError, if any.
 func into[T any](t *testing.T, in any) (T, *codec.ShapeError) {
 	t.Helper()
 	b, err := codec.Marshal(in)
@@ -85,8 +85,8 @@ func TestStrict_Paths(t *testing.T) {
 	refuses[[]int8](t, []int{1, 2, -129}, "[2]", "-129 does not fit int8")
 }
 
-// A number is read into any type of number that holds it exactly, and into no other.
-// The expectation is computed from the numbers alone.
+// A number decodes into any numeric type that can represent it exactly, and into no other. The
+// expected result is computed from the numbers alone.
 func TestStrict_Numbers(t *testing.T) {
 	numbers := []any{
 		0, 1, -1, 127, 128, -128, -129, 255, 256, 32767, 32768, -32768, -32769, 65535, 65536, 1<<24 - 1, 1 << 24, 1<<24 + 1, math.MaxInt32, int64(math.MaxInt32 + 1), math.MinInt32, int64(math.MinInt32 - 1),
@@ -120,7 +120,8 @@ func TestStrict_Numbers(t *testing.T) {
 
 type suitKind int16
 
-// converts sets to to from, and reports whether the number is the same, by way of decimal digits.
+// converts assigns from to to, and reports whether the value was preserved, by comparing decimal
+// digits.
 func converts(from, to reflect.Value) bool {
 	text := func(v reflect.Value) string {
 		switch {
@@ -138,7 +139,8 @@ func converts(from, to reflect.Value) bool {
 	return text(from) == text(to)
 }
 
-// Each pair of values of different kinds: only equal kinds, and nil, go into one another.
+// TestStrict_Kinds tries every pair of kinds. Except for nil, a value decodes only into its own
+// kind.
 func TestStrict_Kinds(t *testing.T) {
 	values := []any{true, 1, "a", []byte("a"), time.Unix(1, 0).UTC(), []int{1}, map[string]int{"a": 1}, struct{ A int }{1}}
 	for i, v := range values {
@@ -189,8 +191,8 @@ func TestStrict_Structs(t *testing.T) {
 	assert.ErrorContains(t, codec.Unmarshal([]byte{0x82, 1, 1, 0xcc, 1, 1}, &ints), "the same key is stored twice")
 }
 
-// A type's own method refuses what is stored: the error is of shape, with the path, and holds what
-// the method returned.
+// If a type's own decoding method rejects the stored value, the error is a ShapeError that has the
+// path and wraps the method's error.
 func TestStrict_OwnMethods(t *testing.T) {
 	type game struct{ Hosts []netip.Addr }
 	refuses[game](t, map[string]any{"Hosts": []any{nil, []byte{1, 2}}}, "Hosts[1]", "unexpected slice size")
@@ -209,8 +211,8 @@ type spiller struct{ A int }
 func (spiller) MarshalBinary() ([]byte, error)  { return []byte("a"), nil }
 func (*spiller) UnmarshalBinary(b []byte) error { return errSpilled }
 
-// Drop is asked for each stored field that is not there, and for no other, and only what it allows
-// is left out.
+// Drop is called for exactly those stored fields that the type lacks, and a field is skipped only
+// if Drop allows it.
 func TestDecoder_Drop(t *testing.T) {
 	type seat struct{ Name string }
 	type game struct {
@@ -244,7 +246,7 @@ func TestDecoder_Drop(t *testing.T) {
 	assert.Error(t, d.Unmarshal(b, new(game)))
 }
 
-// In a type that contains itself Drop gets the shortest path to a field, which is the one that
+// In a recursive type, Drop receives the shortest path to a field, which is the one that
 // CompareShapes reports.
 func TestDecoder_DropInARing(t *testing.T) {
 	type old struct {

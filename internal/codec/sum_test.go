@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// sumOf encodes v with the library of the format, maps in random order and numbers in their Go
-// size, and returns the sum.
+// sumOf encodes v with the msgpack library, which writes maps in random order and numbers in their
+// Go size, and returns the ContentSum of the result.
 func sumOf(t testing.TB, v any) uint64 {
 	t.Helper()
 	b, err := msgpack.Marshal(v)
@@ -28,7 +28,8 @@ func sumOf(t testing.TB, v any) uint64 {
 	return sum
 }
 
-// document returns a random document. Small numbers and short texts make equal parts likely.
+// document returns a random document. It uses small numbers and short strings, so that equal parts
+// are likely.
 func document(r *rand.Rand, depth int) any {
 	n := 9
 	if depth == 0 {
@@ -70,8 +71,8 @@ func document(r *rand.Rand, depth int) any {
 	return m
 }
 
-// TestContentSum_IsEqual generates documents: two of them have the same sum exactly where they are
-// equal, and neither the order of keys nor the size of numbers changes a sum.
+// TestContentSum_IsEqual checks that two random documents have the same hash if and only if they
+// are equal. Neither the order of keys nor the encoded size of numbers affects the hash.
 func TestContentSum_IsEqual(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -101,8 +102,8 @@ func TestContentSum_IsEqual(t *testing.T) {
 	assert.NotZero(t, equal)
 }
 
-// TestContentSum_Fields: a struct has the sum of a map of its fields, in any order; as_array has an
-// order.
+// TestContentSum_Fields checks that a struct has the same hash as a map of its fields, in any
+// order. With as_array, the order matters.
 func TestContentSum_Fields(t *testing.T) {
 	type ab struct{ A, B int }
 	type ba struct{ B, A int }
@@ -114,7 +115,7 @@ func TestContentSum_Fields(t *testing.T) {
 	assert.NotEqual(t, sumOf(t, 1), sumOf(t, 1.0))
 }
 
-// TestContentSum_Stays holds sums that are on disk.
+// TestContentSum_Stays pins some hashes, because existing databases contain them.
 func TestContentSum_Stays(t *testing.T) {
 	for want, v := range map[uint64]any{
 		0x9e3779b97f4a7c15: nil,
@@ -133,8 +134,8 @@ func TestContentSum_Stays(t *testing.T) {
 	}
 }
 
-// TestContentSum_EveryChangeOfAByte changes bytes of an encoded document, cuts it and adds to it:
-// either it is refused, or it has another sum, or it is an equal document.
+// TestContentSum_EveryChangeOfAByte modifies, truncates and extends an encoded document. The result
+// must be rejected, have a different hash, or be an equal document.
 func TestContentSum_EveryChangeOfAByte(t *testing.T) {
 	b, err := codec.Marshal(newEverything())
 	require.NoError(t, err)

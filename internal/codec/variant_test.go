@@ -79,8 +79,8 @@ func TestVariants_RoundTrip(t *testing.T) {
 	assert.Equal(t, int64(5), root, "a value that is not in an interface has no tag")
 }
 
-// TestVariants_NothingRegistered checks the behavior that programs without registrations rely on.
-// Registrations of the types that documents consist of have no effect either.
+// TestVariants_NothingRegistered checks the behavior that applications without registered types
+// rely on. Registering the types that documents consist of has no effect either.
 func TestVariants_NothingRegistered(t *testing.T) {
 	for _, types := range []map[string]any{nil, {"stun": 0, "list": []any{}, "time": time.Time{}}} {
 		codec.UseTypes(t, types)
@@ -146,7 +146,8 @@ func TestVariants_Unregistered(t *testing.T) {
 	}
 }
 
-// A type that only package keep can store must not keep a kind with an any from being registered.
+// A registered type that only package keep can store must not prevent the registration of a kind
+// that contains an any.
 func TestVariants_WithProblems(t *testing.T) {
 	codec.UseTypes(t, map[string]any{"hexed": hexed{}})
 	problems := problemsOf[struct{ E effect }]()

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// inner is an engine that accepts all steps, and keeps them.
+// inner is an engine that accepts and records all steps.
 type inner struct {
 	engine.Engine
 	steps []engine.Step
@@ -30,7 +30,7 @@ func (e *inner) Commit(_ context.Context, steps []engine.Step, out []engine.Resu
 	return nil
 }
 
-// slowStore is a key store that returns when the caller does not wait any longer.
+// slowStore is a key store whose Get blocks until ctx is done.
 type slowStore struct{ keystore.Store }
 
 func (slowStore) Get(ctx context.Context, _ string) ([]byte, error) {
@@ -38,13 +38,14 @@ func (slowStore) Get(ctx context.Context, _ string) ([]byte, error) {
 	return nil, ctx.Err()
 }
 
-// missingStore has no key.
+// missingStore is a key store without any keys.
 type missingStore struct{ keystore.Store }
 
 func (missingStore) Get(context.Context, string) ([]byte, error) { return nil, fs.ErrNotExist }
 
-// TestCommit_MissingKeys: of a group of steps only those are refused that need a key that the key
-// store does not return, and all of them together wait for it no longer than for one.
+// TestCommit_MissingKeys checks that only those steps of a group fail that need a key which the key
+// store does not return. The entire group waits for the key store no longer than a single step
+// would.
 func TestCommit_MissingKeys(t *testing.T) {
 	for name, store := range map[string]keystore.Store{"missing": missingStore{}, "slow": slowStore{}} {
 		t.Run(name, func(t *testing.T) {

@@ -323,8 +323,8 @@ func describePatch(a, b []byte) string {
 	return fmt.Sprintf("%.500s", fmt.Sprint(p))
 }
 
-// FuzzDecode checks that no document causes a crash, and that whatever decodes is a sound graph: it
-// can be encoded, and comes back the same.
+// FuzzDecode checks that no document causes a crash, and that whatever decodes is a valid graph,
+// which survives another round trip.
 func FuzzDecode(f *testing.F) {
 	c := New(reflect.TypeFor[world](), Options{Without: []string{"cell.old"}})
 	for seed := range uint64(20) {

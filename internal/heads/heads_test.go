@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// known is what the model knows of a machine.
+// known is the model's entry for a machine.
 type known struct {
 	Head
 	unsure bool
@@ -30,8 +30,8 @@ func (m *known) matches(q *Query) bool {
 		(q.Deleted || !m.Deleted) && q.Since <= m.Updated && m.Updated <= q.Until
 }
 
-// machines draws heads and queries. The times are whole units of a stamp, so that an Index finds
-// exactly what matches.
+// machines generates random heads and queries. Their times are multiples of the unit of a stamp, so
+// that an Index returns exactly the machines that match.
 type machines struct {
 	*rand.Rand
 	ids int
@@ -85,7 +85,8 @@ func (r machines) query() *Query {
 	return q
 }
 
-// change changes a machine in the index and in the model, which gets another *known for it.
+// change applies a random change to a machine, in both the index and the model. The model gets a
+// new *known, so that copies of it are not affected.
 func (r machines) change(x *Index, all map[string]*known) {
 	h := r.head()
 	old := all[h.ID]
@@ -112,8 +113,9 @@ func (r machines) change(x *Index, all map[string]*known) {
 	}
 }
 
-// TestIndex compares pages of random queries with a filter over all heads, while machines change.
-// The stored heads are read meanwhile: what was read may be older.
+// TestIndex compares the pages of random queries with a filter over all heads, while machines
+// change. Machines also change while the index reads the stored heads, so a head that is read may
+// be stale.
 func TestIndex(t *testing.T) {
 	for seed := range long.Seeds(t, 1) {
 		r := machines{rand.New(rand.NewPCG(seed, 1)), 3000}
@@ -162,8 +164,8 @@ func TestIndex(t *testing.T) {
 	}
 }
 
-// million returns an index of a million machines, each with the label of a player in ten games and
-// one of two others.
+// million returns an index of a million machines. Each has two labels: a player who is in ten
+// games, and either "open" or "closed".
 func million() *Index {
 	x := New(0)
 	phases := []string{"waiting", "playing", "over"}
@@ -178,7 +180,7 @@ func million() *Index {
 	return x
 }
 
-// BenchmarkRead makes an index of a million machines, and reports its memory.
+// BenchmarkRead builds an index of a million machines, and reports its memory use.
 func BenchmarkRead(b *testing.B) {
 	memory := func() float64 {
 		var m runtime.MemStats
@@ -194,7 +196,8 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkFind asks for 20 of a million machines by what all, some, few and none of them match.
+// BenchmarkFind looks up 20 of a million machines, with queries that match all, some, few or none
+// of them.
 func BenchmarkFind(b *testing.B) {
 	x := million()
 	for name, q := range map[string]Query{
@@ -212,7 +215,7 @@ func BenchmarkFind(b *testing.B) {
 	}
 }
 
-// BenchmarkPut notes a new time of machines with two labels.
+// BenchmarkPut updates the time of machines that have two labels.
 func BenchmarkPut(b *testing.B) {
 	x, r := million(), rand.New(rand.NewPCG(1, 1))
 	for n := int64(0); b.Loop(); n++ {

@@ -14,7 +14,8 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// good returns the counts of a database that does its work, after so many minutes.
+// good returns the counts of a healthy database that has been running for the given number of
+// minutes.
 func good(minutes int64) *Counts {
 	c := &Counts{}
 	c.Queue.Limit = 1000
@@ -30,8 +31,8 @@ func good(minutes int64) *Counts {
 	return c
 }
 
-// TestJudge_EachReason makes one thing wrong at a time. It is found with its limit, not below it,
-// and not if the limit is off.
+// TestJudge_EachReason introduces one problem at a time. Each must be reported at its limit, but
+// not below it, and not if the limit is disabled.
 func TestJudge_EachReason(t *testing.T) {
 	slow := func(n int) func(*Counts) {
 		return func(c *Counts) {
@@ -107,8 +108,8 @@ func TestJudge_EachReason(t *testing.T) {
 	}
 }
 
-// TestJudge_Recent: what was wrong an hour ago does not count, and what is wrong now is not hidden
-// by better times.
+// TestJudge_Recent checks that a problem from an hour ago no longer counts, and that a healthy past
+// does not hide a current problem.
 func TestJudge_Recent(t *testing.T) {
 	j := New(report.HealthLimits{}, start)
 	c := good(1)
@@ -130,7 +131,7 @@ func TestJudge_Recent(t *testing.T) {
 			assert.Equal(t, report.Good, h.Status, "%v %v", at, h)
 		}
 	}
-	for range 2 { // and many calls in a short time change nothing
+	for range 2 { // frequent calls do not change the result
 		for range 5 {
 			c.Commits.Add(time.Second)
 		}
@@ -141,7 +142,8 @@ func TestJudge_Recent(t *testing.T) {
 	}
 }
 
-// TestJudge_Forecast: the disk is full when the file goes on growing as it did, and the queue too.
+// TestJudge_Forecast checks the forecasts of when the disk and the queue will be full at the
+// current rate of growth.
 func TestJudge_Forecast(t *testing.T) {
 	j := New(report.HealthLimits{}, start)
 	var h report.Health
@@ -156,7 +158,7 @@ func TestJudge_Forecast(t *testing.T) {
 	assert.InDelta(t, 171, h.DiskFull.Hours(), 1)
 	assert.Equal(t, report.Good, h.Status)
 	j = New(report.HealthLimits{}, start)
-	for hour := range int64(5) { // it was new, grew fast, and has stopped growing
+	for hour := range int64(5) { // a new file that grew quickly and then stopped growing
 		c := good(0)
 		c.DiskBytes, c.FileBytes, c.DiskFree = 1<<30, 50<<20, 100<<20
 		if hour == 0 {
@@ -177,7 +179,7 @@ func TestJudge_Forecast(t *testing.T) {
 	assert.Positive(t, h.QueueFull)
 }
 
-// TestJudge_Random: no counts make the judgement panic.
+// TestJudge_Random checks that Health does not panic on arbitrary counts.
 func TestJudge_Random(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	j := New(report.HealthLimits{}, start)
@@ -191,8 +193,8 @@ func TestJudge_Random(t *testing.T) {
 	}
 }
 
-// TestJudge_Backup: a backup that is too old is a reason, if there is a limit, and so is none at
-// all after that time.
+// TestJudge_Backup checks that a backup older than the limit is reported, and so is the lack of any
+// backup once the uptime exceeds the limit.
 func TestJudge_Backup(t *testing.T) {
 	j := New(report.HealthLimits{Backup: time.Hour}, start)
 	judge := func(uptime time.Duration, backup time.Time) []report.HealthReason {

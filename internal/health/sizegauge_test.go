@@ -14,14 +14,15 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// store has as many machines as it was asked, and returns after some time.
+// store is a fake that responds after a delay. It reports the number of calls so far as its number
+// of machines.
 type store struct {
 	takes time.Duration
 	err   error
 	asked atomic.Int64
 }
 
-// set changes the store once the calls that are under way have seen it.
+// set reconfigures the store, after the calls in progress have read the old configuration.
 func (s *store) set(takes time.Duration, err error) {
 	synctest.Wait()
 	s.takes, s.err = takes, err
@@ -33,15 +34,16 @@ func (s *store) size(context.Context) (engine.Size, error) {
 	return engine.Size{Machines: n}, err
 }
 
-// read returns the machines, for how long the store is silent, and how long that took.
+// read returns the number of machines, how long the store has been unresponsive, and how long the
+// call took.
 func (s *store) read(g *SizeGauge) (machines int64, silent, took time.Duration) {
 	began := time.Now()
 	size, silent := g.Read(s.size, 0)
 	return size.Machines, silent, time.Since(began)
 }
 
-// TestSizeGauge_Unreachable: while the store does not answer, the last size is there at once, with the time
-// since the first call without an answer.
+// TestSizeGauge_Unreachable checks that while the store does not respond, Read promptly returns the
+// last known size, and the time since the first unanswered call.
 func TestSizeGauge_Unreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g SizeGauge
@@ -61,15 +63,15 @@ func TestSizeGauge_Unreachable(t *testing.T) {
 		assert.LessOrEqual(t, s.asked.Load(), int64(5), "one call at a time")
 
 		s.set(time.Millisecond, nil)
-		time.Sleep(time.Minute) // the last call without an answer ends
+		time.Sleep(time.Minute) // the last unanswered call returns
 		machines, silent, _ = s.read(&g)
 		assert.EqualValues(t, s.asked.Load(), machines)
 		assert.Zero(t, silent)
 	})
 }
 
-// TestSizeGauge_Local: a store in the process is waited for, so that a busy machine shows no old size;
-// but not for ever.
+// TestSizeGauge_Local checks that Read waits longer for an in-process store, so that a busy host
+// does not report a stale size. The wait is still limited.
 func TestSizeGauge_Local(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, s := SizeGauge{Local: true}, &store{takes: time.Second}
@@ -87,8 +89,8 @@ func TestSizeGauge_Local(t *testing.T) {
 	})
 }
 
-// TestSizeGauge_Slow: a store that is always slow is not away, and its sizes are those of the call
-// before.
+// TestSizeGauge_Slow checks that a store that is always slow does not count as unreachable. Each
+// Read returns the size from the previous call.
 func TestSizeGauge_Slow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g SizeGauge
@@ -104,7 +106,8 @@ func TestSizeGauge_Slow(t *testing.T) {
 	})
 }
 
-// TestSizeGauge_Fresh: each of many that watch gets a size from after it has asked.
+// TestSizeGauge_Fresh checks that each of many concurrent callers gets a size that was measured
+// after its call began.
 func TestSizeGauge_Fresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g SizeGauge
@@ -122,8 +125,8 @@ func TestSizeGauge_Fresh(t *testing.T) {
 	})
 }
 
-// TestSizeGauge_Errors: after Close nothing is left, and other errors do not mean that the store is
-// away.
+// TestSizeGauge_Errors checks that no size is reported after Close, and that other errors do not
+// make the store count as unreachable.
 func TestSizeGauge_Errors(t *testing.T) {
 	var g SizeGauge
 	s := &store{}

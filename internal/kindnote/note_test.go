@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// randomField returns a type for a field, and a value of it that is not zero.
+// randomField returns a random field type and a nonzero value of that type.
 func randomField(r *rand.Rand, depth int) (reflect.Type, reflect.Value) {
 	leaf := []any{int8(7), int(70_000), uint16(9), "text", 1.5, true, []byte{1}, []string{"a"}, map[string]int{"a": 1}}
 	if depth == 0 || r.IntN(3) > 0 {
@@ -59,7 +59,7 @@ func randomStruct(r *rand.Rand, depth int) reflect.Value {
 	return s
 }
 
-// edited returns t with some fields removed, renamed, added or with another type, at any depth.
+// edited returns t with some fields removed, renamed, added or retyped, at any depth.
 func edited(r *rand.Rand, t reflect.Type) reflect.Type {
 	switch t.Kind() {
 	case reflect.Slice:
@@ -93,7 +93,7 @@ func edited(r *rand.Rand, t reflect.Type) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// program has a kind without events and migrations.
+// program stands for an application whose kind has no events or migrations.
 type program struct {
 	Fields
 	state reflect.Type
@@ -109,9 +109,10 @@ func kindWithState(t reflect.Type, without ...string) *program {
 	return p
 }
 
-// TestKindNote_AcceptedIsReadable changes random types at random. What Register accepts can be read
-// from the bytes of the old type, and nothing is lost but the fields that are listed; what it
-// refuses and says may be lost, is accepted once it is listed.
+// TestKindNote_AcceptedIsReadable makes random changes to random types. If Register would accept
+// the new type, values of the old type must decode into it, losing only the fields that are listed
+// in Without. If it would reject the type because fields are lost, it must accept it once they are
+// listed.
 func TestKindNote_AcceptedIsReadable(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -137,7 +138,7 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 			continue
 		}
 		refused++
-		if slices.ContainsFunc(lost, func(f LostField) bool { return f.What == codec.Gone }) { // another type may hold this value, but not all
+		if slices.ContainsFunc(lost, func(f LostField) bool { return f.What == codec.Gone }) { // a retyped field may happen to hold this value
 			require.Error(t, read(k), "seed %d: %v\n%v: %v", seed, old.Type(), now, lost)
 		}
 		var without []string
@@ -160,8 +161,8 @@ func TestKindNote_AcceptedIsReadable(t *testing.T) {
 	assert.Greater(t, min(accepted, refused, listed), rounds/10, "seed %d", seed)
 }
 
-// TestKindNote_Numbers gives each shape one number, which stays: also when a program goes back to
-// it, and in another version.
+// TestKindNote_Numbers checks that each shape keeps its number, even if the application returns to
+// that shape later or in a different version.
 func TestKindNote_Numbers(t *testing.T) {
 	var n Note
 	types := []reflect.Type{reflect.TypeFor[struct{ A int }](), reflect.TypeFor[struct{ A, B int }](), reflect.TypeFor[struct{ A string }]()}
@@ -178,8 +179,8 @@ func TestKindNote_Numbers(t *testing.T) {
 	assert.Len(t, n.Shapes, 3)
 }
 
-// A note with a field that this library does not know is newer, and one that cannot be read at all
-// is damaged.
+// A note with an unknown field is reported as newer, and one that cannot be decoded at all as
+// corrupt.
 func TestDecodeNote(t *testing.T) {
 	b, err := codec.Marshal(Note{Number: 3, State: "int64", Events: map[string]string{"played": ""}})
 	require.NoError(t, err)
@@ -194,8 +195,8 @@ func TestDecodeNote(t *testing.T) {
 	require.NotErrorIs(t, err, engine.ErrCorrupt)
 }
 
-// A note is stored with the first write of its kind, and never over what another process has noted
-// since it was read.
+// A note is stored with the first write of its kind. It never overwrites a note that another
+// process has stored since it was read.
 func TestPending(t *testing.T) {
 	ctx, eng := t.Context(), memory.New()
 	var first, same, other Pending

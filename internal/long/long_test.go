@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// recorder is a test of its own that keeps the reason why it ended.
+// recorder is a fake testing.TB that records why the test failed or was skipped.
 type recorder struct {
 	testing.TB
 	failed, skipped string
@@ -50,7 +50,7 @@ func TestN(t *testing.T) {
 		{"1", 3, 50, 50},
 		{"0.1", 3, 50, 5},
 		{"1e-1", 3, 51, 6}, // rounded up
-		{"0.01", 3, 50, 3}, // the quick size is the least
+		{"0.01", 3, 50, 3}, // never below the quick size
 		{"0.5", 50, 50, 50},
 		{"1", 0, 0, 0},
 	} {
@@ -80,7 +80,7 @@ func TestSkip(t *testing.T) {
 	}
 }
 
-// TestQuick: what the quick run leaves out, every other run has.
+// TestQuick checks that what the quick run skips is included in every other run.
 func TestQuick(t *testing.T) {
 	for value, quick := range map[string]bool{"": true, "0.001": false, "1": false} {
 		t.Setenv(long.Variable, value)
@@ -103,8 +103,8 @@ func TestVariable_Refused(t *testing.T) {
 	}
 }
 
-// TestSeeds: every run has the same seeds, unless SAVEPOINT_SEED says otherwise, and a failure
-// names the one that it had.
+// TestSeeds checks that every run uses the same seeds unless SAVEPOINT_SEED is set, and that a
+// failure reports its seed.
 func TestSeeds(t *testing.T) {
 	rounds := func(t testing.TB) []uint64 { return slices.Collect(long.Seeds(t, 3)) }
 	t.Setenv(long.SeedVariable, "")
@@ -124,7 +124,7 @@ func TestSeeds(t *testing.T) {
 	assert.Contains(t, run(t, func(t testing.TB) { rounds(t) }).failed, `want a number, "new"`)
 }
 
-// TestSeeds_Repeat: a failed round prints the command that repeats it.
+// TestSeeds_Repeat checks that a failed round prints the command that reproduces it.
 func TestSeeds_Repeat(t *testing.T) {
 	t.Setenv(long.SeedVariable, "")
 	t.Setenv(long.Variable, "0.5")

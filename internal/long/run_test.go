@@ -15,7 +15,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
 
-// TestRun_Benchmarks: they have the system's directory and the usual collector.
+// TestRun_Benchmarks checks that benchmarks run with the system's temporary directory and the
+// default GOGC.
 func TestRun_Benchmarks(t *testing.T) {
 	const child = "LONG_TEST_CHILD"
 	if os.Getenv(child) != "" {

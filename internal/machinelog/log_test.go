@@ -21,7 +21,7 @@ func snapshotOf(seq uint64) []byte {
 	return (&record.Snapshot{Kind: "game", ID: "g", Seq: seq, State: []byte{byte(seq)}}).Append(nil, key)
 }
 
-// harmed is an engine that finds record 7 damaged, and the head too if that is set.
+// harmed is an engine that reports record 7 as corrupt, and also the head if head is set.
 type harmed struct {
 	Source
 	head bool
@@ -40,8 +40,8 @@ func (h harmed) Load(ctx context.Context, machine string, want engine.LoadRange,
 	return head, err
 }
 
-// worn returns a log with the records 1, 2 and 6 to 9, of which 7 is damaged and 8 is no envelope.
-// The snapshot at 6 is that of record 2.
+// worn returns a log with records 1, 2 and 6 to 9. Record 7 is corrupt, and record 8 is not a valid
+// envelope. The snapshot stored at seq 6 is a copy of the one at seq 2.
 func worn(t *testing.T, head bool) Log {
 	eng, at := memory.New(), uint64(0)
 	for _, seq := range []uint64{1, 2, 6, 7, 8, 9} {
@@ -64,7 +64,8 @@ func worn(t *testing.T, head bool) Log {
 	return Log{harmed{eng, head}, key}
 }
 
-// told returns a walk as text: s2 is a snapshot, 3-5? missing, 7! unreadable, and (4) given up.
+// told returns a walk as a string, in which s2 is a snapshot, 3-5? is a range of missing records,
+// 7! is unreadable, and (4) was discarded.
 func told(t *testing.T, l Log, r Range) string {
 	var all []string
 	_, err := l.Walk(t.Context(), r, func(e *Entry) error {
@@ -120,7 +121,7 @@ func TestWalk_DamagedHead(t *testing.T) {
 	require.EqualValues(t, 9, end)
 }
 
-// All records of a walk are parsed into one envelope.
+// A walk reuses one envelope for all records, so no field may carry over from the previous record.
 func TestWalk_NothingStaysOfTheRecordBefore(t *testing.T) {
 	var kept []record.Envelope
 	_, err := worn(t, false).Walk(t.Context(), Records(0, 2), func(e *Entry) error {

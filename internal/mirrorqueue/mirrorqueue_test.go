@@ -64,9 +64,9 @@ func (s *store) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-// TestOutbox_Random puts and removes values while the store fails, panics, ends its goroutine or is
-// slow, at random. In the end the store has the newest value of each name. Get always returns the
-// newest one, unless the store fails.
+// TestOutbox_Random puts and removes values while the store randomly fails, panics, calls
+// runtime.Goexit or is slow. In the end the store must contain the latest value for each name. Get
+// always returns the latest value, unless the store fails.
 func TestOutbox_Random(t *testing.T) {
 	for seed := range long.Seeds(t, 20) {
 		synctest.Test(t, func(t *testing.T) {
@@ -126,9 +126,9 @@ func TestOutbox_Random(t *testing.T) {
 	}
 }
 
-// TestOutbox_Bounded holds the store up: the newest value of a name replaces the one that waits, at
-// most mostBytes wait, the oldest values are dropped, and what has to be removed is removed even if
-// the value after it was dropped.
+// TestOutbox_Bounded blocks the store, and checks that a new value replaces the queued one with the
+// same name, that at most mostBytes are queued, and that the oldest values are dropped. A removal
+// is carried out even if the value that followed it was dropped.
 func TestOutbox_Bounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, gate := newStore(), make(chan struct{})
@@ -162,8 +162,8 @@ func TestOutbox_Bounded(t *testing.T) {
 	})
 }
 
-// TestOutbox_Blocked: nobody waits for a store that does not return, and its calls that nobody
-// waits for are bounded.
+// TestOutbox_Blocked checks that no caller waits indefinitely for a store that hangs, and that the
+// number of abandoned calls to the store is bounded.
 func TestOutbox_Blocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, gate := newStore(), make(chan struct{})
@@ -194,8 +194,8 @@ func TestOutbox_Blocked(t *testing.T) {
 	})
 }
 
-// TestOutbox_Refused: a value that the store refuses is dropped after some tries, and the others
-// arrive.
+// TestOutbox_Refused checks that a value that the store rejects is dropped after a few attempts,
+// and that the other values are stored.
 func TestOutbox_Refused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()

@@ -10,7 +10,7 @@ import (
 func TestYielder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var activity atomic.Int64
-		// slept does a second of work, and returns how long y has slept in between.
+		// slept simulates a second of work, and returns how long y slept during it.
 		slept := func(y *Yielder, active int64) time.Duration {
 			began := time.Now()
 			for range 10_000 {

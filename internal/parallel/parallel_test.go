@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestDo_Workers holds each call until nothing else can start: then exactly the given number of
-// calls run, and each result is reported once.
+// TestDo_Workers blocks each call until no more can start. Exactly the given number of calls must
+// then be running, and each result must be reported once.
 func TestDo_Workers(t *testing.T) {
 	for _, c := range []struct{ workers, n int }{{1, 5}, {2, 5}, {3, 9}, {8, 3}, {4, 0}} {
 		t.Run(fmt.Sprint(c.workers, " workers ", c.n, " calls"), func(t *testing.T) {
@@ -23,7 +23,7 @@ func TestDo_Workers(t *testing.T) {
 				began := time.Now()
 				reported := make([]int, c.n)
 				err := Do(context.Background(), c.workers, c.n, func(i int) (int, error) {
-					time.Sleep(time.Second) // of the bubble's clock, which moves when every goroutine waits
+					time.Sleep(time.Second) // synctest's clock advances only when every goroutine is blocked
 					return i, nil
 				}, func(i, r int, err error) error {
 					assert.Equal(t, i, r)
@@ -39,7 +39,7 @@ func TestDo_Workers(t *testing.T) {
 	}
 }
 
-// TestDo_Stops lets one report fail, and the context end: no further call starts.
+// TestDo_Stops checks that no further call starts after a report fails or the context is canceled.
 func TestDo_Stops(t *testing.T) {
 	full, calls := errors.New("full"), 0
 	err := Do(context.Background(), 1, 10, func(int) (int, error) { calls++; return 0, nil }, func(i, _ int, _ error) error {
@@ -62,8 +62,8 @@ func TestDo_Stops(t *testing.T) {
 	assert.Equal(t, 10, seen, "each one is reported as not done")
 }
 
-// TestDo_Goexit: a call that ends its goroutine is reported like any other, and the rest goes on. A
-// report that does so ends Do.
+// TestDo_Goexit checks that a call that exits with runtime.Goexit is reported like any other, and
+// that the remaining calls continue. If the report function exits that way, Do ends.
 func TestDo_Goexit(t *testing.T) {
 	for _, workers := range []int{1, 3} {
 		var ended []int

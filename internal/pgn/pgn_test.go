@@ -17,8 +17,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
 
-// read returns the objects of a text, a line for each: the first field of some that it has, and
-// then the others.
+// read parses text and returns one line per object, with the values of those of the given fields
+// that the object has.
 func read(text string, fields ...string) (lines []string, err error) {
 	for o, err := range pgn.Objects(strings.NewReader(text)) {
 		if err != nil {
@@ -35,7 +35,7 @@ func read(text string, fields ...string) (lines []string, err error) {
 	return lines, nil
 }
 
-// writer writes a random game, plain and with all that may be around its moves.
+// writer generates a random game, with or without annotations around its moves.
 type writer struct {
 	*rand.Rand
 	strings.Builder
@@ -47,7 +47,7 @@ func (w *writer) move() string {
 	return w.one("e4", "Nf3", "exd6", "O-O", "O-O-O+", "0-0", "Rad1", "R1xd1#", "Qh4xe1", "e8=Q+", "bxa1N", "e2e4", "e7e8q", "Ng1-f3", "--", "Z0", "0000", "N@f3", "Sf3", "dxe5++")
 }
 
-// blank writes what separates tokens.
+// blank writes a token separator.
 func (w *writer) blank() {
 	w.WriteString(w.one(" ", " ", " ", "\n", "\r\n", "\r", "\t", "  \n\n", "\n% 1. d4 {\n"))
 }
@@ -65,7 +65,8 @@ func (w *writer) text(without string) string {
 	}, b.String())
 }
 
-// around writes what says nothing about the moves that were played.
+// around writes comments, annotations and variations, none of which affect the moves that were
+// played.
 func (w *writer) around(depth int) {
 	for range w.IntN(3) {
 		w.blank()
@@ -91,8 +92,8 @@ func (w *writer) around(depth int) {
 	w.blank()
 }
 
-// TestObjects_Around adds comments, variations, marks and lines of other programs to games: their
-// moves stay the same.
+// TestObjects_Around adds comments, variations, annotations and escape lines to games, and checks
+// that their moves stay the same.
 func TestObjects_Around(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 300, 20_000)) {
 		w := writer{Rand: rand.New(rand.NewPCG(seed, 1))}
@@ -160,8 +161,8 @@ func TestObjects(t *testing.T) {
 	}
 }
 
-// TestObjects_Refused: a file that is no PGN is refused at once, and one with a mistake with its
-// line.
+// TestObjects_Refused checks that a file that is not PGN is rejected immediately, and that a syntax
+// error is reported with its line.
 func TestObjects_Refused(t *testing.T) {
 	const good = "[White \"x\"]\n1. e4 e5\n"
 	for text, want := range map[string]string{
@@ -200,8 +201,9 @@ func TestObjects_Refused(t *testing.T) {
 	}
 }
 
-// TestObjects_Lost leaves a piece of a file out, or writes one twice: a move, or the end of a
-// comment or variation. Each time the moves stay those of their players, or the file is refused.
+// TestObjects_Lost omits or duplicates one piece of a file: a move, or the end of a comment or
+// variation. Either the file must be rejected, or every move must still be attributed to the right
+// player.
 func TestObjects_Lost(t *testing.T) {
 	refused := 0
 	for seed := range long.Seeds(t, long.N(t, 400, 20_000)) {
@@ -219,7 +221,7 @@ func TestObjects_Lost(t *testing.T) {
 					pieces = append(pieces, fmt.Sprintf("(%d. d4", n+1), ") ")
 				}
 				number := fmt.Sprint(n+1, "... ")
-				if n < last { // no later number tells whose move the last one is
+				if n < last { // the last move needs its number, since no later one shows whose it is
 					number = w.one("", number)
 				}
 				pieces = append(pieces, number+w.one("Nf6", "e5", "O-O +-"), " ")
@@ -229,7 +231,7 @@ func TestObjects_Lost(t *testing.T) {
 		want, err := read(strings.Join(pieces, ""), "game", "number", "colour", "move")
 		require.NoError(t, err, "seed %d", seed)
 		at := w.IntN(len(pieces))
-		for strings.ContainsAny(pieces[at], "[-") || pieces[at] == " " { // heads, results, and castling, which has a -
+		for strings.ContainsAny(pieces[at], "[-") || pieces[at] == " " { // skip tag pairs, results, and castling, which contains a -
 			at = w.IntN(len(pieces))
 		}
 		changed := slices.Delete(slices.Clone(pieces), at, at+1)
@@ -241,7 +243,7 @@ func TestObjects_Lost(t *testing.T) {
 			refused++
 			continue
 		}
-		if len(got) == len(want)-1 { // without Black's last move the game is a game
+		if len(got) == len(want)-1 { // the game is still valid without Black's last move
 			n := 0
 			for got[n] == want[n] {
 				n++
@@ -253,7 +255,8 @@ func TestObjects_Lost(t *testing.T) {
 	assert.NotZero(t, refused)
 }
 
-// TestObjects_Any reads random mixtures of what means something: it ends, and objects are numbered.
+// TestObjects_Any parses random sequences of PGN tokens, and checks that parsing terminates and
+// that objects are numbered consecutively.
 func TestObjects_Any(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 500, 50_000)) {
 		w := writer{Rand: rand.New(rand.NewPCG(seed, 2))}
@@ -273,8 +276,8 @@ func TestObjects_Any(t *testing.T) {
 	}
 }
 
-// TestObjects_Names: games of the same players on one day have two names where the file tells them
-// apart.
+// TestObjects_Names checks that games between the same players on the same day get different names
+// if the file distinguishes them.
 func TestObjects_Names(t *testing.T) {
 	const players = "[White \"Ann\"][Black \"Bob\"]"
 	for text, want := range map[string]string{

@@ -41,10 +41,10 @@ func TestQueue_OrderAndGroups(t *testing.T) {
 	q.Close()
 }
 
-// TestQueue_WaitsForPlaces: a caller that has a place when a group is taken is part
-// of the group, even if nothing is pushed for a while.
+// TestQueue_WaitsForPlaces checks that a caller that has reserved a slot when a group is formed
+// joins that group, even if nothing is pushed for a while.
 func TestQueue_WaitsForPlaces(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // they take turns
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the goroutines take turns
 	var groups [][]int
 	q := New(10, 1<<20, func(g []int, _ func()) { groups = append(groups, slices.Clone(g)) })
 	require.NoError(t, q.Reserve(t.Context()))
@@ -182,7 +182,7 @@ func TestQueue_PlacesAreFreeBeforeTheResult(t *testing.T) {
 	var q *Queue[int]
 	q = New(1, 100, func(g []int, free func()) {
 		free()
-		free() // once is enough
+		free() // a second call has no effect
 		items, bytes := q.Len()
 		assert.Zero(t, items)
 		assert.Zero(t, bytes)
@@ -198,7 +198,7 @@ func TestQueue_PlacesAreFreeBeforeTheResult(t *testing.T) {
 	q.Close()
 }
 
-// TestQueue_Allocs: a group allocates some memory, its items allocate none.
+// TestQueue_Allocs checks that the queue allocates per group, not per item.
 func TestQueue_Allocs(t *testing.T) {
 	for _, items := range []int{1, 500} {
 		begun, gate, ended := make(chan struct{}), make(chan struct{}), make(chan int)
@@ -216,7 +216,7 @@ func TestQueue_Allocs(t *testing.T) {
 		}
 		allocs := testing.AllocsPerRun(20, func() {
 			push()
-			<-begun // what is pushed now is the next group
+			<-begun // items pushed from now on form the next group
 			for range items {
 				push()
 			}

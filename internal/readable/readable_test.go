@@ -35,7 +35,7 @@ func TestReader(t *testing.T) {
 	r.Forget()
 	assert.Equal(t, object{"Host": "10.0.0.1"}, state(savepoint.V(1, 0, 0), object{"Host": address}))
 
-	// A state that is stored as an earlier state and events has the versions of its parts.
+	// If a state is stored as an earlier state plus events, each part has its own version.
 	tail := func(v any) any {
 		records := []any{object{"event": "joined", "version": "1.0.0", "data": object{"From": v}}, object{"event": "_marked"}}
 		inner := object{"version": "1.0.0", "state": object{"Host": v}, "records": records}

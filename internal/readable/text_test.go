@@ -121,7 +121,7 @@ func (d dice) String() string {
 	return fmt.Sprint("sum ", d.a+d.b)
 }
 
-// both returns the readable form of v with its type, and with its shape only.
+// both returns the readable form of v twice: given its type, and given only its shape.
 func both(t *testing.T, v any) (typed, untyped any) {
 	t.Helper()
 	b, err := codec.Marshal(v)

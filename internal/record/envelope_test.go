@@ -50,7 +50,8 @@ func TestEnvelope_FromTheFuture(t *testing.T) {
 	require.ErrorIs(t, got.Parse([]byte{0x80, 0x80, 0x04, 0, 0}, nil), ErrNewer)
 }
 
-// Later versions add fields with a number: an odd one may be ignored, an even one may not.
+// Later versions may add numbered fields. An unknown field may be ignored if its number is odd, but
+// not if it is even.
 func TestFields_FromTheFuture(t *testing.T) {
 	envelope := func(number byte) []byte {
 		return []byte{0x80, 0x80, 0x02, 0, 0, 1, 'e', 0, 1, number, 2, 'x', 'y', 'p'} // one field of two bytes, then the payload
@@ -130,7 +131,7 @@ func FuzzSnapshotHead(f *testing.F) {
 	f.Add(s.Append(nil, ""))
 	f.Add(h.Append(nil, ""))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		sealed := seal(append([]byte(nil), b...), 0, "") // so that the fields are reached
+		sealed := seal(append([]byte(nil), b...), 0, "") // so that parsing gets past the checksum
 		var s Snapshot
 		if s.Parse(sealed, "") == nil {
 			var again Snapshot

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSecret encrypts an event, a snapshot and a head. A program that does not know that refuses
-// them as newer; only the same secret, machine and seq open them, and no changed byte does. The
-// head shows its phase.
+// TestSecret encrypts an event, a snapshot and a head. A reader that is unaware of the encryption
+// rejects them as newer. They decrypt only with the same secret, machine and seq, and changing a
+// byte never yields different contents. The phase in the head stays readable.
 func TestSecret(t *testing.T) {
 	const owner = "\x04gameg-1"
 	s, err := ParseSecret(NewSecret([4]byte{}))

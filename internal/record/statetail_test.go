@@ -17,7 +17,7 @@ func TestStateTail(t *testing.T) {
 	require.NoError(t, got.Parse(b))
 	assert.Equal(t, s, got)
 	ends := 0
-	for n := range b { // it may end after each record
+	for n := range b { // a prefix is valid only if it ends at a record boundary
 		if got.Parse(b[:n]) == nil {
 			ends++
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPath uses ids that file systems refuse, take for one another or read as another directory:
-// each has a path of its own.
+// TestPath uses IDs that file systems reject, treat as equal, or interpret as a different
+// directory. Each must get a path of its own.
 func TestPath(t *testing.T) {
 	ids := []string{"g-1", "G-1", "g_1", "..", "../../etc/passwd", ".", "con", "nul.txt", `a\b`, "a/b", "a%2Fb", "a b", "a ", "é", "e\u0301", "\xff", "*?<>|:\"",
 		strings.Repeat("x", 255), strings.Repeat("x", 254), strings.Repeat("x", 254) + "y", strings.Repeat("ü", 127)}

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// TestPrune_Spread lets logs grow to a million records, with snapshots at even and at random
-// distances. At each moment no record is far from a snapshot, and the number of snapshots grows
-// with the logarithm of the log's length.
+// TestPrune_Spread grows logs to a million records, with snapshots at regular and at random
+// intervals. No record may ever be far from a snapshot, and the number of snapshots must grow
+// logarithmically with the length of the log.
 func TestPrune_Spread(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, every := range []uint64{100, 333, 1024, 5000} {

@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
 
-// saved returns a text in each form in which it may be saved.
+// saved returns text in each encoding in which it may be saved.
 func saved(text string) map[string][]byte {
 	little, big := []byte{}, []byte{}
 	for _, u := range utf16.Encode([]rune(text)) {
@@ -32,13 +32,14 @@ func saved(text string) map[string][]byte {
 		"UTF-16 little and mark": append([]byte{0xFF, 0xFE}, little...),
 		"UTF-16 big and mark":    append([]byte{0xFE, 0xFF}, big...),
 	}
-	if text != "" && text[0] < 0x80 { // a first character that has a zero half
+	if text != "" && text[0] < 0x80 { // without a BOM, the first code unit must have a zero byte
 		forms["UTF-16 little"], forms["UTF-16 big"] = little, big
 	}
 	return forms
 }
 
-// TestReader_Forms reads random texts in each form, whole and in pieces of all sizes.
+// TestReader_Forms reads random text in each encoding, both in one piece and in chunks of all
+// sizes.
 func TestReader_Forms(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
@@ -61,7 +62,8 @@ func TestReader_Forms(t *testing.T) {
 	}
 }
 
-// TestLines_OtherEncodings looks for the line of a byte that is no text, at each place of a file.
+// TestLines_OtherEncodings puts an invalid byte at each position of a file, and checks the line
+// that is reported.
 func TestLines_OtherEncodings(t *testing.T) {
 	t.Parallel()
 	const text = "one\n\ntwo ü\r\nthree\n€\nfive"
@@ -86,7 +88,7 @@ func TestLines_OtherEncodings(t *testing.T) {
 	assert.ErrorContains(t, err, "an incomplete character")
 }
 
-// TestLines_Longest reads lines around the limit, and around the size of the buffer.
+// TestLines_Longest reads lines whose lengths are close to the limit or to the size of the buffer.
 func TestLines_Longest(t *testing.T) {
 	t.Parallel()
 	const longest = 1 << 17

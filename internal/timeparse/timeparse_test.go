@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-	_ "time/tzdata" // the same rules on every machine
+	_ "time/tzdata" // the same time zone rules on every host
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
-// printed are the forms in which programs print moments.
+// printed lists the formats in which programs print times.
 var printed = map[string]func(time.Time) string{
 	"RFC 3339":         func(t time.Time) string { return t.Format(time.RFC3339Nano) },
 	"in small letters": func(t time.Time) string { return strings.ToLower(t.UTC().Format(time.RFC3339Nano)) },
@@ -38,7 +38,7 @@ var printed = map[string]func(time.Time) string{
 	"microseconds":       func(t time.Time) string { return fmt.Sprint(t.UnixMicro()) },
 }
 
-// TestDate prints moments in every form, with any offset, and reads them back.
+// TestDate prints times in every format, with arbitrary offsets, and parses them again.
 func TestDate(t *testing.T) {
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
 	now := time.Date(2099, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -64,8 +64,8 @@ func TestDate(t *testing.T) {
 	}
 }
 
-// TestUpTo: what happened at a moment is not after that moment as it is printed, with any number of
-// digits.
+// TestUpTo checks that printing a time, with any number of fractional digits, and parsing it with
+// UpTo never yields an earlier time.
 func TestUpTo(t *testing.T) {
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
 	now := time.Date(2026, 12, 22, 12, 0, 0, 500_000_000, time.UTC)
@@ -114,8 +114,8 @@ func TestPast(t *testing.T) {
 	}
 }
 
-// TestPast_ClocksChange: where the clocks are changed, a time of day may be missing, or be there
-// twice.
+// TestPast_ClocksChange checks daylight saving transitions, at which a time of day may not exist or
+// may occur twice.
 func TestPast_ClocksChange(t *testing.T) {
 	const spring, autumn = "2026-03-29T", "2026-10-25T" // at 01:00 UTC in Berlin: from 02:00 to 03:00, and from 03:00 to 02:00
 	for _, c := range []struct{ now, text, want string }{
@@ -123,8 +123,8 @@ func TestPast_ClocksChange(t *testing.T) {
 		{spring + "12:00:00Z", "02:30 Europe/Berlin", "02:30 on 2026-03-29 does not exist"},
 		{spring + "12:00:00Z", "2026-03-29 02:30 Europe/Berlin", "02:30 on 2026-03-29 does not exist"},
 		{spring + "12:00:00Z", "03:00 Europe/Berlin", "2026-03-29T01:00:00Z"},
-		{spring + "00:30:00Z", "02:30 Europe/Berlin", "2026-03-28T01:30:00Z"}, // the day before had one
-		{autumn + "00:45:00Z", "02:30 Europe/Berlin", "2026-10-25T00:30:00Z"}, // it has been once yet
+		{spring + "00:30:00Z", "02:30 Europe/Berlin", "2026-03-28T01:30:00Z"}, // the previous day had a 02:30
+		{autumn + "00:45:00Z", "02:30 Europe/Berlin", "2026-10-25T00:30:00Z"}, // it has occurred only once so far
 		{autumn + "12:00:00Z", "02:30 Europe/Berlin", "02:30 on 2026-10-25 occurred twice in this time zone, because the clocks were put back: use 2026-10-25T02:30:00+02:00 or 2026-10-25T02:30:00+01:00"},
 		{autumn + "12:00:00Z", "2026-10-25 02:30 Europe/Berlin", "twice"},
 		{autumn + "12:00:00Z", "2026-10-25 02:30+01:00", "2026-10-25T01:30:00Z"},

@@ -27,7 +27,8 @@ func TestOutages_Ended(t *testing.T) {
 	}
 }
 
-// Beyond the limit Since stays exact for recent times, and is never too short for earlier ones.
+// When there are more outages than the limit, Since stays exact for recent times, and never
+// underestimates for earlier ones.
 func TestOutages_Limit(t *testing.T) {
 	const n = 3 * MaxOutages
 	var all Outages

@@ -20,8 +20,8 @@ func started() *Queue {
 	return q
 }
 
-// TestQueue sets random times for 50 machines. Each comes out at the earliest time that it was
-// given since it last came out.
+// TestQueue sets random times for 50 machines. Each machine must be dequeued at the earliest time
+// that was set for it since it was last dequeued.
 func TestQueue(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 5, 500)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -111,7 +111,8 @@ func TestMicros(t *testing.T) {
 	}
 }
 
-// TestJumps lets the clock go on with the time, back, and ahead by less and by more than a minute.
+// TestJumps lets the clock run normally, jump back, and jump ahead by less and by more than a
+// minute.
 func TestJumps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j Jumps
@@ -147,8 +148,8 @@ func TestLines(t *testing.T) {
 	})
 }
 
-// A machine that the start finds both in the cache and in the file is retried after the first
-// pause.
+// A machine that is found both in the cache and in the file at startup is rejected twice, but is
+// still retried after the initial pause.
 func TestQueue_RejectedTwice(t *testing.T) {
 	q, now := started(), time.Unix(1000, 0)
 	for range 2 {
