@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// TestFSM_StoresBeforeCallbacks looks from each callback at what is durable.
+// TestFSM_StoresBeforeCallbacks checks, from inside each callback, what is already durable.
 func TestFSM_StoresBeforeCallbacks(t *testing.T) {
 	s := inFile(t)
 	seen := map[string]int{}
@@ -34,7 +34,7 @@ func TestFSM_StoresBeforeCallbacks(t *testing.T) {
 	assert.Len(t, callbacks, 8, "the callbacks stay the caller's")
 }
 
-// TestFSM_Crash ends a process in a callback, and looks at the file that it leaves.
+// TestFSM_Crash exits a child process in a callback, and checks the file that it leaves behind.
 func TestFSM_Crash(t *testing.T) {
 	const variable = "SAVEPOINT_TEST_CRASH"
 	path := os.Getenv(variable)
@@ -73,8 +73,8 @@ func TestFSM_ErrorOfStoring(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault savepointtest.Fault
 		want  error
-		after string // the state that the file has
-		again bool   // the same process may go on
+		after string // the state stored in the file
+		again bool   // the same process can continue
 	}{
 		"once":                 {savepointtest.FailOnce(1), savepointtest.ErrInjected, "closed", true},
 		"disk full":            {savepointtest.DiskFull(1, 1), savepoint.ErrDiskFull, "closed", true},
@@ -127,8 +127,9 @@ func TestStore_FSM_Errors(t *testing.T) {
 	assert.ErrorIs(t, err, savepoint.ErrClosed)
 }
 
-// TestFSM_EndedContext ends the context in a callback before storing, before an event, and while
-// the transition is stored. After the last one the library alone would refuse all further events.
+// TestFSM_EndedContext cancels the context at three points: in a callback that runs before the
+// transition is stored, before an event, and while the transition is being stored. After the last
+// of these, the plain library would reject all further events.
 func TestFSM_EndedContext(t *testing.T) {
 	var end func()
 	s := reopen(t, savepointtest.NewFaults(slow{memory.New(), func() { end() }}))

@@ -13,8 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestFSM_DoesWhatTheLibraryDoes fires random events at a machine in savepoint and at one of the
-// library, which must run the same callbacks, return the same errors and be in the same states.
+// TestFSM_DoesWhatTheLibraryDoes fires the same random events at a stored FSM and at a plain one
+// from the library. Both must run the same callbacks, return the same errors and reach the same
+// states.
 func TestFSM_DoesWhatTheLibraryDoes(t *testing.T) {
 	events := fsm.Events{
 		{Name: "go", Src: []string{"closed", "A"}, Dst: "B"},

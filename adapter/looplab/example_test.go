@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/adapter/looplab"
 )
 
-// The door of the library's README, which stays open over a restart.
+// This is the door from the library's README. It stays open across a restart.
 func Example() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "doors")
@@ -21,7 +21,7 @@ func Example() {
 	defer os.RemoveAll(dir)
 
 	for _, event := range []string{"open", "close"} {
-		// Each round is a run of the program.
+		// Each iteration stands for one run of the application.
 		db, err := savepoint.Open(filepath.Join(dir, "doors.db"), nil)
 		must(err)
 		doors, err := looplab.Register(db, savepoint.Kind[looplab.State]{Name: "door"}, "closed")

@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// open opens a database with a kind of machines that begin in "closed". At the end of the test all
-// machines are verified.
+// open opens a database and registers a kind whose machines start in "closed". All machines are
+// verified at the end of the test.
 func open(t testing.TB, path string, o *savepoint.Options) *looplab.Store {
 	t.Helper()
 	db, err := savepoint.Open(path, o)
@@ -43,8 +43,8 @@ func inFile(t testing.TB) *looplab.Store {
 	return open(t, filepath.Join(t.TempDir(), "doors.db"), nil)
 }
 
-// withFaults opens a database whose commits the test can make fail. It is not verified, and not
-// closed well.
+// withFaults opens a database in which the test can make commits fail. It is not verified, and
+// errors from Close are ignored.
 func withFaults(t testing.TB) (*looplab.Store, *savepointtest.Faults) {
 	t.Helper()
 	f := savepointtest.NewFaults(nil)
@@ -73,7 +73,7 @@ func reopen(t testing.TB, f *savepointtest.Faults) *looplab.Store {
 	return s
 }
 
-// doorEvents open and close a door, and break it.
+// doorEvents are the events of a door: open, close and knock.
 var doorEvents = fsm.Events{
 	{Name: "open", Src: []string{"closed"}, Dst: "open"},
 	{Name: "close", Src: []string{"open"}, Dst: "closed"},
@@ -88,8 +88,8 @@ func door(t testing.TB, s *looplab.Store, callbacks fsm.Callbacks, metadata ...s
 	return f
 }
 
-// stored returns the log of the machine d-1 as "closed -open-> open", oldest first, and "noted"
-// where only metadata changed. All of it is durable.
+// stored returns the durable log of the machine d-1, oldest first. A transition appears as "closed
+// -open-> open", and a change of metadata alone as "noted".
 func stored(t testing.TB, s *looplab.Store) []string {
 	t.Helper()
 	all := []string{}
@@ -111,7 +111,7 @@ func stored(t testing.TB, s *looplab.Store) []string {
 	return all
 }
 
-// notes is a list that actions write to.
+// notes records which callbacks have run.
 type notes struct {
 	mu  sync.Mutex
 	all []string
@@ -132,7 +132,7 @@ func (n *notes) take() []string {
 	return all
 }
 
-// callback returns a callback that writes a text.
+// callback returns a callback that adds text to the list.
 func (n *notes) callback(text string) fsm.Callback {
 	return func(context.Context, *fsm.Event) { n.add(text) }
 }

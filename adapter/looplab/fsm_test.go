@@ -40,8 +40,8 @@ func TestFSM_ArgumentThatCannotBeStored(t *testing.T) {
 
 // TestFSM_Concurrent fires at one machine from many goroutines. Guarantees:
 //
-//  1. Each event that succeeds has a record, and the others were refused by the library.
-//  2. The callbacks are those of the event's own state. The library alone mixes them up.
+//  1. Each event that succeeds has a record, and the library rejected the others.
+//  2. Each event runs the callbacks of its own state. The plain library mixes them up.
 func TestFSM_Concurrent(t *testing.T) {
 	s := inFile(t)
 	own := func(state string) fsm.Callback {
@@ -73,7 +73,7 @@ func TestFSM_Concurrent(t *testing.T) {
 	assert.Equal(t, d.Current(), door(t, s, nil).Current())
 }
 
-// TestStore_ConcurrentFSMs fires through FSMs of their own, some with the same id.
+// TestStore_ConcurrentFSMs fires from many goroutines through separate FSMs, some with the same ID.
 func TestStore_ConcurrentFSMs(t *testing.T) {
 	s := inFile(t)
 	var fired atomic.Int64
@@ -102,8 +102,9 @@ func TestStore_ConcurrentFSMs(t *testing.T) {
 	assert.EqualValues(t, fired.Load(), records)
 }
 
-// TestFSM_EventWaitsForItsTurn fires while a callback runs: from elsewhere, with the context of a
-// callback that has ended, and for the callback.
+// TestFSM_EventWaitsForItsTurn fires events while a callback is running. An unrelated event must
+// wait, and so must one with the context of a callback that has returned. One that is fired on
+// behalf of the running callback must not.
 func TestFSM_EventWaitsForItsTurn(t *testing.T) {
 	var kept context.Context
 	started, release := make(chan bool), make(chan bool)
@@ -142,7 +143,8 @@ func TestFSM_EventWaitsForItsTurn(t *testing.T) {
 	assert.Equal(t, "closed", d.Current())
 }
 
-// TestFSM_Behind has two FSMs of one machine, and one that SetState has changed.
+// TestFSM_Behind checks that an FSM gets a conflict if its state differs from the stored one,
+// because a second FSM has changed the machine or because SetState was called.
 func TestFSM_Behind(t *testing.T) {
 	s := inMemory(t)
 	a, b := door(t, s, nil), door(t, s, nil)
@@ -156,8 +158,8 @@ func TestFSM_Behind(t *testing.T) {
 	assert.Equal(t, []string{"closed -open-> open"}, stored(t, s))
 }
 
-// TestFSM_EventInCallback fires from a callback of the new state, with its context and with another
-// one.
+// TestFSM_EventInCallback fires from a callback of the new state, with the callback's context and
+// with a different one.
 func TestFSM_EventInCallback(t *testing.T) {
 	for name, fire := range map[string]func(ctx context.Context, e *fsm.Event, d *looplab.FSM) error{
 		"through the library": func(ctx context.Context, e *fsm.Event, _ *looplab.FSM) error { return e.FSM.Event(ctx, "close") },
@@ -189,7 +191,7 @@ func TestFSM_PanicOfCallback(t *testing.T) {
 	assert.Equal(t, []string{"closed -open-> open", "open -close-> closed"}, stored(t, s))
 }
 
-// TestFSM_Asynchronous puts a transition off in either callback that can do it.
+// TestFSM_Asynchronous defers a transition with Async, in each of the two callbacks that allow it.
 func TestFSM_Asynchronous(t *testing.T) {
 	for _, name := range []string{"leave_closed", "leave_state"} {
 		t.Run(name, func(t *testing.T) {
@@ -227,7 +229,8 @@ func TestFSM_AsynchronousCancelled(t *testing.T) {
 	assert.Empty(t, stored(t, s))
 }
 
-// TestFSM_AsynchronousInCallback begins such a transition where the FSM does not see it.
+// TestFSM_AsynchronousInCallback starts an asynchronous transition from a callback, through the
+// library's FSM, so that the adapter does not see it.
 func TestFSM_AsynchronousInCallback(t *testing.T) {
 	s := inMemory(t)
 	d := door(t, s, fsm.Callbacks{
@@ -288,7 +291,7 @@ func TestRegister_Refused(t *testing.T) {
 	assert.ErrorAs(t, err, new(*savepoint.KindError))
 }
 
-// TestFSM_Refused lets the rules of the kind refuse a transition that the FSM allows.
+// TestFSM_Refused checks a transition that the FSM allows but the rules of the kind refuse.
 func TestFSM_Refused(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)

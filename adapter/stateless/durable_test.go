@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// TestMachine_StoresBeforeEntryActions looks from the first entry action of each way into a state
-// at what is durable.
+// TestMachine_StoresBeforeEntryActions checks what is already durable when an entry action runs,
+// for each way of entering a state.
 func TestMachine_StoresBeforeEntryActions(t *testing.T) {
 	for name, c := range map[string]struct {
 		triggers []string
@@ -56,7 +56,8 @@ func TestMachine_StoresBeforeEntryActions(t *testing.T) {
 	}
 }
 
-// TestMachine_Crash ends a process in an entry action, and looks at the file that it leaves.
+// TestMachine_Crash exits a child process in an entry action, and checks the file that it leaves
+// behind.
 func TestMachine_Crash(t *testing.T) {
 	const variable = "SAVEPOINT_TEST_CRASH"
 	path := os.Getenv(variable)
@@ -97,8 +98,8 @@ func TestMachine_ErrorOfStoring(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault savepointtest.Fault
 		want  error
-		after string // the state that the file has
-		again bool   // the same process may go on
+		after string // the state stored in the file
+		again bool   // the same process can continue
 	}{
 		"once":                 {savepointtest.FailOnce(1), savepointtest.ErrInjected, "A", true},
 		"disk full":            {savepointtest.DiskFull(1, 1), savepoint.ErrDiskFull, "A", true},
@@ -187,8 +188,8 @@ func TestMachine_BadID(t *testing.T) {
 	assert.ErrorIs(t, m.Fire("go"), savepoint.ErrBadID)
 }
 
-// TestMachine_EndedContext ends the context before the trigger is handled, in its exit action, and
-// while the transition is stored.
+// TestMachine_EndedContext cancels the context before the trigger is handled, in its exit action,
+// and while the transition is being stored.
 func TestMachine_EndedContext(t *testing.T) {
 	var end func()
 	s := reopen(t, savepointtest.NewFaults(slow{memory.New(), func() { end() }}))

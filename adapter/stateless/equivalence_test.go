@@ -16,9 +16,9 @@ import (
 
 var errAction = errors.New("the action fails")
 
-// configure makes a machine with everything that the library has: substates, an initial transition,
-// reentries, also of a superstate, ignored triggers, internal and dynamic transitions, guards,
-// actions that fail and that fire.
+// configure sets up a machine that uses every feature of the library: substates, an initial
+// transition, reentries (including of a superstate), ignored triggers, internal and dynamic
+// transitions, guards, and actions that fail or fire triggers.
 func configure(m machine, n *notes) {
 	m.Configure("A").OnEntry(n.action("enter A")).OnExit(n.action("exit A")).
 		Permit("go", "B").Permit("in", "C").Ignore("ignored").PermitReentry("again").
@@ -40,8 +40,9 @@ func configure(m machine, n *notes) {
 	m.Configure("failing").Permit("go", "A").OnEntry(func(context.Context, ...any) error { return errAction })
 }
 
-// TestMachine_DoesWhatTheLibraryDoes fires random triggers at a machine in savepoint and at one of
-// the library, which must run the same actions, return the same errors and be in the same states.
+// TestMachine_DoesWhatTheLibraryDoes fires the same random triggers at a stored machine and at a
+// plain one from the library. Both must run the same actions, return the same errors and reach the
+// same states.
 func TestMachine_DoesWhatTheLibraryDoes(t *testing.T) {
 	triggers := []string{"go", "in", "ignored", "again", "chain", "bad", "refused", "inner", "dynamic", "up", "on", "unknown"}
 	for _, mode := range []lib.FiringMode{lib.FiringQueued, lib.FiringImmediate} {

@@ -21,14 +21,14 @@ const (
 	stateConnected = "Connected"
 )
 
-// The phone call of the library's README, which goes on after a restart.
+// This is the phone call from the library's README. It continues after a restart.
 func Example() {
 	dir, err := os.MkdirTemp("", "calls")
 	must(err)
 	defer os.RemoveAll(dir)
 
 	for _, trigger := range []string{triggerCallDialed, triggerCallConnected} {
-		// Each round is a run of the program.
+		// Each iteration stands for one run of the application.
 		db, err := savepoint.Open(filepath.Join(dir, "calls.db"), nil)
 		must(err)
 		calls, err := stateless.Register(db, savepoint.Kind[stateless.State]{Name: "call"}, stateOffHook)
@@ -70,8 +70,9 @@ func must(err error) {
 	}
 }
 
-// An entry action that a crash has kept from running does not run later. One that must not be missed reads the log
-// instead, where each transition comes at least once, also after a crash.
+// If a crash prevents an entry action from running, it does not run later. Work that must not be
+// missed should read the change feed instead, which delivers each transition at least once, even
+// after a crash.
 func Example_actionsThatMustRun() {
 	ctx := context.Background()
 	db, err := savepoint.Open(savepoint.Memory, nil)
@@ -83,7 +84,7 @@ func Example_actionsThatMustRun() {
 	phoneCall.Configure(stateOffHook).Permit(triggerCallDialed, stateRinging)
 	must(phoneCall.Fire(triggerCallDialed, "qmuntal"))
 
-	pos, err := db.FeedPos(ctx, "bills") // how far an earlier run has come
+	pos, err := db.FeedPos(ctx, "bills") // where the previous run stopped
 	must(err)
 	for r, err := range db.Feed(ctx, pos) {
 		must(err)
@@ -91,7 +92,7 @@ func Example_actionsThatMustRun() {
 			fmt.Printf("bill %s for a call to %s\n", r.ID, f.Args[0])
 		}
 		must(db.SaveFeedPos(ctx, "bills", r.Pos))
-		break // a program goes on: the feed waits for new records
+		break // a real application keeps looping: the feed waits for new records
 	}
 
 	// Output:

@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// open opens a database with a kind of machines that begin in "A". At the end of the test all
-// machines are verified.
+// open opens a database and registers a kind whose machines start in "A". All machines are verified
+// at the end of the test.
 func open(t testing.TB, path string, o *savepoint.Options) *stateless.Store {
 	t.Helper()
 	db, err := savepoint.Open(path, o)
@@ -43,8 +43,8 @@ func inFile(t testing.TB) *stateless.Store {
 	return open(t, filepath.Join(t.TempDir(), "calls.db"), nil)
 }
 
-// withFaults opens a database whose commits the test can make fail. It is not verified, and not
-// closed well.
+// withFaults opens a database in which the test can make commits fail. It is not verified, and
+// errors from Close are ignored.
 func withFaults(t testing.TB) (*stateless.Store, *savepointtest.Faults) {
 	t.Helper()
 	f := savepointtest.NewFaults(nil)
@@ -73,7 +73,7 @@ func reopen(t testing.TB, f *savepointtest.Faults) *stateless.Store {
 	return s
 }
 
-// stored returns the transitions in a machine's log as "A -x-> B", oldest first. These are durable.
+// stored returns the durable transitions in a machine's log as "A -x-> B", oldest first.
 func stored(t testing.TB, s *stateless.Store, id string) []string {
 	t.Helper()
 	all := []string{}
@@ -92,7 +92,7 @@ func stored(t testing.TB, s *stateless.Store, id string) []string {
 	return all
 }
 
-// notes is a list that actions write to.
+// notes records which actions have run.
 type notes struct {
 	mu  sync.Mutex
 	all []string
@@ -113,7 +113,7 @@ func (n *notes) take() []string {
 	return all
 }
 
-// action returns an action that writes a text.
+// action returns an action that adds text to the list.
 func (n *notes) action(text string) lib.ActionFunc {
 	return func(context.Context, ...any) error {
 		n.add(text)

@@ -58,7 +58,7 @@ func TestMachine_Substates(t *testing.T) {
 	}
 }
 
-// TestStore_History reads what happened to a machine in the ways of savepoint.
+// TestStore_History reads the history of a machine with savepoint's Query and At.
 func TestStore_History(t *testing.T) {
 	s := inMemory(t)
 	m := s.Machine("c-1")
@@ -96,7 +96,7 @@ func TestMachine_FireOfTheStateMachine(t *testing.T) {
 	assert.Equal(t, "A", m.MustState())
 }
 
-// TestMachine_DeletedMachine starts again in the initial state.
+// TestMachine_DeletedMachine checks that a deleted machine starts again in the initial state.
 func TestMachine_DeletedMachine(t *testing.T) {
 	s := inMemory(t)
 	m := s.Machine("c-1")

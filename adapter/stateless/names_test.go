@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/adapter/stateless"
 )
 
-// lamp is a type of integers with names, which a test may change like a new version of a program
-// does.
+// lamp is an integer type with named values. A test can change the names, as a new release of an
+// application might.
 type lamp uint8
 
 var lampNames = []string{"off", "on", "broken"}

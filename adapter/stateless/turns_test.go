@@ -20,7 +20,7 @@ import (
 // TestMachine_ConcurrentFire fires at one machine from many goroutines. Guarantees:
 //
 //  1. Fire returns nil only if its own trigger is stored, and its actions have run.
-//  2. Fire returns the error of its own trigger, not of another one.
+//  2. Fire returns the error of its own trigger, never that of a different call.
 func TestMachine_ConcurrentFire(t *testing.T) {
 	for _, mode := range []lib.FiringMode{lib.FiringQueued, lib.FiringImmediate} {
 		s := inFile(t)
@@ -52,8 +52,8 @@ func TestMachine_ConcurrentFire(t *testing.T) {
 	}
 }
 
-// TestStore_ConcurrentMachines fires through Machines of their own, some with the same id. Each
-// Fire that returns nil has a record, and the others were refused with a conflict.
+// TestStore_ConcurrentMachines fires from many goroutines through separate Machines, some with the
+// same ID. Each Fire that returns nil has a record, and the others fail with a conflict.
 func TestStore_ConcurrentMachines(t *testing.T) {
 	s := inFile(t)
 	var fired atomic.Int64
@@ -80,8 +80,8 @@ func TestStore_ConcurrentMachines(t *testing.T) {
 	assert.EqualValues(t, fired.Load(), n)
 }
 
-// TestMachine_Conflict fires through another Machine with the same id, between the reading of the
-// state and the storing of the transition.
+// TestMachine_Conflict fires through a second Machine with the same ID, after the state has been
+// read and before the transition is stored.
 func TestMachine_Conflict(t *testing.T) {
 	s := inMemory(t)
 	first, second := s.Machine("c-1"), s.Machine("c-1")
@@ -93,8 +93,8 @@ func TestMachine_Conflict(t *testing.T) {
 	assert.Equal(t, []string{"A -go-> B"}, stored(t, s, "c-1"))
 }
 
-// TestMachine_FireInAction fires from an entry action, with its context and without, directly and
-// from a goroutine.
+// TestMachine_FireInAction fires from an entry action, with and without the action's context,
+// directly and from a goroutine.
 func TestMachine_FireInAction(t *testing.T) {
 	ways := map[string]func(ctx context.Context, m *stateless.Machine) error{
 		"with the context":    func(ctx context.Context, m *stateless.Machine) error { return m.FireCtx(ctx, "on") },
@@ -130,8 +130,8 @@ func TestMachine_FireInAction(t *testing.T) {
 	}
 }
 
-// TestMachine_FireAtEachOther has two machines whose entry actions fire at the other one at the
-// same time.
+// TestMachine_FireAtEachOther runs two machines whose entry actions fire at each other
+// concurrently.
 func TestMachine_FireAtEachOther(t *testing.T) {
 	s := inMemory(t)
 	a, b := s.Machine("a"), s.Machine("b")
@@ -153,8 +153,8 @@ func TestMachine_FireAtEachOther(t *testing.T) {
 	assert.Equal(t, "C", b.MustState())
 }
 
-// TestMachine_LateFire fires with the context of an action that has ended, while the machine is
-// busy: the trigger waits for its turn like any other.
+// TestMachine_LateFire fires with the context of an action that has already returned, while the
+// machine is busy. The trigger waits for its turn like any other.
 func TestMachine_LateFire(t *testing.T) {
 	m := inMemory(t).Machine("c-1")
 	var kept context.Context
@@ -181,8 +181,8 @@ func TestMachine_LateFire(t *testing.T) {
 	all.Wait()
 }
 
-// TestMachine_ErrorKeepsQueued has an action fire three triggers, of which the first one fails
-// after its transition and the last one is refused.
+// TestMachine_ErrorKeepsQueued fires three triggers from an action. The first fails after its
+// transition, the second must still run, and the third is refused.
 func TestMachine_ErrorKeepsQueued(t *testing.T) {
 	s := inMemory(t)
 	m := s.Machine("c-1")
@@ -212,8 +212,8 @@ func TestMachine_PanicOfAction(t *testing.T) {
 	assert.Equal(t, []string{"A -go-> B", "B -go-> C"}, stored(t, s, "c-1"))
 }
 
-// TestMachine_ImmediateFireBeforeInitialTransition fires out of a state before its initial
-// transition. The library alone would lose the transition of the action.
+// TestMachine_ImmediateFireBeforeInitialTransition fires a trigger that leaves a state before the
+// state's initial transition. The plain library would lose the transition that the action made.
 func TestMachine_ImmediateFireBeforeInitialTransition(t *testing.T) {
 	s := inMemory(t)
 	m := s.MachineWithMode("c-1", lib.FiringImmediate)
