@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// BenchmarkAppend appends events of 100 bytes to machines that are in memory, from one and from
-// many goroutines: to three members, and to a file.
+// BenchmarkAppend appends 100-byte events to cached machines, from one goroutine and from many. It
+// compares a three-member cluster with a file.
 func BenchmarkAppend(b *testing.B) {
 	client := connect(b, addrsOf(startMembers(b, 3))...)
 	e, err := etcd.Open(b.Context(), client, etcd.Options{})

@@ -14,7 +14,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// cluster is one member in this process, with etcd's default limits. It does not sync its files.
+// cluster is a single-member etcd cluster in this process, with etcd's default limits. It does not
+// sync its files.
 type cluster struct {
 	*embed.Etcd
 	dir, addr string
@@ -58,13 +59,13 @@ func freeURL() url.URL {
 	return url.URL{Scheme: "http", Host: l.Addr().String()}
 }
 
-// end stops the member and removes what it has stored.
+// end stops the member and removes its data.
 func (c *cluster) end() {
 	c.Close()
 	os.RemoveAll(c.dir)
 }
 
-// connect returns a client that the test closes.
+// connect returns a client that is closed at the end of the test.
 func connect(t testing.TB, addrs ...string) *clientv3.Client {
 	t.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: addrs, Logger: zap.NewNop(), DialKeepAliveTime: 2 * time.Second, DialKeepAliveTimeout: time.Second})

@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// TestCompaction_DuringLoad compacts the history of the cluster in the middle of a Load, which goes
-// on, unless the machine has lost something meanwhile.
+// TestCompaction_DuringLoad compacts the cluster's revision history in the middle of a Load. The
+// Load continues, unless the machine was trimmed in the meantime.
 func TestCompaction_DuringLoad(t *testing.T) {
 	t.Parallel()
 	own, err := startCluster(0)

@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/compat/shardtest"
 )
 
-// TestReleases_Shards: the keys of a shard that a release has written open, whole.
+// TestReleases_Shards checks that the shard written by each release opens and is intact.
 func TestReleases_Shards(t *testing.T) {
 	const prefix = "compat\x00"
 	client := connect(t, single.addr)

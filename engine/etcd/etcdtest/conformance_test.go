@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	single *cluster // of one member, for the tests that do not stop it
+	single *cluster // a single member, shared by the tests that do not stop it
 	shards atomic.Int64
 )
 
@@ -42,15 +42,15 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// opened is an engine with its own way to the cluster.
+// opened is an engine with its own proxy to the cluster.
 type opened struct {
 	engine.Engine
 	opt   etcd.Options
 	proxy *proxy
 }
 
-// opener opens engines and finds what belongs to them. Their connections end with the whole test,
-// after all engines are closed.
+// opener opens engines and remembers their options and proxies. Their connections are closed at the
+// end of the parent test, after all engines have been closed.
 type opener struct {
 	*testing.T
 	all     sync.Map
@@ -71,7 +71,7 @@ func (o *opener) of(e engine.Engine) *opened {
 	return x.(*opened)
 }
 
-// orphan cuts an owner off from the cluster, and ends its lease, as the death of its process does.
+// orphan disconnects an owner from the cluster and revokes its lease, as if its process had died.
 func (o *opened) orphan(t *testing.T) {
 	t.Helper()
 	o.proxy.separate(true)
@@ -116,14 +116,14 @@ func (o *opener) config(opt etcd.Options) enginetest.Config {
 	}
 }
 
-// TestConformance runs the suite on an owned shard, on one that two engines share, and on one
-// without a second engine, where the eras of reopened shards are tested. In its quick size each
-// part that does not differ runs once.
+// TestConformance runs the suite on an owned shard, on a shard that two engines share, and on one
+// without a second engine, which tests the eras of reopened shards. Without SAVEPOINT_LONG, the
+// parts that are the same for all three run only once.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		opt  etcd.Options
-		part string // what the quick size runs
+		part string // the subtests that run without SAVEPOINT_LONG
 	}{
 		"Owned":  {etcd.Options{Lease: 2 * time.Second}, "."},
 		"Shared": {etcd.Options{Shared: true}, "/(Second|Cut|Notes|Commit_(Was|Conflict|Group)|Feed_History|Reopen)"},
@@ -149,7 +149,7 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// TestServers lets several servers write to a shard at once.
+// TestServers has several servers write to a shard concurrently.
 func TestServers(t *testing.T) {
 	t.Parallel()
 	servertest.Run(t, func(t *testing.T) func() engine.Engine {
@@ -158,8 +158,8 @@ func TestServers(t *testing.T) {
 	})
 }
 
-// TestShared_KnownHeads: what an engine knows of one machine counts no more when it learns, from
-// another one, that somebody has written.
+// TestShared_KnownHeads checks that an engine stops trusting its cached head of one machine when a
+// different machine reveals that another process has written.
 func TestShared_KnownHeads(t *testing.T) {
 	t.Parallel()
 	ctx, client, opt := t.Context(), connect(t, single.addr), etcd.Options{Shard: fmt.Sprint("shard ", shards.Add(1)), Shared: true}

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// damage changes the last but fourth byte of each value whose key, after the name of the shard,
-// starts with prefix and contains part.
+// damage flips a bit in the fifth byte from the end of each value whose key contains part and,
+// after the shard name, starts with prefix.
 func damage(t *testing.T, client *clientv3.Client, shard, prefix, part string) {
 	t.Helper()
 	r, err := client.Get(t.Context(), shard+"\x00"+prefix, clientv3.WithPrefix())
@@ -32,9 +32,9 @@ func damage(t *testing.T, client *clientv3.Client, shard, prefix, part string) {
 	require.Positive(t, n)
 }
 
-// TestDamage_Found changes stored values: a machine with one of them is found to be damaged, and
-// the others go on. A recovery brings a machine with a damaged head back, and the machines are
-// counted again.
+// TestDamage_Found corrupts stored values. An affected machine is reported as corrupt, and the
+// others keep working. Recover repairs a machine with a corrupt head, and the machines are
+// recounted.
 func TestDamage_Found(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -101,8 +101,8 @@ func TestDamage_Found(t *testing.T) {
 	require.Equal(t, 1, damaged)
 }
 
-// TestDamage_Span: where the list of the events of a transaction is damaged, a Feed says so and
-// goes on.
+// TestDamage_Span corrupts the list of a transaction's events. Feed reports the corruption and
+// continues.
 func TestDamage_Span(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -127,7 +127,7 @@ func TestDamage_Span(t *testing.T) {
 	require.Equal(t, make([]error, 5), got)
 }
 
-// keyOf returns the key of the machine with an id.
+// keyOf returns the key of the machine with the given ID.
 func keyOf(t *testing.T, e engine.Engine, id string) (key string) {
 	t.Helper()
 	require.NoError(t, e.Scan(t.Context(), "", "", 0, func(machine string, _ engine.Head) error {

@@ -25,8 +25,8 @@ func store(ctx context.Context, e engine.Engine, machine string, expect uint64) 
 	return out[0].Err
 }
 
-// TestLease_Locked: a second process does not get an owned shard, and its error names the owner.
-// After Close it is free at once.
+// TestLease_Locked checks that a second process cannot take an owned shard, and that its error
+// names the owner. After Close, the shard is available immediately.
 func TestLease_Locked(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -67,8 +67,9 @@ func TestLease_Locked(t *testing.T) {
 	require.ErrorContains(t, err, "does not exist")
 }
 
-// TestLease_Over: an owner that is cut off does not trust what it has in memory, and owns the shard
-// again afterwards, although its lease was over, if nobody has taken it.
+// TestLease_Over checks that a disconnected owner does not trust its cache. After it reconnects, it
+// owns the shard again even though its lease has expired, provided that no other process has taken
+// it.
 func TestLease_Over(t *testing.T) {
 	t.Parallel()
 	o := &opener{T: t}

@@ -14,10 +14,10 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// memberVariable makes the test's program a member of a cluster, with the config in it.
+// memberVariable makes the test binary run as a cluster member. Its value is the configuration.
 const memberVariable = "SAVEPOINT_ETCD_MEMBER"
 
-// member is a member of a cluster in a process of its own, which can be killed.
+// member is a cluster member that runs in its own process, so that it can be killed.
 type member struct {
 	Name, Dir    string
 	Client, Peer url.URL
@@ -25,8 +25,7 @@ type member struct {
 	process      *exec.Cmd
 }
 
-// runMember runs a member until the process that has started it closes its end of the standard
-// input.
+// runMember runs a member until the parent process closes its standard input.
 func runMember(config string) error {
 	var m member
 	if err := json.Unmarshal([]byte(config), &m); err != nil {
@@ -73,7 +72,7 @@ func (m *member) start(t testing.TB) {
 	require.NoError(t, m.process.Start())
 }
 
-// kill ends the process at once, as kill -9 does.
+// kill stops the process immediately, like kill -9.
 func (m *member) kill() {
 	if m.process != nil {
 		_ = m.process.Process.Kill()

@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// proxy is between an engine and the cluster. It loses what the test wants to be lost.
+// proxy sits between an engine and the cluster, and drops traffic when the test tells it to.
 type proxy struct {
 	net.Listener
 	target string
@@ -73,7 +73,7 @@ func (p *proxy) add(conns ...net.Conn) bool {
 	return !p.closed
 }
 
-// separate cuts the engine off from the cluster, or ends that.
+// separate disconnects the engine from the cluster or, if on is false, lets it reconnect.
 func (p *proxy) separate(on bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,14 +90,14 @@ func (p *proxy) cut() {
 	p.losing = losingNothing
 }
 
-// loseNext loses the next request or the next response, and then the connection.
+// loseNext drops the next request or the next response, and then closes the connection.
 func (p *proxy) loseNext() {
 	p.mu.Lock()
 	p.losing = losingRequest + p.rng.IntN(2)
 	p.mu.Unlock()
 }
 
-// loses reports whether data is lost that goes in the direction way.
+// loses reports whether to drop data that travels in the direction way.
 func (p *proxy) loses(way int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,7 +105,7 @@ func (p *proxy) loses(way int) bool {
 		return p.losing == losingAll
 	}
 	p.losing = losingAll
-	time.AfterFunc(2*time.Millisecond, func() { // the cluster has done by then what it was asked for, or not
+	time.AfterFunc(2*time.Millisecond, func() { // the cluster may or may not have executed the request by then
 		p.mu.Lock()
 		p.cut()
 		p.mu.Unlock()

@@ -17,9 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// TestRefusal_ClusterFull fills a cluster, with the help of other programs: writes are refused and
-// not stored, reads go on, and writes too as soon as there is space. The cluster stores the
-// transactions that were on their way when it became full, and returns the same error for them.
+// TestRefusal_ClusterFull fills a cluster, with the help of other clients. Writes are rejected and
+// not stored, reads continue, and writes resume as soon as there is space. Note that etcd stores
+// the transactions that were in flight when it became full, yet returns the same error for them.
 func TestRefusal_ClusterFull(t *testing.T) {
 	t.Parallel()
 	full, err := startCluster(8 << 20)
@@ -34,7 +34,7 @@ func TestRefusal_ClusterFull(t *testing.T) {
 	require.Equal(t, int64(8<<20), size.DiskBytes)
 	require.Positive(t, size.DiskFree)
 	stored := uint64(0)
-	write := func() error { // in place: the machine takes little space, and its history a lot
+	write := func() error { // overwrites, so the machine stays small while etcd's history grows
 		w := engine.Write{Machine: "a", Expect: stored, Seq: stored + 1, TrimTo: stored + 1, Head: make([]byte, 3000), Events: []engine.Event{{}}}
 		err := e.Commit(ctx, []engine.Step{{Writes: []engine.Write{w}}}, make([]engine.Result, 1))
 		if err == nil {
@@ -71,8 +71,8 @@ func TestRefusal_ClusterFull(t *testing.T) {
 	require.NoError(t, write())
 }
 
-// TestRefusal_WrongLimits: small writes are stored however many come at once, whatever the options
-// say of the cluster, and however little the client sends.
+// TestRefusal_WrongLimits checks that any number of small writes can be stored in one Commit, even
+// if the options overstate the cluster's limits or the client has a low message size limit.
 func TestRefusal_WrongLimits(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -120,8 +120,8 @@ func TestRefusal_WrongLimits(t *testing.T) {
 	}
 }
 
-// TestRefusal_NoRights: a user who may use one shard cannot open another one, and is told what is
-// missing.
+// TestRefusal_NoRights checks that a user with permission for one shard cannot open a different
+// one, and that the error names the missing permission.
 func TestRefusal_NoRights(t *testing.T) {
 	t.Parallel()
 	guarded, err := startCluster(0)
@@ -152,7 +152,7 @@ func TestRefusal_NoRights(t *testing.T) {
 	require.ErrorContains(t, err, "all keys that start with the shard's name")
 }
 
-// TestHealth: while no answer comes from the cluster, the health says so at once.
+// TestHealth checks that Health immediately reports a cluster that does not respond.
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	o := &opener{T: t}
@@ -168,8 +168,8 @@ func TestHealth(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestRefusal_ClusterAway: while the cluster is away, reads and writes end after Options.Timeout,
-// nothing of them is stored, and they go on by themselves.
+// TestRefusal_ClusterAway checks that reads and writes fail after Options.Timeout while the cluster
+// is unreachable, that nothing is stored, and that the engine recovers automatically.
 func TestRefusal_ClusterAway(t *testing.T) {
 	t.Parallel()
 	ctx, o := t.Context(), &opener{T: t}

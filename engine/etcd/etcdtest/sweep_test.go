@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd"
 )
 
-// TestSweep_MachinesThatComeAndGo: what purged machines and trimmed events leave is removed, and a
-// Feed still reports which machine has lost events.
+// TestSweep_MachinesThatComeAndGo checks that the keys left behind by purged machines and trimmed
+// events are removed, and that Feed still reports which machines have lost events.
 func TestSweep_MachinesThatComeAndGo(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -53,7 +53,7 @@ func TestSweep_MachinesThatComeAndGo(t *testing.T) {
 		commit(purges...)
 	}
 	require.Eventually(t, func() bool { return spans() < 2*rounds }, 20*time.Second, 20*time.Millisecond, "no spans are removed")
-	lost, there := map[string]uint64{}, map[string]uint64{} // the newest seq
+	lost, there := map[string]uint64{}, map[string]uint64{} // the latest seq
 	_, err = e.(engine.Feeder).Feed(ctx, 0, 0, func(r engine.Record) error {
 		if errors.Is(r.Err, engine.ErrTrimmed) {
 			lost[r.Machine] = r.Seq
@@ -67,8 +67,8 @@ func TestSweep_MachinesThatComeAndGo(t *testing.T) {
 	require.Equal(t, map[string]uint64{"hall": 2, "lobby": rounds - 1}, lost)
 }
 
-// TestRestore_OtherMachines restores events, in one step, to machines that were purged and made
-// again: a Feed has them at their positions.
+// TestRestore_OtherMachines restores events, in one step, to machines that were purged and
+// recreated. Feed returns them at their original positions.
 func TestRestore_OtherMachines(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/transfer"
 )
 
-// TestTransfer copies a file to a shard, goes on there, and copies the shard to a new file. The
-// records of one machine need several transactions.
+// TestTransfer copies a file to a shard, continues to write there, and copies the shard to a new
+// file. One machine is so large that its records need several transactions.
 func TestTransfer(t *testing.T) {
 	t.Parallel()
 	ctx, client, opt := t.Context(), connect(t, single.addr), etcd.Options{Shard: fmt.Sprint("shard ", shards.Add(1))}

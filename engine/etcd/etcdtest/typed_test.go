@@ -19,7 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// room is the state of the machines of these tests.
+// room is the state type in these tests.
 type room struct{ Moves []string }
 
 type moved struct{ Move string }
@@ -38,7 +38,7 @@ func openRooms(t testing.TB, e engine.Engine) (*savepoint.DB, *savepoint.Store[r
 	return db, rooms
 }
 
-// TestSavepoint uses a shard as a program does, through the typed API, and opens it again.
+// TestSavepoint uses a shard through the typed API, as an application does, and reopens it.
 func TestSavepoint(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), connect(t, single.addr)
@@ -80,11 +80,11 @@ func TestSavepoint(t *testing.T) {
 	require.Equal(t, "c", page.Records[0].ID)
 }
 
-// outcomes are the results of the moves of a writer.
+// outcomes contains the moves of one writer, grouped by result.
 type outcomes struct{ stored, refused, doubt []string }
 
-// TestKill kills the processes of a cluster while 64 goroutines write: what was acknowledged is
-// there, once, and what was refused is not.
+// TestKill kills cluster members while 64 goroutines write. Each acknowledged write must be stored
+// exactly once, and no rejected write may be stored.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	kills := long.N(t, 3, 100)
@@ -125,7 +125,7 @@ func TestKill(t *testing.T) {
 	longest, rng := time.Duration(0), rand.New(rand.NewPCG(long.Seed(t), 0))
 	for k := range kills {
 		victims := members[k%3 : k%3+1]
-		if k%3 == 2 { // a majority: nobody can write until one is back
+		if k%3 == 2 { // a majority, so writes block until one of them is back
 			victims = members[1:]
 		}
 		for _, m := range victims {
