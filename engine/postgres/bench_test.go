@@ -17,12 +17,12 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// BenchmarkAppend compares a shard with SQL that is written by hand, and with a file:
+// BenchmarkAppend compares a shard with handwritten SQL and with a file:
 //
 //	go test -run '^$' -bench Append -benchtime 7x .
 //
-// They take turns in each of the 7 rounds, for half a second each, and the tables at the end have
-// the medians of the rounds. -short makes it 20 ms. The server and the file have their data in
+// In each of the 7 rounds, the contenders take turns of half a second, or 20 ms with -short. The
+// tables at the end show the medians of the rounds. Both the server and the file keep their data in
 // TMPDIR.
 func BenchmarkAppend(b *testing.B) {
 	if binaries() == "" {
@@ -76,11 +76,11 @@ func BenchmarkAppend(b *testing.B) {
 type contender struct {
 	name   string
 	append func(ctx context.Context, writer int) error
-	size   func() int64  // of all that is stored, in bytes
-	events *atomic.Int64 // that are stored
+	size   func() int64  // total bytes stored
+	events *atomic.Int64 // number of events stored
 }
 
-// rate returns how many events a second the writers append.
+// rate returns how many events per second the writers append.
 func (x *contender) rate(b *testing.B, writers int, during time.Duration) float64 {
 	var began time.Time
 	var n atomic.Int64
@@ -99,7 +99,7 @@ func (x *contender) rate(b *testing.B, writers int, during time.Duration) float6
 		}
 		wg.Wait()
 	}
-	each(func() bool { return false }) // now all machines are in memory, and all connections open
+	each(func() bool { return false }) // warms up: loads all machines and opens all connections
 	n.Store(0)
 	began = time.Now()
 	each(func() bool { return time.Since(began) < during })
@@ -108,7 +108,7 @@ func (x *contender) rate(b *testing.B, writers int, during time.Duration) float6
 
 var benchEvent = added{strings.Repeat("x", 180)}
 
-// stored returns the way with savepoint: in a shard, or in a file if there is none.
+// stored returns the contender that uses savepoint: on shard, or on a file if shard is nil.
 func stored(b *testing.B, name string, shard *postgres.Owned, o savepoint.Options) *contender {
 	s, db := openBench(b, shard, o)
 	x := &contender{name: name, events: new(atomic.Int64)}
@@ -147,8 +147,8 @@ func openBench(b *testing.B, shard *postgres.Owned, o savepoint.Options) (*savep
 	return s, db
 }
 
-// measureCalls measures single calls, one after the other: machines have 50 records, of which none
-// is in a snapshot.
+// measureCalls measures the latency of sequential calls. Each machine starts with 50 records and no
+// snapshot.
 func measureCalls(b *testing.B, t *table, column int, url string, hand *hand, during time.Duration) {
 	const machines, records = 20, 50
 	t.clear(column)

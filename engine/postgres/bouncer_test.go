@@ -43,7 +43,7 @@ pool_mode = %s
 default_pool_size = %d
 `, c.port, port, users, mode, pool), 0o644))
 	args := []string{path, config}
-	if os.Getuid() == 0 { // it refuses to run as root
+	if os.Getuid() == 0 { // pgbouncer does not run as root
 		args = append([]string{"setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"}, args...)
 	}
 	cmd := exec.Command(args[0], args[1:]...)
@@ -59,8 +59,9 @@ default_pool_size = %d
 	return fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres?sslmode=disable", port)
 }
 
-// TestBouncer opens a shard several times through a pgbouncer, which passes the sessions of one
-// engine on to the next one, and ends its connections. A follower is notified.
+// TestBouncer opens a shard several times through pgbouncer, which reuses the sessions of one
+// engine for the next, and terminates the server connections each time. A follower must still be
+// notified.
 func TestBouncer(t *testing.T) {
 	url, admin, shard := bouncer(t, "session", 50), administrator(t), newShard()
 	for round := range 3 {
@@ -92,8 +93,8 @@ func TestBouncer(t *testing.T) {
 	}
 }
 
-// TestBouncer_Refused: a pgbouncer that is not in session mode is found before anything is set in
-// the sessions that others use.
+// TestBouncer_Refused checks that Open detects a pgbouncer that is not in session mode, before it
+// changes any setting in sessions that other clients share.
 func TestBouncer_Refused(t *testing.T) {
 	for _, mode := range []string{"transaction", "statement"} {
 		url := bouncer(t, mode, 20)
@@ -117,7 +118,8 @@ func TestBouncer_Refused(t *testing.T) {
 	}
 }
 
-// TestBouncer_PoolTooSmall: Open ends in time, and says how many connections the pool needs.
+// TestBouncer_PoolTooSmall checks that Open times out, and reports how many connections the pool
+// needs.
 func TestBouncer_PoolTooSmall(t *testing.T) {
 	url := bouncer(t, "session", 1)
 	held, err := pgx.Connect(t.Context(), url)

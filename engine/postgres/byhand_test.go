@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// hand appends events as a program without savepoint does: pgx prepares the statements, and a pool
-// has as many connections as a shard.
+// hand appends events with handwritten SQL, as an application without savepoint would. pgx prepares
+// the statements, and the pool has as many connections as a shard.
 type hand struct {
 	pool     *pgxpool.Pool
 	schema   string
@@ -38,8 +38,8 @@ func newHand(b testing.TB, url string) *hand {
 
 func (h *hand) sql(text string) string { return fmt.Sprintf(text, h.schema) }
 
-// steps returns the obvious way: a transaction with an UPDATE that expects the version, and an
-// INSERT.
+// steps returns the straightforward contender: a transaction with an UPDATE that checks the
+// version, followed by an INSERT.
 func (h *hand) steps() *contender {
 	update := h.sql(`UPDATE %s.games SET version = version + 1, state = $3 WHERE id = $1 AND version = $2`)
 	insert := h.sql(`INSERT INTO %s.events VALUES ($1, $2, $3)`)
@@ -61,7 +61,7 @@ func (h *hand) steps() *contender {
 	}}
 }
 
-// statement returns the way of an expert: one statement does both, in one round trip.
+// statement returns the optimized contender: one statement does both, in one round trip.
 func (h *hand) statement() *contender {
 	sql := h.sql(`WITH u AS (UPDATE %[1]s.games SET version = version + 1, state = $3 WHERE id = $1 AND version = $2 RETURNING id, version)
 		INSERT INTO %[1]s.events SELECT id, version, $3 FROM u`)
@@ -88,7 +88,7 @@ func (h *hand) load(ctx context.Context, m int) error {
 	return h.pool.QueryRow(ctx, h.sql(`SELECT version, state FROM %s.games WHERE id = $1`), fmt.Sprint("m", m)).Scan(&version, &state)
 }
 
-// size returns what an event takes.
+// size returns the total size of the tables and their indexes.
 func (h *hand) size() (bytes int64) {
 	err := h.pool.QueryRow(context.Background(), `SELECT sum(pg_total_relation_size(c.oid))::bigint FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 		WHERE n.nspname = $1 AND c.relkind = 'r'`, h.schema).Scan(&bytes)

@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// TestLoad_Changed loses records of a machine between two pages of a Load: it ends with ErrChanged,
-// and not with a part of each state.
+// TestLoad_Changed removes records of a machine between two pages of a Load. The Load must fail
+// with ErrChanged instead of returning a mix of two states.
 func TestLoad_Changed(t *testing.T) {
 	const events = 1500 // several pages
 	for what, change := range map[string]engine.Write{

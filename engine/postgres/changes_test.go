@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// labeled registers a kind whose machines have their last addition as a label.
+// labeled registers a kind in which each machine's label is the last value added to it.
 func labeled(t *testing.T, e engine.Engine, o savepoint.Options, strategy savepoint.Strategy) *savepoint.Store[tally] {
 	o.Engine, o.NoVerify = e, true
 	db, err := savepoint.Open("postgres", &o)

@@ -22,7 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// cluster is a PostgreSQL server of the tests' own, on a port of the loopback interface.
+// cluster is a PostgreSQL server that the tests start on a loopback port.
 type cluster struct {
 	bin, dir string
 	port     int
@@ -75,7 +75,7 @@ func binaries() string {
 	return filepath.Dir(found[0])
 }
 
-// inMemory returns a directory for clusters where syncs cost nothing.
+// inMemory returns a parent directory for clusters in which syncs are free, if there is one.
 func inMemory() string {
 	const memory = "/dev/shm"
 	if _, err := os.Stat(memory); err != nil {
@@ -84,7 +84,7 @@ func inMemory() string {
 	return memory
 }
 
-// place returns a cluster without data, and with a free port. Its directory is in parent.
+// place returns an uninitialized cluster with a free port and a directory in parent.
 func place(parent string) (*cluster, error) {
 	dir, err := os.MkdirTemp(parent, "savepoint-postgres-")
 	if err != nil {
@@ -105,7 +105,7 @@ func place(parent string) (*cluster, error) {
 
 func (c *cluster) data() string { return filepath.Join(c.dir, "data") }
 
-// empty makes the directory of the data empty.
+// empty replaces the data directory with an empty one.
 func (c *cluster) empty() error {
 	if err := os.RemoveAll(c.data()); err != nil {
 		return err
@@ -116,7 +116,8 @@ func (c *cluster) empty() error {
 	return own(c.data())
 }
 
-// own makes the server the owner of files: it refuses to run as root.
+// own makes the user postgres the owner of paths if the tests run as root, because the server does
+// not run as root.
 func own(paths ...string) error {
 	if os.Getuid() != 0 {
 		return nil
@@ -156,7 +157,7 @@ func (c *cluster) create() error {
 	return c.start()
 }
 
-// run runs a program of PostgreSQL, as the user postgres if the tests run as root.
+// run runs a PostgreSQL program, as the user postgres if the tests run as root.
 func (c *cluster) run(program string, args ...string) error {
 	cmd := exec.Command(filepath.Join(c.bin, program), args...)
 	if os.Getuid() == 0 {
@@ -227,7 +228,7 @@ var shards atomic.Int64
 
 func newShard() string { return fmt.Sprintf("test-%d", shards.Add(1)) }
 
-// open opens a shard of the tests' server.
+// open opens a shard on the shared test server.
 func open(t testing.TB, o postgres.Options) engine.Engine {
 	t.Helper()
 	e, err := postgres.Open(context.Background(), server(t).url(""), o)

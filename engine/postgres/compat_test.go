@@ -33,7 +33,7 @@ func TestReleases_Shards(t *testing.T) {
 		Dump: func(t *testing.T) []byte {
 			dump, err := exec.Command(filepath.Join(binaries(), "pg_dump"), "--schema=compat", "--inserts", "--no-owner", url).Output()
 			require.NoError(t, err)
-			return regexp.MustCompile(`(?m)^\\.*`).ReplaceAll(dump, nil) // orders to psql
+			return regexp.MustCompile(`(?m)^\\.*`).ReplaceAll(dump, nil) // strips psql meta-commands
 		},
 		Restore: func(t *testing.T, dump []byte) {
 			conn, err := pgx.Connect(t.Context(), url)

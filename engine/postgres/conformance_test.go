@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// owned is an engine with what is needed to open its shard again.
+// owned is an engine and the name of its shard, which is needed to reopen it.
 type owned struct {
 	*postgres.Owned
 	shard string
@@ -23,8 +23,8 @@ func openOwned(t *testing.T, shard string) engine.Engine {
 	return &owned{open(t, postgres.Options{Shard: shard, Lease: leaseOfTests, MaxStep: 16 << 20}).(*postgres.Owned), shard}
 }
 
-// TestConformance_Owned runs what differs between an owned and a shared shard, and the whole suite
-// with SAVEPOINT_LONG.
+// TestConformance_Owned runs the parts of the suite that differ between owned and shared shards, or
+// the entire suite with SAVEPOINT_LONG.
 func TestConformance_Owned(t *testing.T) {
 	server(t)
 	only := []string{"Commit_Group", "Commit_Conflict", "Commit_Was", "Feed_History", "Notes", "Close", "Second"}
@@ -45,7 +45,7 @@ func TestConformance_Owned(t *testing.T) {
 	})
 }
 
-// cut is an engine on a shard for several processes, behind a proxy.
+// cut is an engine on a shared shard, behind a proxy that can cut its connections.
 type cut struct {
 	*postgres.Shared
 	shard string

@@ -20,13 +20,13 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// gameVariable makes the test binary a server that has the file of that path open.
+// gameVariable makes the test binary run as a game server. Its value is the path of the file.
 const gameVariable = "POSTGRES_TEST_GAME"
 
 const gameMachines = 20
 
-// serveGame appends to machines until its input ends. Then it prints how many records each machine
-// has.
+// serveGame appends to machines until its standard input is closed. Then it prints how many records
+// each machine has.
 func serveGame(path string) {
 	db, err := savepoint.Open(path, &savepoint.Options{Admin: true})
 	if err != nil {
@@ -49,7 +49,7 @@ func serveGame(path string) {
 				if records[m]++; records[m] == 1 {
 					first.Done()
 				}
-				time.Sleep(time.Millisecond) // as players do
+				time.Sleep(time.Millisecond) // players pause between moves
 			}
 		})
 	}
@@ -64,8 +64,8 @@ func serveGame(path string) {
 	_ = json.NewEncoder(os.Stdout).Encode(records)
 }
 
-// TestCommand copies the file of a server that goes on writing, kills the command in the middle of
-// the next copy, and copies the rest after the server has ended.
+// TestCommand copies the file of a server that keeps writing, kills the command in the middle of a
+// second copy, and copies the rest after the server has exited.
 func TestCommand(t *testing.T) {
 	admin, shard, file := administrator(t), newShard(), filepath.Join(t.TempDir(), "game.db")
 	command := filepath.Join(t.TempDir(), "savepoint-copy")
@@ -97,8 +97,8 @@ func TestCommand(t *testing.T) {
 	all := fmt.Sprintf("copied %d of %[1]d machines", gameMachines)
 	copies(file, url, "a server has the file open", all)
 
-	// The next one waits when it has brought the machines to their places, and not yet stored their
-	// records.
+	// The lock blocks the second copy after it has prepared the machines, but before it has stored
+	// their records.
 	hold, err := administrator(t).Begin(t.Context())
 	require.NoError(t, err)
 	_, err = hold.Exec(t.Context(), fmt.Sprintf("LOCK TABLE %q.events IN EXCLUSIVE MODE", shard))
@@ -112,7 +112,7 @@ func TestCommand(t *testing.T) {
 	}, time.Minute, 5*time.Millisecond)
 	require.NoError(t, killed.Process.Kill())
 	require.Error(t, killed.Wait())
-	for _, sql := range []string{"SELECT pg_terminate_backend(pid) " + waiting, fmt.Sprintf("UPDATE %q.state SET owner = NULL", shard)} { // as if its lease had run out
+	for _, sql := range []string{"SELECT pg_terminate_backend(pid) " + waiting, fmt.Sprintf("UPDATE %q.state SET owner = NULL", shard)} { // as if its lease had expired
 		_, err = admin.Exec(t.Context(), sql)
 		require.NoError(t, err)
 	}

@@ -12,9 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// TestDamage changes bytes of rows, and removes one, as a disk without checksums may do: the
-// machine is put in quarantine, the others are served, and what precedes the damage can be
-// recovered.
+// TestDamage corrupts or removes a row, as a disk without checksums might. The machine is
+// quarantined, the others keep working, and the records before the corruption can be recovered.
 func TestDamage(t *testing.T) {
 	admin := administrator(t)
 	for what, x := range map[string]struct {
@@ -60,8 +59,8 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// TestDamage_Values changes single values, or puts those of another machine or note in their place:
-// each way to read them says so, and returns the others.
+// TestDamage_Values corrupts single values, or replaces them with values from a different machine
+// or note. Every method that reads them must report the corruption and return the intact values.
 func TestDamage_Values(t *testing.T) {
 	admin := administrator(t)
 	for what, sql := range map[string]string{

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// administrator returns a connection of the test to the server.
+// administrator returns a superuser connection to the test server.
 func administrator(t testing.TB) *pgx.Conn {
 	t.Helper()
 	c, err := pgx.Connect(context.Background(), server(t).url(""))
@@ -25,7 +25,8 @@ func administrator(t testing.TB) *pgx.Conn {
 	return c
 }
 
-// TestWriters_Killed ends connections of the engine under 64 writers: nobody notices.
+// TestWriters_Killed terminates the engine's connections while 64 goroutines write. No write may
+// fail.
 func TestWriters_Killed(t *testing.T) {
 	admin, shard := administrator(t), newShard()
 	_, s := tallies(t, open(t, postgres.Options{Shard: shard}), savepoint.Options{})
@@ -41,7 +42,7 @@ func TestWriters_Killed(t *testing.T) {
 	w.requireStored(t, shard)
 }
 
-// TestWriters_AnswersLost loses responses of the server under 64 writers.
+// TestWriters_AnswersLost drops responses from the server while 64 goroutines write.
 func TestWriters_AnswersLost(t *testing.T) {
 	c, shard := server(t), newShard()
 	p := newProxy(t, c.address())
@@ -59,7 +60,7 @@ func TestWriters_AnswersLost(t *testing.T) {
 	w.requireStored(t, shard)
 }
 
-// TestWriters_ServerCrashes crashes the server and starts it again, under 64 writers.
+// TestWriters_ServerCrashes crashes and restarts the server while 64 goroutines write.
 func TestWriters_ServerCrashes(t *testing.T) {
 	c, shard := server(t), newShard()
 	_, s := tallies(t, open(t, postgres.Options{Shard: shard}), savepoint.Options{})
@@ -75,8 +76,8 @@ func TestWriters_ServerCrashes(t *testing.T) {
 	w.requireStored(t, shard)
 }
 
-// TestWriters_ServerAway stops the server for longer than calls wait: writers get an error, nothing
-// is lost, and the same database goes on when the server is back.
+// TestWriters_ServerAway stops the server for longer than Options.Timeout. Writers get an error,
+// nothing is lost, and the same DB resumes when the server is back.
 func TestWriters_ServerAway(t *testing.T) {
 	c, shard := server(t), newShard()
 	_, s := tallies(t, open(t, postgres.Options{Shard: shard, Timeout: 200 * time.Millisecond, Lease: leaseOfTests}), savepoint.Options{})
@@ -104,8 +105,8 @@ func TestWriters_ServerAway(t *testing.T) {
 	w.requireStored(t, shard)
 }
 
-// TestWriter_RequestLate: a request reaches the server after its connection was lost, and after the
-// engine has sent it again and gone on. It changes nothing.
+// TestWriter_RequestLate delivers a request to the server after its connection was lost, and after
+// the engine has retried it and made a later write. The late request must have no effect.
 func TestWriter_RequestLate(t *testing.T) {
 	p := newProxy(t, server(t).address())
 	e := p.open(t, postgres.Options{Shard: newShard()})
@@ -122,8 +123,8 @@ func TestWriter_RequestLate(t *testing.T) {
 	require.Equal(t, "2", string(value))
 }
 
-// TestWriter_InDoubt: the engine gives up on a request that still waits in the server. What is read
-// afterwards does not change any more.
+// TestWriter_InDoubt makes the engine time out on a request that is still blocked in the server. A
+// value that is read afterwards must not change when the request is unblocked.
 func TestWriter_InDoubt(t *testing.T) {
 	admin, p, shard := administrator(t), newProxy(t, server(t).address()), newShard()
 	e := p.open(t, postgres.Options{Shard: shard, Shared: true, Timeout: time.Second})
@@ -147,9 +148,9 @@ func TestWriter_InDoubt(t *testing.T) {
 	require.Equal(t, string(before), string(after))
 }
 
-// TestWriter_TakenOverInDoubt: an owner loses the connection in the middle of a write, and then
-// another process takes the shard and writes. The first one still finds out whether its write is
-// stored.
+// TestWriter_TakenOverInDoubt disconnects an owner in the middle of a write, after which another
+// process takes over the shard and writes. The first owner must still find out whether its write
+// was stored.
 func TestWriter_TakenOverInDoubt(t *testing.T) {
 	for _, stored := range []bool{true, false} {
 		t.Run(fmt.Sprint("stored=", stored), func(t *testing.T) {
@@ -185,8 +186,8 @@ func TestWriter_TakenOverInDoubt(t *testing.T) {
 	}
 }
 
-// TestWriter_OldConnection: the database refuses what it still finds of a connection that another
-// one has replaced, also if it could not end that session.
+// TestWriter_OldConnection checks that the database rejects a write from a connection that a newer
+// one has replaced, even if the old session could not be terminated.
 func TestWriter_OldConnection(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		e := open(t, postgres.Options{Shard: newShard(), Shared: shared})

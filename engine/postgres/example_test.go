@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// A server owns a shard, and its program is that of a file.
+// A server owns a shard. Once the database is open, the code is the same as for a file.
 func Example() {
 	e, err := postgres.Open(context.Background(), "postgres://game@db.example/games", postgres.Options{
 		Shard: "eu-17",
@@ -26,10 +26,10 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer db.Close() // another process can have the shard at once
+	defer db.Close() // another process can take over the shard immediately
 }
 
-// A gateway finds the server of a game.
+// A gateway looks up the server that hosts a game.
 func ExampleOwnerOf() {
 	ctx := context.Background()
 	pool, err := pgxpool.New(ctx, "postgres://gateway@db.example/games")

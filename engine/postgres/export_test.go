@@ -6,15 +6,15 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Hang keeps the engine from writing and from renewing its lease, as if its process was stopped,
-// until resume is called.
+// Hang blocks the engine's writes and lease renewals until resume is called, as if its process had
+// been suspended.
 func (o *Owned) Hang() (resume func()) {
 	_ = o.writer.acquire(context.Background())
 	return o.writer.release
 }
 
-// WriteOn starts a transaction that writes on another connection, as if that was the one so many
-// connections ago.
+// WriteOn starts a write transaction on c, as if c were the connection that the engine used ago
+// reconnections earlier.
 func (e *Engine) WriteOn(ctx context.Context, c *pgx.Conn, ago int64) error {
 	w := writer{shard: e.shard, node: e.writer.node, owner: e.writer.owner, lease: e.writer.lease, epoch: e.writer.epoch - ago}
 	var b pgx.Batch
@@ -22,7 +22,7 @@ func (e *Engine) WriteOn(ctx context.Context, c *pgx.Conn, ago int64) error {
 	return c.SendBatch(ctx, &b).Close()
 }
 
-// Setting returns a setting of the session that writes.
+// Setting returns the value of a setting in the writer's session.
 func (e *Engine) Setting(ctx context.Context, name string) (value string, err error) {
 	if err := e.writer.acquire(ctx); err != nil {
 		return "", err
@@ -31,7 +31,7 @@ func (e *Engine) Setting(ctx context.Context, name string) (value string, err er
 	return value, e.writer.conn.QueryRow(ctx, "SELECT current_setting($1)", name).Scan(&value)
 }
 
-// Migrate adds a migration until the function that is returned is called.
+// Migrate adds a schema migration, and returns a function that removes it.
 func Migrate(sql string) (undo func()) {
 	before := migrations
 	migrations = append(migrations[:len(migrations):len(migrations)], sql)

@@ -25,7 +25,8 @@ func (c *cluster) follow(primary *cluster) error {
 	return c.start()
 }
 
-// TestFailover ends the primary server and promotes its synchronous standby, under 64 writers.
+// TestFailover stops the primary server and promotes its synchronous standby while 64 goroutines
+// write.
 func TestFailover(t *testing.T) {
 	server(t) // or skip
 	long.Skip(t, "servers with a standby")
@@ -42,7 +43,7 @@ func TestFailover(t *testing.T) {
 		_, err = admin.Exec(t.Context(), sql)
 		require.NoError(t, err)
 	}
-	require.NoError(t, standby.follow(primary)) // with the settings of the primary: it will be one
+	require.NoError(t, standby.follow(primary)) // copies the primary's settings, which it needs once promoted
 	url := fmt.Sprintf("postgres://savepoint@127.0.0.1:%d,127.0.0.1:%d/postgres?%s&target_session_attrs=read-write", primary.port, standby.port, security())
 	e, err := postgres.Open(t.Context(), url, postgres.Options{Shard: "games"})
 	require.NoError(t, err)

@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/compat/shardtest"
 )
 
-// TestLease_TakenOver lets an owner hang until another process has its shard: the late write is
-// refused, and what the first one had in memory is not served any more.
+// TestLease_TakenOver suspends an owner until another process has taken over its shard. The first
+// owner's late write is rejected, and it no longer serves its cached machines.
 func TestLease_TakenOver(t *testing.T) {
 	shard, admin := newShard(), administrator(t)
 	mine := open(t, postgres.Options{Shard: shard, Lease: leaseOfTests, Addr: "10.0.0.1:7350"}).(*postgres.Owned)
@@ -55,8 +55,8 @@ func TestLease_TakenOver(t *testing.T) {
 	require.Equal(t, "10.0.0.2:7350", addr)
 }
 
-// TestLease_HangsInTransaction lets an owner hang in the middle of a write, in which it has locked
-// the row of the lease.
+// TestLease_HangsInTransaction suspends an owner in the middle of a write, while it holds the lock
+// on the lease row.
 func TestLease_HangsInTransaction(t *testing.T) {
 	shard, hung := newShard(), administrator(t)
 	e := open(t, postgres.Options{Shard: shard, Lease: leaseOfTests}).(*postgres.Owned)
@@ -74,7 +74,8 @@ func TestLease_HangsInTransaction(t *testing.T) {
 	require.Error(t, err, "the server has ended the connection")
 }
 
-// TestLease_Closed: after Close another process has the shard at once, however long the lease is.
+// TestLease_Closed checks that another process can take the shard immediately after Close, however
+// long the lease is.
 func TestLease_Closed(t *testing.T) {
 	shard, admin := newShard(), administrator(t)
 	for range 3 {
@@ -90,8 +91,8 @@ func TestLease_Closed(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-// TestLease_RunsOut: an owner that could not renew its lease in time goes on if no other process
-// has taken the shard.
+// TestLease_RunsOut checks that an owner whose lease has expired resumes if no other process has
+// taken the shard.
 func TestLease_RunsOut(t *testing.T) {
 	e := open(t, postgres.Options{Shard: newShard(), Lease: leaseOfTests}).(*postgres.Owned)
 	defer e.Close()
@@ -102,8 +103,8 @@ func TestLease_RunsOut(t *testing.T) {
 	require.Eventually(t, func() bool { return e.Held() == nil }, time.Minute, time.Millisecond)
 }
 
-// TestLease_ClockJumps sets the clock of the database, as far as the lease can see: an owner that
-// is alive keeps the shard, and one that is gone does not keep it for longer than its lease.
+// TestLease_ClockJumps simulates jumps of the database's clock by shifting the lease's expiry time.
+// A live owner keeps the shard, and a dead one keeps it for no longer than its lease.
 func TestLease_ClockJumps(t *testing.T) {
 	const lease = 2 * time.Second
 	shard, admin := newShard(), administrator(t)
@@ -125,7 +126,7 @@ func TestLease_ClockJumps(t *testing.T) {
 		case err := <-opened:
 			require.ErrorIs(t, err, engine.ErrLocked, "the owner is alive")
 		case <-time.After(10 * time.Millisecond):
-			jump("-1 hour") // the database believes that an hour has passed
+			jump("-1 hour") // to the database, an hour seems to have passed
 			continue
 		}
 		break

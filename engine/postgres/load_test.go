@@ -42,11 +42,11 @@ func tallies(t testing.TB, e engine.Engine, o savepoint.Options) (*savepoint.DB,
 	return db, s
 }
 
-// writers append to a machine each, and keep the results.
+// writers are goroutines that each append to their own machine and record the results.
 type writers struct {
 	store  *savepoint.Store[tally]
 	acked  atomic.Int64
-	many   chan struct{} // gets a value from time to time
+	many   chan struct{} // signaled after every 200 acknowledged writes
 	end    atomic.Bool
 	each   [64]writer
 	failed func(err error) bool // reports whether an error is expected
@@ -89,7 +89,7 @@ func (w *writers) run(t *testing.T, during func()) {
 			}
 		})
 	}
-	go func() { // nobody waits for writers that have failed
+	go func() { // unblocks the test if all writers have failed
 		wg.Wait()
 		close(w.many)
 	}()
@@ -98,8 +98,9 @@ func (w *writers) run(t *testing.T, during func()) {
 	wg.Wait()
 }
 
-// requireStored compares what the shard has with the results of the writers: what was acknowledged
-// is there, once and in order, and of the rest only what was in doubt may be there.
+// requireStored compares the contents of the shard with the results of the writers. Acknowledged
+// writes must be stored exactly once and in order. Of the others, only those in doubt may be
+// stored.
 func (w *writers) requireStored(t *testing.T, shard string) {
 	t.Helper()
 	e := open(t, postgres.Options{Shard: shard, ReadOnly: true}).(*postgres.Shared)

@@ -70,7 +70,7 @@ func openMatches(t *testing.T, url, source string) *savepoint.Store[Match] {
 }
 
 // playMatches plays matches that each have a win, an undo, a redo, another undo and a different
-// winner. It returns the rows that are due, and the position of the last record.
+// winner. It returns the expected rows, and the position of the last record.
 func playMatches(t *testing.T, s *savepoint.Store[Match], ids ...string) (due []string, last uint64) {
 	for _, id := range ids {
 		_, err := s.Append(t.Context(), id, Won{"ann"})
@@ -206,7 +206,8 @@ func TestProjection_RestoredBackup(t *testing.T) {
 	assert.Equal(t, due, rows, "as after an import, no position is valid")
 }
 
-// One process runs a name at a time. Another takes over after a kill, and after a clean stop.
+// Only one process at a time runs a named projection. Another takes over after a kill, and after a
+// clean stop.
 func TestProjection_Shared(t *testing.T) {
 	url, shard := newLedgerURL(t), newShard()
 	s := openMatches(t, url, shard)

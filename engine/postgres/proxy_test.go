@@ -17,36 +17,36 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// proxy is between an engine and its server. It loses what one of them says, delays it, and counts
-// round trips.
+// proxy sits between an engine and its server. It drops or delays traffic, and counts round trips.
 type proxy struct {
 	net.Listener
 	to   string
-	lose atomic.Int32 // what it loses next: a request or a response; the connection ends then
-	odds atomic.Int64 // it loses one in so many responses, 0 = none
+	lose atomic.Int32 // what to drop next, a request or a response; this closes the connection
+	odds atomic.Int64 // if not 0, one in this many responses is dropped
 	cuts atomic.Int64
 
-	lag    time.Duration          // by which each response is late
-	trips  atomic.Int64           // requests that came after a response
-	orphan atomic.Pointer[orphan] // what happens to the next request
-	away   atomic.Bool            // it takes no new connection
+	lag    time.Duration          // delay of each response
+	trips  atomic.Int64           // requests that followed a response
+	orphan atomic.Pointer[orphan] // if set, the next request is orphaned
+	away   atomic.Bool            // new connections are closed immediately
 
 	mu  sync.Mutex
 	rng *rand.Rand // guarded by mu
 }
 
-// draw returns a number below n.
+// draw returns a random number below n.
 func (p *proxy) draw(n int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.rng.Int64N(n)
 }
 
-// orphan is a request whose connection is lost for the engine, and not for the server.
+// orphan is a request whose connection is closed on the engine's side, but stays open on the
+// server's side.
 type orphan struct {
-	early    bool          // the server gets the request at once
-	deliver  chan struct{} // the server gets it when this is closed
-	answered chan struct{} // is closed when the server has answered it, or has ended the connection
+	early    bool          // the server gets the request immediately
+	deliver  chan struct{} // otherwise, it gets the request when this is closed
+	answered chan struct{} // closed when the server has responded or closed the connection
 }
 
 func newOrphan(early bool) *orphan {
@@ -82,8 +82,9 @@ func (p *proxy) port() int { return p.Addr().(*net.TCPAddr).Port }
 // url returns the URL of the server through the proxy.
 func (p *proxy) url() string { return (&cluster{port: p.port()}).url("") }
 
-// open opens a shard through the proxy. All connections are there when it returns: none that is
-// opened in the background takes what is meant for the one that writes.
+// open opens a shard through the proxy. All connections are established when it returns, so that
+// one that is opened in the background cannot trigger a fault that is meant for the writer's
+// connection.
 func (p *proxy) open(t testing.TB, o postgres.Options) engine.Engine {
 	t.Helper()
 	e, err := postgres.Open(t.Context(), p.url()+"&pool_max_conns=1", o)
@@ -126,7 +127,7 @@ type link struct {
 	orphan  atomic.Pointer[orphan]
 }
 
-// ask passes on requests until one end closes.
+// ask forwards requests until one end closes.
 func (l *link) ask() {
 	defer l.in.Close()
 	defer l.out.Close()
@@ -136,7 +137,7 @@ func (l *link) ask() {
 	}
 }
 
-// pass passes on bytes until one end closes or something is lost.
+// pass forwards bytes until one end closes or something is dropped.
 func (l *link) pass(to io.Writer, from io.Reader, what int32) {
 	b := make([]byte, 64<<10)
 	for {
@@ -151,7 +152,7 @@ func (l *link) pass(to io.Writer, from io.Reader, what int32) {
 			l.abandon(b[:n])
 			return
 		}
-		if what == answer && l.orphan.Load() != nil { // it may come before abandon has closed the connection
+		if what == answer && l.orphan.Load() != nil { // the response may arrive before abandon has closed the connection
 			return
 		}
 		odds := l.odds.Load()
@@ -165,7 +166,7 @@ func (l *link) pass(to io.Writer, from io.Reader, what int32) {
 	}
 }
 
-// abandon ends the connection of the engine, and passes its request on to the server.
+// abandon closes the engine's side of the connection, and forwards its request to the server.
 func (l *link) abandon(request []byte) {
 	o := l.proxy.orphan.Swap(nil)
 	l.orphan.Store(o)
@@ -173,11 +174,11 @@ func (l *link) abandon(request []byte) {
 		l.in.Close()
 		<-o.deliver
 	}
-	_, _ = l.out.Write(request) // the server may have ended the connection
+	_, _ = l.out.Write(request) // the server may have closed the connection
 	l.in.Close()
 }
 
-// late takes bytes that are written later.
+// late is a writer that queues bytes for delayed delivery.
 type late chan chunk
 
 type chunk struct {
@@ -193,6 +194,6 @@ func (l late) Write(b []byte) (int, error) {
 func (l late) write(to io.Writer, by time.Duration) {
 	for c := range l {
 		time.Sleep(time.Until(c.at.Add(by)))
-		_, _ = to.Write(c.bytes) // after an error the connection ends
+		_, _ = to.Write(c.bytes) // after an error, the connection is closed anyway
 	}
 }

@@ -139,7 +139,7 @@ func TestQuery_ByTime(t *testing.T) {
 	}
 }
 
-// The public ways to ask for recent records must not read the old ones.
+// Queries for recent records, through the API or the inspector, must not read the old ones.
 func TestQuery_Recent(t *testing.T) {
 	e, _ := measured(t)
 	storeTimes(t, e, slices.Repeat([]int64{time.Now().Add(-24 * time.Hour).UnixMicro()}, 30_000))

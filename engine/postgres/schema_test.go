@@ -14,7 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// TestOpen_Refuses opens what cannot be used: the error says what it is, and what to do.
+// TestOpen_Refuses checks that Open rejects unusable URLs, options and schemas, with an error that
+// explains the problem and what to do.
 func TestOpen_Refuses(t *testing.T) {
 	c, admin := server(t), administrator(t)
 	for _, sql := range []string{`CREATE SCHEMA foreigner`, `CREATE TABLE foreigner.events (a int)`, `CREATE SCHEMA other`, `CREATE TABLE other.state (a int)`, `CREATE ROLE nobody LOGIN`} {
@@ -57,7 +58,8 @@ func TestOpen_Refuses(t *testing.T) {
 	require.NoError(t, e.Close())
 }
 
-// TestOpen_Fsync: a server with fsync off may lose everything when its machine fails.
+// TestOpen_Fsync checks that Open rejects a server with fsync off, which may lose everything if its
+// host fails.
 func TestOpen_Fsync(t *testing.T) {
 	admin := administrator(t)
 	set := func(sql, want string) {
@@ -76,8 +78,8 @@ func TestOpen_Fsync(t *testing.T) {
 	require.ErrorContains(t, err, "fsync = off")
 }
 
-// TestOpen_Role works with a role that has no more rights than it needs: it creates a schema, and
-// cannot have temporary objects.
+// TestOpen_Role uses a role with minimal privileges: it can create a schema, but no temporary
+// objects.
 func TestOpen_Role(t *testing.T) {
 	c, admin := server(t), administrator(t)
 	for _, sql := range []string{`CREATE ROLE game LOGIN`, `GRANT CREATE ON DATABASE postgres TO game`, `REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC`} {
@@ -95,7 +97,7 @@ func TestOpen_Role(t *testing.T) {
 	}
 }
 
-// TestOpen_Migrates opens a shard with a newer version, and then with the older one.
+// TestOpen_Migrates opens a shard with a newer schema version, and then with the older one.
 func TestOpen_Migrates(t *testing.T) {
 	shard := newShard()
 	_, s := tallies(t, open(t, postgres.Options{Shard: shard, Wait: -1}), savepoint.Options{})
@@ -116,7 +118,7 @@ func TestOpen_Migrates(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrNewer)
 }
 
-// TestFollower reads what an owner writes: it gets the news at once, and cannot write.
+// TestFollower checks that a follower sees an owner's writes immediately, and cannot write itself.
 func TestFollower(t *testing.T) {
 	shard := newShard()
 	_, s := tallies(t, open(t, postgres.Options{Shard: shard}), savepoint.Options{})
@@ -144,8 +146,8 @@ func TestFollower(t *testing.T) {
 	}
 }
 
-// TestFollower_NotNotified: the role of a follower may only read, so that it cannot ask writers to
-// notify it. It hears of a write nevertheless, because it looks for them.
+// TestFollower_NotNotified uses a follower with a read-only role, which cannot ask writers to
+// notify it. It must still learn of a write, by polling.
 func TestFollower_NotNotified(t *testing.T) {
 	c, admin, shard := server(t), administrator(t), newShard()
 	e := open(t, postgres.Options{Shard: shard})

@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/servertest"
 )
 
-// TestServers lets two servers work with the same machines of a shared shard.
+// TestServers has two servers use the same machines of a shared shard.
 func TestServers(t *testing.T) {
 	server(t)
 	servertest.Run(t, func(t *testing.T) func() engine.Engine {
@@ -21,7 +21,7 @@ func TestServers(t *testing.T) {
 	})
 }
 
-// TestListen_Group: a listener hears of each machine of a group by its key.
+// TestListen_Group checks that a listener is notified with the key of each machine in a group.
 func TestListen_Group(t *testing.T) {
 	shard := newShard()
 	listener := open(t, postgres.Options{Shard: shard, Shared: true}).(*postgres.Shared)

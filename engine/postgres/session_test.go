@@ -17,8 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// configure changes a setting of the server until the test ends, or until the function that is
-// returned is called.
+// configure changes a server setting until the test ends or undo is called.
 func configure(t *testing.T, admin *pgx.Conn, name, value string) (undo func()) {
 	var before string
 	require.NoError(t, admin.QueryRow(t.Context(), "SELECT current_setting($1)", name).Scan(&before))
@@ -38,14 +37,14 @@ func configure(t *testing.T, admin *pgx.Conn, name, value string) (undo func()) 
 	return undo
 }
 
-// endAll ends all connections of others to the server.
+// endAll terminates all client connections except admin.
 func endAll(t *testing.T, admin *pgx.Conn) {
 	_, err := admin.Exec(t.Context(), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()")
 	require.NoError(t, err)
 }
 
-// TestSession_Durable switches off in the server what keeps acknowledged writes, while a shard is
-// open: its own session goes on to wait for the disk, and so does each one after it.
+// TestSession_Durable turns off the server's durability settings while a shard is open. The
+// writer's session must still wait for the disk, and so must the sessions that replace it.
 func TestSession_Durable(t *testing.T) {
 	admin := administrator(t)
 	e := open(t, postgres.Options{Shard: newShard(), Timeout: 100 * time.Millisecond}).(*postgres.Owned)
@@ -68,8 +67,8 @@ func TestSession_Durable(t *testing.T) {
 	require.NoError(t, put())
 }
 
-// TestSession_StandbyWaitCancelled: an operator cancels a write that waits for a standby. It is not
-// acknowledged before a standby has it.
+// TestSession_StandbyWaitCancelled cancels a write that is waiting for a standby, as an operator
+// might. The write must not be acknowledged before a standby has received it.
 func TestSession_StandbyWaitCancelled(t *testing.T) {
 	admin := administrator(t)
 	e := open(t, postgres.Options{Shard: newShard()})
@@ -78,7 +77,7 @@ func TestSession_StandbyWaitCancelled(t *testing.T) {
 	result := make(chan error, 1)
 	put := func() { result <- e.SetNote(context.Background(), "n", []byte("x")) }
 	go put()
-	for cancelled := map[int]bool{}; len(cancelled) < 2; { // that of the write, and that of the connection after it
+	for cancelled := map[int]bool{}; len(cancelled) < 2; { // the write's backend, and the one that replaces it
 		var pid int
 		err := admin.QueryRow(t.Context(), "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND application_name LIKE 'savepoint %'").Scan(&pid)
 		if err == nil {
@@ -98,8 +97,8 @@ func TestSession_StandbyWaitCancelled(t *testing.T) {
 	require.NoError(t, <-result)
 }
 
-// TestSession_LostWrites: the server goes back to an earlier moment, as with an asynchronous
-// standby that is promoted. The owner does not go on with what it has in memory.
+// TestSession_LostWrites rolls the server back to an earlier point in time, as the promotion of an
+// asynchronous standby does. The owner must not continue with its cached state.
 func TestSession_LostWrites(t *testing.T) {
 	admin, shard := administrator(t), newShard()
 	e := open(t, postgres.Options{Shard: shard}).(*postgres.Owned)
@@ -114,8 +113,8 @@ func TestSession_LostWrites(t *testing.T) {
 	require.ErrorIs(t, e.Held(), engine.ErrLost)
 }
 
-// TestSession_URL: settings of the URL and of the role that suit other programs do not break the
-// engine.
+// TestSession_URL checks that connection settings that are meant for other applications do not
+// break the engine.
 func TestSession_URL(t *testing.T) {
 	for _, settings := range []string{"&default_query_exec_mode=exec", "&default_query_exec_mode=simple_protocol", "&statement_cache_capacity=0", "&statement_timeout=20&lock_timeout=20"} {
 		admin, shard := administrator(t), newShard()
@@ -139,7 +138,7 @@ func TestSession_URL(t *testing.T) {
 	}
 }
 
-// TestHealth: while no answer comes from the server, the health says so at once.
+// TestHealth checks that Health immediately reports a server that does not respond.
 func TestHealth(t *testing.T) {
 	p := newProxy(t, server(t).address())
 	db, _ := tallies(t, p.open(t, postgres.Options{Shard: newShard()}), savepoint.Options{})
@@ -153,8 +152,8 @@ func TestHealth(t *testing.T) {
 	require.Eventually(t, func() bool { return db.Health().Status == report.Good }, time.Minute, time.Millisecond)
 }
 
-// TestErrors lets the server refuse the statements of each method with each SQLSTATE that has a
-// meaning for the caller.
+// TestErrors makes the server fail the statements of each method with each SQLSTATE that matters to
+// the caller.
 func TestErrors(t *testing.T) {
 	admin, shard := administrator(t), newShard()
 	run := func(sql string) {

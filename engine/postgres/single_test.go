@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// TestCommit_OneRecord appends single records with a Memo, for which the engine has a statement of
-// its own: it compares the machine as the others do, and the counts stay right.
+// TestCommit_OneRecord appends single records with a Memo, for which the engine has a dedicated
+// statement. It must detect conflicts as the other statements do, and keep the counts correct.
 func TestCommit_OneRecord(t *testing.T) {
 	e := open(t, postgres.Options{Shard: newShard()})
 	defer e.Close()
@@ -35,7 +35,7 @@ func TestCommit_OneRecord(t *testing.T) {
 		{&mine, 2, 9, 3, "a", true, true},
 		{&mine, 2, 2, 3, "a", false, false},
 		{&others, 3, 3, 4, "b", false, false},
-		{&mine, 4, 4, 5, "a", false, false}, // the Memo has not heard of b
+		{&mine, 4, 4, 5, "a", false, false}, // this Memo does not know about phase b
 		{&mine, 5, 5, 6, "c", false, false},
 		{&mine, 6, 0, 7, "c", false, false}, // without a token to compare
 	} {

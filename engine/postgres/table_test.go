@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// table has the figures of a benchmark, one for each round in a cell, and prints their medians for
-// the docs.
+// table collects the results of a benchmark, one per round in each cell, and prints their medians
+// for the docs.
 type table struct {
 	title   string
 	columns []string
 	rows    []string
 	cells   map[cell][]float64
-	ratios  [][2]string // of rows
+	ratios  [][2]string // pairs of rows
 }
 
 type cell struct {
@@ -36,7 +36,7 @@ func (t *table) add(row string, column int, figure float64) {
 	t.cells[at] = append(t.cells[at], figure)
 }
 
-// clear forgets a column: the first run of a benchmark is there to warm up.
+// clear discards a column, because the first run of a benchmark is only a warm-up.
 func (t *table) clear(column int) {
 	for _, row := range t.rows {
 		delete(t.cells, cell{row, column})
@@ -83,7 +83,8 @@ func median(all []float64) float64 {
 	return (all[len(all)/2] + all[(len(all)-1)/2]) / 2
 }
 
-// figure returns a number with three digits at least, and with commas.
+// figure formats a number with up to three significant digits, or from 100 as an integer with
+// thousands separators.
 func figure(f float64) string {
 	switch {
 	case math.IsNaN(f):

@@ -58,7 +58,7 @@ var certificates = sync.OnceValue(func() (f certificateFiles) {
 	return f
 })
 
-// TestTLS opens a shard of a server with TLS, as the URL asks for it.
+// TestTLS opens a shard over TLS, as configured in the URL.
 func TestTLS(t *testing.T) {
 	c, admin := server(t), administrator(t)
 	cert, key, other := certificates().cert, certificates().key, certificates().other

@@ -27,7 +27,7 @@ func play(t *testing.T, db *savepoint.DB, s *savepoint.Store[tally], round int) 
 	t.Helper()
 	for n := range 60 {
 		for m := range 8 {
-			if m == round { // not in each round
+			if m == round { // each round skips one machine
 				continue
 			}
 			_, err := s.Append(t.Context(), fmt.Sprint("m", m), added{fmt.Sprint(round, n)})
@@ -44,7 +44,7 @@ func play(t *testing.T, db *savepoint.DB, s *savepoint.Store[tally], round int) 
 	require.NoError(t, db.SaveFeedPos(t.Context(), "reader", 100))
 }
 
-// TestTransfer copies a file to a shard, brings the copy up to date after more writes, goes on in
+// TestTransfer copies a file to a shard, updates the copy after more writes, continues to write in
 // the shard, and copies it back to a new file.
 func TestTransfer(t *testing.T) {
 	server(t)

@@ -14,7 +14,7 @@ import (
 func TestRoundTrips(t *testing.T) {
 	p, shard := newProxy(t, server(t).address()), newShard()
 	start := func() (*savepoint.DB, *savepoint.Store[tally]) {
-		return tallies(t, p.open(t, postgres.Options{Shard: shard, Lease: time.Hour}), savepoint.Options{}) // not renewed meanwhile
+		return tallies(t, p.open(t, postgres.Options{Shard: shard, Lease: time.Hour}), savepoint.Options{}) // no renewal during the test
 	}
 	db, s := start()
 	write := func(id string) {
@@ -40,7 +40,7 @@ func TestRoundTrips(t *testing.T) {
 	_, s = start()
 	write("a")                          // prepares the statements
 	list("")                            // reads all heads
-	time.Sleep(1100 * time.Millisecond) // a pool tests connections that were idle for a second, unless it is told not to
+	time.Sleep(1100 * time.Millisecond) // by default, a pool pings connections that were idle for a second
 	for _, call := range []struct {
 		name string
 		do   func(id string)

@@ -9,7 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 )
 
-// TestOpen_Refused: what cannot be opened is named, with exit code 3.
+// TestOpen_Refused checks that the command names the location that it cannot open, and exits with
+// status 3.
 func TestOpen_Refused(t *testing.T) {
 	for place, says := range map[string]string{"mysql://db": "mysql", "postgres://127.0.0.1:1/games": "127.0.0.1"} {
 		var out, errs bytes.Buffer
