@@ -227,7 +227,7 @@ func TestClient_Silent(t *testing.T) {
 	defer stopped.Close()
 	_, err = c.Status(t.Context())
 	require.ErrorIs(t, err, engine.ErrUnavailable)
-	require.ErrorContains(t, err, "does not answer")
+	require.ErrorContains(t, err, "does not respond")
 }
 
 // TestRemoteError_Advice checks that the sentinels behind the command's advice reach the client.

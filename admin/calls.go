@@ -155,5 +155,5 @@ func (s *Server) ability(ctx context.Context, q *request, w *frameWriter) (any, 
 			return opened, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: %q over the admin socket", engine.ErrUnsupported, q.Call)
+	return nil, fmt.Errorf("%w: call %q is not available over the admin socket", engine.ErrUnsupported, q.Call)
 }

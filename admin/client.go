@@ -38,7 +38,7 @@ var (
 // socket or does not respond, the error matches engine.ErrUnavailable.
 func Dial(ctx context.Context, path string) (*Client, error) {
 	register()
-	ctx, cancel := context.WithTimeoutCause(ctx, dialTime, fmt.Errorf("%w: the server does not answer", engine.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, dialTime, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
 	defer cancel()
 	c := &Client{socket: SocketOf(path)}
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
@@ -86,9 +86,9 @@ func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (a
 		return nil, context.Cause(ctx)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return nil, fmt.Errorf("%w: the server does not answer", engine.ErrUnavailable)
+		return nil, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable)
 	}
-	return nil, fmt.Errorf("%w: the server has ended the connection: %w", engine.ErrUnavailable, err)
+	return nil, fmt.Errorf("%w: the server closed the connection: %w", engine.ErrUnavailable, err)
 }
 
 // get makes a call that streams no frames, and stores its result in *value.

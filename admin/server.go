@@ -63,7 +63,7 @@ const (
 // socket has its name, Serve returns an error. Later errors are written to log.
 func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	if runtime.GOOS == "windows" {
-		return nil, fmt.Errorf("%w: the admin socket on Windows, where nothing keeps other users from it", engine.ErrUnsupported)
+		return nil, fmt.Errorf("%w: the admin socket is not available on Windows, where it cannot be restricted to one user", engine.ErrUnsupported)
 	}
 	register()
 	socket := SocketOf(path)
@@ -96,7 +96,7 @@ func (s *Server) accept() {
 			return
 		}
 		if err != nil { // The error may be temporary, such as too many open files.
-			s.log.Warn("the admin socket cannot take a connection", "socket", s.path, "error", err)
+			s.log.Warn("admin socket failed to accept a connection; retrying", "socket", s.path, "error", err)
 			select {
 			case <-time.After(time.Second):
 			case <-s.ctx.Done():
@@ -136,7 +136,7 @@ func (s *Server) serve(conn *net.UnixConn) {
 	defer w.stayAlive()()
 	last := frame{Last: true}
 	if q.Protocol != protocol {
-		last.Err = toRemote(fmt.Errorf("%w: the server speaks version %d of the protocol, and the client %d: use the command that belongs to the server", engine.ErrUnsupported, protocol, q.Protocol))
+		last.Err = toRemote(fmt.Errorf("%w: the server uses admin protocol version %d, but the client uses %d: use the command-line tool from the server's release", engine.ErrUnsupported, protocol, q.Protocol))
 	} else {
 		value, err := s.call(ctx, &q, w)
 		// On shutdown, just close the connection. Otherwise the client would mistake the server's

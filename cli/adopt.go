@@ -8,15 +8,17 @@ import (
 )
 
 func adoptVerb() *verb {
-	return &verb{name: "adopt", args: "<copy.db>", group: copies, about: "make a database of a copy that cp, rsync or tar have made", opens: true, asks: true,
+	return &verb{name: "adopt", args: "<copy.db>", group: copies, about: "turn a copy made by cp, rsync or tar into a database", opens: true, asks: true,
 		text: `
-Make a database of a copy that another program has made while the original was
-written. It goes on at the newest moment that all of the copy has. A copy that
-is not right is refused, and stays as it is. "check" only judges it.
+Turn a copy that was made while the original was being written into a usable
+database. It continues from the latest point in time that the copy contains
+completely. An inconsistent copy is rejected and left unchanged. To examine a
+copy without changing it, use "check".
 
-Never do that to the original: what its disk has lost looks the same.`,
+Never adopt the original: writes that its disk has lost look the same as writes
+that a copy has missed, and would go unnoticed.`,
 		run: func(ctx context.Context, c *call) error {
-			if err := c.confirm(ctx, c.args[0]+" becomes a database of its own. It must be a copy, and not the original."); err != nil {
+			if err := c.confirm(ctx, c.args[0]+" will become an independent database. Make sure that it is a copy, not the original."); err != nil {
 				return err
 			}
 			o, err := c.settings()
@@ -33,10 +35,10 @@ Never do that to the original: what its disk has lost looks the same.`,
 					if !rep.Time.IsZero() {
 						at = ", " + exactly(rep.Time)
 					}
-					fmt.Fprintf(c.out, "%s has %s, up to position %s%s\n", printable(db.Path()), count(rep.Machines, "machine"), thousands(rep.Pos), at)
+					fmt.Fprintf(c.out, "%s contains %s, up to position %s%s\n", printable(db.Path()), count(rep.Machines, "machine"), thousands(rep.Pos), at)
 				}
 				if !rep.Complete {
-					return foundf("it may lack what was written in the seconds before the copy was made")
+					return foundf("the copy may lack writes from the last seconds before it was made")
 				}
 				return nil
 			})

@@ -12,13 +12,16 @@ import (
 )
 
 func backupVerb() *verb {
-	return &verb{name: "backup", args: "<file.db> <copy.db>", group: copies, about: "copy a file, checked", opens: true,
+	return &verb{name: "backup", args: "<file.db> <copy.db>", group: copies, about: "write a verified copy of a database", opens: true,
 		text: `
-Copy a database to a new file. The copy shows one moment, and gets its name when
-it is complete, checked and on the disk. A file that is there already is
-replaced only if it is an older backup of the same database. One that contains
-records the database lacks, or predates a salvage, is kept as <copy.db>.kept. If
-the database has corrupt values, the older backup is also kept.`,
+Copy a database to a new file. The copy is consistent as of one point in time,
+and appears under its name only when it is complete, verified and synced to
+disk.
+
+An existing file is replaced only if it is an older backup of the same database.
+One that contains records the database lacks, or predates a salvage, is kept as
+<copy.db>.kept. If the database has corrupt values, the older backup is also
+kept.`,
 		run: func(ctx context.Context, c *call) error {
 			var rep engine.BackupReport
 			before := keepBefore(c.args[1])
@@ -39,7 +42,7 @@ the database has corrupt values, the older backup is also kept.`,
 				})
 			}
 			if kept := before(rep.Damaged > 0); kept != "" {
-				c.note("%s is the backup from before: it may have what is damaged now", kept)
+				c.note("the previous backup is kept as %s: it may contain intact copies of the corrupt values", kept)
 			}
 			if err != nil {
 				return err
@@ -83,10 +86,10 @@ func printBackup(c *call, rep *engine.BackupReport) error {
 	if c.json {
 		c.printJSON(rep)
 	} else {
-		fmt.Fprintf(c.out, "%s has %s, up to position %s: %s in %v\n", printable(c.args[1]), count(rep.Machines, "machine"), thousands(rep.Pos), size(rep.Bytes), round(rep.Took))
+		fmt.Fprintf(c.out, "%s contains %s, up to position %s: %s in %v\n", printable(c.args[1]), count(rep.Machines, "machine"), thousands(rep.Pos), size(rep.Bytes), round(rep.Took))
 	}
 	if rep.Damaged > 0 {
-		return foundf("the file, and so the copy, has %s that cannot be read: \"%s scrub\" says whose", count(rep.Damaged, "value"), c.name)
+		return foundf("the database and its copy contain %s that cannot be read; run \"%s scrub\" to list the affected machines", count(rep.Damaged, "value"), c.name)
 	}
 	return nil
 }

@@ -15,10 +15,10 @@ import (
 
 func backupsLsVerb() *verb {
 	var b continuous
-	return &verb{name: "backups ls", args: "<file.db>", group: copies, about: "which moments the continuous backup has", opens: true, flags: b.flag,
+	return &verb{name: "backups ls", args: "<file.db>", group: copies, about: "list full backups and restorable time ranges", opens: true, flags: b.flag,
 		text: `
-List the full copies of the continuous backup of a database, and up to when each
-moment after them can be restored. The database file does not have to exist.` + backupStatuses,
+List the full backups in a database's continuous backup, and the latest point in
+time that can be restored from them. The database file does not have to exist.` + backupStatuses,
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			generations, err := b.openAndList(ctx, c)
 			if err != nil {
@@ -32,13 +32,13 @@ moment after them can be restored. The database file does not have to exist.` + 
 			t.head("GENERATION", "MOMENT (UTC)", "POSITION", "")
 			for _, g := range generations {
 				for _, m := range g.Copies {
-					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full copy")
+					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full backup")
 				}
 				for _, gap := range g.Gaps {
 					t.row(g.Name, stamp(gap.After.Time), thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", count(gap.Changes, "change")))
 				}
 				if g.Newest != nil {
-					t.row(g.Name, stamp(g.Newest.Time), thousands(g.Newest.Pos), "newest")
+					t.row(g.Name, stamp(g.Newest.Time), thousands(g.Newest.Pos), "latest")
 				}
 			}
 			t.flush()
@@ -58,7 +58,7 @@ func (b *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generat
 	return b.list(ctx)
 }
 
-const backupCatchesUp = "it is complete again after the next start of the server"
+const backupCatchesUp = "it will catch up when the server next starts"
 
 // ofAnother reports whether the backup was written only by databases other than the one with this
 // ID.
@@ -70,23 +70,23 @@ func ofAnother(generations []backup.Generation, id string) bool {
 func backupsPruneVerb() *verb {
 	var b continuous
 	keep, days := 3, 7
-	return &verb{name: "backups prune", args: "<file.db>", group: copies, about: "remove old full copies of the continuous backup", opens: true, asks: true,
+	return &verb{name: "backups prune", args: "<file.db>", group: copies, about: "delete old full backups", opens: true, asks: true,
 		text: `
-Remove full copies that are old, and the changes that only they need. A server
-with a continuous backup does this by itself.` + backupStatuses,
+Delete old full backups, and the changes that only they need. A server with a
+continuous backup does this automatically.` + backupStatuses,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
-			f.IntVar(&keep, "keep", keep, "keep this `many` of the latest full copies regardless of age")
-			f.IntVar(&days, "days", days, "keep each moment of this many `days`")
+			f.IntVar(&keep, "keep", keep, "keep the latest `n` full backups regardless of age")
+			f.IntVar(&days, "days", days, "keep the last `n` days restorable")
 		},
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if keep < 1 || days < 0 {
-				return wrongf("backups prune: use a -keep of 1 or more, and a -days of 0 or more")
+				return wrongf("backups prune: -keep must be at least 1, and -days at least 0")
 			}
 			if _, err := b.openAndList(ctx, c); err != nil {
 				return err
 			}
-			what := fmt.Sprintf("Full copies that are older than %s are removed, but for the newest %d.\nMoments before the oldest one that is left cannot be restored any more.", count(days, "day"), keep)
+			what := fmt.Sprintf("Full backups older than %s will be deleted, except for the latest %d.\nIt will no longer be possible to restore to a time before the oldest remaining one.", count(days, "day"), keep)
 			if err := c.confirm(ctx, what); err != nil {
 				return err
 			}
@@ -100,7 +100,7 @@ with a continuous backup does this by itself.` + backupStatuses,
 			}
 			fmt.Fprintf(c.out, "%s, %s and %s removed\n", count(removed.Copies, "full backup"), count(removed.Chunks, "chunk"), count(removed.Segments, "segment"))
 			if removed.Busy {
-				fmt.Fprintln(c.out, "a full copy is being made, or one is damaged: chunks stay until the next prune")
+				fmt.Fprintln(c.out, "a full backup is in progress or corrupt, so chunks are kept until the next prune")
 			}
 			return nil
 		})}
@@ -109,7 +109,7 @@ with a continuous backup does this by itself.` + backupStatuses,
 // askHistory returns the error for a point in time that exists in several histories of the backup.
 // It lists one history per line.
 func askHistory(several *backup.HistoriesError) error {
-	text := "the backup has several histories of the database, because copies of it were written to: name the one that is wanted with -generation"
+	text := "the backup has several histories of the database, because copies of it were written to; choose one with -generation"
 	for _, h := range several.Histories {
 		text += fmt.Sprintf("\n-generation %s: up to position %s, %s; since position %s, it has %s that the others do not have", h.Newest.Generation,
 			thousands(h.Newest.Pos), exactly(h.Newest.Time), thousands(h.Common.Pos), count(h.Records, "record"))
@@ -125,31 +125,32 @@ func restoreVerb() *verb {
 	var to moment
 	var nearest bool
 	var generation string
-	return &verb{name: "restore", args: "<new.db>", group: copies, about: "write any moment of the continuous backup to a new file", opens: true,
+	return &verb{name: "restore", args: "<new.db>", group: copies, about: "restore the continuous backup to a new file", opens: true,
 		text: `
-Restore a database from its continuous backup: the latest moment, or an earlier
-one. There must be no file of that name; move a corrupt one aside first. To
-restore a copy that "backup" has made, copy it to the path of the database.
+Restore a database from its continuous backup, as of the latest or an earlier
+point in time. The file must not exist; move a corrupt one aside first. To
+restore a copy made by "backup", copy it to the path of the database.
 
-A time means what the server had stored by then. "query", "log" and "show" go by
-the time that a record has: it is a moment earlier, and any for imported ones.
-A time after the end of the backup restores the latest state, with a warning:
-after a crash, the backup may lack the last writes before that time.
+A time selects what the server had stored by then. In contrast, "query", "log"
+and "show" use a record's own timestamp, which is slightly earlier, and can be
+any time for an imported record. A time after the end of the backup restores the
+latest state, with a warning: after a crash, the backup may lack the last writes
+before that time.
 
-A position means the state right after that record, without a later purge,
+A position selects the state right after that record, without any later purge,
 redaction or compaction. A position inside a transaction is an error.
 
-Machines whose key or archived records are missing are named in a warning.` + backupStatuses,
+A warning lists the machines whose key or archived records are missing.` + backupStatuses,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
-			f.Var(&to, "to", "the `moment`, where a number is a position: "+momentHelp)
-			f.Func("generation", "a `name` of \"backups ls\": of which history, if there are several, because a copy of the database was written to as well", func(name string) error {
+			f.Var(&to, "to", "restore to this `point` in time (a number is a position): "+momentHelp)
+			f.Func("generation", "restore the history with this `name` (see \"backups ls\"); needed if a copy of the database was also written to", func(name string) error {
 				if generation = name; name == "" {
-					return errors.New("it is empty: leave the flag out, or name one")
+					return errors.New("empty value: specify a generation, or omit the flag")
 				}
 				return nil
 			})
-			f.BoolVar(&nearest, "nearest", false, "if the moment cannot be restored, take the nearest one before it")
+			f.BoolVar(&nearest, "nearest", false, "if the point in time cannot be restored, use the nearest earlier one")
 		},
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if !to.newest() && to.at.IsZero() && to.number == 0 {
@@ -165,7 +166,7 @@ Machines whose key or archived records are missing are named in a warning.` + ba
 			defer stop()
 			restored, err := b.restore(ctx, c.args[0], backup.Moment{Generation: generation, Pos: to.number, Time: to.at})
 			if errors.Is(err, backup.ErrEmpty) {
-				return backup.ErrEmpty
+				return b.errEmpty()
 			}
 			if several, ok := errors.AsType[*backup.HistoriesError](err); ok {
 				return askHistory(several)
@@ -191,10 +192,10 @@ Machines whose key or archived records are missing are named in a warning.` + ba
 				}{restored, x})
 				return nil
 			}
-			fmt.Fprintf(c.out, "%s has %s, as of position %s, %s: %s in %v\n", printable(restored.Path), count(restored.Machines, "machine"),
+			fmt.Fprintf(c.out, "%s contains %s, as of position %s, %s: %s in %v\n", printable(restored.Path), count(restored.Machines, "machine"),
 				thousands(restored.Moment.Pos), exactly(restored.Moment.Time), size(restored.Bytes), round(restored.Took))
 			for _, s := range restored.Skipped {
-				fmt.Fprintf(c.out, "a newer full copy was damaged, and not needed: %s\n", printable(s))
+				fmt.Fprintf(c.out, "skipped a later full backup that is corrupt: %s\n", printable(s))
 			}
 			return nil
 		})}

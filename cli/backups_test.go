@@ -125,11 +125,11 @@ func TestBackups_NotThatOfTheFile(t *testing.T) {
 	says(0, "backup of another database", "info", "b/rooms.db")
 
 	require.NoError(t, os.WriteFile("lines", []byte(`{"kind":"room","id":"r","event":"update","data":{}}`), 0o600))
-	says(0, "does not get what this command changes", "import", "a/rooms.db", "lines")
-	says(0, "up to position 1, and the backup does not", "backups", "validate", "a/rooms.db")
+	says(0, "does not include this command's changes", "import", "a/rooms.db", "lines")
+	says(0, "up to position 1, but the backup does not", "backups", "validate", "a/rooms.db")
 	require.NoError(t, serve("a/rooms.db"))
 	says(0, "^$", "backups", "validate", "a/rooms.db")
-	says(0, `the reader "scores" begins again`, "export", "a/rooms.db")
+	says(0, `the feed reader "scores" starts over`, "export", "a/rooms.db")
 }
 
 // TestRestore_Position restores the position before a purge, and one inside a transaction.
@@ -155,12 +155,12 @@ func TestRestore_Position(t *testing.T) {
 
 	code, out, errs := run(t, "restore", "before.db", "-from", "backups", "-to", "1")
 	require.Zero(t, code, errs)
-	assert.Contains(t, out, "has 1 machine, as of position 1")
+	assert.Contains(t, out, "contains 1 machine, as of position 1")
 	code, _, errs = run(t, "restore", "new.db", "-from", "backups", "-to", "2")
 	require.Equal(t, 3, code)
 	assert.Contains(t, errs, "inside a transaction")
 	assert.NoFileExists(t, "new.db")
 	code, out, errs = run(t, "restore", "new.db", "-from", "backups", "-to", "2", "-nearest")
 	require.Zero(t, code, errs)
-	assert.Contains(t, out, "has 0 machines, as of position 1", "the nearest moment includes the purge")
+	assert.Contains(t, out, "contains 0 machines, as of position 1", "the nearest moment includes the purge")
 }

@@ -18,10 +18,10 @@ const (
 // backupStatuses is appended to the help text of these commands.
 const backupStatuses = `
 
-The exit status is 1 if the backup is broken, 4 if there is no backup yet, and 5
-if the store does not answer or its directory is missing.`
+The exit status is 1 if the backup is corrupt or incomplete, 4 if there is no
+backup yet, and 5 if the store is unreachable or its directory is missing.`
 
-var errFileExists = errors.New("there is a file already: move it aside, or name a new one")
+var errFileExists = errors.New("file already exists: move it aside, or choose another name")
 
 // An outageError comes from a store that may work again later.
 type outageError struct{ error }

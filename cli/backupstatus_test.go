@@ -45,6 +45,7 @@ func TestBackupStatus_Store(t *testing.T) {
 			line := verb + " new.db -from "
 			for _, from := range []string{empty.dir, empty.fileURL(), empty.url} {
 				failsWith(t, 4, "no_backup", line+from)
+				assert.Contains(t, exits(t, 4, line+from), backup.ErrEmpty.Error()+" in "+from)
 			}
 			for _, from := range []string{gone.dir, gone.fileURL(), down.url} {
 				failsWith(t, 5, "unreachable", line+from)

@@ -18,15 +18,18 @@ import (
 
 func benchVerb() *verb {
 	took := 2 * time.Second
-	return &verb{name: "bench", args: "<directory>", group: others, about: "how many writes a second a disk makes durable",
+	return &verb{name: "bench", args: "<directory>", group: others, about: "measure durable writes per second on a disk",
 		text: `
-Measure what the disk of a directory can: syncs of 4 KiB, and appends of events
-of 200 bytes by 1, 8 and 64 writers that each wait until theirs is on the disk;
-beside them a transaction of bbolt for each event. The files are removed.`,
-		flags: func(f *flag.FlagSet) { f.DurationVar(&took, "time", took, "how long each of the seven parts takes") },
+Benchmark the disk that holds a directory. The command measures 4 KiB syncs, and
+appends of 200-byte events by 1, 8 and 64 concurrent writers, each of which
+waits for its event to be synced. For comparison, it also measures plain bbolt
+with one transaction per event. The temporary files are removed afterwards.`,
+		flags: func(f *flag.FlagSet) {
+			f.DurationVar(&took, "time", took, "duration of each of the seven measurements")
+		},
 		run: func(ctx context.Context, c *call) (err error) {
 			if took <= 0 {
-				return wrongf("bench: -time is %v: use a time above 0", took)
+				return wrongf("bench: -time must be positive, not %v", took)
 			}
 			dir, err := os.MkdirTemp(c.args[0], ".savepoint-bench-")
 			if err != nil {
@@ -56,7 +59,7 @@ func runBench(ctx context.Context, c *call, dir string, took time.Duration) erro
 		}
 	}
 	if !c.json {
-		fmt.Fprintf(c.out, "%s syncs a second\n\nappends a second:\n", thousands(int64(syncs)))
+		fmt.Fprintf(c.out, "%s syncs per second\n\nappends per second:\n", thousands(int64(syncs)))
 	}
 	row("WRITERS", "SAVEPOINT", "BBOLT")
 	all := []rates{}

@@ -111,7 +111,7 @@ func (c *call) run(ctx context.Context, args []string) error {
 	}
 	if len(args) == 0 {
 		c.printHelp(c.stderr)
-		return wrongf("name a verb")
+		return wrongf("missing command")
 	}
 	if args[0] == "-h" || args[0] == "-help" || args[0] == "--help" {
 		c.printHelp(c.out)
@@ -147,15 +147,15 @@ func (c *call) flagSet(v *verb) *flag.FlagSet {
 		v.flags(f)
 	}
 	if !v.plain {
-		f.BoolVar(&c.json, "json", false, "print JSON")
+		f.BoolVar(&c.json, "json", false, "print the result as JSON")
 	}
 	if v.asks {
-		f.BoolVar(&c.yes, "yes", false, "do not ask")
+		f.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	}
 	if v.opens {
-		f.StringVar(&c.config, "config", "", "the `file` with the program's settings")
-		f.StringVar(&c.keys, "keys", "", "the `file` with the keys of an encrypted database")
-		f.StringVar(&c.keyStore, "key-store", "", "the `directory` or URL with the keys of erasable machines")
+		f.StringVar(&c.config, "config", "", "read the application's settings from `file`")
+		f.StringVar(&c.keys, "keys", "", "read the encryption keys from `file`")
+		f.StringVar(&c.keyStore, "key-store", "", "`directory` or URL of the key store for erasable machines")
 	}
 	return f
 }
@@ -173,7 +173,7 @@ func (c *call) parse(args []string) error {
 			return errHelp
 		}
 		if name, unknown := strings.CutPrefix(fmt.Sprint(err), "flag provided but not defined: -"); unknown {
-			return wrongf("%sthere is no flag -%s%s", about, name, nearFlag(f, name))
+			return wrongf("%sunknown flag -%s%s", about, name, nearFlag(f, name))
 		}
 		if err != nil {
 			return wrongf("%s%v", about, err)
@@ -193,7 +193,11 @@ func (c *call) parse(args []string) error {
 	}
 	least, most := c.verb.arity()
 	if n := len(c.args); n < least || most >= 0 && n > most {
-		return wrongf("%s%s: it is called as %s %s", about, count(n, "argument"), c.called(c.verb), c.verb.args)
+		problem := "too many arguments"
+		if n < least {
+			problem = "missing argument"
+		}
+		return wrongf("%s%s; usage: %s", about, problem, strings.TrimSpace(c.called(c.verb)+" "+c.verb.args))
 	}
 	if err := c.rejectURLs(f, about); err != nil {
 		return err
@@ -206,7 +210,7 @@ func notNegative(f *flag.FlagSet, about string) (err error) {
 	f.Visit(func(one *flag.Flag) {
 		if n, ok := one.Value.(flag.Getter); ok {
 			if n, ok := n.Get().(int); ok && n < 0 {
-				err = wrongf("%s-%s is %d: use 0 or more", about, one.Name, n)
+				err = wrongf("%s-%s must be 0 or more, not %d", about, one.Name, n)
 			}
 		}
 	})
@@ -218,7 +222,7 @@ func nearFlag(f *flag.FlagSet, wrong string) string {
 	var names []string
 	f.VisitAll(func(one *flag.Flag) { names = append(names, one.Name) })
 	if near := settings.Nearest(wrong, names); near != "" {
-		return ": is it -" + near + "?"
+		return "; did you mean -" + near + "?"
 	}
 	return ""
 }
@@ -246,7 +250,7 @@ func (c *call) end(ctx context.Context, err error) int {
 		return exitGood
 	}
 	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
-		fmt.Fprintf(c.stderr, "%s: stopped\n", c.name)
+		fmt.Fprintf(c.stderr, "%s: interrupted\n", c.name)
 		return exitCould
 	}
 	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), painterFor(c.stderr).paint(red, c.name+":")
@@ -280,7 +284,7 @@ func (c *call) advice(err error, code int) string {
 		}
 		return c.name + " help"
 	}
-	const stop = "stop the server first, or do it in the server"
+	const stop = "stop the server first, or make the change from within the server"
 	if errors.Is(err, savepoint.ErrLocked) && len(c.args) > 0 && hasSocket(c.args[0]) {
 		return stop
 	}
@@ -288,37 +292,37 @@ func (c *call) advice(err error, code int) string {
 		if e.Nearest == nil {
 			return ""
 		}
-		return fmt.Sprintf("\"%s backups ls\" has the moments, and -nearest takes the last one before", c.name)
+		return fmt.Sprintf("run \"%s backups ls\" to see what can be restored, or pass -nearest", c.name)
 	}
 	if errors.Is(err, advice.ErrSalvage) { // the error already contains advice
 		return ""
 	}
 	if errors.Is(err, advice.ErrKeyStore) {
-		return "name the directory or the URL of the key store: -key-store, or KEY_STORE_URL"
+		return "specify the key store's directory or URL with -key-store or KEY_STORE_URL"
 	}
 	if c.verb != nil && c.verb.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {
-		return "restore a backup, or give up what is damaged: -partial -dry-run says what that is"
+		return "restore a backup, or discard the corrupt records: preview with -partial -dry-run"
 	}
 	for _, a := range []struct {
 		is   error
 		what string
 	}{
-		{savepoint.ErrBadEvent, "call the program that has the types of the kind"},
-		{errNoTypes, "call the program that has them: its main function passes them to package cli"},
+		{savepoint.ErrBadEvent, "run this command from a binary that includes the kind's types"},
+		{errNoTypes, "run this command from your own binary: cli.Main(cli.Kind(yourKind))"},
 		{errLive, stop},
-		{savepoint.ErrLocked, "stop the program that has it open, start it with ADMIN_SOCKET=true or\n  Options.Admin, or look into a backup"},
+		{savepoint.ErrLocked, "stop the process that has the file open, restart it with ADMIN_SOCKET=true or\n  Options.Admin, or run the command on a backup"},
 		{savepoint.ErrCorrupt, "restore a backup, or see: " + c.name + " help recover"},
-		{savepoint.ErrForeign, "name a file that a program with package savepoint has written"},
-		{savepoint.ErrNewer, "use the version of this command that belongs to the newer program"},
-		{savepoint.ErrKey, "name the file with the keys: -keys, or ENCRYPTION_KEY_FILE"},
-		{savepoint.ErrDiskFull, "free space on the disk"},
+		{savepoint.ErrForeign, "specify a savepoint database file"},
+		{savepoint.ErrNewer, "use the version of this tool that matches the newer application"},
+		{savepoint.ErrKey, "specify the key file with -keys or ENCRYPTION_KEY_FILE"},
+		{savepoint.ErrDiskFull, "free up disk space"},
 	} {
 		if errors.Is(err, a.is) {
 			return a.what
 		}
 	}
 	if errors.Is(err, fs.ErrPermission) && errors.As(err, new(syscall.Errno)) { // An object store's permission error contains its own advice.
-		return "call the command as the user whose file it is"
+		return "run the command as the user who owns the file"
 	}
 	return ""
 }
@@ -343,9 +347,9 @@ func (c *call) confirm(ctx context.Context, what string) error {
 		return nil
 	}
 	if !isTerminal(c.stdin) {
-		return wrongf("nothing was changed: -yes allows it")
+		return wrongf("nothing was changed: pass -yes to confirm")
 	}
-	fmt.Fprint(c.stderr, "Go on? [y/N] ")
+	fmt.Fprint(c.stderr, "Continue? [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(c.stdin).ReadString('\n') // no answer means no

@@ -15,20 +15,20 @@ import (
 
 func checkVerb() *verb {
 	var rules string
-	return &verb{name: "check", args: "<file.db>", group: checks, about: "whether a file holds what was written to it", opens: true,
+	return &verb{name: "check", args: "<file.db>", group: checks, about: "verify the integrity of a database file", opens: true,
 		text: `
-Compare everything that a file holds with the sums that every write keeps: so
-pages are found that are lost, older than the newest, or in another's place.
-Then look for the keys of its erasable machines, and for its archived records.
+Compare the contents of a file with the checksums that every write updates. This
+detects pages that are lost, stale or misplaced. Then check that the keys of its
+erasable machines and its archived records exist. The file is not changed.
 
-It also judges a copy that cp, rsync or tar have made while the original was
-written: whether it is right, and which moment it shows. "adopt" makes a
-database of such a copy. Nothing is changed.
+For a copy that cp, rsync or tar made while the original was being written, the
+command reports whether it is consistent, and as of which point in time. Use
+"adopt" to turn such a copy into a database.
 
-With -rules it compares every state with the rules of "learn" instead, and
-prints where a machine first breaks each.`,
+With -rules, check every state against the rules from "learn" instead, and print
+where each machine first violates each rule.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&rules, "rules", "", "the `file` of rules that \"learn\" has written")
+			f.StringVar(&rules, "rules", "", "check states against the rules in `file` (see \"learn\")")
 		},
 		run: func(ctx context.Context, c *call) error {
 			if rules != "" {
@@ -52,7 +52,7 @@ prints where a machine first breaks each.`,
 						External external           `json:"external"`
 					}{rep.OK() && len(x.Missing) == 0, rep, x})
 				} else {
-					printCheck(c, &rep, "compared with what was written")
+					printCheck(c, &rep, "checked")
 				}
 				x.print(c)
 				return errors.Join(judgeMeta(d), judgeCheck(&rep), x.verdict(), unread)
@@ -92,7 +92,7 @@ func checkExternal(ctx context.Context, c *call, d *database) (x external, _ err
 func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, error) {
 	checker, ok := contract.As[engine.Checker](d.store)
 	if !ok {
-		return engine.CheckReport{}, fmt.Errorf("%w: the store has no sums", savepoint.ErrUnsupported)
+		return engine.CheckReport{}, fmt.Errorf("%w: the engine does not keep checksums", savepoint.ErrUnsupported)
 	}
 	var read progress
 	if size, err := d.store.Size(ctx); err == nil {
@@ -123,13 +123,13 @@ func checkCopy(c *call, refused error) error {
 	if c.json {
 		c.printJSON(map[string]any{"right": copied.Complete, "copy": copied, "problem": refused.Error()})
 	} else {
-		fmt.Fprintf(c.out, "As a database it is refused: %s\n", printable(refused.Error()))
-		fmt.Fprintf(c.out, "As a copy that was made while its original was written it is right: it shows\nposition %s, %s, with %s.\n",
+		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", printable(refused.Error()))
+		fmt.Fprintf(c.out, "It is valid as a copy that was made while the original was being written, as of\nposition %s, %s, with %s.\n",
 			thousands(copied.Pos), exactly(copied.Time), count(copied.Machines, "machine"))
-		fmt.Fprintf(c.out, "\"%s adopt\" makes a database of it. If it is no copy, its disk has lost writes:\nrestore a backup.\n", c.name)
+		fmt.Fprintf(c.out, "Run \"%s adopt\" to turn it into a database. If it is not a copy, its disk\nhas lost writes: restore a backup.\n", c.name)
 	}
 	if !copied.Complete {
-		return foundf("the copy may lack what was written in the seconds before it was made: make another one")
+		return foundf("the copy may lack writes from the last seconds before it was made: make a new copy")
 	}
 	return nil
 }

@@ -12,23 +12,24 @@ import (
 func compactVerb() *verb {
 	var to moment
 	var undo bool
-	return &verb{name: "compact", args: "<file.db> <machine>", group: changes, about: "move the old records of a machine to the archive", opens: true,
+	return &verb{name: "compact", args: "<file.db> <machine>", group: changes, about: "move a machine's old records to the archive", opens: true,
 		text: `
-Move the records of a machine, or those up to a moment, from the file to the
-archive: the directory <file.db>.archive, the one below BACKUP_URL, or the
-program's own. The machine and its latest state stay as they are.
-With -undo the records come back. It needs the program's types; those of package
-document are known.`,
+Move a machine's records, or only those up to a point in time, from the file to
+the archive. The archive is the directory <file.db>.archive, a location under
+BACKUP_URL, or the one that the application configures. The machine and its
+latest state do not change. Use -undo to move the records back.
+
+Requires your kind's Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {
-			f.Var(&to, "to", "only records up to this `moment`: "+momentHelp)
-			f.BoolVar(&undo, "undo", false, "put the records back from the archive")
+			f.Var(&to, "to", "archive only records up to this `point` in time: "+momentHelp)
+			f.BoolVar(&undo, "undo", false, "move the records back from the archive")
 		},
 		run: func(ctx context.Context, c *call) error {
 			return c.change(ctx, func(_ *database, head savepoint.Head, _ machines) (string, error) {
 				if undo {
-					return fmt.Sprintf("The records of %s/%s come back from the archive.", head.Kind, head.ID), nil
+					return fmt.Sprintf("The records of %s/%s will be moved back from the archive.", head.Kind, head.ID), nil
 				}
-				return fmt.Sprintf("Records of %s/%s go into the archive.", head.Kind, head.ID), nil
+				return fmt.Sprintf("Records of %s/%s will be moved to the archive.", head.Kind, head.ID), nil
 			}, func(head savepoint.Head, m machines) error {
 				call := func() (*report.Compact, error) { return m.Compact(ctx, head.ID, to.point()) }
 				if undo {

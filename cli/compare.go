@@ -26,11 +26,11 @@ func (i *importer) compare(ctx context.Context, m *importedMachine, l *importedL
 	if err != nil || differs == "" {
 		return err
 	}
-	advice := "\"purge\" removes it, and another id in the lines keeps both"
+	advice := "remove it with \"purge\", or change the ID in the input to keep both"
 	if m.alike {
-		advice = "if the lines are the next part of its log, give them a seq that goes on, or their times"
+		advice = "if the lines continue its log, add their times, or seq numbers that continue from it"
 	}
-	return fmt.Errorf("%w: %s/%s is there with another history: its record %d %s. %s", savepoint.ErrConflict, l.kind, l.id, m.at, differs, advice)
+	return fmt.Errorf("%w: %s/%s already exists with a different history: its record %d %s; %s", savepoint.ErrConflict, l.kind, l.id, m.at, differs, advice)
 }
 
 // differs describes how an existing record differs from the line, or returns "" if it does not.
@@ -46,7 +46,7 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 		return what, known, err
 	case l.first != nil:
 		if what = i.stateDiffers(ctx, m, 0, l.first); what != "" {
-			return "begins with another state: it " + what, true, nil
+			return "starts from a different state, which " + what, true, nil
 		}
 	}
 	r, err := i.recordAt(ctx, m, seq)
@@ -64,7 +64,7 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 	}
 	head, _, err := headOf(ctx, i.db, m.named(), l.id) // the kind keeps no records
 	if err == nil && head.Updated.UnixMicro() != l.Time {
-		what = "is of " + exactly(head.Updated)
+		what = "has the time " + exactly(head.Updated)
 	}
 	return what, err == nil, nil
 }
@@ -92,7 +92,7 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 			{"version", s.Version.String(), versionText(l.Version), l.Version != 0}, {"time", timeText(at.UnixMicro()), timeText(l.Time), l.timed},
 		} {
 			if f.said && f.have != f.want {
-				return fmt.Sprintf("has a state with the %s %s, and not %s", f.name, f.have, f.want), true, nil
+				return fmt.Sprintf("has a state with %s %s, not %s", f.name, f.have, f.want), true, nil
 			}
 		}
 		return "", true, nil
@@ -179,10 +179,10 @@ func (m *importedMachine) matches(l *importedLine, r *thereRecord) bool {
 // the readable form of an event.
 func (m *importedMachine) difference(l *importedLine, r *thereRecord, text func(any) any) string {
 	if l.timed && r.Time != l.Time {
-		return "is of " + exactly(timeOf(r.Time))
+		return "has the time " + exactly(timeOf(r.Time))
 	}
 	if r.Name != l.Name {
-		return fmt.Sprintf("is the event %s, and not %s", r.Name, l.Name)
+		return fmt.Sprintf("is the event %s, not %s", r.Name, l.Name)
 	}
 	for _, f := range []struct {
 		name, have, want string
@@ -198,7 +198,7 @@ func (m *importedMachine) difference(l *importedLine, r *thereRecord, text func(
 		{"error", r.Error, l.Error, true}, {"report", r.Report, l.Report, true}, {"seed", string(r.Seed), string(l.Seed), l.Seed != nil},
 	} {
 		if f.said && f.have != f.want {
-			return fmt.Sprintf("has the %s %q, and not %q", f.name, shorten(f.have, 200), shorten(f.want, 200))
+			return fmt.Sprintf("has %s %q, not %q", f.name, shorten(f.have, 200), shorten(f.want, 200))
 		}
 	}
 	want := l.event
@@ -225,5 +225,5 @@ func difference(have, want any, text func(any) any) string {
 	if len(lines) == 0 { // The line has text where bytes are stored.
 		lines = codec.Diff(have, want, 1)
 	}
-	return "has other data: " + shorten(lines[0], 200)
+	return "has different data: " + shorten(lines[0], 200)
 }

@@ -10,9 +10,10 @@ import (
 
 func completionVerb() *verb {
 	shells := map[string]func(*call) string{"bash": bashScript, "zsh": zshScript, "fish": fishScript}
-	return &verb{name: "completion", args: "<shell>", group: others, about: "the completion of verbs and flags for bash, zsh or fish", plain: true,
+	return &verb{name: "completion", args: "<shell>", group: others, about: "generate a completion script for bash, zsh or fish", plain: true,
 		text: `
-Print a script that completes verbs and flags in a shell: bash, zsh or fish.
+Print a script that completes commands and flags in bash, zsh or fish. To enable
+it, add one of these lines:
 
   source <(savepoint completion bash)         in ~/.bashrc
   source <(savepoint completion zsh)          in ~/.zshrc, after compinit
@@ -20,7 +21,7 @@ Print a script that completes verbs and flags in a shell: bash, zsh or fish.
 		run: func(_ context.Context, c *call) error {
 			script := shells[c.args[0]]
 			if script == nil {
-				return wrongf("completion: %q is none of bash, zsh and fish", c.args[0])
+				return wrongf("completion: unsupported shell %q: use bash, zsh or fish", c.args[0])
 			}
 			c.out.WriteString(script(c))
 			return nil

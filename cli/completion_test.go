@@ -43,7 +43,7 @@ func TestCompletion_Fish(t *testing.T) {
 	for _, want := range []string{
 		"complete -c savepoint -n '__fish_is_first_token' -f -a 'info ls show ",
 		`complete -c savepoint -n 'set -l words (commandline -opc); test "$words[2..]" = "backups"' -f -a 'ls validate prune'` + "\n",
-		`complete -c savepoint -n 'set -l words (commandline -opc); string match -q -- "import *" "$words[2..] "' -o map -r -d 'the mapping file for the lines of another program'` + "\n",
+		`complete -c savepoint -n 'set -l words (commandline -opc); string match -q -- "import *" "$words[2..] "' -o map -r -d 'convert the input with this mapping file'` + "\n",
 	} {
 		assert.Contains(t, script, want)
 	}

@@ -40,20 +40,20 @@ func copyVerb(example string, open Shards) *verb {
 	o := copier{open: open}
 	return &verb{args: "<from> <to>",
 		text: `
-Copy a database from a file to a shard of a database server, or back. One of the
-places is the file, the other one a URL such as
+Copy a database from a file to a shard on a database server, or back. One
+argument is the file, and the other is a URL such as
 ` + example + `
 
-Machines are copied with their records, positions and snapshots, and what the
-database knows of kinds and of the readers of its feed. At the end both sides
-are compared. If the command was stopped, the same one goes on.
+The copy includes all machines with their records, positions and snapshots, and
+the metadata about kinds and feed readers. Both sides are compared at the end.
+To resume an interrupted copy, run the same command again.
 
-While a server uses the source, the state of one moment is copied. Stop the
-server then, and use the same command again: it copies what has changed since.
-No server may open the target before the exit code is 0.`,
+If a server is using the source, its state at one point in time is copied. Then
+stop the server and run the command again to copy what has changed since. Do not
+let a server open the target until the command has exited with status 0.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&o.shard, "shard", "", "the `name` of the shard; default: savepoint")
-			f.StringVar(&o.keys, "keys", "", "the `file` with the keys of an encrypted database")
+			f.StringVar(&o.shard, "shard", "", "`name` of the shard; default: savepoint")
+			f.StringVar(&o.keys, "keys", "", "read the encryption keys from `file`")
 		},
 		run: func(ctx context.Context, c *call) error {
 			o.c = c
@@ -63,7 +63,7 @@ No server may open the target before the exit code is 0.`,
 
 func (o *copier) run(ctx context.Context) (err error) {
 	if isURL(o.c.args[0]) == isURL(o.c.args[1]) {
-		return wrongf("name a file and a URL, in the order from and to")
+		return wrongf("one of <from> and <to> must be a file, and the other a URL")
 	}
 	from, done, err := o.source(ctx, o.c.args[0])
 	if err != nil {
@@ -90,13 +90,13 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 	rep, err := transfer.Copy(ctx, from, to, func(r transfer.Report) { done.set(r.Copied+r.Same+r.Changed, r.Machines) })
 	stop()
 	if err != nil {
-		c.note("the target is incomplete: use the same command again before a server opens it")
+		c.note("the target is incomplete: run the same command again before a server opens it")
 		return err
 	}
 	var found error
 	var digest string
 	if rep.Changed > 0 {
-		found = foundf("%s changed meanwhile: use the same command again when no server uses the source", count(rep.Changed, "machine"))
+		found = foundf("%s changed during the copy: run the same command again when no server is using the source", count(rep.Changed, "machine"))
 	} else {
 		want, have, err := o.digests(ctx, from, to, rep.Machines)
 		switch {
@@ -105,7 +105,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 		case want == have:
 			digest = want
 		default:
-			found = foundf("the digests differ: %s of the source, %s of the target: if a server has written to the source, stop it and use the same command again", want, have)
+			found = foundf("the digests differ (source %s, target %s): if a server has written to the source, stop it and run the same command again", want, have)
 		}
 	}
 	if c.json {
@@ -176,7 +176,7 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 	if err := o.backupLive(ctx, place, moment); err != nil {
 		return nil, nil, err
 	}
-	o.c.note("a server has the file open: this copies the state of now")
+	o.c.note("a server has the file open: copying its current state")
 	if b, err = o.file(moment, true); err != nil {
 		return nil, nil, errors.Join(err, os.Remove(moment))
 	}
@@ -187,7 +187,7 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 func (o *copier) backupLive(ctx context.Context, file, to string) error {
 	live, err := admin.Dial(ctx, file)
 	if err != nil {
-		return fmt.Errorf("a server has %s open, and savepoint.Options.Admin is not set there: stop it, or copy a backup: %w", file, err)
+		return fmt.Errorf("a server has %s open without savepoint.Options.Admin: stop it, or copy a backup: %w", file, err)
 	}
 	defer newFile(to, 0).show(o.c)()
 	_, err = live.Backup(ctx, to, engine.BackupOptions{Temporary: true})
@@ -211,7 +211,7 @@ func (o *copier) file(path string, readOnly bool) (*bolt.Engine, error) {
 		return nil, err
 	}
 	if shown, err := bolt.HideIDs(e, false); err != nil || shown != engine.Engine(e) {
-		return nil, errors.Join(fmt.Errorf("%s hides the ids of machines, which the database cannot do", path), err, e.Close())
+		return nil, errors.Join(fmt.Errorf("%s hides machine IDs (HideIDs), which the database server does not support", path), err, e.Close())
 	}
 	return e, nil
 }

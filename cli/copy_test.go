@@ -37,7 +37,7 @@ func TestCopies(t *testing.T) {
 	code, out, errs := copies(t, shards, path, "test://server", "-shard", "a")
 	require.Zero(t, code, errs)
 	assert.Contains(t, out, "copied 1 of 1 machine with 5 records and ")
-	assert.Contains(t, errs, "savepoint-copy: a server has the file open: this copies the state of now\n")
+	assert.Contains(t, errs, "savepoint-copy: a server has the file open: copying its current state\n")
 	_, err := s.Append(t.Context(), "bob", won{1})
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
@@ -71,11 +71,11 @@ func TestCopies_Refused(t *testing.T) {
 		code int
 		says string
 	}{
-		{"", 2, "savepoint-copy: 0 arguments: it is called as savepoint-copy <from> <to>\n  savepoint-copy -help\n"},
-		{"a.db b.db", 2, "savepoint-copy: name a file and a URL"},
-		{"test://a test://b", 2, "savepoint-copy: name a file and a URL"},
-		{"a.db test://b c", 2, "savepoint-copy: 3 arguments"},
-		{"a.db test://b -x", 2, "savepoint-copy: there is no flag -x\n"},
+		{"", 2, "savepoint-copy: missing argument; usage: savepoint-copy <from> <to>\n  savepoint-copy -help\n"},
+		{"a.db b.db", 2, "savepoint-copy: one of <from> and <to> must be a file, and the other a URL"},
+		{"test://a test://b", 2, "savepoint-copy: one of <from> and <to> must be a file, and the other a URL"},
+		{"a.db test://b c", 2, "savepoint-copy: too many arguments"},
+		{"a.db test://b -x", 2, "savepoint-copy: unknown flag -x\n"},
 		{"no.db test://b", 3, "no.db"},
 		{"test://a new.db -shard no", 3, "no"},
 	} {

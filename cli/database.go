@@ -47,7 +47,7 @@ func (c *call) settings() (*savepoint.Options, error) {
 	}
 	if o.KeyStore == nil && o.KeyStoreURL != "" {
 		if o.KeyStore, err = offsite.KeyStore(o.KeyStoreURL); err != nil {
-			return nil, fmt.Errorf("the key store's URL: %w", err)
+			return nil, fmt.Errorf("key store URL: %w", err)
 		}
 	}
 	o.KeyStoreURL = ""
@@ -131,7 +131,7 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 		if again, dialed := d.dial(ctx, path); dialed == nil && again != nil {
 			store, err = again, nil
 		} else if hasSocket(path) {
-			err = fmt.Errorf("%w, which does not answer", err)
+			err = fmt.Errorf("%w, which does not respond", err)
 		}
 	}
 	if err != nil {
@@ -241,7 +241,7 @@ func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) err
 		atomicfile.Belong(path, filepath.Dir(path))
 	}
 	if target != nil && hasBackup(target) {
-		defer c.warn("the continuous backup does not get what this command changes: " + backupCatchesUp)
+		defer c.warn("the continuous backup does not include this command's changes yet: " + backupCatchesUp)
 	}
 	err = fn(db)
 	return errors.Join(err, db.Close())
@@ -268,7 +268,7 @@ func (c *call) writable(ctx context.Context) error {
 }
 
 // errLive is the error for a command that would write to the file of a running server.
-var errLive = fmt.Errorf("%w: a running server has the file open: over its socket it can be read and backed up", savepoint.ErrLocked)
+var errLive = fmt.Errorf("%w: a running server has the file open, and its admin socket allows only reads and backups", savepoint.ErrLocked)
 
 // change changes a machine in two stages, so that the file is not locked while the user is asked
 // for confirmation. First, with the file open read-only, look returns a description of the change,

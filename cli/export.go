@@ -26,22 +26,23 @@ import (
 
 func exportVerb() *verb {
 	e := exporter{records: progress{noun: "record"}}
-	return &verb{name: "export", args: "<file.db> [machine...]", group: copies, about: "print all records as JSON lines", opens: true, plain: true,
+	return &verb{name: "export", args: "<file.db> [machine...]", group: copies, about: "export records as JSON lines", opens: true, plain: true,
 		text: `
-Print the records of all machines, or of some, as JSON lines, one machine after
-the other. "import" reads them into another file, where the machines are the
-same except for their positions. Archived records are not printed. Values that
-JSON has no form for are marked, such as {"$time": "..."}.
+Print the records of all machines, or of the given ones, as JSON lines, one
+machine after another. "import" loads them into another file, where the machines
+are identical except for their positions. Archived records are not included.
+Values that JSON cannot represent are tagged, as in {"$time": "..."}.
 
-If a log does not begin with record 1, the states that are kept from before are
-printed as events _replaced with the reason base. Snapshots with tags, and those
-of other versions of the kind, are events _snapshot. Corrupt records are omitted
-and reported. So are records that a salvage has lost; the snapshot that follows
-them is printed, so that the imported machine has the same latest state.
+If a log does not begin with record 1, the states kept from before its start are
+printed as _replaced events with the reason "base". Tagged snapshots, and
+snapshots from other versions of the kind, are printed as _snapshot events.
+Corrupt records are omitted and reported. So are records lost in a salvage; the
+snapshot that follows them is printed, so that the imported machine has the same
+latest state.
 
-The first line also has the field export_first and the last one export_lines,
-so that import detects a truncated export.`,
-		flags: func(f *flag.FlagSet) { f.StringVar(&e.kind, "kind", "", "only machines of this `kind`") },
+The first line also has the field export_first and the last one export_lines, so
+that "import" can detect a truncated export.`,
+		flags: func(f *flag.FlagSet) { f.StringVar(&e.kind, "kind", "", "export only machines of this `kind`") },
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				e.c, e.d = c, d
@@ -59,13 +60,13 @@ so that import detects a truncated export.`,
 					c.note("%s", gap)
 				}
 				if n := e.begun.Load(); err == nil && n > 0 {
-					c.note("the first records of %s are not in the database, and not printed: %s", count(n, "machine"), archivedHelp)
+					c.note("the first records of %s are no longer in the database, and were not exported: %s", count(n, "machine"), archivedHelp)
 				}
 				if err == nil {
 					e.noteReaders(ctx)
 				}
 				if lost := e.lost.Load(); err == nil && lost > 0 {
-					err = foundf("%s cannot be read and left out", count(lost, "record"))
+					err = foundf("omitted %s that could not be read", count(lost, "record"))
 				}
 				return err
 			})
@@ -132,7 +133,7 @@ func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
 }
 
 // archivedHelp is the advice about records that precede the start of a log.
-const archivedHelp = "\"compact -undo\" takes back those that are in the archive"
+const archivedHelp = "run \"compact -undo\" to bring back archived records"
 
 // noteReaders warns about each reader of the feed, because its position is meaningless in the
 // database that imports the records.
@@ -144,7 +145,7 @@ func (e *exporter) noteReaders(ctx context.Context) {
 	notes, _ := contents.Notes(ctx) // the export is complete without them
 	for _, note := range notes {
 		if name, ok := strings.CutPrefix(note, "feed/"); ok {
-			e.c.note("after an import the reader %q begins again, with other positions: delete what it has built, or it counts records twice", name)
+			e.c.note("after an import, the feed reader %q starts over with different positions: delete its output, or it will count records twice", name)
 		}
 	}
 }

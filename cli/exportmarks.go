@@ -89,7 +89,7 @@ func (c *exportChecker) checked(lines iter.Seq2[*importedLine, error]) iter.Seq2
 			if last = l.number; err == nil {
 				c.see(l)
 			} else if c.began != 0 && errors.Is(err, errIncomplete) {
-				err = fmt.Errorf("%w: the export that began on line %d is truncated. Export it again", errIncomplete, c.began)
+				err = fmt.Errorf("%w: the export that began on line %d is truncated; export it again", errIncomplete, c.began)
 			}
 			if !yield(l, err) || err != nil {
 				return
@@ -136,9 +136,9 @@ func (c *exportChecker) endOfExport(l *importedLine) error {
 	case began == 0:
 		return errors.New("an export ends here, but its first line is missing: import all of it, " + partialHelp)
 	case l.marks.lines != c.lines:
-		return fmt.Errorf("the export that ends here had %s, and %d are in the input: import it unchanged, %s", count(l.marks.lines, "line"), c.lines, partialHelp)
+		return fmt.Errorf("the export that ends here had %s, but the input has %d: import it unchanged, %s", count(l.marks.lines, "line"), c.lines, partialHelp)
 	case l.marks.lost > 0:
-		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover the machines and export again, or pass -partial to do without them", count(l.marks.lost, "record"))
+		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover the machines and export again, or pass -partial to import without them", count(l.marks.lost, "record"))
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (c *exportChecker) endOfExport(l *importedLine) error {
 // endOfInput returns an error if the input ends within an export or within a write.
 func (c *exportChecker) endOfInput() error {
 	if c.began != 0 && !c.partial {
-		return fmt.Errorf("the export that began on line %d is truncated: its last line is missing. Export it again, %s", c.began, partialHelp)
+		return fmt.Errorf("the export that began on line %d is truncated: its last line is missing; export it again, %s", c.began, partialHelp)
 	}
 	var cut machineName
 	for name, line := range c.open {

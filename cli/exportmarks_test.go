@@ -96,11 +96,11 @@ func TestImport_Incomplete(t *testing.T) {
 	bad := []string{strings.Replace(ab[5], "paid", "payed", 1)}
 	type input struct{ text, says, flag string }
 	inputs := []input{
-		{join(ab[:5]) + ab[5][:20], "line 6: it ends before its last } or ]: the export that began on line 1 is truncated", ""},
-		{join(ab[1:]), "line 1: it is record 2 of purse/a, and the database has 0: the start of the export", ""},
+		{join(ab[:5]) + ab[5][:20], "line 6: unexpected end of JSON: the export that began on line 1 is truncated", ""},
+		{join(ab[1:]), "line 1: this is record 2 of purse/a, but the database has 0: the start of the export", ""},
 		{join(ab[:2], ab[3:]), "line 3: record 4 of purse/a follows record 2: lines of the export are missing", ""},
 		{join(ab[4:]), "line 2: an export ends here, but its first line is missing", ""},
-		{join(ab[:2], ab[4:]), "line 4: the export that ends here had 6 lines, and 4 are in the input", ""},
+		{join(ab[:2], ab[4:]), "line 4: the export that ends here had 6 lines, but the input has 4", ""},
 		{join(ab[:4], cd), "line 5: another export begins here, and the one that began on line 1 is truncated", ""},
 		{join(cd, ab[:4]), "line 10: the export that began on line 7 is truncated", ""},
 		{join(ab[:5], bad), `line 6: kind "purse" has no event "payed"`, ""},
@@ -156,7 +156,7 @@ func TestImport_Pieces(t *testing.T) {
 	assert.Zero(t, code, errs)
 	code, _, errs = withPurses(t, "", "import", "new.db", "-partial", "-map", "map.json")
 	assert.Equal(t, 2, code)
-	assert.Contains(t, errs, "-partial is for exports, and -map for")
+	assert.Contains(t, errs, "-partial (for exports) and -map (for the logs of other programs) cannot be combined")
 }
 
 // TestImport_Killed kills an import that has read one half of a transaction and many records after
@@ -189,7 +189,7 @@ func TestImport_Killed(t *testing.T) {
 
 	code, out, errs := withPurses(t, lines, "import", to)
 	require.Zero(t, code, errs)
-	assert.Equal(t, "5,003 records of 3 machines imported, 0 there already\n", out)
+	assert.Equal(t, "5,003 records of 3 machines imported, 0 already present\n", out)
 	assert.Len(t, must(os.ReadDir(dir)), 1, "the copy of the killed import is removed")
 }
 

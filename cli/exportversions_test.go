@@ -264,7 +264,7 @@ func TestImport_NewerMachine(t *testing.T) {
 	within(t, from, chests, func(s *savepoint.Store[chest]) { must(s.Append(t.Context(), "a", earned{10})) })
 	code, _, errs := runAs(t, tins, good(t, "export", from), "import", to)
 	assert.Equal(t, 3, code)
-	assert.Regexp(t, "line 1: this program cannot compute the latest state of purse/a: .* version 2.0.0, this program has 1.0.0", errs)
+	assert.Regexp(t, "line 1: this binary cannot compute the latest state of purse/a: .* version 2.0.0, this program has 1.0.0", errs)
 	assert.NoFileExists(t, to)
 }
 
@@ -283,7 +283,7 @@ func TestExport_RenamedKind(t *testing.T) {
 	})
 	code, _, errs := runAs(t, renamed, good(t, "export", path), "import", filepath.Join(t.TempDir(), "new.db"))
 	assert.Equal(t, 3, code)
-	assert.Contains(t, errs, `the kind "purse" (if the kind was renamed, list this name in Kind.FormerNames)`)
+	assert.Contains(t, errs, `Go types of kind "purse" (if the kind was renamed, list this name in Kind.FormerNames)`)
 }
 
 // TestImport_DocumentVersions imports documents of several versions without their program.

@@ -261,5 +261,5 @@ func (x *external) verdict() error {
 	if len(x.Missing) == 0 {
 		return nil
 	}
-	return foundf("keys or archived records of %s are missing: unless they were purged since, bring back the key store or the archive", count(len(x.Missing), "machine"))
+	return foundf("keys or archived records of %s are missing: unless they were purged since, restore the key store or the archive", count(len(x.Missing), "machine"))
 }

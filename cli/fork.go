@@ -12,22 +12,23 @@ import (
 
 func forkVerb() *verb {
 	var at moment
-	return &verb{name: "fork", args: "<file.db> <machine> <new-id>", group: changes, about: "begin a new machine with the state of another one", opens: true,
+	return &verb{name: "fork", args: "<file.db> <machine> <new-id>", group: changes, about: "create a machine from the state of another", opens: true,
 		text: `
-Begin a new machine with the state that another one has, or had at a moment. The
-other one stays as it is. It needs the program's types; those of package
-document are known.`,
-		flags: func(f *flag.FlagSet) { f.Var(&at, "at", "the `moment`: "+momentHelp) },
+Create a new machine from the current state of another machine, or from its
+state at an earlier point in time. The original is not changed.
+
+Requires your kind's Go types; those of package document are built in.`,
+		flags: func(f *flag.FlagSet) { f.Var(&at, "at", "fork at this `point` in time: "+momentHelp) },
 		run: func(ctx context.Context, c *call) error {
 			return c.change(ctx, func(d *database, head savepoint.Head, _ machines) (string, error) {
 				if there, _, err := headOf(ctx, d.DB, head.Kind, c.args[2]); err == nil && there.Seq > 0 && !there.Deleted {
-					return "", fmt.Errorf("there is a machine %s/%s already: name another id", head.Kind, c.args[2])
+					return "", fmt.Errorf("machine %s/%s already exists: choose another ID", head.Kind, c.args[2])
 				}
 				from, err := d.stateAt(ctx, head, &at)
 				if err != nil {
 					return "", err
 				}
-				return fmt.Sprintf("%s/%s begins with the state of %s after record %d.", head.Kind, c.args[2], head.ID, from.Seq), nil
+				return fmt.Sprintf("%s/%s will be created from the state of %s after record %d.", head.Kind, c.args[2], head.ID, from.Seq), nil
 			}, func(head savepoint.Head, m machines) error {
 				made, err := m.Fork(ctx, head.ID, at.point(), c.args[2], savepoint.By(record.ActorAdmin))
 				if err != nil {

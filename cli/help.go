@@ -9,8 +9,8 @@ import (
 )
 
 func helpVerb() *verb {
-	return &verb{name: "help", args: "[verb...]", group: others, about: "what the verbs do", plain: true,
-		text: "Print all verbs, or what one of them does.",
+	return &verb{name: "help", args: "[command...]", group: others, about: "show help for a command", plain: true,
+		text: "List all commands, or show the description and flags of one command.",
 		run: func(_ context.Context, c *call) error {
 			if len(c.args) == 0 {
 				c.printHelp(c.out)
@@ -21,7 +21,7 @@ func helpVerb() *verb {
 			}
 			v, rest, err := findVerb(c.args)
 			if err == nil && len(rest) > 0 {
-				err = wrongf("there is no verb %q", strings.Join(c.args, " "))
+				err = wrongf("unknown command %q", strings.Join(c.args, " "))
 			}
 			if err != nil {
 				return err
@@ -33,7 +33,7 @@ func helpVerb() *verb {
 
 // printHelp prints the list of all commands.
 func (c *call) printHelp(w io.Writer) {
-	fmt.Fprintf(w, "usage: %s <verb> [flags] <file.db> [arguments]\n", c.name)
+	fmt.Fprintf(w, "usage: %s <command> [flags] <file.db> [arguments]\n", c.name)
 	all := verbs()
 	for _, group := range groups {
 		fmt.Fprintf(w, "\n%s:\n", group)
@@ -44,8 +44,8 @@ func (c *call) printHelp(w io.Writer) {
 		}
 	}
 	fmt.Fprintf(w, `
-"%s help <verb>" has its flags, which may follow the arguments too.
-Exit codes: 0 good, 1 found something bad, 2 wrong use, 3 could not.
+Run "%s help <command>" for details. Flags may also follow the arguments.
+Exit status: 0 success, 1 problems found, 2 usage error, 3 command failed.
 `, c.name)
 }
 

@@ -59,7 +59,7 @@ func TestHiddenIDs(t *testing.T) {
 		prints("query games.db -event won -n 5", "game-", 5)
 		prints("tail games.db -n 5", "game-", 5)
 		prints("stats games.db", "300 machines", 1)
-		prints("check games.db", ": 0 damaged", 1)
+		prints("check games.db", ": 0 corrupt", 1)
 		prints("verify games.db", "verified 300 machines", 1)
 		prints("learn games.db -yes", "300 machines", 1)
 		prints("export games.db", `"id":"game-`, 2*machines)

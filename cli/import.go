@@ -24,38 +24,40 @@ import (
 
 func importVerb() *verb {
 	mapPath, partial := "", false
-	return &verb{name: "import", args: "<file.db> [records.jsonl]", group: copies, about: "append records that export, or another program, has printed", opens: true,
+	return &verb{name: "import", args: "<file.db> [records.jsonl]", group: copies, about: "import records from an export or another program's log", opens: true,
 		text: `
-Append the records of a file of JSON lines, or of the standard input. The
-database is created if there is none. Each record keeps its time, its actor and
-the rest of its metadata. Records that a machine already has are compared and
-skipped; a machine with another history is an error.
+Append the records in a file of JSON lines, or on standard input. The database
+is created if it does not exist. Each record keeps its time, actor and other
+metadata. Records that a machine already has are compared and skipped; a machine
+with a different history is an error.
 
 An export is imported completely or not at all, so no transaction is ever stored
 in part. The import works on a copy of the file, which needs that much disk
 space. An export that lacks lines is rejected; pass -partial for one that you
-have filtered or split. Check is not called: the records are history.
+have filtered or split. Check is not called, because the records were accepted
+before.
 
-Other lines are new events, and must pass Check. Their import ends at the first
-line that cannot be stored, and names it. The lines before it are stored: fix
-the line and run the same import again. Such a log can come in parts, in their
-order, if its lines have seq or time.
+All other lines are new events, and must pass Check. Their import stops at the
+first line that cannot be stored, and reports it. The lines before it are
+stored: fix the line and run the same import again. Such a log can be imported
+in several parts, in order, if its lines have a seq or a time.
 
-A line needs id and event, and may have all fields that export prints; others
-are refused. Kinds that neither the program nor the file knows are those of
-package document. The file is UTF-8 or UTF-16. A line may have 12 MiB, and 128
-MiB with a whole state: an event may have 1 MiB and a state 64 MiB as they are
-stored, if the program does not set other limits.
+A line requires the fields id and event, and may have any field that "export"
+prints; other fields are rejected. A kind that is unknown to both this binary
+and the file is imported as a kind of package document. The input is UTF-8 or
+UTF-16. A line is limited to 12 MiB, or 128 MiB if it contains a full state.
+Once stored, an event is limited to 1 MiB and a state to 64 MiB, unless the
+application sets other limits.
 
-With -map the file comes from another program: JSON lines of any form, CSV with
-a header row, or chess games in PGN. The mapping file, of at most 1 MiB,
-specifies which records they become. Values are converted to the types of the
-event's fields, and {payload.phase} also reads JSON in a text column. Each
+With -map, the input comes from another program: JSON lines of any structure,
+CSV with a header row, or chess games in PGN. The mapping file, of at most 1
+MiB, specifies which records they become. Values are converted to the types of
+the event's fields, and {payload.phase} also reads JSON in a text column. Each
 game's lines must be in order, oldest first. For an SQLite file, import prints
-the sqlite3 command that converts it. See examples/import in the source of
-savepoint for examples and the fields of a mapping file.`,
+the sqlite3 command that converts it. See examples/import in the savepoint
+repository for examples and the fields of a mapping file.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&mapPath, "map", "", "the mapping `file` for the lines of another program")
+			f.StringVar(&mapPath, "map", "", "convert the input with this mapping `file`")
 			f.BoolVar(&partial, "partial", false, "accept an export that lacks some of its lines")
 		},
 		run: func(ctx context.Context, c *call) error { return runImport(ctx, c, mapPath, partial) }}
@@ -63,7 +65,7 @@ savepoint for examples and the fields of a mapping file.`,
 
 func runImport(ctx context.Context, c *call, mapPath string, partial bool) (failed error) {
 	if partial && mapPath != "" {
-		return wrongf("-partial is for exports, and -map for the logs of other programs: pass one of them")
+		return wrongf("-partial (for exports) and -map (for the logs of other programs) cannot be combined")
 	}
 	i := importer{c: c, names: map[machineName]bool{}}
 	exports := exportChecker{partial: partial}
@@ -124,7 +126,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		i.left++
 	}
 	if i.line == nil { // no database is created for an input without records
-		c.note("there are no records in it")
+		c.note("the input contains no records")
 		i.print()
 		return nil
 	}
@@ -154,7 +156,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 			i.print()
 		}
 		if err == nil && exports.unmarked && !partial {
-			c.note("the export has no marks of its first and last line, so missing lines cannot be detected: either it was filtered or cut at both ends, or release 0.2.0 or earlier made it")
+			c.note("the export's first and last lines are not marked, so missing lines cannot be detected: either it was filtered or cut at both ends, or it comes from release 0.2.0 or earlier")
 		}
 		return err
 	})
@@ -296,7 +298,7 @@ func (i *importer) unreadable() error {
 	if first == nil {
 		return nil
 	}
-	return fmt.Errorf("line %d: this program cannot compute the latest state of %s/%s: %w", first.last, first.named(), first.id, first.unknown)
+	return fmt.Errorf("line %d: this binary cannot compute the latest state of %s/%s: %w", first.last, first.named(), first.id, first.unknown)
 }
 
 // failed adds the line number to an error, unless the error is about the entire input.
@@ -461,12 +463,12 @@ func (i *importer) explained(m *importedMachine, l *importedLine, err error) err
 	case !m.typed && (near == "" || l.History):
 		return err
 	case slices.Contains(events, l.Name):
-		return fmt.Errorf("the data of the event is wrong: %v", err) // without the advice of ErrBadEvent
+		return fmt.Errorf("invalid event data: %v", err) // without the advice of ErrBadEvent
 	}
 	if near != "" {
-		near = "is it " + near + "? "
+		near = " (did you mean " + near + "?)"
 	}
-	return fmt.Errorf("kind %q has no event %q: %sit has %s", l.kind, l.Name, near, strings.Join(events, ", "))
+	return fmt.Errorf("kind %q has no event %q%s; its events are %s", l.kind, l.Name, near, strings.Join(events, ", "))
 }
 
 func (i *importer) print() {
@@ -475,15 +477,15 @@ func (i *importer) print() {
 		c.printJSON(map[string]int{"machines": len(i.names), "records": i.records, "passed_over": i.passed, "left_out": i.left})
 		return
 	}
-	fmt.Fprintf(c.out, "%s of %s imported, %s there already\n", count(i.records, "record"), count(len(i.names), "machine"), thousands(i.passed))
+	fmt.Fprintf(c.out, "%s of %s imported, %s already present\n", count(i.records, "record"), count(len(i.names), "machine"), thousands(i.passed))
 	if i.left > 0 {
-		fmt.Fprintf(c.out, "%s left out, as the mapping says\n", count(i.left, "line"))
+		fmt.Fprintf(c.out, "%s skipped by the mapping\n", count(i.left, "line"))
 	}
 	if i.drawn > 0 {
-		c.note("the file does not have the random numbers of %s: an older version has exported it. they are drawn again", count(i.drawn, "record"))
+		c.note("the input lacks the random seeds of %s, because an older release exported it; new seeds were generated", count(i.drawn, "record"))
 	}
 	if i.unread > 0 {
-		c.note("%s could not be compared with the file, as they are not in the database any more: %s", count(i.unread, "record"), archivedHelp)
+		c.note("%s could not be compared with the input, because they are no longer in the database: %s", count(i.unread, "record"), archivedHelp)
 	}
 }
 

@@ -93,22 +93,22 @@ var badLines = []struct {
 	{"a rule", "more than 100 coins", func(l string) string { return strings.Replace(l, `"data":{"Coins":`, `"data":{"Coins":1000`, 1) }},
 	{"too large", "too large", func(l string) string { return strings.Replace(l, "a note", strings.Repeat("x", 1<<20), 1) }},
 	{"too long", "longer than", func(l string) string { return strings.Replace(l, "a note", strings.Repeat("x", 13<<20), 1) }},
-	{"cut", "it ends before its last }", func(l string) string { return l[:len(l)/2+1] }},
-	{"two objects", "follows the first value", func(l string) string { return l + l }},
-	{"an old Mac", "follows the first value", func(l string) string { return l + "\r" + l }},
+	{"cut", "unexpected end of JSON", func(l string) string { return l[:len(l)/2+1] }},
+	{"two objects", "after the first value", func(l string) string { return l + l }},
+	{"an old Mac", "after the first value", func(l string) string { return l + "\r" + l }},
 	{"Latin-1", "not UTF-8", func(l string) string { return strings.Replace(l, "a note", "f\xFCnf", 1) }},
-	{"half a character", "half a character", func(l string) string { return strings.Replace(l, "a note", `\ud83c`, 1) }},
-	{"an unknown field", `the field "player" is unknown`, func(l string) string { return strings.Replace(l, `"actor"`, `"player"`, 1) }},
+	{"an unpaired surrogate", "unpaired UTF-16 surrogate", func(l string) string { return strings.Replace(l, "a note", `\ud83c`, 1) }},
+	{"an unknown field", `unknown field "player"`, func(l string) string { return strings.Replace(l, `"actor"`, `"player"`, 1) }},
 	{"an unknown field of the event", "Coin", func(l string) string { return strings.Replace(l, `"Note"`, `"Coin"`, 1) }},
-	{"a field twice", "twice", func(l string) string { return strings.Replace(l, `"Note"`, `"Coins":1,"Note"`, 1) }},
+	{"a field twice", "duplicate field", func(l string) string { return strings.Replace(l, `"Note"`, `"Coins":1,"Note"`, 1) }},
 	{"an unknown event", "no event", func(l string) string { return strings.Replace(l, `"paid"`, `"payed"`, 1) }},
 	{"an unknown origin", "use user, system", func(l string) string { return strings.Replace(l, `"actor"`, `"origin":"User","actor"`, 1) }},
 	{"a number as an id", "id is 5: put it in quotes", func(l string) string { return regexp.MustCompile(`"id":"."`).ReplaceAllString(l, `"id":5`) }},
-	{"a number in quotes", `seq is "1": use a whole number`, func(l string) string { return regexp.MustCompile(`"seq":\d+`).ReplaceAllString(l, `"seq":"1"`) }},
-	{"no time", "time is wrong", func(l string) string { return strings.Replace(l, "T08:", "T88:", 1) }},
-	{"a list", "it is a list", func(l string) string { return "[" + l + "]" }},
-	{"several lines", `"jq -c ." puts it into one`, func(l string) string { return strings.ReplaceAll(l, ",", ",\n") }},
-	{"a gap", "is missing|import those between first|initial belongs to record 1", func(l string) string { return regexp.MustCompile(`"seq":`).ReplaceAllString(l, `"seq":9`) }},
+	{"a number in quotes", `seq is "1": use a non-negative integer`, func(l string) string { return regexp.MustCompile(`"seq":\d+`).ReplaceAllString(l, `"seq":"1"`) }},
+	{"no time", "time is invalid", func(l string) string { return strings.Replace(l, "T08:", "T88:", 1) }},
+	{"a list", "it is an array", func(l string) string { return "[" + l + "]" }},
+	{"several lines", `use "jq -c ." to put it on one`, func(l string) string { return strings.ReplaceAll(l, ",", ",\n") }},
+	{"a gap", "(is|are) missing|import the records in between first|initial is allowed only on record 1", func(l string) string { return regexp.MustCompile(`"seq":`).ReplaceAllString(l, `"seq":9`) }},
 }
 
 // TestImport_EndsAtTheBadLine spoils one line of a random file after the other. Each import names
@@ -134,7 +134,7 @@ func TestImport_EndsAtTheBadLine(t *testing.T) {
 			assert.Regexp(t, regexp.MustCompile(bad.says), errs, bad.name)
 			assert.Less(t, len(errs), 1000, bad.name)
 			if out != "" { // else it was the first line
-				assert.Regexp(t, fmt.Sprintf("^%d records? of . machines? imported, %d there already\n$", at-stored, stored), out, bad.name)
+				assert.Regexp(t, fmt.Sprintf("^%d records? of . machines? imported, %d already present\n$", at-stored, stored), out, bad.name)
 			}
 			stored = at
 			at += rng.IntN(4)
@@ -156,12 +156,12 @@ func TestImport_AnotherHistory(t *testing.T) {
 	require.Zero(t, code, errs)
 	there := exportOf(t, path)
 	for says, change := range map[string][2]string{
-		"begins with another state: it has other data: Born": {`"Born":7`, `"Born":8`},
-		"is of 2026-12-21 08:":                               {"T08:", "T09:"},
-		`has the actor "ann", and not "bob"`:                 {"ann", "bob"},
-		"has other data: Note":                               {"a note", "another note"},
-		"is the event paid, and not rolled":                  {`"paid","data":{"Coins":`, `"rolled","data":{"C":`},
-		`has the correlation "", and not "request"`:          {`"actor"`, `"correlation":"request","actor"`},
+		"starts from a different state, which has different data: Born": {`"Born":7`, `"Born":8`},
+		"has the time 2026-12-21 08:":                               {"T08:", "T09:"},
+		`has actor "ann", not "bob"`:                 {"ann", "bob"},
+		"has different data: Note":                               {"a note", "another note"},
+		"is the event paid, not rolled":                  {`"paid","data":{"Coins":`, `"rolled","data":{"C":`},
+		`has correlation "", not "request"`:          {`"actor"`, `"correlation":"request","actor"`},
 	} {
 		at := rng.IntN(10)
 		for !strings.Contains(lines[at], change[0]) {
@@ -172,7 +172,7 @@ func TestImport_AnotherHistory(t *testing.T) {
 		code, _, errs := withPurses(t, strings.Join(other, "\n"), "import", path)
 		assert.Equal(t, 3, code, says)
 		assert.Contains(t, errs, fmt.Sprintf("line %d: ", at+1))
-		assert.Contains(t, errs, "is there with another history")
+		assert.Contains(t, errs, "already exists with a different history")
 		assert.Contains(t, errs, says)
 		assert.Equal(t, there, exportOf(t, path), says)
 	}
@@ -253,7 +253,7 @@ func TestExport_Purses(t *testing.T) {
 	lines := exportOf(t, from)
 	code, out, errs := withPurses(t, lines, "import", to)
 	require.Zero(t, code, errs)
-	assert.Equal(t, "7 records of 2 machines imported, 0 there already\n", out)
+	assert.Equal(t, "7 records of 2 machines imported, 0 already present\n", out)
 	assert.Empty(t, errs)
 	assert.Equal(t, lines, exportOf(t, to))
 	code, _, errs = withPurses(t, lines, "import", to)
@@ -278,7 +278,7 @@ func TestExport_Purses(t *testing.T) {
 	old := regexp.MustCompile(`,"seed":"[^"]*"`).ReplaceAllString(lines, "")
 	code, _, errs = withPurses(t, old, "import", filepath.Join(dir, "old.db"))
 	require.Zero(t, code, errs)
-	assert.Contains(t, errs, "the random numbers of 6 records")
+	assert.Contains(t, errs, "the random seeds of 6 records")
 }
 
 // chest is a purse of version 2: the coins are called gold, and so is the event.
@@ -341,8 +341,8 @@ func TestExport_OlderVersions(t *testing.T) {
 		return positions.ReplaceAllString(out.String(), "")
 	}
 	lines := command("", "export", from)
-	assert.Equal(t, "8 records of 2 machines imported, 0 there already\n", command(lines, "import", to))
-	assert.Equal(t, "0 records of 2 machines imported, 8 there already\n", command(lines, "import", to))
+	assert.Equal(t, "8 records of 2 machines imported, 0 already present\n", command(lines, "import", to))
+	assert.Equal(t, "0 records of 2 machines imported, 8 already present\n", command(lines, "import", to))
 	assert.Equal(t, lines, command("", "export", to))
 	within(t, to, second, func(s *savepoint.Store[chest]) {
 		for id, want := range map[string][]int{"a": {100, 100, 102, 106}, "b": {100, 101, 104, 109, 109, 119}} {
@@ -392,10 +392,10 @@ func TestImport_NextPart(t *testing.T) {
 		from, to int
 		says     string
 	}{
-		{whole, 0, 9, "9 records of 1 machine imported, 0 there already"}, {parts, 0, 3, "3 records of 1 machine imported, 0 there already"},
-		{parts, 3, 5, "2 records of 1 machine imported, 0 there already"}, {parts, 3, 4, "0 records of 1 machine imported, 1 there already"},
-		{parts, 1, 7, "2 records of 1 machine imported, 4 there already"}, {parts, 7, 9, "2 records of 1 machine imported, 0 there already"},
-		{parts, 0, 9, "0 records of 1 machine imported, 9 there already"},
+		{whole, 0, 9, "9 records of 1 machine imported, 0 already present"}, {parts, 0, 3, "3 records of 1 machine imported, 0 already present"},
+		{parts, 3, 5, "2 records of 1 machine imported, 0 already present"}, {parts, 3, 4, "0 records of 1 machine imported, 1 already present"},
+		{parts, 1, 7, "2 records of 1 machine imported, 4 already present"}, {parts, 7, 9, "2 records of 1 machine imported, 0 already present"},
+		{parts, 0, 9, "0 records of 1 machine imported, 9 already present"},
 	} {
 		code, out, errs := withPurses(t, rolls(true, c.from, c.to), "import", c.path)
 		require.Zero(t, code, errs)
@@ -408,8 +408,8 @@ func TestImport_NextPart(t *testing.T) {
 		from, to, code int
 		says           string
 	}{
-		{0, 3, 0, ""}, {3, 5, 3, "line 2: dice/a has 3 records, and the lines up to here are like some of them"},
-		{2, 5, 3, "if the lines are the next part of its log, give them a seq that goes on, or their times"}, {0, 4, 0, "were taken for the records that are like them"},
+		{0, 3, 0, ""}, {3, 5, 3, "line 2: dice/a has 3 records, and the lines up to here look like duplicates of some of them"},
+		{2, 5, 3, "if the lines continue its log, add their times, or seq numbers that continue from it"}, {0, 4, 0, "were treated as duplicates of identical existing records"},
 	} {
 		code, _, errs := withPurses(t, rolls(false, c.from, c.to), "import", path)
 		assert.Equal(t, c.code, code, errs)
@@ -435,16 +435,16 @@ func TestImport_Says(t *testing.T) {
 		code  int
 		says  string
 	}{
-		{append(append([]string(nil), lines[:3]...), lines[2:]...), 0, "6 records of 1 machine imported, 1 there already"},
-		{append(append([]string(nil), lines[:3]...), strings.Replace(lines[2], "ann", "bob", 1)), 3, `line 4: conflict: an earlier line has another record 3 of purse/a, which has the actor "ann", and not "bob"`},
-		{[]string{lines[0], lines[2], lines[1]}, 3, "line 2: record 3 of purse/a follows record 1: what is between them is missing here. If it is in a later line, sort the lines by seq"},
-		{with(3, `"paid"`, `"payed"`), 3, `line 4: kind "purse" has no event "payed": is it paid? it has paid, rolled`},
+		{append(append([]string(nil), lines[:3]...), lines[2:]...), 0, "6 records of 1 machine imported, 1 already present"},
+		{append(append([]string(nil), lines[:3]...), strings.Replace(lines[2], "ann", "bob", 1)), 3, `line 4: conflict: an earlier line has a different record 3 of purse/a, which has actor "ann", not "bob"`},
+		{[]string{lines[0], lines[2], lines[1]}, 3, "line 2: record 3 of purse/a follows record 1: the records between them are missing; if they come later in the input, sort the lines by seq"},
+		{with(3, `"paid"`, `"payed"`), 3, `line 4: kind "purse" has no event "payed" (did you mean paid?); its events are paid, rolled`},
 		{with(2, `"event"`, `"to":"over","event"`), 3, `record 3 is to phase "over", and leads to ""`},
 		{with(2, `"event"`, `"from":"over","event"`), 3, `record 3 is from phase "over", and the machine is in ""`},
 	} {
 		code, out, errs := withPurses(t, strings.Join(c.lines, "\n"), "import", filepath.Join(t.TempDir(), "new.db"))
 		assert.Equal(t, c.code, code, errs)
 		assert.Contains(t, out+errs, c.says)
-		assert.NotContains(t, errs, "call the program")
+		assert.NotContains(t, errs, "run this command from")
 	}
 }

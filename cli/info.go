@@ -17,11 +17,12 @@ import (
 )
 
 func infoVerb() *verb {
-	return &verb{name: "info", args: "<file.db>", group: looks, about: "what a file holds, and how it was left", opens: true,
+	return &verb{name: "info", args: "<file.db>", group: looks, about: "show the status and contents of a database file", opens: true,
 		text: `
-Print which file it is, how it was left, its kinds with their machines, and what
-takes its space. With BACKUP_URL, BACKUP_DIRECTORY or -config it also shows
-which moments the continuous backup contains.`,
+Print a summary of a database file: its identity, whether it was closed cleanly,
+its kinds and machine counts, and its space usage. With BACKUP_URL,
+BACKUP_DIRECTORY or -config, also show the time range that the continuous backup
+covers.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				i, err := infoOf(ctx, c, d)
@@ -132,7 +133,7 @@ func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, 
 	}
 	generations, err := backup.List(ctx, target)
 	if err != nil {
-		return nil, fmt.Errorf("the backup: %w", err)
+		return nil, fmt.Errorf("list the backup: %w", err)
 	}
 	b := &backupInfo{Directory: o.Backup.Directory, URL: withoutSecrets(o.Backup.URL)}
 	if ofAnother(generations, id) {
@@ -166,23 +167,23 @@ func (i *fileInfo) print(c *call) {
 	line("made", "%s%s, format %d", exactly(id.Made), by, id.Format)
 	switch {
 	case i.Server != nil:
-		line("open", "in the process with pid %d, for %v", i.Server.Process, i.Server.Stats.Uptime.Round(time.Second))
+		line("open", "in process %d, for %v", i.Server.Process, i.Server.Stats.Uptime.Round(time.Second))
 		for text := range strings.Lines(i.Server.Health.String()) {
 			line("health", "%s", strings.TrimSpace(text))
 		}
 	case id.Backup:
-		line("backup", "of %s; nobody has written to it", exactly(id.Left))
+		line("backup", "taken %s; not written to since", exactly(id.Left))
 	case i.Clean:
 		line("closed", "%s", exactly(id.Left))
 	default:
-		line("killed", "the program that opened it %s did not close it", exactly(id.Left))
+		line("killed", "opened %s and never closed", exactly(id.Left))
 	}
-	line("history", "%s, %s, newest record at position %s", i.History.ID, count(i.History.Openings, "opening"), thousands(i.History.Position))
-	line("journal", "%s only in it", count(u.Journal.Records, "record"))
+	line("history", "%s, %s, latest record at position %s", i.History.ID, count(i.History.Openings, "opening"), thousands(i.History.Position))
+	line("journal", "%s only in the journal", count(u.Journal.Records, "record"))
 	if b := i.Backup; b != nil && b.Copies == 0 {
 		line("backups", "none in %s that can be restored: there is no full backup yet", cmp.Or(b.URL, b.Directory))
 	} else if b != nil {
-		line("backups", "%s in %s, each moment from %s to %s", count(b.Copies, "full backup"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
+		line("backups", "%s in %s, restorable from %s to %s", count(b.Copies, "full backup"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
 	}
 
 	t := columns{c: c, right: "lrrl"}
@@ -238,10 +239,10 @@ func printBuckets(c *call, u *engine.Usage) {
 		t.row("(free pages)", "", "", size(u.FreePages*u.PageBytes))
 		t.row("(header and lists)", "", "", size(u.SystemPages*u.PageBytes))
 		if reserved := u.Reserved(); reserved > 0 {
-			t.row("(reserved to grow)", "", "", size(reserved))
+			t.row("(preallocated)", "", "", size(reserved))
 		}
 		if moved := u.Moved(); moved != 0 {
-			t.row("(changed meanwhile)", "", "", size(moved))
+			t.row("(changed during scan)", "", "", size(moved))
 		}
 		t.row("(total)", "", "", size(u.FileBytes))
 	}

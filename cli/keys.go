@@ -18,10 +18,11 @@ import (
 )
 
 func keysLsVerb() *verb {
-	return &verb{name: "keys ls", args: "<file.db>", group: mends, about: "which keys a file is encrypted with", opens: true,
+	return &verb{name: "keys ls", args: "<file.db>", group: mends, about: "list the encryption keys that a file uses", opens: true,
 		text: `
-List how much of a file is encrypted with which key. Key 0 is what could be
-encrypted, and is not. A key that is not listed is needed by backups only.`,
+List how much of a file is encrypted with each key. Key 0 stands for data that
+could be encrypted but is not. A key that is not listed is needed only for
+backups.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				use, err := d.KeyUse(ctx)
@@ -48,31 +49,32 @@ func printKeys(c *call, use []engine.KeyUse) {
 }
 
 func keysRotateVerb() *verb {
-	return &verb{name: "keys rotate", args: "<file.db>", group: mends, about: "encrypt a file, or change its key", opens: true, asks: true,
+	return &verb{name: "keys rotate", args: "<file.db>", group: mends, about: "encrypt a file, or rotate its key", opens: true, asks: true,
 		text: `
-Add a new key to the file of keys, and encrypt everything with it. If something
-is encrypted with an older key, or not at all, the newest key is used and none
-is added: so a rotation that was stopped is finished by the next one.
+Add a new key to the key file, and re-encrypt the database with it. If some data
+is still unencrypted or uses an older key, the latest key is used and no key is
+added. An interrupted rotation is therefore completed by the next one.
 
--keys names the file of keys; it is made if it is not there. Keep a copy of it
-where the backups are not: without its keys a database is lost. Old keys stay in
-it, for backups need them. A server needs the new file of keys before it starts.`,
+-keys specifies the key file, which is created if it does not exist. Keep a copy
+of it, separate from your backups: without its keys, the database is lost. Old
+keys stay in the file, because backups need them. Give the server the updated
+key file before you start it.`,
 		run: func(ctx context.Context, c *call) error {
 			path := c.keys
 			if path == "" {
 				path = os.Getenv("ENCRYPTION_KEY_FILE")
 			}
 			if path == "" {
-				return wrongf("keys rotate: name the file of keys with -keys")
+				return wrongf("keys rotate: specify the key file with -keys")
 			}
 			c.keys = path
 			next, err := nextKey(ctx, c, path)
 			if err != nil {
 				return err
 			}
-			what := fmt.Sprintf("%s is encrypted with the newest key of %s.", c.args[0], path)
+			what := fmt.Sprintf("%s will be encrypted with the latest key in %s.", c.args[0], path)
 			if next > 0 {
-				what = fmt.Sprintf("%s gets the key %d, and %s is encrypted with it.", path, next, c.args[0])
+				what = fmt.Sprintf("Key %d will be added to %s, and %s will be encrypted with it.", next, path, c.args[0])
 			}
 			if err := c.confirm(ctx, what); err != nil {
 				return err

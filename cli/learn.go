@@ -18,27 +18,29 @@ import (
 func learnVerb() *verb {
 	var path string
 	var from savepoint.ListOptions
-	return &verb{name: "learn", args: "<file.db> [kind]", group: checks, about: "infer the rules that all states of a kind keep", opens: true, asks: true,
+	return &verb{name: "learn", args: "<file.db> [kind]", group: checks, about: "infer invariants from the histories of a kind", opens: true, asks: true,
 		text: `
 Infer invariants from the histories of a kind, print them, and write them to a
-file that you can edit. "check -rules" finds the states that break them. Read
-the core rules, which come first: conserved totals, values that never repeat,
-numbers that match, and fields that only one event changes.
+file that you can edit. "check -rules" finds the states that violate them.
+Review the core rules, which come first: conserved totals, values that never
+repeat, numbers that match, and fields that only one event changes.
 
 Use several hundred machines. With too few, some rules hold only by chance, and
-a warning tells you how many to use. The command needs your types or your
-running server; the types of package document are built in.`,
+a warning tells you how many to use.
+
+Requires your kind's Go types or your running server; the types of package
+document are built in.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&path, "rules", "rules.json", "the `file` to write")
-			f.StringVar(&from.Prefix, "prefix", "", "only from machines whose id begins with this `text`")
+			f.StringVar(&path, "rules", "rules.json", "write the rules to `file`")
+			f.StringVar(&from.Prefix, "prefix", "", "use only machines whose ID starts with `prefix`")
 		},
 		run: func(ctx context.Context, c *call) error {
 			if _, err := readRules(path); err == nil {
-				if err := c.confirm(ctx, path+" is replaced, with all that was edited in it."); err != nil {
+				if err := c.confirm(ctx, path+" will be overwritten, and any edits to it will be lost."); err != nil {
 					return err
 				}
 			} else if !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%w; it is not replaced: name another file with -rules", err)
+				return fmt.Errorf("%w; not overwriting it: specify another file with -rules", err)
 			}
 			return c.read(ctx, func(d *database) error {
 				kind, err := withStates(ctx, d, c.arg(1))
@@ -70,9 +72,9 @@ func withStates(ctx context.Context, d *database, kind string) (string, error) {
 			kind, names = k.Name, append(names, k.Name)
 		}
 		if len(names) == 0 {
-			return "", fmt.Errorf("%w: the file has none", invariant.ErrTooFew)
+			return "", fmt.Errorf("%w: the file contains no machines", invariant.ErrTooFew)
 		} else if len(names) > 1 {
-			return "", wrongf("name one of the kinds %s", quoted(names))
+			return "", wrongf("the file has several kinds: specify one of %s", quoted(names))
 		}
 	}
 	m, err := d.program.machines(ctx, d.DB, kind)
@@ -192,15 +194,15 @@ func printViolations(ctx context.Context, c *call, d *database, rules *invariant
 	case c.json:
 		list.end()
 	case hidden > 0:
-		fmt.Fprintf(c.out, "and %s more of the same rules: -json prints all\n", thousands(hidden))
+		fmt.Fprintf(c.out, "and %s more violations of the same rules; use -json to list all\n", thousands(hidden))
 	case wrong == 0 && failed == nil:
-		fmt.Fprintf(c.out, "all states of %s keep %s\n", printable(rules.Kind), count(len(rules.Rules), "rule"))
+		fmt.Fprintf(c.out, "all states of %s satisfy %s\n", printable(rules.Kind), count(len(rules.Rules), "rule"))
 	}
 	if wrong > 0 && rules.Warning != "" {
 		c.note("these may be false alarms: %s", rules.Warning)
 	}
 	if wrong > 0 {
-		return errors.Join(foundf("rules are broken in %s", count(wrong, "machine")), failed)
+		return errors.Join(foundf("rules are violated in %s", count(wrong, "machine")), failed)
 	}
 	return failed
 }

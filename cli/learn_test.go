@@ -41,7 +41,7 @@ func TestLearn(t *testing.T) {
 	says(2, "-yes", "learn", path, "-rules", rules)
 	says(0, "from 12 machines", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
 	says(0, ".json\nsavepoint: warning: 12 machines are too few", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
-	says(0, "keep 1 rule", "check", path, "-rules", rules)
+	says(0, "satisfy 1 rule", "check", path, "-rules", rules)
 
 	round(-4)
 	says(1, "and 2 more", "check", path, "-rules", rules)
@@ -52,14 +52,14 @@ func TestLearn(t *testing.T) {
 	assert.Len(t, found, 12)
 
 	require.NoError(t, db.Close())
-	says(3, "it is not replaced", "learn", path, "-rules", path, "-yes")
-	says(3, "does not have the types", "learn", path, "-rules", rules, "-yes")
-	says(3, "does not have the types", "check", path, "-rules", rules)
+	says(3, "not overwriting it", "learn", path, "-rules", path, "-yes")
+	says(3, "does not include the Go types", "learn", path, "-rules", rules, "-yes")
+	says(3, "does not include the Go types", "check", path, "-rules", rules)
 	types = []cli.Option{cli.Kind(scores)}
 	says(0, "", "compact", path, "p0", "-to", "1")
 	says(1, "/p0 at 3: `Points` never falls, but 'won' takes `Points` from 3 to -1", "check", path, "-rules", rules)
 
 	require.NoError(t, os.WriteFile(rules, fmt.Appendf(nil, `{"kind": %q, "rules": [{"rule": %q}]}`, scores.Name, "`Points` is at least 0"), 0o600))
-	says(0, "That state breaks the rule that `Points` is at least 0", "recover", path, "p0", "-to", "3", "-rules", rules, "-dry-run")
+	says(0, "That state violates the rule that `Points` is at least 0", "recover", path, "p0", "-to", "3", "-rules", rules, "-dry-run")
 	says(0, "record 2.\nNothing", "recover", path, "p0", "-to", "2", "-rules", rules, "-dry-run")
 }

@@ -67,7 +67,7 @@ func (l *importedLine) parse(text []byte, limits lineLimits) error {
 			return unknownField(name)
 		}
 		if seen[known] != "" {
-			return fmt.Errorf("it has %s and %s: remove one", seen[known], name)
+			return fmt.Errorf("duplicate fields %s and %s: remove one", seen[known], name)
 		}
 		seen[known] = name
 		if fields[name] == nil {
@@ -83,31 +83,31 @@ func (l *importedLine) parse(text []byte, limits lineLimits) error {
 func unknownField(name string) error {
 	near := settings.Nearest(name, slices.Sorted(maps.Keys(lineFields)))
 	if near != "" {
-		near = "is it " + near + "? "
+		near = " (did you mean " + near + "?)"
 	}
-	return fmt.Errorf("the field %q is unknown: %sa mapping file (-map) reads lines of other forms", name, near)
+	return fmt.Errorf("unknown field %q%s; use a mapping file (-map) for lines in other formats", name, near)
 }
 
 // check rejects a line with missing or conflicting fields.
 func (l *importedLine) check() error {
 	switch {
 	case l.id == "":
-		return errors.New("it has no id")
+		return errors.New(`missing field "id"`)
 	case l.Name == "":
-		return errors.New("it has no event")
+		return errors.New(`missing field "event"`)
 	case l.tail && l.Name != record.Replaced && l.Name != snapshotName:
-		return errors.New("tail belongs to a _replaced or a _snapshot")
+		return errors.New("tail is allowed only on a _replaced or _snapshot event")
 	case l.first != nil && l.Seq > 1:
-		return errors.New("initial belongs to record 1")
+		return errors.New("initial is allowed only on record 1")
 	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // this reason is displayed for a first record, but not stored
 		l.Reason = ""
 	case (l.Revision != 0 || l.RevisionName != "") && l.Name != record.Replaced:
-		return errors.New("revision belongs to a _replaced")
+		return errors.New("revision is allowed only on a _replaced event")
 	case l.Name == snapshotName:
 		l.Snapshot = &record.Snapshot{Version: l.Version, Time: l.Time, Reason: l.Reason, Tags: l.Tags}
 	case l.Name != record.Replaced || l.Reason != baseReason:
 		if l.Snapshot != nil {
-			return errors.New("snapshot belongs to a _replaced with the reason base")
+			return errors.New("snapshot is allowed only on a _replaced event with the reason base")
 		}
 	default:
 		if l.Snapshot == nil { // printed by an older version of export
@@ -212,13 +212,13 @@ func textIn(v any) (string, error) {
 	case bool, int64, uint64, float64:
 		return "", fmt.Errorf("is %v: put it in quotes", textOf(v))
 	}
-	return "", errors.New("has to be a text in quotes")
+	return "", errors.New("must be a string")
 }
 
 func textsIn(v any) (texts []string, err error) {
 	list, ok := v.([]any)
 	if !ok {
-		return nil, errors.New(`has to be a list of texts: ["a", "b"]`)
+		return nil, errors.New(`must be an array of strings, such as ["a", "b"]`)
 	}
 	for _, e := range list {
 		text, err := textIn(e)
@@ -244,7 +244,7 @@ func numberIn(v any) (uint64, error) {
 	if n, ok := v.(int64); ok && n >= 0 {
 		return uint64(n), nil
 	}
-	return 0, fmt.Errorf("is %v: use a whole number, without quotes", shortly(v))
+	return 0, fmt.Errorf("is %v: use a non-negative integer, without quotes", shortly(v))
 }
 
 // durationIn returns a number of microseconds.
@@ -271,10 +271,10 @@ func microsIn(v any) (int64, error) {
 		err = withFormatHelp(err)
 	}
 	if err == nil && !time.UnixMicro(t.UnixMicro()).Equal(t.Truncate(time.Microsecond)) {
-		err = fmt.Errorf("%v cannot be stored: use one within 290,000 years of 1970", v)
+		err = fmt.Errorf("%v cannot be stored: use a time within 290,000 years of 1970", v)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("is wrong: %w", err)
+		return 0, fmt.Errorf("is invalid: %w", err)
 	}
 	return t.UnixMicro(), nil
 }
@@ -282,7 +282,7 @@ func microsIn(v any) (int64, error) {
 func versionIn(v any) (uint64, error) {
 	var major, minor, patch uint16
 	if n, err := fmt.Sscanf(fmt.Sprint(v), "%d.%d.%d", &major, &minor, &patch); n != 3 || err != nil {
-		return 0, fmt.Errorf(`is %v: use a form such as "1.0.0"`, shortly(v))
+		return 0, fmt.Errorf(`is %v: use a version such as "1.0.0"`, shortly(v))
 	}
 	return packVersion(savepoint.V(major, minor, patch)), nil
 }

@@ -59,9 +59,9 @@ func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
 			what += "; CSV and PGN need a mapping file (-map)"
 		}
 		if text[0] == '[' {
-			what = `it is a list: "jq -c .[]" puts its elements into lines`
+			what = `it is an array; use "jq -c .[]" to put each element on its own line`
 		}
-		return nil, fmt.Errorf("it is no JSON object: %s", what)
+		return nil, fmt.Errorf("not a JSON object: %s", what)
 	}
 	r := jsonReader{dialect: d, left: l.eventValues(), perField: l.eventValues()}
 	if len(text) > l.event && wholeState.Match(text[:min(len(text), 64<<10)]) {
@@ -79,9 +79,9 @@ func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
 	}
 	if err != nil {
 		if len(text) < 3 || errors.Is(err, errIncomplete) {
-			return nil, fmt.Errorf(`%w: the input may be truncated; if an object is in several lines, "jq -c ." puts it into one`, err)
+			return nil, fmt.Errorf(`%w: the input may be truncated; if an object spans several lines, use "jq -c ." to put it on one`, err)
 		}
-		return nil, fmt.Errorf("it is no JSON object: %w", err)
+		return nil, fmt.Errorf("not a JSON object: %w", err)
 	}
 	return v.(map[string]any), nil
 }

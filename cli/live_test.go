@@ -69,7 +69,7 @@ func TestLive_Exact(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrNotExist)
 	code, out, _ = run(t, "show", path, "ann", "-at", "3")
 	assert.Equal(t, 3, code, "the file alone does not have the state")
-	assert.Contains(t, out, "3 events from there")
+	assert.Contains(t, out, "3 events after this state")
 }
 
 // TestLive_Tail follows a server while it writes: no record is missing and none comes twice, and

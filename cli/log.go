@@ -12,18 +12,18 @@ func logVerb() *verb {
 	var r savepoint.EventRange
 	var wide bool
 	since, until := timeFlag{}, timeFlag{ahead: true}
-	return &verb{name: "log", args: "<file.db> <machine>", group: looks, about: "what happened to a machine", opens: true,
+	return &verb{name: "log", args: "<file.db> <machine>", group: looks, about: "show the records of a machine", opens: true,
 		text: `
-Print the records of a machine: number, time, event, actor, and what the event
-holds. What the library has stored by itself is in brackets.`,
+Print the records of a machine: seq, time, event name, actor and event data.
+Records that the library wrote itself are shown in brackets.`,
 		flags: func(f *flag.FlagSet) {
-			f.Uint64Var(&r.After, "after", 0, "only records after this `number`")
-			f.Uint64Var(&r.To, "to", 0, "only records up to this `number`")
-			f.Var(&since, "since", "only records from this `time` on, or how long ago it was")
-			f.Var(&until, "until", "only records up to this `time`, or how long ago it was")
-			f.BoolVar(&r.Newest, "newest", false, "the newest first")
-			f.IntVar(&r.Limit, "n", 0, "at most this `many`")
-			f.BoolVar(&wide, "wide", false, "whole lines, with the phases")
+			f.Uint64Var(&r.After, "after", 0, "show only records after this `seq`")
+			f.Uint64Var(&r.To, "to", 0, "show only records up to this `seq`")
+			f.Var(&since, "since", "show only records since this `time` or age (such as 10m)")
+			f.Var(&until, "until", "show only records up to this `time` or age (such as 10m)")
+			f.BoolVar(&r.Newest, "newest", false, "show the latest records first")
+			f.IntVar(&r.Limit, "n", 0, "show at most `n` records")
+			f.BoolVar(&wide, "wide", false, "show phases, and do not truncate lines")
 		},
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
@@ -53,7 +53,7 @@ holds. What the library has stored by itself is in brackets.`,
 				}
 				_, base, err := headOf(ctx, d.DB, head.Kind, head.ID)
 				if base > r.After {
-					c.note("its records up to %s are not in the database: %s", thousands(base), archivedHelp)
+					c.note("the records up to %s are no longer in the database: %s", thousands(base), archivedHelp)
 				}
 				return err
 			})

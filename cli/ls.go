@@ -16,21 +16,21 @@ func lsVerb() *verb {
 	o, since, until := lsOptions{}, timeFlag{}, timeFlag{ahead: true}
 	return &verb{name: "ls", args: "<file.db> [kind]", group: looks, about: "list machines", opens: true,
 		text: `
-List the machines of a file, or of one kind, by name: the phase that each is in,
-the number of its newest record, and when that was written. If the file hides
-its ids (HideIDs), they come in no particular order and -prefix does not work.`,
+List the machines in a file, or those of one kind, sorted by name. Each line
+shows the machine's phase, and the seq and time of its latest record. If the
+file hides IDs (HideIDs), the order is unspecified and -prefix is not supported.`,
 		flags: func(f *flag.FlagSet) {
-			f.IntVar(&o.recent, "recent", 0, "list the `n` machines with the newest records, the newest first")
-			f.StringVar(&o.Prefix, "prefix", "", "only machines whose id begins with this `text`; name the kind too")
-			f.StringVar(&o.Phase, "phase", "", "only machines in this `phase`")
-			f.Var(&since, "since", "only machines written to since this `time`, or how long ago it was")
-			f.Var(&until, "until", "only machines not written to after this `time`, or how long ago it was")
-			f.BoolVar(&o.Deleted, "deleted", false, "deleted machines too")
+			f.IntVar(&o.recent, "recent", 0, "list the `n` most recently written machines, latest first")
+			f.StringVar(&o.Prefix, "prefix", "", "list only machines whose ID starts with `prefix`; requires a kind")
+			f.StringVar(&o.Phase, "phase", "", "list only machines in this `phase`")
+			f.Var(&since, "since", "list only machines written since this `time` or age (such as 10m)")
+			f.Var(&until, "until", "list only machines not written after this `time` or age (such as 10m)")
+			f.BoolVar(&o.Deleted, "deleted", false, "include deleted machines")
 		},
 		run: func(ctx context.Context, c *call) error {
 			o.Since, o.Until = since.Time, until.Time
 			if o.Prefix != "" && c.arg(1) == "" {
-				return wrongf("-prefix needs a kind: %s ls %s <kind>", c.name, c.args[0])
+				return wrongf("-prefix requires a kind: %s ls %s <kind>", c.name, c.args[0])
 			}
 			return c.read(ctx, func(d *database) error { return o.list(ctx, c, d) })
 		}}
@@ -92,7 +92,7 @@ func (p *headPrinter) print(h *savepoint.Head, err error) {
 			phase = "(deleted)"
 		}
 		if err != nil {
-			phase, look = "(damaged) "+err.Error(), red
+			phase, look = "(corrupt) "+err.Error(), red
 		}
 		p.table.styled(look, h.Kind, h.ID, strconv.FormatUint(h.Seq, 10), phase, stamp(h.Updated))
 	}

@@ -89,7 +89,7 @@ func (r *row) reportGaps(strict bool) {
 		switch {
 		case r.isOptional(g.name):
 		case g.zero && strict:
-			r.fail(fmt.Errorf(`it has no value for {%s}, so the event %q would get a zero: correct the line, or list the field in "optional" in the mapping file if zero is right`,
+			r.fail(fmt.Errorf(`no value for {%s}, so the event %q would get a zero: correct the line, or list the field in "optional" in the mapping file if zero is right`,
 				g.name, r.entry.Event))
 		case !slices.ContainsFunc(r.gaps[:i], func(earlier gap) bool { return earlier.name == g.name }):
 			r.lacking[g.name] = cmp.Or(r.lacking[g.name], &tally{})

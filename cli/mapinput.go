@@ -100,9 +100,9 @@ func (p *mapper) readHeader(table *csvfile.Reader) error {
 	}
 	err := table.ReadHeader(columns)
 	if errors.Is(err, csvfile.ErrNoHeader) {
-		err = fmt.Errorf("no CSV header with the mapping's fields is in the first lines: add a row of column names for %s", shorten(braced(p.names), 200))
+		err = fmt.Errorf("the first lines contain no CSV header with the mapping's fields: add a row of column names for %s", shorten(braced(p.names), 200))
 		if p.Form == "" {
-			err = fmt.Errorf("it is no JSON object, and %w", err)
+			err = fmt.Errorf("not a JSON object, and %w", err)
 		}
 	}
 	if err != nil {

@@ -103,7 +103,7 @@ func (r *row) fill(l *importedLine) error {
 		r.setTime(l)
 		t := r.eventType()
 		if t == nil && r.nearKind != "" {
-			return fmt.Errorf("the program has no kind %q: is it %s?", r.Kind, r.nearKind)
+			return fmt.Errorf("this binary has no kind %q; did you mean %s?", r.Kind, r.nearKind)
 		}
 		if _, used := r.unmapped[r.entry]; !used {
 			r.unmapped[r.entry] = unmappedFields(r.entry.Data.any, t)
@@ -112,7 +112,7 @@ func (r *row) fill(l *importedLine) error {
 		r.reportGaps(!codec.DocumentsOnly[t])
 		return r.err
 	}
-	return errors.New("no event of the mapping file is for it: add one, without \"event\" if such lines are to be left out")
+	return errors.New("no entry in the mapping file matches this line: add one, and omit its \"event\" to skip such lines")
 }
 
 // eventType returns the Go type of the row's event, or nil if it is unknown.
@@ -151,9 +151,9 @@ func (r *row) equal(have, want any) bool {
 
 func (r *row) requireID(l *importedLine) {
 	if l.id == "" && r.Form == "pgn" {
-		r.fail(fmt.Errorf(`the game that begins here has nothing for the id %s: give it a head with a tag such as [White "Ann"], which a mapping calls {tags.White}, or remove it if it is text after the end of a game`, r.ID))
+		r.fail(fmt.Errorf(`the game that begins here has no value for the id %s: add a header with a tag such as [White "Ann"] ({tags.White} in a mapping), or remove it if it is text after the end of a game`, r.ID))
 	} else if l.id == "" {
-		r.fail(fmt.Errorf("it has nothing for the id %s", r.ID))
+		r.fail(fmt.Errorf("no value for the id %s", r.ID))
 	}
 }
 
@@ -164,7 +164,7 @@ func (r *row) setSeq(l *importedLine) {
 	text := r.identifier(r.Seq)
 	seq, err := strconv.ParseUint(text, 10, 62)
 	if l.Seq = seq; err != nil || seq == 0 {
-		r.fail(fmt.Errorf("seq %s is no number of a record: it is %s, and must be an integer from 1 up", r.Seq, shortly(text)))
+		r.fail(fmt.Errorf("seq %s is %s, but must be a positive integer", r.Seq, shortly(text)))
 	}
 }
 
@@ -179,7 +179,7 @@ func (r *row) setTime(l *importedLine) {
 	}
 	if name != "" && (v == nil || v == "") {
 		if r.isTable && !r.isOptional(name) { // such as a row of totals
-			r.fail(fmt.Errorf(`it has no value for the time {%s}: remove the row if it is not an event, or list the field in "optional" in the mapping file`, name))
+			r.fail(fmt.Errorf(`no value for the time {%s}: remove the row if it is not an event, or list the field in "optional" in the mapping file`, name))
 		}
 		r.gaps = append(r.gaps, gap{name: name})
 	}

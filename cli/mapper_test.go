@@ -183,7 +183,7 @@ func TestMapping_Conditions(t *testing.T) {
 func TestMapping_MissingFields(t *testing.T) {
 	t.Parallel()
 	const renamed = `{"v":3}` + "\n" + `{"w":5}` + "\n" + `{"w":5}`
-	const zero = "line 2: it has no value for {v}"
+	const zero = "line 2: no value for {v}"
 	checkMapped(t, dataOf, []mappedCase{
 		{mapping: typedData(`{"Int":"{v}"}`), input: renamed, err: zero},
 		{mapping: typedData(`{"Int":"{v}"}`), input: column("NULL"), err: zero},
@@ -198,9 +198,9 @@ func TestMapping_MissingFields(t *testing.T) {
 		{mapping: untypedData + `,"optional":["v"]`, input: renamed},
 		{mapping: untypedData, input: `{"v":null}`},
 		{mapping: untypedData, input: column("1", ""), warning: "{v} was missing on 1 line (first on line 3)"},
-		{mapping: typedData(`{"text":"{v.a}"}`), input: column("NULL"), err: "line 2: it has no value for {v.a}"},
+		{mapping: typedData(`{"text":"{v.a}"}`), input: column("NULL"), err: "line 2: no value for {v.a}"},
 		{mapping: untypedData + `,"time":"{t}"`, input: `{"v":1,"t":20250722}` + "\n" + `{"v":2}`, warning: "{t} was missing on 1 line (first on line 2)"},
-		{mapping: untypedData + `,"time":"{t}"`, input: "v,t\n1,20250722\n2,", err: "line 3: it has no value for the time {t}"},
+		{mapping: untypedData + `,"time":"{t}"`, input: "v,t\n1,20250722\n2,", err: "line 3: no value for the time {t}"},
 		{mapping: untypedData + `,"actor":"{by}"`, input: column("1"), err: "line 1: the header has no column for {by}"},
 		{mapping: untypedData + `,"actor":"{by}","optional":["by"]`, input: "Report\n" + column("1"), warning: "skipped 1 line above the CSV header"},
 	})
@@ -286,7 +286,7 @@ func TestMapping_EventFields(t *testing.T) {
 		typedData(`{"At":{"X":"{v}"},` + rest + `}`):                               `no value for "At.Y", "Int" of the event "move", so zero was stored`,
 		`"kind":"typed","id":"{v}","events":[{"event":"move"}]`:                    `no value for "Bool", "Float", "Int", "Time", "text" of`,
 		typedData(`{"At":{"x":"{v}"}}`):                                            `line 2: the mapping file sets "x" in the event "move", but cli_test.square has only the fields "X", "Y"`,
-		`"kind":"Typed","id":"g","events":[{"event":"move","data":{"Int":"{v}"}}]`: `the program has no kind "Typed": is it typed?`,
+		`"kind":"Typed","id":"g","events":[{"event":"move","data":{"Int":"{v}"}}]`: `this binary has no kind "Typed"; did you mean typed?`,
 	} {
 		got := importMapped(t, mapping, column("1"))
 		assert.Contains(t, got.stderr, want, mapping)
@@ -333,8 +333,8 @@ func TestImport_UnmappedInput(t *testing.T) {
 		`{"id":"a","event":"update","seq":1.0}`:      "1 record of 1 machine imported",
 		`{"id":"a","event":"update","seq":1.5}`:      "seq is 1.5",
 		`{"id":"a","event":"update","time":45860.5}`: "is neither a date",
-		`{"id":"a","event":"Update"}`:                `no event "Update": is it update?`,
-		`{"id":"a","event":"stone"}`:                 "call the program that has the types",
+		`{"id":"a","event":"Update"}`:                `no event "Update" (did you mean update?)`,
+		`{"id":"a","event":"stone"}`:                 "run this command from a binary that includes the kind's types",
 	} {
 		_, out, errs := withPurses(t, input, "import", filepath.Join(t.TempDir(), "new.db"))
 		assert.Contains(t, out+errs, want)

@@ -81,7 +81,7 @@ func readMapping(path string) (*mapping, error) {
 		if err = d.Decode(&m); err != nil {
 			err = mappingError(text, err)
 		} else if rest := bytes.TrimSpace(text[d.InputOffset():]); len(rest) > 0 {
-			err = fmt.Errorf("line %d: something follows the last }: remove it", lineOf(text, len(text)-len(rest)))
+			err = fmt.Errorf("line %d: unexpected text after the last }", lineOf(text, len(text)-len(rest)))
 		} else {
 			err = m.prepare()
 		}
@@ -96,10 +96,10 @@ func readMapping(path string) (*mapping, error) {
 // names.
 func mappingError(text []byte, err error) error {
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return fmt.Errorf("line %d: it is no JSON: %w", lineOf(text, int(e.Offset)-1), err)
+		return fmt.Errorf("line %d: invalid JSON: %w", lineOf(text, int(e.Offset)-1), err)
 	}
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("line %d: %s is a %s, and has to be another value", lineOf(text, int(e.Offset)-1), strings.ToLower(e.Field), e.Value)
+		return fmt.Errorf("line %d: %s has the wrong type (%s)", lineOf(text, int(e.Offset)-1), strings.ToLower(e.Field), e.Value)
 	}
 	if _, field, ok := strings.Cut(err.Error(), "json: unknown field "); ok {
 		where := regexp.MustCompile(regexp.QuoteMeta(field) + `\s*:`).FindIndex(text)
@@ -128,7 +128,7 @@ func (m *mapping) prepare() error {
 		return err
 	}
 	if m.Kind == "" || m.ID == "" || len(m.Events) == 0 {
-		return errors.New("it needs kind, id and events")
+		return errors.New("kind, id and events are required")
 	}
 	if m.TimeTolerance != "" {
 		tolerance, err := timeparse.Duration(m.TimeTolerance)

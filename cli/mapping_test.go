@@ -25,8 +25,8 @@ func good(t *testing.T, args ...string) string {
 func TestImport_Recorded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rooms.db")
 	args := []string{"import", path, mappings + "rooms.jsonl", "-map", mappings + "liaptui.json"}
-	assert.Equal(t, "5 records of 2 machines imported, 0 there already\n", good(t, args...))
-	assert.Equal(t, "0 records of 2 machines imported, 5 there already\n", good(t, args...))
+	assert.Equal(t, "5 records of 2 machines imported, 0 already present\n", good(t, args...))
+	assert.Equal(t, "0 records of 2 machines imported, 5 already present\n", good(t, args...))
 	shown := good(t, "show", path, "A1", "-json")
 	assert.Contains(t, shown, `"seq":4,`)
 	assert.Contains(t, shown, `"updated":"2025-12-21T08:00:09.125Z"`)
@@ -38,13 +38,13 @@ func TestImport_Recorded(t *testing.T) {
 	tail := good(t, "tail", path, "-json", "-n", "9")
 	mixed, again := filepath.Join(t.TempDir(), "mixed.jsonl"), filepath.Join(t.TempDir(), "again.db")
 	require.NoError(t, os.WriteFile(mixed, []byte(tail), 0o600))
-	assert.Equal(t, "5 records of 2 machines imported, 0 there already\n", good(t, "import", again, mixed))
+	assert.Equal(t, "5 records of 2 machines imported, 0 already present\n", good(t, "import", again, mixed))
 	assert.Equal(t, good(t, "show", path, "A1"), good(t, "show", again, "A1"))
 	other := strings.ReplaceAll(tail, "08:00:00.25", "08:00:00.26")
 	require.NoError(t, os.WriteFile(mixed, []byte(other), 0o600))
 	code, _, errs := run(t, "import", again, mixed)
 	assert.Equal(t, 3, code)
-	assert.Contains(t, errs, "room/A1 is there with another history: its record 1 is of 2025-12-21 08:00:00.250000 UTC")
+	assert.Contains(t, errs, "room/A1 already exists with a different history: its record 1 has the time 2025-12-21 08:00:00.250000 UTC")
 }
 
 // TestImport_PGN imports chess games.
@@ -52,8 +52,8 @@ func TestImport_PGN(t *testing.T) {
 	dir := t.TempDir()
 	path, game := filepath.Join(dir, "chess.db"), "1858.??.?? Morphy, Paul - Duke Karl / Count Isouard, round ?"
 	args := []string{"import", path, mappings + "games.pgn", "-map", mappings + "pgn.json"}
-	assert.Equal(t, "58 records of 2 machines imported, 0 there already\n", good(t, args...))
-	assert.Equal(t, "0 records of 2 machines imported, 58 there already\n", good(t, args...))
+	assert.Equal(t, "58 records of 2 machines imported, 0 already present\n", good(t, args...))
+	assert.Equal(t, "0 records of 2 machines imported, 58 already present\n", good(t, args...))
 	assert.Contains(t, good(t, "show", path, game, "-json"), `"move":"17 white Rd8#","phase":"over","ply":33,"result":"1-0",`)
 	log := good(t, "export", path, game)
 	assert.Contains(t, log, `"actor":"Duke Karl / Count Isouard"`)
@@ -64,7 +64,7 @@ func TestImport_PGN(t *testing.T) {
 		"a comment without end":   {"[White \"a\"]\n1. e4 {x", "the file ends before '}'"},
 		"a tag without end":       {"[White \"a", "the tag White does not end"},
 		"a variation without end": {"1. e4 (1. d4 (1. c4)", "a variation does not end"},
-		"one id for two games":    {"1. e4 *\n1. d4 *", "two histories have the same id"},
+		"one id for two games":    {"1. e4 *\n1. d4 *", "two histories may have the same id"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "games.pgn")
@@ -84,14 +84,14 @@ func TestImport_MappingErrors(t *testing.T) {
 	const rest = `"events":[{"if":{"type":"move","to.0":"*"},"event":"update","data":{"Set":{"to":"{to.0}"}}},{"if":{"type":"noise"}}]}`
 	const mapped = `{"kind":"k","id":"{room}","time":"{at}",` + rest
 	for name, c := range map[string]struct{ mapping, lines, want string }{
-		"good":             {mapped, `{"room":7,"type":"move","to":["a"],"at":"2026-12-21T08:00:00Z"}` + "\n" + `{"type":"noise"}`, "1 record of 1 machine imported, 0 there already\n1 line left out"},
-		"no event":         {mapped, "\n" + `{"room":"a","type":"other"}`, "line 2: no event of the mapping file is for it"},
-		"no value":         {mapped, `{"room":"a","type":"move","to":[]}`, "line 1: no event of the mapping file"},
-		"no id":            {mapped, `{"type":"move","to":["a"]}`, "line 1: it has nothing for the id {room}"},
+		"good":             {mapped, `{"room":7,"type":"move","to":["a"],"at":"2026-12-21T08:00:00Z"}` + "\n" + `{"type":"noise"}`, "1 record of 1 machine imported, 0 already present\n1 line skipped"},
+		"no event":         {mapped, "\n" + `{"room":"a","type":"other"}`, "line 2: no entry in the mapping file matches this line"},
+		"no value":         {mapped, `{"room":"a","type":"move","to":[]}`, "line 1: no entry in the mapping file"},
+		"no id":            {mapped, `{"type":"move","to":["a"]}`, "line 1: no value for the id {room}"},
 		"no time":          {mapped, `{"room":"a","type":"move","to":["a"],"at":"soon"}`, "line 1: soon is no time"},
-		"no JSON":          {mapped, `room a`, "line 1: it is no JSON object"},
+		"no JSON":          {mapped, `room a`, "line 1: not a JSON object"},
 		"an unknown field": {`{"kinds":"k"}`, ``, `unknown field "kinds"`},
-		"no kind":          {`{"id":"a",` + rest, ``, "it needs kind, id and events"},
+		"no kind":          {`{"id":"a",` + rest, ``, "kind, id and events are required"},
 		"another form":     {`{"form":"xml","kind":"k","id":"a",` + rest, ``, `form is "xml": use one of "json", "csv", "pgn"`},
 	} {
 		t.Run(name, func(t *testing.T) {

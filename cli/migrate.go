@@ -13,15 +13,17 @@ import (
 func migrateVerb() *verb {
 	var o savepoint.MigrateOptions
 	kind := ""
-	return &verb{name: "migrate", args: "<file.db>", group: changes, about: "bring all machines to the program's version of their kind", opens: true, asks: true,
+	return &verb{name: "migrate", args: "<file.db>", group: changes, about: "migrate machines to the current version of their kind", opens: true, asks: true,
 		text: `
-Bring the machines of all kinds, or of one, to the version that the program has,
-with the program's migrations. The state before is kept. -dry-run prints what
-would change, before a deploy: it migrates copies and writes nothing.`,
+Migrate the machines of all kinds, or of one kind, to the version in this
+binary, using its migrations. The state before the migration is kept.
+
+Use -dry-run before a deployment to see what would change. It migrates copies of
+the states and writes nothing.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&kind, "kind", "", "only machines of this `kind`")
-			f.BoolVar(&o.DryRun, "dry-run", false, "only print what would change")
-			f.StringVar(&o.Reason, "because", "", "the `reason`, which is stored with the records")
+			f.StringVar(&kind, "kind", "", "migrate only machines of this `kind`")
+			f.BoolVar(&o.DryRun, "dry-run", false, "show what would change, without writing anything")
+			f.StringVar(&o.Reason, "because", "", "store this `reason` with the records")
 		},
 		run: func(ctx context.Context, c *call) error {
 			o.Actor = record.ActorAdmin
@@ -60,7 +62,7 @@ would change, before a deploy: it migrates copies and writes nothing.`,
 				err = c.read(ctx, func(d *database) error { return migrate(d.DB) })
 			} else if err = c.writable(ctx); err != nil {
 				return err
-			} else if err = c.confirm(ctx, "Machines of older versions are migrated, and get a record with the new state. An older program cannot read them any more."); err == nil {
+			} else if err = c.confirm(ctx, "Machines of older versions will be migrated, and each will get a record with its new state. Older releases of the application will no longer be able to read them."); err == nil {
 				err = c.write(migrate)
 			}
 			if err != nil {
@@ -84,7 +86,7 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 		if r.DryRun {
 			verb = "can be migrated"
 		}
-		fmt.Fprintf(c.out, "%s: %s of another version than %s, %s %s\n", printable(r.Kind), count(r.Machines, "machine"), r.To, thousands(r.Migrated), verb)
+		fmt.Fprintf(c.out, "%s: %s not at version %s, %s %s\n", printable(r.Kind), count(r.Machines, "machine"), r.To, thousands(r.Migrated), verb)
 		for _, change := range r.Changes {
 			fmt.Fprintf(c.out, "  %s from %s, after record %d\n", printable(change.ID), change.From, change.Seq)
 			for _, d := range change.Differences {
@@ -99,7 +101,7 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 		c.printJSON(migrationsJSON(reports))
 	}
 	if failed > 0 {
-		return foundf("%s be migrated", count(failed, "machine")+" cannot")
+		return foundf("%s cannot be migrated", count(failed, "machine"))
 	}
 	return nil
 }

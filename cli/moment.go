@@ -27,7 +27,7 @@ const momentHelp = "a number, " + timeparse.Help
 // groupedDigits matches a number as the commands print it, such as 1,206.
 var groupedDigits = regexp.MustCompile(`^\d{1,3}(,\d{3})+$`)
 
-var errEmpty = errors.New("it is empty: leave the flag out, or name a moment")
+var errEmpty = errors.New("empty value: specify a point in time, or omit the flag")
 
 // Set implements flag.Value.
 func (m *moment) Set(text string) error {
@@ -131,7 +131,7 @@ func here(t time.Time) string {
 	if _, offset := t.Local().Zone(); offset == 0 {
 		return ""
 	}
-	return ", here " + t.Local().Format("2006-01-02 15:04:05 -0700")
+	return ", local time " + t.Local().Format("2006-01-02 15:04:05 -0700")
 }
 
 // stamp returns a time to the second, in UTC.

@@ -50,7 +50,7 @@ func TestVerbs_Moments(t *testing.T) {
 			}
 			tried++
 			_, err := parse(v, "-"+one.Name, "")
-			require.ErrorContains(t, err, "it is empty", "%s -%s", v.name, one.Name)
+			require.ErrorContains(t, err, "empty value", "%s -%s", v.name, one.Name)
 			_, err = parse(v, "-"+one.Name, later.Add(24*time.Hour).Format(time.RFC3339))
 			if ahead {
 				require.NoError(t, err, "%s -%s", v.name, one.Name)
@@ -89,5 +89,5 @@ func TestMoment_Here(t *testing.T) {
 	time.Local = time.UTC
 	assert.Empty(t, here(at))
 	time.Local = time.FixedZone("", 3600)
-	assert.Equal(t, ", here 2026-12-22 00:50:00 +0100", here(at))
+	assert.Equal(t, ", local time 2026-12-22 00:50:00 +0100", here(at))
 }

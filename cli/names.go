@@ -74,10 +74,10 @@ func (d *database) find(ctx context.Context, name string) (savepoint.Head, error
 	case 1:
 		return found[0], nil
 	case 0:
-		return savepoint.Head{}, fmt.Errorf("%w: there is no machine %q%s", savepoint.ErrNotFound, name, d.longer(ctx, kinds, name))
+		return savepoint.Head{}, fmt.Errorf("%w: no machine %q%s", savepoint.ErrNotFound, name, d.longer(ctx, kinds, name))
 	}
 	slices.Sort(names)
-	return savepoint.Head{}, wrongf("several machines have this name: use %s", strings.Join(names, " or "))
+	return savepoint.Head{}, wrongf("ambiguous machine name: use %s", strings.Join(names, " or "))
 }
 
 // named is like headOf, but ignores a corrupt head. The corruption is reported when the machine is
@@ -104,5 +104,5 @@ func (d *database) longer(ctx context.Context, kinds []savepoint.KindInfo, begin
 	if len(names) == 0 {
 		return ""
 	}
-	return ": is it " + strings.Join(names[:min(3, len(names))], " or ") + "?"
+	return "; did you mean " + strings.Join(names[:min(3, len(names))], " or ") + "?"
 }

@@ -39,7 +39,7 @@ func TestNames(t *testing.T) {
 				continue
 			}
 			several++
-			_, names, ok := strings.Cut(errs, "several machines have this name: use ")
+			_, names, ok := strings.Cut(errs, "ambiguous machine name: use ")
 			require.True(t, ok, errs)
 			names, _, _ = strings.Cut(names, "\n")
 			assert.Contains(t, strings.Split(names, " or "), kind+"//"+id)

@@ -26,16 +26,17 @@ func Picture[S any](draw func(state *S) string) Option {
 
 func pageVerb() *verb {
 	address := "localhost:0"
-	return &verb{name: "page", args: "<file.db>", group: looks, about: "a page that shows any machine at any moment", opens: true, plain: true,
+	return &verb{name: "page", args: "<file.db>", group: looks, about: "browse a database in the web inspector", opens: true, plain: true,
 		text: `
-Serve a page for a browser on this machine, until Ctrl-C: what the database has,
-its machines, and each at any moment. Only the user who calls it is let in.
+Serve the web inspector for a browser on this host, until you press Ctrl-C. It
+shows an overview of the database, its machines, and their states at any point
+in time. Only the user who runs the command has access.
 
-A program that passes its kinds to package cli shows every moment, and so does a
-running server over its admin socket. Otherwise the states are those that are
-stored. A server can start meanwhile, and the page goes on with it.`,
+Rebuilding past states requires your kind's Go types, or a running server with
+an admin socket. Otherwise only the stored states are shown. A server can start
+while the inspector is running; the inspector then reads through that server.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&address, "http", address, "the `address` of the page; port 0 is one that is free")
+			f.StringVar(&address, "http", address, "listen on this `address`; port 0 picks a free port")
 		},
 		run: func(ctx context.Context, c *call) error {
 			l, url, err := listen(address)
@@ -49,7 +50,7 @@ stored. A server can start meanwhile, and the page goes on with it.`,
 			}
 			defer p.close()
 			p.end()
-			fmt.Fprintf(c.out, "%s shows %s until Ctrl-C\n", url, printable(c.args[0]))
+			fmt.Fprintf(c.out, "%s is serving %s; press Ctrl-C to stop\n", url, printable(c.args[0]))
 			if err := c.out.Flush(); err != nil {
 				return err
 			}
@@ -66,11 +67,11 @@ stored. A server can start meanwhile, and the page goes on with it.`,
 func listen(address string) (net.Listener, string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || port == "" {
-		return nil, "", wrongf("page: -http is %q: use localhost:8080, or another port", address)
+		return nil, "", wrongf("page: invalid -http address %q: use a host and port, such as localhost:8080", address)
 	}
 	l, err := net.Listen("tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, "", fmt.Errorf("another program uses %s: name another port with -http, or 0 for any", address)
+		return nil, "", fmt.Errorf("address %s is already in use: choose another port with -http, or 0 for any free port", address)
 	} else if err != nil {
 		return nil, "", err
 	}
@@ -119,7 +120,7 @@ func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	db, err := p.begin()
 	if err != nil {
 		p.c.warn(err.Error())
-		http.Error(w, "the database cannot be opened now: the terminal of the command says why", http.StatusServiceUnavailable)
+		http.Error(w, "cannot open the database; see the command's terminal for the error", http.StatusServiceUnavailable)
 		return
 	}
 	defer p.end()

@@ -34,7 +34,7 @@ func served(t *testing.T, path string, options ...cli.Option) (get func(string) 
 	line, err := bufio.NewReader(r).ReadString('\n')
 	require.NoError(t, err)
 	url, rest, _ := strings.Cut(line, " ")
-	assert.Equal(t, "shows "+path+" until Ctrl-C\n", rest)
+	assert.Equal(t, "is serving "+path+"; press Ctrl-C to stop\n", rest)
 	return func(view string) string {
 			t.Helper()
 			a, err := http.Get(url + view)
@@ -114,8 +114,8 @@ func TestPage_Refused(t *testing.T) {
 		says string
 		args []string
 	}{
-		{3, "another program uses " + l.Addr().String(), []string{path, "-http", l.Addr().String()}},
-		{2, "use localhost:8080", []string{path, "-http", "8080"}},
+		{3, "address " + l.Addr().String() + " is already in use", []string{path, "-http", l.Addr().String()}},
+		{2, "use a host and port, such as localhost:8080", []string{path, "-http", "8080"}},
 		{3, "does not exist", []string{filepath.Join(t.TempDir(), "none.db")}},
 	} {
 		code, _, errs := run(t, append([]string{"page"}, c.args...)...)

@@ -93,12 +93,12 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 		return nil, err
 	}
 	if rest := bytes.TrimSpace(text[r.dec.InputOffset():]); len(rest) > 0 {
-		return nil, fmt.Errorf("%.20q follows the first value: put each in a line of its own", rest)
+		return nil, fmt.Errorf("unexpected %.20q after the first value: put each value on its own line", rest)
 	}
 	return v, halfCharacter(text)
 }
 
-var errIncomplete = errors.New("it ends before its last } or ]")
+var errIncomplete = errors.New("unexpected end of JSON")
 
 func (r *jsonReader) value(depth int) (any, error) {
 	t, err := r.dec.Token()
@@ -106,10 +106,10 @@ func (r *jsonReader) value(depth int) (any, error) {
 		return nil, err
 	}
 	if r.left--; r.left < r.floor {
-		return nil, fmt.Errorf("%w: it has more values than can be stored in a record", savepoint.ErrTooLarge)
+		return nil, fmt.Errorf("%w: more values than a record can store", savepoint.ErrTooLarge)
 	}
 	if depth > deepest {
-		return nil, fmt.Errorf("%w: it is nested deeper than %d levels", savepoint.ErrTooLarge, deepest)
+		return nil, fmt.Errorf("%w: JSON nested deeper than %d levels", savepoint.ErrTooLarge, deepest)
 	}
 	switch t := t.(type) {
 	case json.Number:
@@ -161,7 +161,7 @@ func (r *jsonReader) object(depth int) (any, error) {
 			return nil, err
 		}
 		if _, twice := fields[name]; twice {
-			return nil, fmt.Errorf("it has the field %q twice: remove one", name)
+			return nil, fmt.Errorf("duplicate field %q: remove one", name)
 		}
 		if r.dialect == exportJSON && len(fields) == 0 && strings.HasPrefix(name, "$") && !r.dec.More() {
 			_, err := r.dec.Token()
@@ -222,7 +222,7 @@ func halfCharacter(text []byte) error {
 				continue
 			}
 		}
-		return fmt.Errorf(`\u%04x is half a character: the other half is missing`, c)
+		return fmt.Errorf(`\u%04x is an unpaired UTF-16 surrogate`, c)
 	}
 }
 

@@ -25,10 +25,10 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 	case l.Seq == m.line+1 || l.mapped:
 		at = m.at + 1
 	case l.Name != record.Replaced && !l.AfterGap && l.History:
-		err = fmt.Errorf("record %d of %s/%s follows record %d: lines of the export are missing or out of order. Import it unchanged, or export it again",
+		err = fmt.Errorf("record %d of %s/%s follows record %d: lines of the export are missing or out of order; import it unchanged, or export it again",
 			l.Seq, l.kind, l.id, m.line)
 	case l.Name != record.Replaced && !l.AfterGap:
-		err = fmt.Errorf("record %d of %s/%s follows record %d: what is between them is missing here. If it is in a later line, sort the lines by seq. If it is lost, remove seq from all lines of the machine: their order counts then",
+		err = fmt.Errorf("record %d of %s/%s follows record %d: the records between them are missing; if they come later in the input, sort the lines by seq; if they are lost, remove seq from all of the machine's lines to import them in input order",
 			l.Seq, l.kind, l.id, m.line)
 	default: // after records that were lost or discarded
 		at = m.at + l.Seq - m.line
@@ -60,10 +60,10 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 	case l.mapped && m.had == 0:
 		return 1, nil
 	case l.History:
-		return 0, fmt.Errorf("it is record %d of %s/%s, and the database has %d: the start of the export, or of this machine's lines, is missing. Import the whole export, or its earlier part first",
+		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d: the start of the export, or of this machine's lines, is missing; import the entire export, or its earlier part first",
 			l.Seq, l.kind, l.id, m.had)
 	}
-	return 0, fmt.Errorf("it is record %d of %s/%s, and the database has %d: import those between first, or remove seq from the lines to number them anew",
+	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d: import the records in between first, or remove seq from the lines to renumber them",
 		l.Seq, l.kind, l.id, m.had)
 }
 
@@ -121,14 +121,14 @@ func (i *importer) unsure() error {
 			short = name
 		}
 	}
-	const advice = "if they are the next part of a log, give them a seq that goes on, or their times"
+	const advice = "if they continue a log, add their times, or seq numbers that continue from it"
 	if short.id != "" {
 		m := i.seen[short]
-		return fmt.Errorf("line %d: %s/%s has %d records, and the lines up to here are like some of them: nothing of them was stored. They have neither seq nor times that tell them apart: %s",
+		return fmt.Errorf("line %d: %s/%s has %d records, and the lines up to here look like duplicates of some of them, so none was stored (no seq or time tells them apart): %s",
 			m.last, short.kind, short.id, m.had, advice)
 	}
 	if alike > 0 {
-		i.c.note("the lines of %s have neither seq nor times that tell them apart, and were taken for the records that are like them: %s", count(alike, "machine"), advice)
+		i.c.note("the lines of %s were treated as duplicates of identical existing records, because no seq or time tells them apart: %s", count(alike, "machine"), advice)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLin
 	case !known:
 		return errTwice(l)
 	case differs != "":
-		return fmt.Errorf("%w: an earlier line has another record %d of %s/%s, which %s: two histories have the same id", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
+		return fmt.Errorf("%w: an earlier line has a different record %d of %s/%s, which %s: two histories have the same id", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
 	}
 	i.passed++
 	return nil
@@ -157,7 +157,7 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLin
 func errTwice(l *importedLine) error {
 	advice := "remove one of the lines"
 	if l.mapped {
-		advice = "put a field into the id of the mapping file that tells them apart, or remove one if they are the same"
+		advice = "add a field that tells them apart to the id in the mapping file, or remove one if they are duplicates"
 	}
-	return fmt.Errorf("%w: an earlier line is record %d of %s/%s, too, as if two histories have the same id: %s", savepoint.ErrConflict, l.Seq, l.kind, l.id, advice)
+	return fmt.Errorf("%w: an earlier line is also record %d of %s/%s, so two histories may have the same id: %s", savepoint.ErrConflict, l.Seq, l.kind, l.id, advice)
 }

@@ -96,7 +96,7 @@ func (p *progress) line(took time.Duration, bar bool) string {
 		return fmt.Sprintf("%s, %v", p.text(done), took.Round(time.Second))
 	}
 	rate := p.rate(mark{took, done})
-	text := fmt.Sprintf("%s, %s a second", p.text(done), p.text(int64(rate)))
+	text := fmt.Sprintf("%s, %s per second", p.text(done), p.text(int64(rate)))
 	if total <= 0 {
 		return text
 	}

@@ -25,11 +25,11 @@ func TestProgress_Line(t *testing.T) {
 		want        string
 	}{
 		{"machine", 0, 100, 3 * time.Second, true, "3s"},
-		{"machine", 25, 100, 10 * time.Second, true, "[=====               ] 25 machines, 2 machines a second, 30s left"},
-		{"machine", 25, 100, 10 * time.Second, false, "25 %: 25 machines, 2 machines a second, 30s left"},
-		{"machine", 300, 100, 10 * time.Second, false, "100 %: 300 machines, 30 machines a second, 0s left"},
-		{"record", 25_000, 0, 10 * time.Second, true, "25,000 records, 2,500 records a second"},
-		{"", 3 << 30, 4 << 30, time.Minute, true, "[===============     ] 3.00 GiB, 51.2 MiB a second, 20s left"},
+		{"machine", 25, 100, 10 * time.Second, true, "[=====               ] 25 machines, 2 machines per second, 30s left"},
+		{"machine", 25, 100, 10 * time.Second, false, "25 %: 25 machines, 2 machines per second, 30s left"},
+		{"machine", 300, 100, 10 * time.Second, false, "100 %: 300 machines, 30 machines per second, 0s left"},
+		{"record", 25_000, 0, 10 * time.Second, true, "25,000 records, 2,500 records per second"},
+		{"", 3 << 30, 4 << 30, time.Minute, true, "[===============     ] 3.00 GiB, 51.2 MiB per second, 20s left"},
 	} {
 		p := progress{noun: test.noun}
 		p.set(test.done, test.total)
@@ -60,8 +60,8 @@ func TestProgress_Rate(t *testing.T) {
 		}
 		p.line(time.Duration(second)*time.Second, true)
 	}
-	assert.Contains(t, p.line(40*time.Second, false), ", 10 bytes a second, 2h13m0s left")
-	assert.Contains(t, p.line(time.Minute, false), "0 bytes a second", "and no time left")
+	assert.Contains(t, p.line(40*time.Second, false), ", 10 bytes per second, 2h13m0s left")
+	assert.Contains(t, p.line(time.Minute, false), "0 bytes per second", "and no time left")
 }
 
 // TestProgress_CountedTarget: of a continuous backup it is known how much there is to read, as soon
@@ -82,7 +82,7 @@ func TestProgress_CountedTarget(t *testing.T) {
 	read()
 	assert.Equal(t, "1,000 bytes, 1s", p.line(time.Second, false), "it looks for the moment")
 	target.Expect(3)
-	assert.Equal(t, "25 %: 1,000 bytes, 1,000 bytes a second, 3s left", p.line(time.Second, false))
+	assert.Equal(t, "25 %: 1,000 bytes, 1,000 bytes per second, 3s left", p.line(time.Second, false))
 	read()
-	assert.Contains(t, p.line(2*time.Second, false), "50 %: 2.0 KiB, 1,000 bytes a second, 2s left")
+	assert.Contains(t, p.line(2*time.Second, false), "50 %: 2.0 KiB, 1,000 bytes per second, 2s left")
 }

@@ -8,17 +8,17 @@ import (
 )
 
 func purgeVerb() *verb {
-	return &verb{name: "purge", args: "<file.db> <machine>", group: changes, about: "remove a machine for good", opens: true, asks: true,
+	return &verb{name: "purge", args: "<file.db> <machine>", group: changes, about: "permanently delete a machine and its history", opens: true, asks: true,
 		text: `
-Remove a machine with its whole history: from the file, the mirrors and the
-archive. Nothing brings it back but a backup; that of an erasable kind cannot be
-read any more either. "export" prints a machine first. It needs the program's
-types; those of package document are known.
+Permanently delete a machine and its entire history from the file, the mirrors
+and the archive. It can then be restored only from a backup, and a machine of an
+erasable kind becomes unreadable in backups too. To keep a copy, run "export"
+first. The deleted bytes remain in the file's free space until you run "vacuum".
 
-Its bytes stay in free space of the file until "vacuum".`,
+Requires your kind's Go types; those of package document are built in.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.change(ctx, func(_ *database, head savepoint.Head, _ machines) (string, error) {
-				return fmt.Sprintf("%s/%s is removed, with its %s.", head.Kind, head.ID, count(head.Seq, "record")), nil
+				return fmt.Sprintf("%s/%s and its %s will be permanently deleted.", head.Kind, head.ID, count(head.Seq, "record")), nil
 			}, func(head savepoint.Head, m machines) error {
 				if err := m.Purge(ctx, head.ID); err != nil {
 					return err
@@ -26,7 +26,7 @@ Its bytes stay in free space of the file until "vacuum".`,
 				if c.json {
 					c.printJSON(map[string]any{"kind": head.Kind, "id": head.ID, "purged": true})
 				} else {
-					fmt.Fprintf(c.out, "%s/%s is removed\n", printable(head.Kind), printable(head.ID))
+					fmt.Fprintf(c.out, "%s/%s was purged\n", printable(head.Kind), printable(head.ID))
 				}
 				return nil
 			})

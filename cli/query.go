@@ -16,32 +16,33 @@ func queryVerb() *verb {
 	var q savepoint.Query
 	since, until := timeFlag{}, timeFlag{ahead: true}
 	var wide bool
-	return &verb{name: "query", args: "<file.db>", group: looks, about: "find records of all machines", opens: true,
+	return &verb{name: "query", args: "<file.db>", group: looks, about: "search the records of all machines", opens: true,
 		text: `
-Find records by what they say, in the order in which they were written. A record
-is printed if it matches all flags. With -json the array has the records.`,
+Search the records of all machines, and print those that match all of the given
+flags, in the order in which they were written. With -json, the output is an
+array of records.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&q.Kind, "kind", "", "of machines of this `kind`")
-			f.StringVar(&q.Name, "event", "", "with this `event`")
-			f.StringVar(&q.Action, "action", "", "transitions of a document kind with this `action`")
-			f.StringVar(&q.Actor, "actor", "", "made by this `actor`")
-			f.StringVar(&q.From, "from", "", "that begin in this `phase`")
-			f.StringVar(&q.To, "to", "", "that end in this `phase`")
-			f.StringVar(&q.Correlation, "correlation", "", "with this correlation `id`; reads the whole file")
-			f.StringVar(&q.Tag, "tag", "", "with this `tag`; reads the whole file")
-			f.Func("origin", "of this `origin`: user, system, timeout, recovery or admin", func(text string) error {
+			f.StringVar(&q.Kind, "kind", "", "match machines of this `kind`")
+			f.StringVar(&q.Name, "event", "", "match events with this `name`")
+			f.StringVar(&q.Action, "action", "", "match transitions of a document kind with this `action`")
+			f.StringVar(&q.Actor, "actor", "", "match records written by this `actor`")
+			f.StringVar(&q.From, "from", "", "match records that start in this `phase`")
+			f.StringVar(&q.To, "to", "", "match records that end in this `phase`")
+			f.StringVar(&q.Correlation, "correlation", "", "match this correlation `id` (scans the entire file)")
+			f.StringVar(&q.Tag, "tag", "", "match this `tag` (scans the entire file)")
+			f.Func("origin", "match this `origin`: user, system, timeout, recovery or admin", func(text string) error {
 				i := slices.IndexFunc(origins, func(o savepoint.Origin) bool { return o.String() == text })
 				if i < 0 {
-					return errors.New("it is none of user, system, timeout, recovery and admin")
+					return errors.New("must be user, system, timeout, recovery or admin")
 				}
 				q.Origin = origins[i]
 				return nil
 			})
-			f.Var(&since, "since", "from this `time` on, or how long ago it was")
-			f.Var(&until, "until", "up to this `time`, or how long ago it was")
-			f.BoolVar(&q.Newest, "newest", false, "the newest first")
-			f.IntVar(&q.Limit, "n", 100, "at most this `many`; 0 = all")
-			f.BoolVar(&wide, "wide", false, "whole lines, with the phases")
+			f.Var(&since, "since", "match records since this `time` or age (such as 10m)")
+			f.Var(&until, "until", "match records up to this `time` or age (such as 10m)")
+			f.BoolVar(&q.Newest, "newest", false, "show the latest records first")
+			f.IntVar(&q.Limit, "n", 100, "show at most `n` records, or all if 0")
+			f.BoolVar(&wide, "wide", false, "show phases, and do not truncate lines")
 		},
 		run: func(ctx context.Context, c *call) error {
 			q.Since, q.Until = since.Time, until.Time
@@ -58,7 +59,7 @@ is printed if it matches all flags. With -json the array has the records.`,
 					err = ended
 				}
 				if more && !c.json {
-					c.note("there are more: -n 0 prints all")
+					c.note("more records may match; use -n 0 to show all")
 				}
 				return err
 			})
@@ -124,5 +125,5 @@ func checkKind(ctx context.Context, d *database, name string) error {
 		}
 		names = append(names, k.Name)
 	}
-	return fmt.Errorf("%w: there is no kind %q, and the file has %s", savepoint.ErrNotFound, name, quoted(names))
+	return fmt.Errorf("%w: no kind %q; the file contains %s", savepoint.ErrNotFound, name, quoted(names))
 }

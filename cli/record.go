@@ -155,7 +155,7 @@ func (p *recordPrinter) end() error {
 		p.list.end()
 	}
 	if p.day == "" && p.lost == 0 && !p.c.json && !p.lines {
-		p.c.note("there is no such record")
+		p.c.note("no matching records")
 	}
 	if p.lost > 0 {
 		return foundf("%s cannot be read", count(p.lost, "record"))

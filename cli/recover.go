@@ -16,20 +16,22 @@ import (
 
 func recoverVerb() *verb {
 	var o recoverFlags
-	return &verb{name: "recover", args: "<file.db> [machine]", group: changes, about: "mend a machine, or take it back to a moment", opens: true, asks: true,
+	return &verb{name: "recover", args: "<file.db> [machine]", group: changes, about: "repair a machine, or roll it back to a point in time", opens: true, asks: true,
 		text: `
-Rebuild a machine that is damaged, or take it back to a moment. The state is
-stored as a new record; the records before it stay, so a later recover can go
-forward again. Without a machine all of them are rebuilt, to find those that
-cannot be. It needs the program's types; those of package document are known.`,
+Rebuild a corrupt machine, or roll a machine back to an earlier point in time.
+The resulting state is stored as a new record. Earlier records are kept, so a
+later recovery can roll forward again. If no machine is given, rebuild all
+machines and report those that fail.
+
+Requires your kind's Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {
-			f.Var(&o.to, "to", "the `moment`: "+momentHelp)
-			f.BoolVar(&o.beforeError, "before-error", false, "to right before the newest error mark, or before the first record that fails")
-			f.BoolVar(&o.partial, "partial", false, "give up damaged records, and those after them, where nothing else is possible")
-			f.BoolVar(&o.takeBack, "take-back", false, "let -partial take back intact records too")
-			f.BoolVar(&o.dryRun, "dry-run", false, "only print what would be done")
-			f.StringVar(&o.reason, "because", "", "the `reason`, which is stored with the record")
-			f.StringVar(&o.rules, "rules", "", "name the rules of this `file` that the state breaks: see \"learn\"")
+			f.Var(&o.to, "to", "roll back to this `point` in time: "+momentHelp)
+			f.BoolVar(&o.beforeError, "before-error", false, "roll back to just before the latest error mark, or before the first record that fails")
+			f.BoolVar(&o.partial, "partial", false, "as a last resort, discard corrupt records and those after them")
+			f.BoolVar(&o.takeBack, "take-back", false, "allow -partial to roll back intact records too")
+			f.BoolVar(&o.dryRun, "dry-run", false, "show what would change, without writing anything")
+			f.StringVar(&o.reason, "because", "", "store this `reason` with the record")
+			f.StringVar(&o.rules, "rules", "", "report which rules in `file` the recovered state violates (see \"learn\")")
 		},
 		run: func(ctx context.Context, c *call) error {
 			if c.arg(1) == "" {
@@ -64,7 +66,7 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 	}
 	return c.change(ctx, func(_ *database, head savepoint.Head, m machines) (string, error) {
 		if kind != "" && kind != m.named() {
-			return "", wrongf("%s has the rules of kind %q, not of %q", o.rules, kind, m.named())
+			return "", wrongf("%s contains rules for kind %q, not %q", o.rules, kind, m.named())
 		}
 		want := o.options()
 		want.DryRun = true
@@ -75,12 +77,12 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		if rep.Status == report.Healthy || o.dryRun && c.json {
 			return "", printRecover(c, rep)
 		}
-		what := fmt.Sprintf("%s/%s goes from record %d to its state after record %d.", head.Kind, head.ID, rep.Head, rep.Seq)
+		what := fmt.Sprintf("%s/%s, now at record %d, will be recovered to its state after record %d.", head.Kind, head.ID, rep.Head, rep.Seq)
 		if rep.LostFrom > 0 {
-			what += fmt.Sprintf("\nThe records %d to %d are given up.", rep.LostFrom, rep.LostTo)
+			what += fmt.Sprintf("\nRecords %d to %d will be discarded.", rep.LostFrom, rep.LostTo)
 		}
 		for _, rule := range rep.Violations {
-			what += "\nThat state breaks the rule that " + rule + "."
+			what += "\nThat state violates the rule that " + rule + "."
 		}
 		if o.dryRun {
 			fmt.Fprintf(c.out, "%s\nNothing was changed.\n", printableLines(what))
@@ -110,7 +112,7 @@ func printRecover(c *call, rep *report.Recover) error {
 // all rebuilds all machines. With -partial, it repairs the corrupt ones.
 func (o *recoverFlags) all(ctx context.Context, c *call) error {
 	if o.to.text != "" || o.beforeError || o.takeBack || o.rules != "" {
-		return wrongf("recover: -rules, -to, -before-error and -take-back need a machine")
+		return wrongf("recover: -rules, -to, -before-error and -take-back require a machine")
 	}
 	run := func(db *savepoint.DB) error {
 		kinds, err := db.Kinds(ctx)
@@ -146,7 +148,7 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 	if err := c.writable(ctx); err != nil {
 		return err
 	}
-	if err := c.confirm(ctx, "Machines that cannot be rebuilt go back to their last state before the damage. The records from there on are given up."); err != nil {
+	if err := c.confirm(ctx, "Machines that cannot be rebuilt will be rolled back to their last state before the corruption. All later records will be discarded."); err != nil {
 		return err
 	}
 	return c.write(run)
@@ -164,13 +166,13 @@ func printRecoverAll(c *call, rep *report.RecoverAll) error {
 					best = a
 				}
 			}
-			fmt.Fprintf(c.out, "%s/%s: good up to record %d: %s\n", printable(r.Kind), printable(r.ID), best.Good, printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
+			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", printable(r.Kind), printable(r.ID), best.Good, printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
 		}
 		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", count(rep.Machines, "machine"), round(rep.Took),
 			thousands(rep.Healthy), thousands(rep.Recovered), thousands(len(rep.Failed)))
 	}
 	if len(rep.Failed) > 0 {
-		return foundf("%s be rebuilt: -partial takes such machines back to their last good record", count(len(rep.Failed), "machine")+" cannot")
+		return foundf("%s cannot be rebuilt: use -partial to roll back to the last intact record", count(len(rep.Failed), "machine"))
 	}
 	return nil
 }

@@ -14,35 +14,37 @@ import (
 
 func redactVerb() *verb {
 	var r redaction
-	return &verb{name: "redact", args: "<file.db> <machine> <record...>", group: changes, about: "remove what records of a machine say", opens: true, asks: true,
+	return &verb{name: "redact", args: "<file.db> <machine> <record...>", group: changes, about: "erase fields or actors from a machine's records", opens: true, asks: true,
 		text: `
-Remove words of one player from a machine that stays: fields of events, and who
-has made them. Name all records that say it, saved states too; "log -wide"
-prints them. The states after them follow from the changed records. It needs the
-program's types; those of package document are known. The fields of a saved
-state begin with "State.", such as State.Players.0. For archived records, run
-"compact -undo" first. A machine cannot be redacted while its log has records of
-another version of the kind.
+Erase event fields or actors from the given records, for example to remove what
+one player wrote while keeping the game. List every record that contains the
+data, including saved states; "log -wide" shows them. Later states are
+recomputed from the redacted records.
 
-The old bytes stay in free space of the file until "vacuum", and in backups.`,
+The fields of a saved state begin with "State.", such as State.Players.0. For
+archived records, run "compact -undo" first. A machine cannot be redacted while
+its log has records from another version of the kind. The old bytes remain in
+backups, and in the file's free space until you run "vacuum".
+
+Requires your kind's Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {
-			f.Func("clear", "make this `field` of the events empty, such as Text or Players.2.Name; may be given several times", func(path string) error {
+			f.Func("clear", "clear this event `field`, such as Text or Players.2.Name; may be repeated", func(path string) error {
 				r.fields = append(r.fields, strings.Split(path, "."))
 				return nil
 			})
-			f.BoolVar(&r.actor, "actor", false, "remove the actor, the reason, the cause and the tags of the records")
+			f.BoolVar(&r.actor, "actor", false, "clear the actor, reason, cause, correlation ID and tags")
 		},
 		run: func(ctx context.Context, c *call) error {
 			var seqs []uint64
 			for _, text := range c.args[2:] {
 				seq, err := strconv.ParseUint(text, 10, 63)
 				if err != nil || seq == 0 {
-					return wrongf("redact: %q is no number of a record", text)
+					return wrongf("redact: invalid record number %q", text)
 				}
 				seqs = append(seqs, seq)
 			}
 			if len(r.fields) == 0 && !r.actor {
-				return wrongf("redact: name what is to be removed: -clear or -actor")
+				return wrongf("redact: specify what to erase with -clear or -actor")
 			}
 			return c.change(ctx, func(d *database, head savepoint.Head, _ machines) (string, error) {
 				return r.look(ctx, d, head, seqs)
@@ -53,7 +55,7 @@ The old bytes stay in free space of the file until "vacuum", and in backups.`,
 				if c.json {
 					c.printJSON(map[string]any{"kind": head.Kind, "id": head.ID, "redacted": seqs})
 				} else {
-					fmt.Fprintf(c.out, "%s of %s/%s changed\n", count(len(seqs), "record"), printable(head.Kind), printable(head.ID))
+					fmt.Fprintf(c.out, "%s of %s/%s redacted\n", count(len(seqs), "record"), printable(head.Kind), printable(head.ID))
 				}
 				return nil
 			})
@@ -69,7 +71,7 @@ type redaction struct {
 // look describes the change. It is an error if a record lacks one of the fields: the name is
 // probably mistyped, and the data would stay.
 func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, seqs []uint64) (string, error) {
-	what := fmt.Sprintf("Of %s/%s these records are changed:\n", head.Kind, head.ID)
+	what := fmt.Sprintf("These records of %s/%s will be redacted:\n", head.Kind, head.ID)
 	for _, seq := range seqs {
 		found := false
 		for rec, err := range d.records(ctx, head, savepoint.EventRange{After: seq - 1, To: seq}) {
@@ -86,7 +88,7 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 			if _, base, err := headOf(ctx, d.DB, head.Kind, head.ID); err != nil {
 				return "", err
 			} else if seq <= base {
-				return "", fmt.Errorf("%w: the records of %s/%s up to %d are not in the database: %s", savepoint.ErrCompacted, head.Kind, head.ID, base, archivedHelp)
+				return "", fmt.Errorf("%w: the records of %s/%s up to %d are no longer in the database: %s", savepoint.ErrCompacted, head.Kind, head.ID, base, archivedHelp)
 			}
 			return "", fmt.Errorf("%w: %s/%s has no record %d", savepoint.ErrNotFound, head.Kind, head.ID, seq)
 		}
@@ -104,7 +106,7 @@ func (r *redaction) change(m *savepoint.Meta, event any) (any, error) {
 		}
 		name := strings.Join(path, ".")
 		if m.Name == record.Replaced && clearField(event, append([]string{"State"}, path...)) {
-			return nil, fmt.Errorf("event %s has no field %s: it holds a whole state, so use State.%[2]s", m.Name, name)
+			return nil, fmt.Errorf("event %s has no field %s: it contains a full state, so use State.%[2]s", m.Name, name)
 		}
 		return nil, fmt.Errorf("event %s has no field %s", m.Name, name)
 	}

@@ -19,19 +19,19 @@ import (
 
 func rehearseVerb() *verb {
 	var b continuous
-	return &verb{name: "rehearse", args: "<file.db>", group: checks, about: "try this release on the machines in play", opens: true,
+	return &verb{name: "rehearse", args: "<file.db>", group: checks, about: "test this release against the machines in play", opens: true,
 		text: `
-Replay the machines in play with this program's kinds, before you deploy it.
-This finds a changed Apply, a stricter Validate, a failing migration, a panic
-and a missing kind. The database is not changed. Corrupt machines are skipped.
+Replay the machines in play with the kinds in this binary, before you deploy it.
+This detects a changed Apply, a stricter Validate, a failing migration, a panic
+or a missing kind. The database is not changed. Corrupt machines are skipped.
 
 If a server has the file open, it writes the machines in play to a temporary
-file next to it; this needs ADMIN_SOCKET=true. With -from, or if the file does
-not exist and a backup is configured, the latest moment of the continuous backup
-is restored to a temporary file.
+file next to it; this requires ADMIN_SOCKET=true. With -from, or if the file
+does not exist and a backup is configured, the latest state of the continuous
+backup is restored to a temporary file.
 
 The exit status is 1 if there are problems. With the continuous backup, it is 4
-if there is no backup yet, and 5 if the store does not answer.`,
+if there is no backup yet, and 5 if the store is unreachable.`,
 		flags: b.flag,
 		run: func(ctx context.Context, c *call) error {
 			if len(c.kinds) == 0 {
@@ -63,11 +63,15 @@ func (b *continuous) rehearse(ctx context.Context, c *call) error {
 	stop := b.read.progress().show(c)
 	defer stop()
 	several := func(generation string) { c.note("the backup has several histories; using %s", generation) }
-	return b.withLatest(ctx, several, func(path string, r backup.Restored) error {
+	err := b.withLatest(ctx, several, func(path string, r backup.Restored) error {
 		stop()
 		c.note("using the continuous backup as of %s", exactly(r.Moment.Time))
 		return c.rehearseCopy(ctx, path, "backup")
 	})
+	if errors.Is(err, backup.ErrEmpty) {
+		return b.errEmpty()
+	}
+	return err
 }
 
 // rehearseLive rehearses on a copy that the running server writes. The copy is next to the file,

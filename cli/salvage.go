@@ -11,14 +11,14 @@ import (
 )
 
 func salvageVerb() *verb {
-	return &verb{name: "salvage", args: "<damaged.db> <new.db>", group: mends, about: "make a new file of what is whole in a damaged one", opens: true,
+	return &verb{name: "salvage", args: "<corrupt.db> <new.db>", group: mends, about: "copy the intact data of a corrupt file to a new one", opens: true,
 		text: `
-Make a new database from one that cannot be opened any more, with everything
-that is whole in it. It is the last resort, without a backup that is new enough.
-The damaged file is not changed. The directory of the new one needs space for
-three times its size. Each machine of which something is lost is printed.
+Create a new database from everything that is still intact in a file that can no
+longer be opened. Use it as a last resort, if you have no recent backup. The
+corrupt file is not changed. The new file's directory needs free space of three
+times the file's size. Every machine that has lost data is listed.
 
-Move the new file to the path of the damaged one before you open it. Its backups
+Move the new file to the path of the corrupt one before you open it. Its backups
 then continue, and the earlier ones stay restorable.`,
 		run: func(ctx context.Context, c *call) error {
 			o, err := c.settings()
@@ -38,7 +38,7 @@ then continue, and the earlier ones stay restorable.`,
 				printSalvage(c, r)
 			}
 			if r.Lost > 0 || r.DamagedMachines > 0 || r.Nameless > 0 {
-				return foundf("something is lost")
+				return foundf("some data could not be salvaged")
 			}
 			return nil
 		}}
@@ -51,44 +51,44 @@ func lossUnknown(r *engine.SalvageReport) bool {
 }
 
 func printSalvage(c *call, r *engine.SalvageReport) {
-	fmt.Fprintf(c.out, "%s has %s, %s and %s, from %s in %v\n", printable(c.args[1]), count(r.Machines, "machine"), count(r.Records, "record"), count(r.Snapshots, "snapshot"),
+	fmt.Fprintf(c.out, "%s contains %s, %s and %s, from %s in %v\n", printable(c.args[1]), count(r.Machines, "machine"), count(r.Records, "record"), count(r.Snapshots, "snapshot"),
 		size(r.Bytes), r.Took.Round(time.Millisecond))
 	if !r.Tree {
-		fmt.Fprintln(c.out, "the newest transaction was not found: the newest writes may be lost without a\ntrace, and a machine that was purged shortly before may be back")
+		fmt.Fprintln(c.out, "the latest transaction was not found: the latest writes may be lost without a\ntrace, and a recently purged machine may have reappeared")
 	} else if !r.Closed {
-		fmt.Fprintln(c.out, "the file had not been closed: if its journal is damaged, the newest writes are\nlost without a trace")
+		fmt.Fprintln(c.out, "the file was not closed cleanly: if its journal is corrupt, the latest writes\nare lost without a trace")
 	}
 	if r.Unreadable > 0 {
-		fmt.Fprintf(c.out, "the disk did not return %s\n", count(r.Unreadable, "byte"))
+		fmt.Fprintf(c.out, "%s could not be read from the disk\n", count(r.Unreadable, "byte"))
 	}
-	fmt.Fprintf(c.out, "%s known to be lost, and %s known not to be whole\n", count(r.Lost, "record"), count(r.DamagedMachines, "machine"))
+	fmt.Fprintf(c.out, "%s known to be lost, and %s known to be incomplete\n", count(r.Lost, "record"), count(r.DamagedMachines, "machine"))
 	if lossUnknown(r) {
 		fmt.Fprintln(c.out, "the full loss is unknown, and may be larger than these counts")
 	}
 	if r.Nameless > 0 {
-		fmt.Fprintf(c.out, "at least %s left out, because the name or the head is lost\n", count(r.Nameless, "machine"))
+		fmt.Fprintf(c.out, "at least %s omitted, because the name or the head is lost\n", count(r.Nameless, "machine"))
 	}
 	if r.Encrypted > 0 {
-		fmt.Fprintf(c.out, "%s carried over unread: salvage again with -keys and -key-store if you have\nthe keys, and more may be found\n", count(r.Encrypted, "machine"))
+		fmt.Fprintf(c.out, "%s copied without being decrypted: if you have the keys, salvage again\nwith -keys and -key-store, which may recover more\n", count(r.Encrypted, "machine"))
 	}
 	for _, m := range r.Damaged {
 		fmt.Fprintf(c.out, "%s/%s, at record %d:", printable(m.Kind), printable(m.ID), m.Seq)
 		for _, l := range m.Lost {
 			fmt.Fprintf(c.out, " records %d to %d are lost", l.From, l.To)
 			if l.At > 0 {
-				fmt.Fprintf(c.out, " (damaged at byte %d)", l.At)
+				fmt.Fprintf(c.out, " (corrupt at byte %d)", l.At)
 			}
 			fmt.Fprint(c.out, ";")
 		}
 		if m.Head {
-			fmt.Fprint(c.out, " its head was made again;")
+			fmt.Fprint(c.out, " its head was rebuilt;")
 		}
 		if len(m.Lost) == 1 && m.Lost[0].From == 1 && m.Lost[0].To == m.Seq && !m.Newest {
-			fmt.Fprintln(c.out, " nothing of it is left")
+			fmt.Fprintln(c.out, " nothing could be salvaged")
 		} else if m.Newest {
-			fmt.Fprintln(c.out, " the newest state is there")
+			fmt.Fprintln(c.out, " its latest state is intact")
 		} else {
-			fmt.Fprintf(c.out, " \"%s recover -partial\" brings it back\n", c.name)
+			fmt.Fprintf(c.out, " run \"%s recover -partial\" to repair it\n", c.name)
 		}
 	}
 }

@@ -13,11 +13,11 @@ import (
 )
 
 func scrubVerb() *verb {
-	return &verb{name: "scrub", args: "<file.db>", group: checks, about: "read everything from the disk, and name what is damaged", opens: true,
+	return &verb{name: "scrub", args: "<file.db>", group: checks, about: "read a file from disk and list corrupt values", opens: true,
 		text: `
-Read all pages and values of a file from its disk, past the page cache where the
-system allows it, and compare them with their checksums. Each damaged value is
-printed with its machine. A running server does this by itself once a day.`,
+Read all pages and values of a file from disk, bypassing the page cache where
+the operating system allows it, and verify their checksums. Each corrupt value
+is listed with its machine. A running server does this automatically once a day.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error { return runScrub(ctx, c, d) })
 		}}
@@ -26,10 +26,10 @@ printed with its machine. A running server does this by itself once a day.`,
 func runScrub(ctx context.Context, c *call, d *database) error {
 	s, ok := contract.As[engine.Scrubber](d.store)
 	if d.live != nil {
-		return fmt.Errorf("%w: a running server reads its whole file by itself once a day, and info says what it has found", savepoint.ErrUnsupported)
+		return fmt.Errorf("%w: a running server scrubs its file automatically once a day; run \"info\" to see the result", savepoint.ErrUnsupported)
 	}
 	if !ok {
-		return fmt.Errorf("%w: the store cannot be read like that", savepoint.ErrUnsupported)
+		return fmt.Errorf("%w: the engine does not support scrubbing", savepoint.ErrUnsupported)
 	}
 	size, err := d.store.Size(ctx)
 	if err != nil {
@@ -66,7 +66,7 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 	if c.json {
 		list.end()
 	} else {
-		printCheck(c, &rep, "read from the disk")
+		printCheck(c, &rep, "read from disk")
 	}
 	return errors.Join(judgeMeta(d), judgeCheck(&rep))
 }
@@ -76,12 +76,12 @@ func judgeMeta(d *database) error {
 	if r := d.OpenReport(); !r.MetaDamaged || r.MetaHealed {
 		return nil
 	}
-	return foundf("a meta page is damaged: the next program that opens the file to write mends it")
+	return foundf("a meta page is corrupt; it will be repaired when the file is next opened for writing")
 }
 
 // printCheck prints what a check has found.
 func printCheck(c *call, r *engine.CheckReport, how string) {
-	fmt.Fprintf(c.out, "%s, %s %s in %v: %s damaged\n", count(r.Entries, "value"), size(r.Bytes), how, round(r.Time), thousands(r.Damaged))
+	fmt.Fprintf(c.out, "%s, %s %s in %v: %s corrupt\n", count(r.Entries, "value"), size(r.Bytes), how, round(r.Time), thousands(r.Damaged))
 	for _, d := range r.Differs {
 		fmt.Fprintf(c.out, "%s\n", d)
 	}
@@ -91,9 +91,9 @@ func printCheck(c *call, r *engine.CheckReport, how string) {
 func judgeCheck(r *engine.CheckReport) error {
 	switch {
 	case len(r.Differs) > 0:
-		return foundf("the file does not hold what was written to it: restore a backup, or salvage it")
+		return foundf("the file's contents differ from what was written: restore a backup, or run \"salvage\"")
 	case r.Damaged > 0:
-		return foundf("%s damaged: scrub names the machines, and recover mends them", count(r.Damaged, "value")+" found")
+		return foundf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", count(r.Damaged, "corrupt value"))
 	}
 	return nil
 }

@@ -12,18 +12,18 @@ import (
 
 func showVerb() *verb {
 	var at, from moment
-	return &verb{name: "show", args: "<file.db> <machine>", group: looks, about: "a machine's state, now or at any moment", opens: true,
+	return &verb{name: "show", args: "<file.db> <machine>", group: looks, about: "show a machine's state, now or at any point in time", opens: true,
 		text: `
-Show the state of a machine: the newest one, or that right after a record, or at
-a time. A machine is named by its id, or as kind/id.
+Show the latest state of a machine, or its state right after a record or at a
+given time. Specify the machine by its ID, or as kind/id.
 
-A program that passes its kinds to package cli shows every moment. Without the
-kind's types the state is the latest one that is stored up to the moment, and
-the events from there on follow. If there are any, the exit code is 3, because
-the state is older than the moment. Games of package keep need no types.`,
+Rebuilding a state requires your kind's Go types, except for games of package
+keep. Without them, the command shows the latest stored state up to the
+requested point, followed by the events after it. If there are such events, the
+exit status is 3, because the state is older than requested.`,
 		flags: func(f *flag.FlagSet) {
-			f.Var(&at, "at", "the `moment`: "+momentHelp)
-			f.Var(&from, "diff", "print what has changed since this `moment`")
+			f.Var(&at, "at", "show the state at this `point` in time: "+momentHelp)
+			f.Var(&from, "diff", "show what has changed since this `point` in time")
 		},
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
@@ -50,12 +50,12 @@ the state is older than the moment. Games of package keep need no types.`,
 // notExact returns an error if the state is older than the requested point in time.
 func (s *shown) notExact() error {
 	if s.lost != nil {
-		return fmt.Errorf("the state is that after record %d: %w", s.Seq, s.lost)
+		return fmt.Errorf("can show the state only as of record %d: %w", s.Seq, s.lost)
 	}
 	if len(s.after) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w %q: the state is that after record %d, and the moment is after record %d", errNoTypes, s.Kind, s.Seq, s.last())
+	return fmt.Errorf("%w %q: can show the state only as of record %d, not record %d", errNoTypes, s.Kind, s.Seq, s.last())
 }
 
 // printState prints a state, followed by any events that could not be applied to it.
@@ -74,7 +74,7 @@ func printState(c *call, s *shown) error {
 	if len(s.after) == 0 {
 		return s.notExact()
 	}
-	fmt.Fprintf(c.out, "\n%s from there:\n", count(len(s.after), "event"))
+	fmt.Fprintf(c.out, "\n%s after this state:\n", count(len(s.after), "event"))
 	p := newRecordPrinter(c, false, false)
 	p.table.fold = true
 	for i := range s.after {

@@ -45,7 +45,7 @@ func TestShow_Damaged(t *testing.T) {
 	assert.Equal(t, 3, code)
 	assert.Contains(t, out, "talk/a after record 1")
 	assert.Contains(t, out, `["stored"]`)
-	assert.Contains(t, errs, "the state is that after record 1: records ")
+	assert.Contains(t, errs, "can show the state only as of record 1: records ")
 	assert.Contains(t, errs, " are missing: ")
 	assert.NotContains(t, errs, `\a`, "the engine's name of the machine")
 }

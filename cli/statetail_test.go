@@ -45,7 +45,7 @@ func TestStateTail_InRecord(t *testing.T) {
 	code, out, errs := run(t, "show", path, "a", "-at", "4")
 	assert.Equal(t, 3, code)
 	assert.Contains(t, out, `{"Gold": 3}`)
-	assert.Contains(t, errs, "the state is that after record 3, and the moment is after record 4")
+	assert.Contains(t, errs, "can show the state only as of record 3, not record 4")
 	_, out, _ = runAs(t, old, "", "show", path, "a", "-at", "7")
 	assert.Contains(t, out, `{"Coins": 13}`)
 
@@ -96,8 +96,8 @@ func TestStateTail_InSnapshot(t *testing.T) {
 
 		code, _, errs := run(t, "show", path, "a", "-at", "2")
 		assert.Equal(t, 3, code, "the state before the tail is not that of record 2")
-		assert.Contains(t, errs, "the state is that after record 0")
-		assert.Contains(t, errs, "does not have the types")
+		assert.Contains(t, errs, "can show the state only as of record 0")
+		assert.Contains(t, errs, "does not include the Go types")
 		within(t, moved(t, next, path), next, func(s *savepoint.Store[chest]) {
 			st := must(s.At(ctx, "a", savepoint.AtSeq(2)))
 			assert.Equal(t, 3, st.Value.Gold)

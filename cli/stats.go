@@ -19,14 +19,14 @@ import (
 func statsVerb() *verb {
 	var o analysis.Options
 	since, until := timeFlag{}, timeFlag{ahead: true}
-	return &verb{name: "stats", args: "<file.db> [machine]", group: looks, about: "which events, phases and actors are how frequent", opens: true,
+	return &verb{name: "stats", args: "<file.db> [machine]", group: looks, about: "count events, phases and actors", opens: true,
 		text: `
-Count what the records of a machine, or of all machines, say: events, changes of
-phase, actors, and how long it took from one record to the next.`,
+Count the events, phase transitions and actors in the records of one machine or
+of all machines, and show the time between consecutive records.`,
 		flags: func(f *flag.FlagSet) {
-			f.Var(&since, "since", "only records from this `time` on, or how long ago it was")
-			f.Var(&until, "until", "only records up to this `time`, or how long ago it was")
-			f.IntVar(&o.Top, "n", 10, "this `many` events, phases and actors")
+			f.Var(&since, "since", "count only records since this `time` or age (such as 10m)")
+			f.Var(&until, "until", "count only records up to this `time` or age (such as 10m)")
+			f.IntVar(&o.Top, "n", 10, "show the top `n` events, phases and actors")
 		},
 		run: func(ctx context.Context, c *call) error {
 			o.Since, o.Until = since.Time, until.Time
@@ -135,7 +135,7 @@ func printAnalysis(c *call, r *analysis.Report) {
 	}
 	fmt.Fprintf(c.out, "from %s to %s UTC", stamp(r.First), stamp(r.Last))
 	if r.Last.Sub(r.First) > 24*time.Hour { // a daily rate needs more than a day of records
-		fmt.Fprintf(c.out, ", %s a day", thousands(int64(math.Round(r.PerDay))))
+		fmt.Fprintf(c.out, ", %s per day", thousands(int64(math.Round(r.PerDay))))
 	}
 	fmt.Fprintln(c.out)
 	timed := func(n int, l *report.Latency) []string {

@@ -14,16 +14,18 @@ import (
 
 func tailVerb() *verb {
 	o := tailOptions{n: 10}
-	return &verb{name: "tail", args: "<file.db>", group: looks, about: "the newest records of all machines", opens: true,
+	return &verb{name: "tail", args: "<file.db>", group: looks, about: "show the latest records of all machines", opens: true,
 		text: `
-Print the newest records of all machines, the newest last. With -json each
-record is a line. With -f the records of a running server follow as they come,
-until it ends or Ctrl-C; it needs the admin socket.`,
+Print the latest records of all machines, oldest first. With -json, each record
+is printed on its own line.
+
+With -f, keep printing records as a running server writes them, until the server
+stops or you press Ctrl-C. This requires the server's admin socket.`,
 		flags: func(f *flag.FlagSet) {
-			f.IntVar(&o.n, "n", o.n, "this `many`")
-			f.BoolVar(&o.follow, "f", false, "go on with new records")
-			f.StringVar(&o.kind, "kind", "", "only those of machines of this `kind`")
-			f.BoolVar(&o.wide, "wide", false, "whole lines, with the phases")
+			f.IntVar(&o.n, "n", o.n, "show the last `n` records")
+			f.BoolVar(&o.follow, "f", false, "follow: print new records as they are written")
+			f.StringVar(&o.kind, "kind", "", "show only records of machines of this `kind`")
+			f.BoolVar(&o.wide, "wide", false, "show phases, and do not truncate lines")
 		},
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error { return o.print(ctx, c, d) })
@@ -39,7 +41,7 @@ type tailOptions struct {
 
 func (o *tailOptions) print(ctx context.Context, c *call, d *database) error {
 	if o.follow && d.live == nil {
-		return fmt.Errorf("nobody writes to %s, or its server has no admin socket: start it with ADMIN_SOCKET=true or Options.Admin", d.Path())
+		return fmt.Errorf("no server with an admin socket has %s open: start the server with ADMIN_SOCKET=true or Options.Admin", d.Path())
 	}
 	if err := checkKind(ctx, d, o.kind); err != nil {
 		return err

@@ -32,7 +32,7 @@ type continuous struct {
 }
 
 func (b *continuous) flag(f *flag.FlagSet) {
-	f.StringVar(&b.from, "from", "", "the `directory` or URL of the continuous backup; default: BACKUP_URL or BACKUP_DIRECTORY, or the setting in -config")
+	f.StringVar(&b.from, "from", "", "`directory` or URL of the continuous backup; default: BACKUP_URL or BACKUP_DIRECTORY, or the setting in -config")
 }
 
 // open finds the continuous backup of the file that the first argument names. It takes no lease.
@@ -57,7 +57,7 @@ func (b *continuous) open(c *call) (err error) {
 			o.Archive = archive.Dir(filepath.Join(dir, "archive"))
 		}
 	case t == nil:
-		return wrongf("%s: name the directory or the URL of the backup with -from", c.verb.name)
+		return wrongf("%s: specify the backup's directory or URL with -from", c.verb.name)
 	}
 	b.read = &meteredTarget{Target: t}
 	b.target = b.read
@@ -98,10 +98,10 @@ func (b *continuous) directory(c *call, name string) (string, error) {
 		return b.from, nil
 	}
 	if b.only && len(names) == 1 {
-		c.note("this is the backup in %s", names[0])
+		c.note("using the backup in %s", names[0])
 		return names[0], nil
 	}
-	return "", wrongf("%s has no backup with the name of %s: name one with -from: %s", b.from, name, strings.Join(names, " "))
+	return "", wrongf("%s contains no backup of %s; pass one of these to -from: %s", b.from, name, strings.Join(names, " "))
 }
 
 // list returns the generations of the backup. If there is no backup yet, the error matches
@@ -115,11 +115,20 @@ func (b *continuous) list(ctx context.Context) ([]backup.Generation, error) {
 	err = b.withLatest(ctx, nil, func(string, backup.Restored) error { return nil })
 	switch {
 	case errors.Is(err, backup.ErrEmpty):
-		return nil, backup.ErrEmpty
+		return nil, b.errEmpty()
 	case isBroken(err) && len(all) > 0:
 		return all, nil
 	}
 	return all, err
+}
+
+// errEmpty returns backup.ErrEmpty with the location that was searched. A Target that the
+// application supplies has no location to report.
+func (b *continuous) errEmpty() error {
+	if b.from == "" {
+		return backup.ErrEmpty
+	}
+	return fmt.Errorf("%w in %s", backup.ErrEmpty, b.from)
 }
 
 // restore is backup.Restore with the keys of the settings.

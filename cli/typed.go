@@ -17,7 +17,7 @@ import (
 )
 
 // errNoTypes means that this binary does not have the types of a kind.
-var errNoTypes = errors.New("this program does not have the types of the kind")
+var errNoTypes = errors.New("this binary does not include the Go types of kind")
 
 // A registrar registers one of the application's kinds.
 type registrar interface {
@@ -190,5 +190,5 @@ func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (
 		}
 		return m, err
 	}
-	return nil, fmt.Errorf("%w: there is no kind %q", savepoint.ErrNotFound, kind)
+	return nil, fmt.Errorf("%w: no kind %q", savepoint.ErrNotFound, kind)
 }

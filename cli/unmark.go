@@ -38,7 +38,7 @@ func unmark(mark string, v any) (any, error) {
 	case mark == "$numbered" && isMap:
 		return numbered(fields)
 	}
-	return nil, fmt.Errorf("%s is no mark of a value: put the object that has it into {\"$map\": ...}", mark)
+	return nil, fmt.Errorf("unknown type tag %s: if it is an ordinary key, wrap its object in {\"$map\": ...}", mark)
 }
 
 // numbered converts the keys of a map to integers.
@@ -58,7 +58,7 @@ func numbered(fields map[string]any) (any, error) {
 	case len(large):
 		return large, nil
 	}
-	return nil, errors.New("$numbered has a key that is no number")
+	return nil, errors.New("$numbered has a key that is not an integer")
 }
 
 // parseStamp reads a time as export prints it. The year may have any number of digits, and a sign.
@@ -75,5 +75,5 @@ func parseStamp(text string) (time.Time, error) {
 			}
 		}
 	}
-	return t, fmt.Errorf("%q is no time: use a form such as 2026-12-21T08:30:00Z", text)
+	return t, fmt.Errorf("invalid time %q: use a format such as 2026-12-21T08:30:00Z", text)
 }

@@ -62,7 +62,7 @@ func targetOf(o *savepoint.Options, path string) (backup.Target, error) {
 	}
 	t, err := backup.At(o.Backup.URL)
 	if err != nil {
-		return nil, fmt.Errorf("the backup's URL: %w", err)
+		return nil, fmt.Errorf("backup URL: %w", err)
 	}
 	return t, nil
 }
@@ -88,7 +88,7 @@ func namedArchive(o *savepoint.Options) (archive.Archive, error) {
 	}
 	a, err := offsite.Archive(o.Backup.URL)
 	if err != nil {
-		return nil, fmt.Errorf("the backup's URL: %w", err)
+		return nil, fmt.Errorf("backup URL: %w", err)
 	}
 	return a, nil
 }

@@ -18,7 +18,7 @@ func TestURL_Verbs(t *testing.T) {
 			require.NoError(t, os.Remove("rooms.db"))
 			data, keys := urlOf(s.data), urlOf(s.keys)
 			s.data.pages.Store(0)
-			assert.Contains(t, exits(t, 0, "backups ls rooms.db -from "+data), "full copy")
+			assert.Contains(t, exits(t, 0, "backups ls rooms.db -from "+data), "full backup")
 			assert.Contains(t, exits(t, 0, "backups validate rooms.db -from "+data+" -key-store "+keys), "0 problems")
 			assert.Equal(t, name == "registered", s.data.pages.Load() > 0, "lists are paged")
 
@@ -34,7 +34,7 @@ func TestURL_Verbs(t *testing.T) {
 			for _, line := range []string{"show rooms.db ann", "log rooms.db ann", "export rooms.db", "check rooms.db", "verify rooms.db", "salvage rooms.db new.db"} {
 				assert.NotRegexp(t, "unread|not checked", exits(t, 0, line))
 			}
-			assert.Contains(t, exits(t, 0, "recover rooms.db ann -to 2 -yes"), "does not get what this command changes")
+			assert.Contains(t, exits(t, 0, "recover rooms.db ann -to 2 -yes"), "does not include this command's changes")
 			assert.Contains(t, exits(t, 0, "compact rooms.db bob -undo"), "4 records moved")
 			assert.Equal(t, before, s.data.names(t, ""), "no lease is taken, and no generation begins")
 
@@ -78,7 +78,7 @@ func TestURL_NeverAPath(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, entries, 1)
 	assert.Contains(t, exits(t, 3, "restore new.db -from s3://bucket/x"), "go install")
-	assert.Contains(t, exits(t, 3, "show rooms.db https://example.com/a"), "there is no machine", "an id may be a URL")
+	assert.Contains(t, exits(t, 3, "show rooms.db https://example.com/a"), "not found: no machine", "an id may be a URL")
 }
 
 // A server accepts a file that was restored by hand, and owns its keys and archive.

@@ -10,14 +10,15 @@ import (
 )
 
 func vacuumVerb() *verb {
-	return &verb{name: "vacuum", args: "<file.db>", group: mends, about: "make a file as short as what it holds", opens: true, asks: true,
+	return &verb{name: "vacuum", args: "<file.db>", group: mends, about: "reclaim free space", opens: true, asks: true,
 		text: `
-Copy what a file holds into a new one, check that, and put it in the place of
-the old one. It needs that much space on the disk. After an error the old file
-is there as before. Nothing of removed machines is left in the new file.
+Shrink a file by copying its contents to a new file, verifying the copy, and
+replacing the original with it. This needs enough disk space for the copy. After
+an error, the original is unchanged. The new file contains no trace of purged
+machines.
 
-It asks only if the file has damaged values: free space of the old file may have
-good copies of them, which "salvage" finds.`,
+The command asks for confirmation only if the file has corrupt values, because
+its free space may contain intact copies of them that "salvage" can find.`,
 		run: func(ctx context.Context, c *call) error {
 			damaged := int64(0)
 			if err := c.read(ctx, func(d *database) error {
@@ -31,7 +32,7 @@ good copies of them, which "salvage" finds.`,
 				return err
 			}
 			if damaged > 0 {
-				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find good copies in its free space, which is gone after this.", count(damaged, "value"), c.name)
+				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find intact copies in its free space, which a vacuum discards.", count(damaged, "value"), c.name)
 				if err := c.confirm(ctx, what); err != nil {
 					return err
 				}
@@ -54,7 +55,7 @@ good copies of them, which "salvage" finds.`,
 			if c.json {
 				c.printJSON(rep)
 			} else {
-				fmt.Fprintf(c.out, "%s is %s now; it was %s\n", printable(c.args[0]), size(rep.After), size(rep.Before))
+				fmt.Fprintf(c.out, "%s is now %s (was %s)\n", printable(c.args[0]), size(rep.After), size(rep.Before))
 			}
 			return nil
 		}}

@@ -15,12 +15,12 @@ import (
 
 func backupsValidateVerb() *verb {
 	var b continuous
-	return &verb{name: "backups validate", args: "<file.db>", group: copies, about: "read the whole continuous backup, and check it", opens: true, flags: b.flag,
+	return &verb{name: "backups validate", args: "<file.db>", group: copies, about: "verify the integrity of the continuous backup", opens: true, flags: b.flag,
 		text: `
-Read the entire continuous backup of a database, and compare it with what was
-written. Then restore its latest state to a temporary file in TMPDIR, and check
-that the key store and the archive contain everything that state refers to. Run
-it once a week, with -keys and -key-store if the server uses them.` + backupStatuses,
+Read the entire continuous backup of a database, and verify that it matches what
+was written. Then restore its latest state to a temporary file in TMPDIR, and
+check that the key store and the archive contain everything that state refers
+to. Run it once a week, with -keys and -key-store if the server uses them.` + backupStatuses,
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if err := b.open(c); err != nil {
 				return err
@@ -77,7 +77,7 @@ func (v *validation) compareWithFile(ctx context.Context, generations []backup.G
 	d, err := v.c.open(ctx, v.c.args[0])
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			v.c.note("whether it is the backup of this file is not known: %v", err)
+			v.c.note("cannot tell whether the backup belongs to this file: %v", err)
 		}
 		return nil
 	}
@@ -85,7 +85,7 @@ func (v *validation) compareWithFile(ctx context.Context, generations []backup.G
 	v.foreign = ofAnother(generations, d.OpenReport().Identity.ID)
 	current := func(g backup.Generation) bool { return g.Newest != nil && g.Newest.Pos >= last }
 	if !v.foreign && d.live == nil && last > 0 && !slices.ContainsFunc(generations, current) {
-		v.c.note("the file has records up to position %s, and the backup does not: %s", thousands(last), backupCatchesUp)
+		v.c.note("the file has records up to position %s, but the backup does not: %s", thousands(last), backupCatchesUp)
 	}
 	return errors.Join(err, d.Close())
 }
@@ -161,7 +161,7 @@ func (v *validation) report() error {
 	v.External.print(c)
 	switch {
 	case !v.OK():
-		return foundf("parts of the backup are damaged or missing")
+		return foundf("parts of the backup are corrupt or missing")
 	case v.foreign:
 		return foundf("this is the backup of another database: if %s has replaced a lost file, stop its server, move it aside and restore; otherwise give it a different backup location", c.args[0])
 	}

@@ -27,12 +27,12 @@ type verb struct {
 
 // The groups of commands, in the order in which help lists them.
 const (
-	looks   = "look into a file"
-	checks  = "check it"
-	copies  = "keep copies"
-	changes = "change machines"
-	mends   = "take care of the file"
-	others  = "others"
+	looks   = "inspect"
+	checks  = "check"
+	copies  = "back up and transfer"
+	changes = "modify machines"
+	mends   = "maintain the file"
+	others  = "other commands"
 )
 
 var groups = []string{looks, checks, copies, changes, mends, others}
@@ -70,10 +70,10 @@ func findVerb(args []string) (*verb, []string, error) {
 		}
 	}
 	if len(second) > 0 {
-		return nil, nil, wrongf("%s what? %s", args[0], strings.Join(second, ", "))
+		return nil, nil, wrongf("%s requires a subcommand: %s", args[0], strings.Join(second, ", "))
 	}
 	if near := settings.Nearest(args[0], names); near != "" {
-		return nil, nil, wrongf("there is no verb %q: is it %s?", args[0], near)
+		return nil, nil, wrongf("unknown command %q; did you mean %s?", args[0], near)
 	}
-	return nil, nil, wrongf("there is no verb %q", args[0])
+	return nil, nil, wrongf("unknown command %q", args[0])
 }

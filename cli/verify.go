@@ -15,11 +15,13 @@ import (
 )
 
 func verifyVerb() *verb {
-	return &verb{name: "verify", args: "<file.db> [machine]", group: checks, about: "replay machines, and compare with what is stored", opens: true,
+	return &verb{name: "verify", args: "<file.db> [machine]", group: checks, about: "replay machines and compare with their stored states", opens: true,
 		text: `
-Replay a machine, or all of them, and compare the states with those that are
-stored. A difference means that an Apply has changed, or is not deterministic.
-It needs the program's types; those of package document are known.`,
+Replay one machine or all machines, and compare the results with the stored
+states. A difference means that an Apply method has changed, or is not
+deterministic.
+
+Requires your kind's Go types; those of package document are built in.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				v := verification{c: c, d: d, list: jsonList{c: c}, looked: progress{noun: "machine"}}
@@ -181,7 +183,7 @@ func (v *verification) end() error {
 	}
 	switch {
 	case v.wrong > 0:
-		return foundf("there are differences in %s", count(v.wrong, "machine"))
+		return foundf("found differences in %s", count(v.wrong, "machine"))
 	case len(v.skipped) > 0:
 		return fmt.Errorf("%w %s", errNoTypes, quoted(v.skipped))
 	}

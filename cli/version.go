@@ -7,10 +7,10 @@ import (
 )
 
 func versionVerb() *verb {
-	return &verb{name: "version", group: others, about: "which version of savepoint this is",
+	return &verb{name: "version", group: others, about: "print the savepoint version",
 		text: `
-Print the version of package savepoint in this program. It refuses files of a
-newer format.`,
+Print the version of the savepoint library in this binary. Files in a newer
+format than it supports are rejected.`,
 		run: func(_ context.Context, c *call) error {
 			version := libraryVersion()
 			if c.json {

@@ -13,5 +13,5 @@ var (
 
 // Salvage returns the text of ErrSalvage for the given salvage tool.
 func Salvage(tool string) string {
-	return "keep the file and restore a backup, or make a new file of what is whole in it with " + tool
+	return "keep the file and restore a backup, or copy its intact data to a new file with " + tool
 }
