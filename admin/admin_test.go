@@ -173,14 +173,14 @@ func TestServe_OtherDirectory(t *testing.T) {
 	assert.NoFileExists(t, SocketOf(filepath.Join(others, "games.db")))
 }
 
-// TestServe_Limits serves at most mostConnections at once, and ends one that sends nothing or
+// TestServe_Limits serves at most maxConnections at once, and ends one that sends nothing or
 // garbage.
 func TestServe_Limits(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
 	defer func() { require.NoError(t, s.Close()) }()
 	var held []net.Conn
-	for range mostConnections {
+	for range maxConnections {
 		conn, err := net.Dial("unix", SocketOf(path))
 		require.NoError(t, err)
 		held = append(held, conn)
@@ -210,13 +210,13 @@ func TestDial_Silent(t *testing.T) {
 // TestClient_Silent: a call takes as long as it takes, while the server is alive. A server that has
 // stopped in the middle of one is given up.
 func TestClient_Silent(t *testing.T) {
-	defer func(alive, silent time.Duration) { aliveTime, silentTime = alive, silent }(aliveTime, silentTime)
-	aliveTime, silentTime = 5*time.Millisecond, 500*time.Millisecond
+	defer func(alive, silent time.Duration) { keepAliveInterval, silenceTimeout = alive, silent }(keepAliveInterval, silenceTimeout)
+	keepAliveInterval, silenceTimeout = 5*time.Millisecond, 500*time.Millisecond
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
 	c, err := Dial(t.Context(), path)
 	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*silentTime)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*silenceTimeout)
 	defer cancel()
 	_, err = c.Verify(ctx, "kind", "id") // it ends with ctx
 	require.ErrorIs(t, err, context.DeadlineExceeded)

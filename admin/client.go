@@ -27,11 +27,11 @@ type Client struct {
 // dialTime is how long a client waits for the server to accept it. Tests shorten it.
 var dialTime = 5 * time.Second
 
-// While a call runs, the server sends a frame at least every aliveTime. The client abandons a call
-// after receiving nothing for silentTime. Tests shorten both.
+// While a call runs, the server sends a frame at least every keepAliveInterval. The client abandons
+// a call after receiving nothing for silenceTimeout. Tests shorten both.
 var (
-	aliveTime  = 5 * time.Second
-	silentTime = 30 * time.Second
+	keepAliveInterval = 5 * time.Second
+	silenceTimeout    = 30 * time.Second
 )
 
 // Dial connects to the server that has the file at path open. If no server is running, or it has no
@@ -66,7 +66,7 @@ func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (a
 	dec := gob.NewDecoder(bufio.NewReaderSize(conn, 64<<10))
 	for err == nil {
 		var f frame
-		if err = conn.SetReadDeadline(time.Now().Add(silentTime)); err == nil {
+		if err = conn.SetReadDeadline(time.Now().Add(silenceTimeout)); err == nil {
 			err = dec.Decode(&f)
 		}
 		if err != nil {

@@ -47,15 +47,15 @@ type Server struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
-	places   chan struct{}
+	slots    chan struct{}
 }
 
 // These limits keep the admin server from interfering with the game.
 const (
-	mostConnections = 16
-	requestBytes    = 64 << 10
-	requestTime     = 5 * time.Second
-	writeTime       = 30 * time.Second // how long a write waits for the client to read
+	maxConnections = 16
+	requestBytes   = 64 << 10
+	requestTime    = 5 * time.Second
+	writeTime      = 30 * time.Second // how long a write waits for the client to read
 )
 
 // Serve serves the database file at path, which the caller must have open for writing. An existing
@@ -71,7 +71,7 @@ func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{db: db, log: log, path: atomicfile.Abs(socket), listener: l, places: make(chan struct{}, mostConnections)}
+	s := &Server{db: db, log: log, path: atomicfile.Abs(socket), listener: l, slots: make(chan struct{}, maxConnections)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.running.Go(s.accept)
 	return s, nil
@@ -104,9 +104,9 @@ func (s *Server) accept() {
 			continue
 		}
 		select {
-		case s.places <- struct{}{}:
+		case s.slots <- struct{}{}:
 			s.running.Go(func() {
-				defer func() { <-s.places }()
+				defer func() { <-s.slots }()
 				s.serve(conn)
 			})
 		default: // There are too many connections. The client sees this one closed.
@@ -133,7 +133,7 @@ func (s *Server) serve(conn *net.UnixConn) {
 	}()
 	w := &frameWriter{conn: conn, buf: bufio.NewWriterSize(timedWriter{conn}, 64<<10)}
 	w.enc = gob.NewEncoder(w.buf)
-	defer w.stayAlive()()
+	defer w.keepAlive()()
 	last := frame{Last: true}
 	if q.Protocol != protocol {
 		last.Err = toRemote(fmt.Errorf("%w: the server uses admin protocol version %d, but the client uses %d: use the command-line tool from the server's release", engine.ErrUnsupported, protocol, q.Protocol))
@@ -167,11 +167,11 @@ type frameWriter struct {
 	enc  *gob.Encoder
 }
 
-// stayAlive sends empty keep-alive frames until stop is called, because a client abandons a call
+// keepAlive sends empty keep-alive frames until stop is called, because a client abandons a call
 // that stays silent.
-func (w *frameWriter) stayAlive() (stop func()) {
+func (w *frameWriter) keepAlive() (stop func()) {
 	ended := make(chan struct{})
-	tick := time.NewTicker(aliveTime)
+	tick := time.NewTicker(keepAliveInterval)
 	go func() {
 		defer tick.Stop()
 		for {

@@ -7,8 +7,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-func adoptVerb() *verb {
-	return &verb{name: "adopt", args: "<copy.db>", group: copies, about: "turn a copy made by cp, rsync or tar into a database", opens: true, asks: true,
+func adoptCommand() *command {
+	return &command{name: "adopt", args: "<copy.db>", group: groupBackup, summary: "turn a copy made by cp, rsync or tar into a database", opens: true, asks: true,
 		text: `
 Turn a copy that was made while the original was being written into a usable
 database. It continues from the latest point in time that the copy contains
@@ -38,7 +38,7 @@ that a copy has missed, and would go unnoticed.`,
 					fmt.Fprintf(c.out, "%s contains %s, up to position %s%s\n", printable(db.Path()), count(rep.Machines, "machine"), thousands(rep.Pos), at)
 				}
 				if !rep.Complete {
-					return foundf("the copy may lack writes from the last seconds before it was made")
+					return problemsf("the copy may lack writes from the last seconds before it was made")
 				}
 				return nil
 			})

@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-func backupVerb() *verb {
-	return &verb{name: "backup", args: "<file.db> <copy.db>", group: copies, about: "write a verified copy of a database", opens: true,
+func backupCommand() *command {
+	return &command{name: "backup", args: "<file.db> <copy.db>", group: groupBackup, summary: "write a verified copy of a database", opens: true,
 		text: `
 Copy a database to a new file. The copy is consistent as of one point in time,
 and appears under its name only when it is complete, verified and synced to
@@ -68,13 +68,13 @@ func warnedOf(c *call, kept string) bool {
 // keepBefore hard-links the backup at path, which is about to be replaced, under a second name.
 // done removes the link, unless the new backup is corrupt, in which case it returns the link's
 // name. A backup that was kept earlier is not replaced: it is older, and more likely to be intact.
-func keepBefore(path string) (done func(damaged bool) string) {
+func keepBefore(path string) (done func(corrupt bool) string) {
 	name := path + ".before-damage"
 	if os.Link(path, name) != nil { // there is no backup yet, or one was kept earlier
 		return func(bool) string { return "" }
 	}
-	return func(damaged bool) string {
-		if damaged {
+	return func(corrupt bool) string {
+		if corrupt {
 			return name
 		}
 		_ = os.Remove(name) // it is only a hard link
@@ -89,7 +89,7 @@ func printBackup(c *call, rep *engine.BackupReport) error {
 		fmt.Fprintf(c.out, "%s contains %s, up to position %s: %s in %v\n", printable(c.args[1]), count(rep.Machines, "machine"), thousands(rep.Pos), size(rep.Bytes), round(rep.Took))
 	}
 	if rep.Damaged > 0 {
-		return foundf("the database and its copy contain %s that cannot be read; run \"%s scrub\" to list the affected machines", count(rep.Damaged, "value"), c.name)
+		return problemsf("the database and its copy contain %s that cannot be read; run \"%s scrub\" to list the affected machines", count(rep.Damaged, "value"), c.name)
 	}
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-func backupsLsVerb() *verb {
+func backupsLsCommand() *command {
 	var b continuous
-	return &verb{name: "backups ls", args: "<file.db>", group: copies, about: "list full backups and restorable time ranges", opens: true, flags: b.flag,
+	return &command{name: "backups ls", args: "<file.db>", group: groupBackup, summary: "list full backups and restorable time ranges", opens: true, flags: b.flag,
 		text: `
 List the full backups in a database's continuous backup, and the latest point in
 time that can be restored from them. The database file does not have to exist.` + backupStatuses,
@@ -60,17 +60,17 @@ func (b *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generat
 
 const backupCatchesUp = "it will catch up when the server next starts"
 
-// ofAnother reports whether the backup was written only by databases other than the one with this
+// isForeignBackup reports whether the backup was written only by databases other than the one with this
 // ID.
-func ofAnother(generations []backup.Generation, id string) bool {
+func isForeignBackup(generations []backup.Generation, id string) bool {
 	return slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database != "" }) &&
 		!slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database == id })
 }
 
-func backupsPruneVerb() *verb {
+func backupsPruneCommand() *command {
 	var b continuous
 	keep, days := 3, 7
-	return &verb{name: "backups prune", args: "<file.db>", group: copies, about: "delete old full backups", opens: true, asks: true,
+	return &command{name: "backups prune", args: "<file.db>", group: groupBackup, summary: "delete old full backups", opens: true, asks: true,
 		text: `
 Delete old full backups, and the changes that only they need. A server with a
 continuous backup does this automatically.` + backupStatuses,
@@ -81,7 +81,7 @@ continuous backup does this automatically.` + backupStatuses,
 		},
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if keep < 1 || days < 0 {
-				return wrongf("backups prune: -keep must be at least 1, and -days at least 0")
+				return usageErrorf("backups prune: -keep must be at least 1, and -days at least 0")
 			}
 			if _, err := b.openAndList(ctx, c); err != nil {
 				return err
@@ -117,15 +117,15 @@ func askHistory(several *backup.HistoriesError) error {
 			text += ", stored after " + exactly(h.Common.Time)
 		}
 	}
-	return wrongf("%s", text)
+	return usageErrorf("%s", text)
 }
 
-func restoreVerb() *verb {
+func restoreCommand() *command {
 	b := continuous{only: true} // the argument names a new file, not the original
-	var to moment
+	var to pointFlag
 	var nearest bool
 	var generation string
-	return &verb{name: "restore", args: "<new.db>", group: copies, about: "restore the continuous backup to a new file", opens: true,
+	return &command{name: "restore", args: "<new.db>", group: groupBackup, summary: "restore the continuous backup to a new file", opens: true,
 		text: `
 Restore a database from its continuous backup, as of the latest or an earlier
 point in time. The file must not exist; move a corrupt one aside first. To
@@ -143,7 +143,7 @@ redaction or compaction. A position inside a transaction is an error.
 A warning lists the machines whose key or archived records are missing.` + backupStatuses,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
-			f.Var(&to, "to", "restore to this `point` in time (a number is a position): "+momentHelp)
+			f.Var(&to, "to", "restore to this `point` in time (a number is a position): "+pointHelp)
 			f.Func("generation", "restore the history with this `name` (see \"backups ls\"); needed if a copy of the database was also written to", func(name string) error {
 				if generation = name; name == "" {
 					return errors.New("empty value: specify a generation, or omit the flag")
@@ -153,8 +153,8 @@ A warning lists the machines whose key or archived records are missing.` + backu
 			f.BoolVar(&nearest, "nearest", false, "if the point in time cannot be restored, use the nearest earlier one")
 		},
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
-			if !to.newest() && to.at.IsZero() && to.number == 0 {
-				return wrongf("restore: -to 0: the first position is 1")
+			if !to.isLatest() && to.at.IsZero() && to.number == 0 {
+				return usageErrorf("restore: -to 0: the first position is 1")
 			}
 			if _, err := os.Lstat(c.args[0]); err == nil {
 				return fmt.Errorf("%s: %w", c.args[0], errFileExists)

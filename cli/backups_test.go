@@ -75,10 +75,10 @@ func TestBackup_Kept(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, db.Close())
 	}
-	backup := func(says string) {
+	backup := func(wantText string) {
 		code, out, errs := run(t, "backup", "rooms.db", "copy.db")
 		require.Zero(t, code, errs)
-		assert.Contains(t, out+errs, says)
+		assert.Contains(t, out+errs, wantText)
 	}
 	play()
 	backup("up to position 1")
@@ -112,7 +112,7 @@ func TestBackups_NotThatOfTheFile(t *testing.T) {
 		require.NoError(t, db.SaveFeedPos(t.Context(), "scores", 0))
 		return db.Close()
 	}
-	says := func(want int, text string, args ...string) {
+	wantText := func(want int, text string, args ...string) {
 		t.Helper()
 		code, _, errs := run(t, args...)
 		assert.Equal(t, want, code, errs)
@@ -120,16 +120,16 @@ func TestBackups_NotThatOfTheFile(t *testing.T) {
 	}
 	require.NoError(t, serve("a/rooms.db"))
 	require.Error(t, serve("b/rooms.db"))
-	says(0, "^$", "backups", "validate", "a/rooms.db")
-	says(1, "backup of another database", "backups", "validate", "b/rooms.db")
-	says(0, "backup of another database", "info", "b/rooms.db")
+	wantText(0, "^$", "backups", "validate", "a/rooms.db")
+	wantText(1, "backup of another database", "backups", "validate", "b/rooms.db")
+	wantText(0, "backup of another database", "info", "b/rooms.db")
 
 	require.NoError(t, os.WriteFile("lines", []byte(`{"kind":"room","id":"r","event":"update","data":{}}`), 0o600))
-	says(0, "does not include this command's changes", "import", "a/rooms.db", "lines")
-	says(0, "up to position 1, but the backup does not", "backups", "validate", "a/rooms.db")
+	wantText(0, "does not include this command's changes", "import", "a/rooms.db", "lines")
+	wantText(0, "up to position 1, but the backup does not", "backups", "validate", "a/rooms.db")
 	require.NoError(t, serve("a/rooms.db"))
-	says(0, "^$", "backups", "validate", "a/rooms.db")
-	says(0, `the feed reader "scores" starts over`, "export", "a/rooms.db")
+	wantText(0, "^$", "backups", "validate", "a/rooms.db")
+	wantText(0, `the feed reader "scores" starts over`, "export", "a/rooms.db")
 }
 
 // TestRestore_Position restores the position before a purge, and one inside a transaction.

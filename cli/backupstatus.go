@@ -54,10 +54,10 @@ func isBroken(err error) bool {
 func withBackupStatus(run func(context.Context, *call) error) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
 		err := run(ctx, c)
-		code, reason := exitCould, "failed"
+		code, reason := exitFailed, "failed"
 		e, coded := errors.AsType[*exitError](err)
 		switch {
-		case err == nil, ctx.Err() != nil, coded && e.code == exitFound: // Findings are in the command's own output.
+		case err == nil, ctx.Err() != nil, coded && e.code == exitProblems: // Findings are in the command's own output.
 			return err
 		case coded:
 			code, reason = e.code, "usage"
@@ -68,7 +68,7 @@ func withBackupStatus(run func(context.Context, *call) error) func(context.Conte
 		case errors.As(err, new(outageError)), errors.Is(err, context.DeadlineExceeded):
 			code, reason = exitUnreachable, "unreachable"
 		case isBroken(err):
-			code, reason = exitFound, "broken"
+			code, reason = exitProblems, "broken"
 		}
 		if c.json {
 			c.printJSON(map[string]any{"status": code, "reason": reason, "error": withoutSecrets(err.Error())})

@@ -41,8 +41,8 @@ func TestBackupStatus_Store(t *testing.T) {
 		down.fault.Store(new(errors.New("connection refused")))
 		refusing.fault.Store(new(fmt.Errorf("access denied: %w", fs.ErrPermission)))
 		require.NoError(t, os.Remove(gone.dir))
-		for _, verb := range []string{"restore", "backups ls", "backups validate", "backups prune -yes"} {
-			line := verb + " new.db -from "
+		for _, command := range []string{"restore", "backups ls", "backups validate", "backups prune -yes"} {
+			line := command + " new.db -from "
 			for _, from := range []string{empty.dir, empty.fileURL(), empty.url} {
 				failsWith(t, 4, "no_backup", line+from)
 				assert.Contains(t, exits(t, 4, line+from), backup.ErrEmpty.Error()+" in "+from)
@@ -51,7 +51,7 @@ func TestBackupStatus_Store(t *testing.T) {
 				failsWith(t, 5, "unreachable", line+from)
 			}
 			failsWith(t, 3, "failed", line+refusing.url)
-			failsWith(t, 2, "usage", verb+" new.db")
+			failsWith(t, 2, "usage", command+" new.db")
 		}
 		own := cli.Options(&savepoint.Options{Backup: backup.Options{Target: empty}})
 		assert.Zero(t, cli.Run(t.Context(), []string{"backups", "ls", "new.db"}, nil, io.Discard, io.Discard, own))

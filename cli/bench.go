@@ -16,9 +16,9 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/diskrate"
 )
 
-func benchVerb() *verb {
+func benchCommand() *command {
 	took := 2 * time.Second
-	return &verb{name: "bench", args: "<directory>", group: others, about: "measure durable writes per second on a disk",
+	return &command{name: "bench", args: "<directory>", group: groupOther, summary: "measure durable writes per second on a disk",
 		text: `
 Benchmark the disk that holds a directory. The command measures 4 KiB syncs, and
 appends of 200-byte events by 1, 8 and 64 concurrent writers, each of which
@@ -29,7 +29,7 @@ with one transaction per event. The temporary files are removed afterwards.`,
 		},
 		run: func(ctx context.Context, c *call) (err error) {
 			if took <= 0 {
-				return wrongf("bench: -time must be positive, not %v", took)
+				return usageErrorf("bench: -time must be positive, not %v", took)
 			}
 			dir, err := os.MkdirTemp(c.args[0], ".savepoint-bench-")
 			if err != nil {

@@ -23,8 +23,8 @@ import (
 // A call is one invocation of a command.
 type call struct {
 	*program
-	verb *verb
-	args []string // the arguments, without flags
+	command *command
+	args    []string // the arguments, without flags
 
 	stdin    io.Reader
 	out      *bufio.Writer // to stdout
@@ -77,13 +77,13 @@ func (c *call) folded(text string) string {
 
 // The exit statuses.
 const (
-	exitGood  = 0
-	exitFound = 1 // problems found
-	exitWrong = 2 // usage error
-	exitCould = 3 // the command failed
+	exitOK       = 0
+	exitProblems = 1 // problems found
+	exitUsage    = 2 // usage error
+	exitFailed   = 3 // the command failed
 )
 
-// An exitError is an error with an explicit exit status. Other errors exit with exitCould.
+// An exitError is an error with an explicit exit status. Other errors exit with exitFailed.
 type exitError struct {
 	code int
 	error
@@ -91,14 +91,14 @@ type exitError struct {
 
 func (e *exitError) Unwrap() error { return e.error }
 
-// wrongf returns a usage error.
-func wrongf(format string, args ...any) error {
-	return &exitError{exitWrong, fmt.Errorf(format, args...)}
+// usageErrorf returns a usage error.
+func usageErrorf(format string, args ...any) error {
+	return &exitError{exitUsage, fmt.Errorf(format, args...)}
 }
 
-// foundf returns the error for a command that ran successfully but found problems.
-func foundf(format string, args ...any) error {
-	return &exitError{exitFound, fmt.Errorf(format, args...)}
+// problemsf returns the error for a command that ran successfully but found problems.
+func problemsf(format string, args ...any) error {
+	return &exitError{exitProblems, fmt.Errorf(format, args...)}
 }
 
 // errHelp means that a flag requested help.
@@ -107,11 +107,11 @@ var errHelp = errors.New("help")
 // run runs the command that the arguments name.
 func (c *call) run(ctx context.Context, args []string) error {
 	if c.only != nil {
-		return c.runVerb(ctx, c.only(), args)
+		return c.runCommand(ctx, c.only(), args)
 	}
 	if len(args) == 0 {
 		c.printHelp(c.stderr)
-		return wrongf("missing command")
+		return usageErrorf("missing command")
 	}
 	if args[0] == "-h" || args[0] == "-help" || args[0] == "--help" {
 		c.printHelp(c.out)
@@ -120,18 +120,18 @@ func (c *call) run(ctx context.Context, args []string) error {
 	if args[0] == "-version" || args[0] == "--version" {
 		args[0] = "version"
 	}
-	v, rest, err := findVerb(args)
+	v, rest, err := findCommand(args)
 	if err != nil {
 		return err
 	}
-	return c.runVerb(ctx, v, rest)
+	return c.runCommand(ctx, v, rest)
 }
 
-func (c *call) runVerb(ctx context.Context, v *verb, args []string) error {
-	c.verb = v
+func (c *call) runCommand(ctx context.Context, v *command, args []string) error {
+	c.command = v
 	if err := c.parse(args); err != nil {
 		if errors.Is(err, errHelp) {
-			c.printVerb(c.out, v)
+			c.printCommand(c.out, v)
 			return nil
 		}
 		return err
@@ -140,7 +140,7 @@ func (c *call) runVerb(ctx context.Context, v *verb, args []string) error {
 }
 
 // flagSet returns the flags of a command.
-func (c *call) flagSet(v *verb) *flag.FlagSet {
+func (c *call) flagSet(v *command) *flag.FlagSet {
 	f := flag.NewFlagSet(v.name, flag.ContinueOnError)
 	f.SetOutput(io.Discard) // end prints the error, once
 	if v.flags != nil {
@@ -163,9 +163,9 @@ func (c *call) flagSet(v *verb) *flag.FlagSet {
 // parse separates flags from arguments. Flags may appear before, between or after the arguments,
 // but not after "--".
 func (c *call) parse(args []string) error {
-	f, about := c.flagSet(c.verb), ""
-	if c.verb.name != "" {
-		about = c.verb.name + ": "
+	f, about := c.flagSet(c.command), ""
+	if c.command.name != "" {
+		about = c.command.name + ": "
 	}
 	for {
 		err := f.Parse(args)
@@ -173,10 +173,10 @@ func (c *call) parse(args []string) error {
 			return errHelp
 		}
 		if name, unknown := strings.CutPrefix(fmt.Sprint(err), "flag provided but not defined: -"); unknown {
-			return wrongf("%sunknown flag -%s%s", about, name, nearFlag(f, name))
+			return usageErrorf("%sunknown flag -%s%s", about, name, nearFlag(f, name))
 		}
 		if err != nil {
-			return wrongf("%s%v", about, err)
+			return usageErrorf("%s%v", about, err)
 		}
 		rest := f.Args()
 		if read := len(args) - len(rest); read > 0 && args[read-1] == "--" {
@@ -191,18 +191,18 @@ func (c *call) parse(args []string) error {
 	if err := notNegative(f, about); err != nil {
 		return err
 	}
-	least, most := c.verb.arity()
+	least, most := c.command.arity()
 	if n := len(c.args); n < least || most >= 0 && n > most {
 		problem := "too many arguments"
 		if n < least {
 			problem = "missing argument"
 		}
-		return wrongf("%s%s; usage: %s", about, problem, strings.TrimSpace(c.called(c.verb)+" "+c.verb.args))
+		return usageErrorf("%s%s; usage: %s", about, problem, strings.TrimSpace(c.called(c.command)+" "+c.command.args))
 	}
 	if err := c.rejectURLs(f, about); err != nil {
 		return err
 	}
-	return sayMoments(c, f, about)
+	return reportTimes(c, f, about)
 }
 
 // notNegative returns an error if an int flag is negative.
@@ -210,7 +210,7 @@ func notNegative(f *flag.FlagSet, about string) (err error) {
 	f.Visit(func(one *flag.Flag) {
 		if n, ok := one.Value.(flag.Getter); ok {
 			if n, ok := n.Get().(int); ok && n < 0 {
-				err = wrongf("%s-%s must be 0 or more, not %d", about, one.Name, n)
+				err = usageErrorf("%s-%s must be 0 or more, not %d", about, one.Name, n)
 			}
 		}
 	})
@@ -228,7 +228,7 @@ func nearFlag(f *flag.FlagSet, wrong string) string {
 }
 
 // called returns the binary's name followed by the command's name.
-func (c *call) called(v *verb) string { return strings.TrimSpace(c.name + " " + v.name) }
+func (c *call) called(v *command) string { return strings.TrimSpace(c.name + " " + v.name) }
 
 // arg returns argument i, or "" if it was omitted.
 func (c *call) arg(i int) string {
@@ -238,8 +238,8 @@ func (c *call) arg(i int) string {
 	return ""
 }
 
-// mostLines is the maximum number of lines printed for an error.
-const mostLines = 10
+// maxErrorLines is the maximum number of lines printed for an error.
+const maxErrorLines = 10
 
 // end prints the error, if any, with advice on how to fix it, and returns the exit status.
 func (c *call) end(ctx context.Context, err error) int {
@@ -247,23 +247,23 @@ func (c *call) end(ctx context.Context, err error) int {
 		err = flushed
 	}
 	if err == nil {
-		return exitGood
+		return exitOK
 	}
 	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
 		fmt.Fprintf(c.stderr, "%s: interrupted\n", c.name)
-		return exitCould
+		return exitFailed
 	}
 	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), painterFor(c.stderr).paint(red, c.name+":")
 	for i, line := range lines {
-		if i == mostLines {
-			fmt.Fprintf(c.stderr, "%s and %d more\n", prefix, len(lines)-mostLines)
+		if i == maxErrorLines {
+			fmt.Fprintf(c.stderr, "%s and %d more\n", prefix, len(lines)-maxErrorLines)
 			break
 		}
 		line = strings.ReplaceAll(line, "savepoint: ", "") // the prefix of the library's errors
 		line = strings.ReplaceAll(line, advice.ErrSalvage.Error(), advice.Salvage(`"`+c.name+` salvage"`))
 		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(printable(line)))
 	}
-	code := exitCould
+	code := exitFailed
 	if e, ok := errors.AsType[*exitError](err); ok {
 		code = e.code
 	}
@@ -275,12 +275,12 @@ func (c *call) end(ctx context.Context, err error) int {
 
 // advice returns what the user can do about an error, or "".
 func (c *call) advice(err error, code int) string {
-	if code == exitWrong {
+	if code == exitUsage {
 		if c.only != nil {
 			return c.name + " -help"
 		}
-		if c.verb != nil {
-			return fmt.Sprintf("%s help %s", c.name, c.verb.name)
+		if c.command != nil {
+			return fmt.Sprintf("%s help %s", c.name, c.command.name)
 		}
 		return c.name + " help"
 	}
@@ -300,7 +300,7 @@ func (c *call) advice(err error, code int) string {
 	if errors.Is(err, advice.ErrKeyStore) {
 		return "specify the key store's directory or URL with -key-store or KEY_STORE_URL"
 	}
-	if c.verb != nil && c.verb.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {
+	if c.command != nil && c.command.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {
 		return "restore a backup, or discard the corrupt records: preview with -partial -dry-run"
 	}
 	for _, a := range []struct {
@@ -343,11 +343,11 @@ func (c *call) confirm(ctx context.Context, what string) error {
 	for line := range strings.Lines(printableLines(strings.TrimSpace(what))) {
 		fmt.Fprintln(c.stderr, c.folded(strings.TrimRight(line, "\n")))
 	}
-	if c.yes || !c.verb.asks {
+	if c.yes || !c.command.asks {
 		return nil
 	}
 	if !isTerminal(c.stdin) {
-		return wrongf("nothing was changed: pass -yes to confirm")
+		return usageErrorf("nothing was changed: pass -yes to confirm")
 	}
 	fmt.Fprint(c.stderr, "Continue? [y/N] ")
 	answer := make(chan string, 1)

@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/contract"
 )
 
-func checkVerb() *verb {
+func checkCommand() *command {
 	var rules string
-	return &verb{name: "check", args: "<file.db>", group: checks, about: "verify the integrity of a database file", opens: true,
+	return &command{name: "check", args: "<file.db>", group: groupCheck, summary: "verify the integrity of a database file", opens: true,
 		text: `
 Compare the contents of a file with the checksums that every write updates. This
 detects pages that are lost, stale or misplaced. Then check that the keys of its
@@ -34,11 +34,11 @@ where each machine first violates each rule.`,
 			if rules != "" {
 				return checkRules(ctx, c, rules)
 			}
-			var refused error
+			var rejected error
 			err := c.read(ctx, func(d *database) error {
 				rep, err := runCheck(ctx, c, d)
 				if err == nil && len(rep.Differs) > 0 {
-					refused = judgeCheck(&rep)
+					rejected = checkError(&rep)
 					return nil
 				}
 				if err != nil {
@@ -55,10 +55,10 @@ where each machine first violates each rule.`,
 					printCheck(c, &rep, "checked")
 				}
 				x.print(c)
-				return errors.Join(judgeMeta(d), judgeCheck(&rep), x.verdict(), unread)
+				return errors.Join(metaError(d), checkError(&rep), x.verdict(), unread)
 			})
-			if refused != nil || errors.Is(err, savepoint.ErrCorrupt) {
-				return checkCopy(c, errors.Join(refused, err))
+			if rejected != nil || errors.Is(err, savepoint.ErrCorrupt) {
+				return checkCopy(c, errors.Join(rejected, err))
 			}
 			return err
 		}}
@@ -104,7 +104,7 @@ func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, er
 
 // checkCopy examines a file that was rejected as a database. It may be a valid copy that was made
 // while the original was being written.
-func checkCopy(c *call, refused error) error {
+func checkCopy(c *call, rejected error) error {
 	o, err := c.settings()
 	if err != nil {
 		return err
@@ -112,24 +112,24 @@ func checkCopy(c *call, refused error) error {
 	e, err := bolt.Open(c.args[0], &bolt.Options{ReadOnly: true, AdoptCopy: true, Keys: o.Encryption, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		if c.json {
-			c.printJSON(map[string]any{"right": false, "problem": refused.Error()})
+			c.printJSON(map[string]any{"right": false, "problem": rejected.Error()})
 		}
-		return foundf("%w", refused)
+		return problemsf("%w", rejected)
 	}
 	copied := *e.OpenReport().Copy
 	if err := e.Close(); err != nil {
 		return err
 	}
 	if c.json {
-		c.printJSON(map[string]any{"right": copied.Complete, "copy": copied, "problem": refused.Error()})
+		c.printJSON(map[string]any{"right": copied.Complete, "copy": copied, "problem": rejected.Error()})
 	} else {
-		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", printable(refused.Error()))
+		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", printable(rejected.Error()))
 		fmt.Fprintf(c.out, "It is valid as a copy that was made while the original was being written, as of\nposition %s, %s, with %s.\n",
 			thousands(copied.Pos), exactly(copied.Time), count(copied.Machines, "machine"))
 		fmt.Fprintf(c.out, "Run \"%s adopt\" to turn it into a database. If it is not a copy, its disk\nhas lost writes: restore a backup.\n", c.name)
 	}
 	if !copied.Complete {
-		return foundf("the copy may lack writes from the last seconds before it was made: make a new copy")
+		return problemsf("the copy may lack writes from the last seconds before it was made: make a new copy")
 	}
 	return nil
 }

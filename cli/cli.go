@@ -9,17 +9,18 @@
 //		cli.Main(cli.Kind(tableKind()))
 //	}
 //
-// docs/cli.md describes all commands. In the source, a command is called a verb. Most commands are
+// docs/cli.md describes all commands. Most commands are
 // in a file of the same name, and the shared code is in these files:
 //
-//	cli.go verb.go help.go        the options, the definition of a command, and the help text
+//	cli.go command.go help.go     the options, the definition of a command, and the help text
 //	call.go                       one run of a command: flags, exit statuses, confirmation
 //	database.go names.go          opening a file, and finding a machine by name
 //	typed.go stored.go            machines with and without the application's types
 //	document.go record.go         printing states and records
-//	columns.go colour.go          tables and colors
+//	columns.go color.go           tables and colors
+//	inspector.go                  the page command, which serves the web inspector
 //	progress.go                   progress bars
-//	moment.go                     parsing and printing points in time
+//	point.go                      parsing and printing points in time
 //	line.go parse.go              the input of import
 //	mapping.go pgn.go             mapping files and chess games for import
 //	exportmarks.go                how import detects an incomplete export
@@ -48,8 +49,8 @@ type Option func(*program)
 
 // program holds the configuration that the options set.
 type program struct {
-	name    string       // the name of the binary
-	only    func() *verb // the only command, which has no name; nil if all commands are available
+	name    string          // the name of the binary
+	only    func() *command // the only command, which has no name; nil if all commands are available
 	kinds   []registrar
 	options savepoint.Options
 	views   []inspect.View

@@ -30,8 +30,8 @@ type tableRow struct {
 
 // Rows are buffered until one of these limits is reached.
 const (
-	mostHeld      = 100
-	mostHeldBytes = 1 << 20
+	maxHeldRows  = 100
+	maxHeldBytes = 1 << 20
 )
 
 // In a table of events, a cell longer than maxAligned does not widen its column, and a line is cut
@@ -51,7 +51,7 @@ func (t *columns) styled(s style, cells ...string) {
 		t.bytes += len(cells[i])
 	}
 	t.held = append(t.held, tableRow{s, cells})
-	if len(t.held) >= mostHeld || t.bytes >= mostHeldBytes || t.widths != nil {
+	if len(t.held) >= maxHeldRows || t.bytes >= maxHeldBytes || t.widths != nil {
 		t.flush()
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-func compactVerb() *verb {
-	var to moment
+func compactCommand() *command {
+	var to pointFlag
 	var undo bool
-	return &verb{name: "compact", args: "<file.db> <machine>", group: changes, about: "move a machine's old records to the archive", opens: true,
+	return &command{name: "compact", args: "<file.db> <machine>", group: groupModify, summary: "move a machine's old records to the archive", opens: true,
 		text: `
 Move a machine's records, or only those up to a point in time, from the file to
 the archive. The archive is the directory <file.db>.archive, a location under
@@ -21,7 +21,7 @@ latest state do not change. Use -undo to move the records back.
 
 Requires your kind's Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {
-			f.Var(&to, "to", "archive only records up to this `point` in time: "+momentHelp)
+			f.Var(&to, "to", "archive only records up to this `point` in time: "+pointHelp)
 			f.BoolVar(&undo, "undo", false, "move the records back from the archive")
 		},
 		run: func(ctx context.Context, c *call) error {

@@ -137,9 +137,9 @@ const (
 
 // recordAt returns a record that existed before the import, or nil if the record is unreadable or
 // no longer stored.
-func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64) (*thereRecord, error) {
-	find := func() *thereRecord {
-		at := slices.IndexFunc(m.page, func(r thereRecord) bool { return r.seq == seq })
+func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64) (*existingRecord, error) {
+	find := func() *existingRecord {
+		at := slices.IndexFunc(m.page, func(r existingRecord) bool { return r.seq == seq })
 		if at < 0 {
 			return nil
 		}
@@ -157,7 +157,7 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 	size := 0
 	err := bridge.Of(i.db).Records(ctx, m.named(), m.id, seq, func(seq uint64, e *record.Envelope) bool {
 		e.Renew()
-		r := thereRecord{seq: seq, Envelope: *e}
+		r := existingRecord{seq: seq, Envelope: *e}
 		r.Seed = slices.Clone(e.Seed)
 		if len(e.Payload) > 0 {
 			r.event, _ = statedoc.Document(e.Payload) // nil if it is corrupt
@@ -171,13 +171,13 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 }
 
 // matches reports whether a line describes a record.
-func (m *importedMachine) matches(l *importedLine, r *thereRecord) bool {
+func (m *importedMachine) matches(l *importedLine, r *existingRecord) bool {
 	return m.difference(l, r, func(doc any) any { return doc }) == ""
 }
 
 // difference describes how a record differs from a line, or returns "" if it does not. text returns
 // the readable form of an event.
-func (m *importedMachine) difference(l *importedLine, r *thereRecord, text func(any) any) string {
+func (m *importedMachine) difference(l *importedLine, r *existingRecord, text func(any) any) string {
 	if l.timed && r.Time != l.Time {
 		return "has the time " + exactly(timeOf(r.Time))
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-func completionVerb() *verb {
+func completionCommand() *command {
 	shells := map[string]func(*call) string{"bash": bashScript, "zsh": zshScript, "fish": fishScript}
-	return &verb{name: "completion", args: "<shell>", group: others, about: "generate a completion script for bash, zsh or fish", plain: true,
+	return &command{name: "completion", args: "<shell>", group: groupOther, summary: "generate a completion script for bash, zsh or fish", plain: true,
 		text: `
 Print a script that completes commands and flags in bash, zsh or fish. To enable
 it, add one of these lines:
@@ -21,7 +21,7 @@ it, add one of these lines:
 		run: func(_ context.Context, c *call) error {
 			script := shells[c.args[0]]
 			if script == nil {
-				return wrongf("completion: unsupported shell %q: use bash, zsh or fish", c.args[0])
+				return usageErrorf("completion: unsupported shell %q: use bash, zsh or fish", c.args[0])
 			}
 			c.out.WriteString(script(c))
 			return nil
@@ -29,7 +29,7 @@ it, add one of these lines:
 }
 
 // flagNames returns the flags of a command, each with its leading dash.
-func flagNames(c *call, v *verb) (names []string) {
+func flagNames(c *call, v *command) (names []string) {
 	c.flagSet(v).VisitAll(func(f *flag.Flag) { names = append(names, "-"+f.Name) })
 	return names
 }
@@ -38,7 +38,7 @@ func flagNames(c *call, v *verb) (names []string) {
 // may follow it: the second word of a command, or the argument of completion and help.
 func words() (first []string, second map[string][]string) {
 	second = map[string][]string{}
-	for _, v := range verbs() {
+	for _, v := range commands() {
 		one, two, _ := strings.Cut(v.name, " ")
 		if !slices.Contains(first, one) {
 			first = append(first, one)
@@ -57,7 +57,7 @@ func bashScript(c *call) string {
 	first, second := words()
 	fmt.Fprintf(&b, "%s() {\n  local choices=\"\" current=\"${COMP_WORDS[COMP_CWORD]}\"\n", function)
 	fmt.Fprintf(&b, "  if [ \"$COMP_CWORD\" = 1 ]; then\n    choices=%q\n  else case \"${COMP_WORDS[1]} ${COMP_WORDS[2]}\" in\n", strings.Join(first, " "))
-	for _, v := range verbs() {
+	for _, v := range commands() {
 		if flags := flagNames(c, v); flags != nil {
 			pattern := strings.ReplaceAll(v.name, " ", `\ `)
 			if pattern == v.name {
@@ -103,7 +103,7 @@ func fishScript(c *call) string {
 			fmt.Fprintf(&b, "complete -c %s -n %s -f -a %s\n", c.name, after(one), quote(strings.Join(two, " ")))
 		}
 	}
-	for _, v := range verbs() {
+	for _, v := range commands() {
 		seen := quote(fmt.Sprintf(`set -l words (commandline -opc); string match -q -- "%s *" "$words[2..] "`, v.name))
 		c.flagSet(v).VisitAll(func(f *flag.Flag) {
 			value, text := flag.UnquoteUsage(f)

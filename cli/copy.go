@@ -25,7 +25,7 @@ type Shards func(ctx context.Context, place, name string, write bool) (transfer.
 // shard on a database server, or back. Its flags, exit statuses and output follow the conventions
 // of the other commands. example is the URL shown in its help.
 func Copies(example string, open Shards) Option {
-	return func(p *program) { p.only = func() *verb { return copyVerb(example, open) } }
+	return func(p *program) { p.only = func() *command { return copyCommand(example, open) } }
 }
 
 // copier copies a database.
@@ -36,9 +36,9 @@ type copier struct {
 	keys  string // the file that -keys names
 }
 
-func copyVerb(example string, open Shards) *verb {
+func copyCommand(example string, open Shards) *command {
 	o := copier{open: open}
-	return &verb{args: "<from> <to>",
+	return &command{args: "<from> <to>",
 		text: `
 Copy a database from a file to a shard on a database server, or back. One
 argument is the file, and the other is a URL such as
@@ -63,7 +63,7 @@ let a server open the target until the command has exited with status 0.`,
 
 func (o *copier) run(ctx context.Context) (err error) {
 	if isURL(o.c.args[0]) == isURL(o.c.args[1]) {
-		return wrongf("one of <from> and <to> must be a file, and the other a URL")
+		return usageErrorf("one of <from> and <to> must be a file, and the other a URL")
 	}
 	from, done, err := o.source(ctx, o.c.args[0])
 	if err != nil {
@@ -96,7 +96,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 	var found error
 	var digest string
 	if rep.Changed > 0 {
-		found = foundf("%s changed during the copy: run the same command again when no server is using the source", count(rep.Changed, "machine"))
+		found = problemsf("%s changed during the copy: run the same command again when no server is using the source", count(rep.Changed, "machine"))
 	} else {
 		want, have, err := o.digests(ctx, from, to, rep.Machines)
 		switch {
@@ -105,7 +105,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 		case want == have:
 			digest = want
 		default:
-			found = foundf("the digests differ (source %s, target %s): if a server has written to the source, stop it and run the same command again", want, have)
+			found = problemsf("the digests differ (source %s, target %s): if a server has written to the source, stop it and run the same command again", want, have)
 		}
 	}
 	if c.json {
@@ -162,25 +162,25 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 	if _, err := os.Stat(place); err != nil {
 		return nil, nil, err
 	}
-	moment := place + ".copying"
+	tmp := place + ".copying"
 	b, err := o.file(place, true)
 	if !errors.Is(err, engine.ErrLocked) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if err := os.Remove(moment); err != nil && !errors.Is(err, fs.ErrNotExist) { // left behind by a run that was killed
+		if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) { // left behind by a run that was killed
 			return nil, nil, errors.Join(err, b.Close())
 		}
 		return b, b.Close, nil
 	}
-	if err := o.backupLive(ctx, place, moment); err != nil {
+	if err := o.backupLive(ctx, place, tmp); err != nil {
 		return nil, nil, err
 	}
 	o.c.note("a server has the file open: copying its current state")
-	if b, err = o.file(moment, true); err != nil {
-		return nil, nil, errors.Join(err, os.Remove(moment))
+	if b, err = o.file(tmp, true); err != nil {
+		return nil, nil, errors.Join(err, os.Remove(tmp))
 	}
-	return b, func() error { return errors.Join(b.Close(), os.Remove(moment)) }, nil
+	return b, func() error { return errors.Join(b.Close(), os.Remove(tmp)) }, nil
 }
 
 // backupLive asks the server that has a file open to write a copy of it.

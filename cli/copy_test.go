@@ -67,9 +67,9 @@ func TestCopies_Refused(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	for _, test := range []struct {
-		args string
-		code int
-		says string
+		args     string
+		code     int
+		wantText string
 	}{
 		{"", 2, "savepoint-copy: missing argument; usage: savepoint-copy <from> <to>\n  savepoint-copy -help\n"},
 		{"a.db b.db", 2, "savepoint-copy: one of <from> and <to> must be a file, and the other a URL"},
@@ -81,7 +81,7 @@ func TestCopies_Refused(t *testing.T) {
 	} {
 		code, out, errs := copies(t, dir, strings.Fields(test.args)...)
 		assert.Equal(t, test.code, code, test.args)
-		assert.Contains(t, errs, test.says)
+		assert.Contains(t, errs, test.wantText)
 		assert.Empty(t, out)
 	}
 	code, out, _ := copies(t, dir, "-help")

@@ -24,9 +24,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/statedoc"
 )
 
-func exportVerb() *verb {
+func exportCommand() *command {
 	e := exporter{records: progress{noun: "record"}}
-	return &verb{name: "export", args: "<file.db> [machine...]", group: copies, about: "export records as JSON lines", opens: true, plain: true,
+	return &command{name: "export", args: "<file.db> [machine...]", group: groupBackup, summary: "export records as JSON lines", opens: true, plain: true,
 		text: `
 Print the records of all machines, or of the given ones, as JSON lines, one
 machine after another. "import" loads them into another file, where the machines
@@ -66,7 +66,7 @@ that "import" can detect a truncated export.`,
 					e.noteReaders(ctx)
 				}
 				if lost := e.lost.Load(); err == nil && lost > 0 {
-					err = foundf("omitted %s that could not be read", count(lost, "record"))
+					err = problemsf("omitted %s that could not be read", count(lost, "record"))
 				}
 				return err
 			})

@@ -94,7 +94,7 @@ func TestImport_Incomplete(t *testing.T) {
 	t.Parallel()
 	ab, cd := transfers(t, "a", "b"), transfers(t, "c", "d")
 	bad := []string{strings.Replace(ab[5], "paid", "payed", 1)}
-	type input struct{ text, says, flag string }
+	type input struct{ text, wantText, flag string }
 	inputs := []input{
 		{join(ab[:5]) + ab[5][:20], "line 6: unexpected end of JSON: the export that began on line 1 is truncated", ""},
 		{join(ab[1:]), "line 1: this is record 2 of purse/a, but the database has 0: the start of the export", ""},
@@ -118,13 +118,13 @@ func TestImport_Incomplete(t *testing.T) {
 	for _, in := range inputs {
 		for _, path := range []string{there, filepath.Join(dir, "new.db")} {
 			code, out, errs := withPurses(t, in.text, append([]string{"import", path}, strings.Fields(in.flag)...)...)
-			assert.Equal(t, 3, code, in.says)
-			assert.Contains(t, errs, in.says)
+			assert.Equal(t, 3, code, in.wantText)
+			assert.Contains(t, errs, in.wantText)
 			assert.Equal(t, 2, strings.Count(errs, "savepoint: "), errs)
 			assert.Empty(t, out)
 		}
-		assert.Equal(t, before, exportOf(t, there), in.says)
-		assert.Len(t, must(os.ReadDir(dir)), 1, in.says)
+		assert.Equal(t, before, exportOf(t, there), in.wantText)
+		assert.Len(t, must(os.ReadDir(dir)), 1, in.wantText)
 	}
 }
 

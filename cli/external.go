@@ -46,7 +46,7 @@ const (
 
 	lookups   = 32   // concurrent requests to the archive and the key store
 	headsPage = 4096 // machines that are looked up between two reads of the heads
-	mostNamed = 20   // machines listed in human-readable output
+	maxListed = 20   // machines listed in human-readable output
 )
 
 func (l lack) name() string { return l.Kind + "/" + l.ID }
@@ -228,8 +228,8 @@ func (x *external) add(found []lack) {
 	for _, why := range []string{noKeyStore, noArchive, notMarked} {
 		all := names[why]
 		n := len(all)
-		if n > mostNamed {
-			all = append(all[:mostNamed], "...")
+		if n > maxListed {
+			all = append(all[:maxListed], "...")
 		}
 		if n > 0 {
 			x.Unchecked = append(x.Unchecked, fmt.Sprintf("%s %s: %s", count(n, "machine"), why, strings.Join(all, " ")))
@@ -245,7 +245,7 @@ func (x *external) skip(why error) {
 // print prints the report to standard error.
 func (x *external) print(c *call) {
 	for i, l := range x.Missing {
-		if i == mostNamed {
+		if i == maxListed {
 			c.note("and %d more, which -json lists", len(x.Missing)-i)
 			break
 		}
@@ -261,5 +261,5 @@ func (x *external) verdict() error {
 	if len(x.Missing) == 0 {
 		return nil
 	}
-	return foundf("keys or archived records of %s are missing: unless they were purged since, restore the key store or the archive", count(len(x.Missing), "machine"))
+	return problemsf("keys or archived records of %s are missing: unless they were purged since, restore the key store or the archive", count(len(x.Missing), "machine"))
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-func forkVerb() *verb {
-	var at moment
-	return &verb{name: "fork", args: "<file.db> <machine> <new-id>", group: changes, about: "create a machine from the state of another", opens: true,
+func forkCommand() *command {
+	var at pointFlag
+	return &command{name: "fork", args: "<file.db> <machine> <new-id>", group: groupModify, summary: "create a machine from the state of another", opens: true,
 		text: `
 Create a new machine from the current state of another machine, or from its
 state at an earlier point in time. The original is not changed.
 
 Requires your kind's Go types; those of package document are built in.`,
-		flags: func(f *flag.FlagSet) { f.Var(&at, "at", "fork at this `point` in time: "+momentHelp) },
+		flags: func(f *flag.FlagSet) { f.Var(&at, "at", "fork at this `point` in time: "+pointHelp) },
 		run: func(ctx context.Context, c *call) error {
 			return c.change(ctx, func(d *database, head savepoint.Head, _ machines) (string, error) {
 				if there, _, err := headOf(ctx, d.DB, head.Kind, c.args[2]); err == nil && there.Seq > 0 && !there.Deleted {

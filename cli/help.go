@@ -8,25 +8,25 @@ import (
 	"strings"
 )
 
-func helpVerb() *verb {
-	return &verb{name: "help", args: "[command...]", group: others, about: "show help for a command", plain: true,
+func helpCommand() *command {
+	return &command{name: "help", args: "[command...]", group: groupOther, summary: "show help for a command", plain: true,
 		text: "List all commands, or show the description and flags of one command.",
 		run: func(_ context.Context, c *call) error {
 			if len(c.args) == 0 {
 				c.printHelp(c.out)
 				return nil
 			}
-			if len(c.args) == 1 && c.printVerbs(c.args[0]) {
+			if len(c.args) == 1 && c.printCommands(c.args[0]) {
 				return nil
 			}
-			v, rest, err := findVerb(c.args)
+			v, rest, err := findCommand(c.args)
 			if err == nil && len(rest) > 0 {
-				err = wrongf("unknown command %q", strings.Join(c.args, " "))
+				err = usageErrorf("unknown command %q", strings.Join(c.args, " "))
 			}
 			if err != nil {
 				return err
 			}
-			c.printVerb(c.out, v)
+			c.printCommand(c.out, v)
 			return nil
 		}}
 }
@@ -34,12 +34,12 @@ func helpVerb() *verb {
 // printHelp prints the list of all commands.
 func (c *call) printHelp(w io.Writer) {
 	fmt.Fprintf(w, "usage: %s <command> [flags] <file.db> [arguments]\n", c.name)
-	all := verbs()
+	all := commands()
 	for _, group := range groups {
 		fmt.Fprintf(w, "\n%s:\n", group)
 		for _, v := range all {
 			if v.group == group {
-				fmt.Fprintf(w, "  %-17s %s\n", v.name, v.about)
+				fmt.Fprintf(w, "  %-17s %s\n", v.name, v.summary)
 			}
 		}
 	}
@@ -49,23 +49,23 @@ Exit status: 0 success, 1 problems found, 2 usage error, 3 command failed.
 `, c.name)
 }
 
-// printVerbs prints the help for all two-word commands that start with first, and reports whether
+// printCommands prints the help for all two-word commands that start with first, and reports whether
 // there are any.
-func (c *call) printVerbs(first string) (found bool) {
-	for _, v := range verbs() {
+func (c *call) printCommands(first string) (found bool) {
+	for _, v := range commands() {
 		if strings.HasPrefix(v.name, first+" ") {
 			if found {
 				fmt.Fprintln(c.out)
 			}
 			found = true
-			c.printVerb(c.out, v)
+			c.printCommand(c.out, v)
 		}
 	}
 	return found
 }
 
-// printVerb prints a command's usage, description and flags.
-func (c *call) printVerb(w io.Writer, v *verb) {
+// printCommand prints a command's usage, description and flags.
+func (c *call) printCommand(w io.Writer, v *command) {
 	fmt.Fprint(w, "usage: ", c.usage(v), "\n\n", strings.TrimSpace(v.text), "\n")
 	if flags := c.flagTexts(v); flags != "" {
 		fmt.Fprint(w, "\nflags:\n", flags)
@@ -73,7 +73,7 @@ func (c *call) printVerb(w io.Writer, v *verb) {
 }
 
 // usage returns the usage line of a command.
-func (c *call) usage(v *verb) string {
+func (c *call) usage(v *command) string {
 	u := c.called(v)
 	if c.flagTexts(v) != "" {
 		u += " [flags]"
@@ -87,7 +87,7 @@ const (
 )
 
 // flagTexts returns the help for a command's flags, with one or more lines for each.
-func (c *call) flagTexts(v *verb) string {
+func (c *call) flagTexts(v *command) string {
 	var b strings.Builder
 	c.flagSet(v).VisitAll(func(f *flag.Flag) {
 		value, text := flag.UnquoteUsage(f)

@@ -22,9 +22,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/settings"
 )
 
-func importVerb() *verb {
+func importCommand() *command {
 	mapPath, partial := "", false
-	return &verb{name: "import", args: "<file.db> [records.jsonl]", group: copies, about: "import records from an export or another program's log", opens: true,
+	return &command{name: "import", args: "<file.db> [records.jsonl]", group: groupBackup, summary: "import records from an export or another program's log", opens: true,
 		text: `
 Append the records in a file of JSON lines, or on standard input. The database
 is created if it does not exist. Each record keeps its time, actor and other
@@ -65,7 +65,7 @@ repository for examples and the fields of a mapping file.`,
 
 func runImport(ctx context.Context, c *call, mapPath string, partial bool) (failed error) {
 	if partial && mapPath != "" {
-		return wrongf("-partial (for exports) and -map (for the logs of other programs) cannot be combined")
+		return usageErrorf("-partial (for exports) and -map (for the logs of other programs) cannot be combined")
 	}
 	i := importer{c: c, names: map[machineName]bool{}}
 	exports := exportChecker{partial: partial}
@@ -196,7 +196,7 @@ type importedMachine struct {
 	id     string
 	typed  bool   // the application has its kind; otherwise it is a document
 	had    uint64 // its latest record before the import
-	newest uint64
+	latest uint64
 	base   uint64 // its log begins after this record
 	line   uint64 // the seq on its latest line
 	at     uint64 // the seq of that record in the database
@@ -206,11 +206,11 @@ type importedMachine struct {
 	unknown error // why the application cannot compute its state; see bridge.Record
 	deleted bool  // its latest line deletes it
 
-	page []thereRecord // a cached page of its existing records
+	page []existingRecord // a cached page of its existing records
 }
 
-// A thereRecord is an existing record in the database, with its payload as a document.
-type thereRecord struct {
+// A existingRecord is an existing record in the database, with its payload as a document.
+type existingRecord struct {
 	seq uint64
 	record.Envelope
 	event any
@@ -346,8 +346,8 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 	if err := i.place(ctx, m, l); err != nil {
 		return err
 	}
-	there := m.at <= m.newest && !l.auxiliary()
-	if there && l.Name == snapshotName && m.at == m.newest { // the latest record may or may not have its tags yet
+	there := m.at <= m.latest && !l.auxiliary()
+	if there && l.Name == snapshotName && m.at == m.latest { // the latest record may or may not have its tags yet
 		var err error
 		if _, there, err = i.snapshotDiffers(ctx, l, m.at); err != nil {
 			return err
@@ -382,7 +382,7 @@ func (i *importer) machine(ctx context.Context, l *importedLine) (*importedMachi
 	if err != nil {
 		return nil, err
 	}
-	m.had, m.newest, m.base = head.Seq, head.Seq, base
+	m.had, m.latest, m.base = head.Seq, head.Seq, base
 	i.seen[name], i.names[name] = m, true
 	return m, nil
 }
@@ -424,7 +424,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 		l.Time = time.Now().UnixMicro()
 	}
 	l.Mark = l.marked(m.at)
-	l.After, l.Seq, l.Unknown = m.newest, m.at, m.unknown
+	l.After, l.Seq, l.Unknown = m.latest, m.at, m.unknown
 	l.Prunable = i.snapshotOnly[m.named()]
 	drew := l.Seed != nil || l.Version == 0 // a line without a version is not from an export
 	ack, err := bridge.Of(i.db).Put(ctx, m.named(), l.id, &l.Record)
@@ -434,7 +434,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	if !drew && l.Seed != nil {
 		i.drawn++
 	}
-	m.newest, m.unknown, i.changed = m.at, l.Unknown, true
+	m.latest, m.unknown, i.changed = m.at, l.Unknown, true
 	if l.Name != snapshotName {
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}

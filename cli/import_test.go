@@ -87,8 +87,8 @@ func randomLines(rng *rand.Rand, n int) (lines []string) {
 
 // badLines are ways in which a line may be wrong, with what the error says.
 var badLines = []struct {
-	name, says string
-	spoil      func(line string) string
+	name, wantText string
+	spoil          func(line string) string
 }{
 	{"a rule", "more than 100 coins", func(l string) string { return strings.Replace(l, `"data":{"Coins":`, `"data":{"Coins":1000`, 1) }},
 	{"too large", "too large", func(l string) string { return strings.Replace(l, "a note", strings.Repeat("x", 1<<20), 1) }},
@@ -131,7 +131,7 @@ func TestImport_EndsAtTheBadLine(t *testing.T) {
 			code, out, errs := withPurses(t, strings.Join(spoilt, "\n"), "import", path)
 			assert.Equal(t, 3, code, bad.name)
 			assert.Contains(t, errs, fmt.Sprintf("line %d: ", at+1), bad.name)
-			assert.Regexp(t, regexp.MustCompile(bad.says), errs, bad.name)
+			assert.Regexp(t, regexp.MustCompile(bad.wantText), errs, bad.name)
 			assert.Less(t, len(errs), 1000, bad.name)
 			if out != "" { // else it was the first line
 				assert.Regexp(t, fmt.Sprintf("^%d records? of . machines? imported, %d already present\n$", at-stored, stored), out, bad.name)
@@ -155,13 +155,13 @@ func TestImport_AnotherHistory(t *testing.T) {
 	code, _, errs := withPurses(t, strings.Join(lines[:10], "\n"), "import", path)
 	require.Zero(t, code, errs)
 	there := exportOf(t, path)
-	for says, change := range map[string][2]string{
+	for wantText, change := range map[string][2]string{
 		"starts from a different state, which has different data: Born": {`"Born":7`, `"Born":8`},
-		"has the time 2026-12-21 08:":                               {"T08:", "T09:"},
-		`has actor "ann", not "bob"`:                 {"ann", "bob"},
-		"has different data: Note":                               {"a note", "another note"},
-		"is the event paid, not rolled":                  {`"paid","data":{"Coins":`, `"rolled","data":{"C":`},
-		`has correlation "", not "request"`:          {`"actor"`, `"correlation":"request","actor"`},
+		"has the time 2026-12-21 08:":                                   {"T08:", "T09:"},
+		`has actor "ann", not "bob"`:                                    {"ann", "bob"},
+		"has different data: Note":                                      {"a note", "another note"},
+		"is the event paid, not rolled":                                 {`"paid","data":{"Coins":`, `"rolled","data":{"C":`},
+		`has correlation "", not "request"`:                             {`"actor"`, `"correlation":"request","actor"`},
 	} {
 		at := rng.IntN(10)
 		for !strings.Contains(lines[at], change[0]) {
@@ -170,11 +170,11 @@ func TestImport_AnotherHistory(t *testing.T) {
 		other := append([]string(nil), lines...)
 		other[at] = strings.Replace(lines[at], change[0], change[1], 1)
 		code, _, errs := withPurses(t, strings.Join(other, "\n"), "import", path)
-		assert.Equal(t, 3, code, says)
+		assert.Equal(t, 3, code, wantText)
 		assert.Contains(t, errs, fmt.Sprintf("line %d: ", at+1))
 		assert.Contains(t, errs, "already exists with a different history")
-		assert.Contains(t, errs, says)
-		assert.Equal(t, there, exportOf(t, path), says)
+		assert.Contains(t, errs, wantText)
+		assert.Equal(t, there, exportOf(t, path), wantText)
 	}
 }
 
@@ -390,7 +390,7 @@ func TestImport_NextPart(t *testing.T) {
 	for _, c := range []struct {
 		path     string
 		from, to int
-		says     string
+		wantText string
 	}{
 		{whole, 0, 9, "9 records of 1 machine imported, 0 already present"}, {parts, 0, 3, "3 records of 1 machine imported, 0 already present"},
 		{parts, 3, 5, "2 records of 1 machine imported, 0 already present"}, {parts, 3, 4, "0 records of 1 machine imported, 1 already present"},
@@ -399,21 +399,21 @@ func TestImport_NextPart(t *testing.T) {
 	} {
 		code, out, errs := withPurses(t, rolls(true, c.from, c.to), "import", c.path)
 		require.Zero(t, code, errs)
-		require.Equal(t, c.says+"\n", out, "%d to %d", c.from, c.to)
+		require.Equal(t, c.wantText+"\n", out, "%d to %d", c.from, c.to)
 	}
 	assert.Equal(t, exportOf(t, whole), exportOf(t, parts))
 
 	path := filepath.Join(dir, "timeless.db")
 	for _, c := range []struct {
 		from, to, code int
-		says           string
+		wantText       string
 	}{
 		{0, 3, 0, ""}, {3, 5, 3, "line 2: dice/a has 3 records, and the lines up to here look like duplicates of some of them"},
 		{2, 5, 3, "if the lines continue its log, add their times, or seq numbers that continue from it"}, {0, 4, 0, "were treated as duplicates of identical existing records"},
 	} {
 		code, _, errs := withPurses(t, rolls(false, c.from, c.to), "import", path)
 		assert.Equal(t, c.code, code, errs)
-		assert.Contains(t, errs, c.says)
+		assert.Contains(t, errs, c.wantText)
 	}
 }
 
@@ -431,9 +431,9 @@ func TestImport_Says(t *testing.T) {
 		return changed
 	}
 	for _, c := range []struct {
-		lines []string
-		code  int
-		says  string
+		lines    []string
+		code     int
+		wantText string
 	}{
 		{append(append([]string(nil), lines[:3]...), lines[2:]...), 0, "6 records of 1 machine imported, 1 already present"},
 		{append(append([]string(nil), lines[:3]...), strings.Replace(lines[2], "ann", "bob", 1)), 3, `line 4: conflict: an earlier line has a different record 3 of purse/a, which has actor "ann", not "bob"`},
@@ -444,7 +444,7 @@ func TestImport_Says(t *testing.T) {
 	} {
 		code, out, errs := withPurses(t, strings.Join(c.lines, "\n"), "import", filepath.Join(t.TempDir(), "new.db"))
 		assert.Equal(t, c.code, code, errs)
-		assert.Contains(t, out+errs, c.says)
+		assert.Contains(t, out+errs, c.wantText)
 		assert.NotContains(t, errs, "run this command from")
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/contract"
 )
 
-func infoVerb() *verb {
-	return &verb{name: "info", args: "<file.db>", group: looks, about: "show the status and contents of a database file", opens: true,
+func infoCommand() *command {
+	return &command{name: "info", args: "<file.db>", group: groupInspect, summary: "show the status and contents of a database file", opens: true,
 		text: `
 Print a summary of a database file: its identity, whether it was closed cleanly,
 its kinds and machine counts, and its space usage. With BACKUP_URL,
@@ -136,7 +136,7 @@ func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, 
 		return nil, fmt.Errorf("list the backup: %w", err)
 	}
 	b := &backupInfo{Directory: o.Backup.Directory, URL: withoutSecrets(o.Backup.URL)}
-	if ofAnother(generations, id) {
+	if isForeignBackup(generations, id) {
 		c.note("%v", backup.ErrOther)
 		return b, nil
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 )
 
-func keysLsVerb() *verb {
-	return &verb{name: "keys ls", args: "<file.db>", group: mends, about: "list the encryption keys that a file uses", opens: true,
+func keysLsCommand() *command {
+	return &command{name: "keys ls", args: "<file.db>", group: groupMaintain, summary: "list the encryption keys that a file uses", opens: true,
 		text: `
 List how much of a file is encrypted with each key. Key 0 stands for data that
 could be encrypted but is not. A key that is not listed is needed only for
@@ -48,8 +48,8 @@ func printKeys(c *call, use []engine.KeyUse) {
 	t.flush()
 }
 
-func keysRotateVerb() *verb {
-	return &verb{name: "keys rotate", args: "<file.db>", group: mends, about: "encrypt a file, or rotate its key", opens: true, asks: true,
+func keysRotateCommand() *command {
+	return &command{name: "keys rotate", args: "<file.db>", group: groupMaintain, summary: "encrypt a file, or rotate its key", opens: true, asks: true,
 		text: `
 Add a new key to the key file, and re-encrypt the database with it. If some data
 is still unencrypted or uses an older key, the latest key is used and no key is
@@ -65,7 +65,7 @@ key file before you start it.`,
 				path = os.Getenv("ENCRYPTION_KEY_FILE")
 			}
 			if path == "" {
-				return wrongf("keys rotate: specify the key file with -keys")
+				return usageErrorf("keys rotate: specify the key file with -keys")
 			}
 			c.keys = path
 			next, err := nextKey(ctx, c, path)
@@ -107,7 +107,7 @@ func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 		defer func() { c.keys = path }()
 		return 1, c.writable(ctx) // the database is not encrypted yet
 	}
-	newest, err := encryption.File(path).Current()
+	latest, err := encryption.File(path).Current()
 	if err != nil {
 		return 0, err
 	}
@@ -117,11 +117,11 @@ func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 		}
 		use, err := d.KeyUse(ctx)
 		for _, u := range use {
-			if u.Key != newest.ID() {
+			if u.Key != latest.ID() {
 				return err
 			}
 		}
-		id = newest.ID() + 1
+		id = latest.ID() + 1
 		return err
 	})
 	return id, err

@@ -15,10 +15,10 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-func learnVerb() *verb {
+func learnCommand() *command {
 	var path string
 	var from savepoint.ListOptions
-	return &verb{name: "learn", args: "<file.db> [kind]", group: checks, about: "infer invariants from the histories of a kind", opens: true, asks: true,
+	return &command{name: "learn", args: "<file.db> [kind]", group: groupCheck, summary: "infer invariants from the histories of a kind", opens: true, asks: true,
 		text: `
 Infer invariants from the histories of a kind, print them, and write them to a
 file that you can edit. "check -rules" finds the states that violate them.
@@ -74,7 +74,7 @@ func withStates(ctx context.Context, d *database, kind string) (string, error) {
 		if len(names) == 0 {
 			return "", fmt.Errorf("%w: the file contains no machines", invariant.ErrTooFew)
 		} else if len(names) > 1 {
-			return "", wrongf("the file has several kinds: specify one of %s", quoted(names))
+			return "", usageErrorf("the file has several kinds: specify one of %s", quoted(names))
 		}
 	}
 	m, err := d.program.machines(ctx, d.DB, kind)
@@ -202,7 +202,7 @@ func printViolations(ctx context.Context, c *call, d *database, rules *invariant
 		c.note("these may be false alarms: %s", rules.Warning)
 	}
 	if wrong > 0 {
-		return errors.Join(foundf("rules are violated in %s", count(wrong, "machine")), failed)
+		return errors.Join(problemsf("rules are violated in %s", count(wrong, "machine")), failed)
 	}
 	return failed
 }

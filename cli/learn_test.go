@@ -21,7 +21,7 @@ func TestLearn(t *testing.T) {
 	path, db, s := live(t, savepoint.Options{})
 	rules := path + ".json"
 	var types []cli.Option
-	says := func(code int, want string, args ...string) {
+	wantText := func(code int, want string, args ...string) {
 		t.Helper()
 		var out strings.Builder
 		assert.Equal(t, code, cli.Run(t.Context(), args, strings.NewReader(""), &out, &out, types...), out.String())
@@ -33,33 +33,33 @@ func TestLearn(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	says(3, "too few machines: 1", "learn", path, "-rules", rules)
+	wantText(3, "too few machines: 1", "learn", path, "-rules", rules)
 	assert.NoFileExists(t, rules)
 	round(1)
 	round(2)
-	says(0, "`Points` never falls (6 machines)", "learn", path, "-rules", rules)
-	says(2, "-yes", "learn", path, "-rules", rules)
-	says(0, "from 12 machines", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
-	says(0, ".json\nsavepoint: warning: 12 machines are too few", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
-	says(0, "satisfy 1 rule", "check", path, "-rules", rules)
+	wantText(0, "`Points` never falls (6 machines)", "learn", path, "-rules", rules)
+	wantText(2, "-yes", "learn", path, "-rules", rules)
+	wantText(0, "from 12 machines", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
+	wantText(0, ".json\nsavepoint: warning: 12 machines are too few", "learn", path, "-rules", rules, "-prefix", "p", "-yes")
+	wantText(0, "satisfy 1 rule", "check", path, "-rules", rules)
 
 	round(-4)
-	says(1, "and 2 more", "check", path, "-rules", rules)
-	says(1, "these may be false alarms: 12 machines are too few", "check", path, "-rules", rules)
+	wantText(1, "and 2 more", "check", path, "-rules", rules)
+	wantText(1, "these may be false alarms: 12 machines are too few", "check", path, "-rules", rules)
 	_, out, _ := run(t, "check", path, "-rules", rules, "-json")
 	var found []invariant.Violation
 	require.NoError(t, json.Unmarshal([]byte(out), &found))
 	assert.Len(t, found, 12)
 
 	require.NoError(t, db.Close())
-	says(3, "not overwriting it", "learn", path, "-rules", path, "-yes")
-	says(3, "does not include the Go types", "learn", path, "-rules", rules, "-yes")
-	says(3, "does not include the Go types", "check", path, "-rules", rules)
+	wantText(3, "not overwriting it", "learn", path, "-rules", path, "-yes")
+	wantText(3, "does not include the Go types", "learn", path, "-rules", rules, "-yes")
+	wantText(3, "does not include the Go types", "check", path, "-rules", rules)
 	types = []cli.Option{cli.Kind(scores)}
-	says(0, "", "compact", path, "p0", "-to", "1")
-	says(1, "/p0 at 3: `Points` never falls, but 'won' takes `Points` from 3 to -1", "check", path, "-rules", rules)
+	wantText(0, "", "compact", path, "p0", "-to", "1")
+	wantText(1, "/p0 at 3: `Points` never falls, but 'won' takes `Points` from 3 to -1", "check", path, "-rules", rules)
 
 	require.NoError(t, os.WriteFile(rules, fmt.Appendf(nil, `{"kind": %q, "rules": [{"rule": %q}]}`, scores.Name, "`Points` is at least 0"), 0o600))
-	says(0, "That state violates the rule that `Points` is at least 0", "recover", path, "p0", "-to", "3", "-rules", rules, "-dry-run")
-	says(0, "record 2.\nNothing", "recover", path, "p0", "-to", "2", "-rules", rules, "-dry-run")
+	wantText(0, "That state violates the rule that `Points` is at least 0", "recover", path, "p0", "-to", "3", "-rules", rules, "-dry-run")
+	wantText(0, "record 2.\nNothing", "recover", path, "p0", "-to", "2", "-rules", rules, "-dry-run")
 }

@@ -303,7 +303,7 @@ func snapshotField(l *importedLine, v any) error {
 	number := func(name string, to *uint64) {
 		each(name, func(v any) (err error) { *to, err = numberIn(v); return err })
 	}
-	moment := func(name string, to *int64) {
+	timestamp := func(name string, to *int64) {
 		each(name, func(v any) (err error) { *to, err = microsIn(v); return err })
 	}
 	duration := func(name string, to *int64) {
@@ -311,9 +311,9 @@ func snapshotField(l *importedLine, v any) error {
 	}
 	duration("idle", &s.Timing.Idle)
 	duration("postponed", &s.Timing.Postponed)
-	moment("resumed", &s.Timing.Resumed)
-	moment("taken", &s.Time)
-	moment("created", &s.Created)
+	timestamp("resumed", &s.Timing.Resumed)
+	timestamp("taken", &s.Time)
+	timestamp("created", &s.Created)
 	text("reason", &s.Reason)
 	text("revision_name", &s.RevisionName)
 	number("revision", &s.Revision)
@@ -338,7 +338,7 @@ func snapshotField(l *importedLine, v any) error {
 			text("to", &k.Phase)
 			number("seq", &k.Seq)
 			number("life", &k.Life)
-			moment("time", &k.Time)
+			timestamp("time", &k.Time)
 			each("version", func(v any) (err error) { k.Version, err = versionIn(v); return err })
 			each("key_sum", func(v any) (err error) { k.Sum, err = strconv.ParseUint(fmt.Sprint(v), 10, 64); return err })
 			s.Keys = append(s.Keys, k)

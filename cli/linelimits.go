@@ -32,13 +32,13 @@ const (
 	stateInJSON = 2
 )
 
-// wholeState matches a line that contains a full state. It cannot match inside a string, where the
+// fullState matches a line that contains a full state. It cannot match inside a string, where the
 // quotes would be escaped.
-var wholeState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + snapshotName + `)"`)
+var fullState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + snapshotName + `)"`)
 
 // longest returns the size limit of a line that starts with begin.
 func (l lineLimits) longest(begin []byte) int {
-	if wholeState.Match(begin) {
+	if fullState.Match(begin) {
 		return l.longestState()
 	}
 	return eventInJSON * l.event
@@ -64,10 +64,10 @@ func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
 		return nil, fmt.Errorf("not a JSON object: %s", what)
 	}
 	r := jsonReader{dialect: d, left: l.eventValues(), perField: l.eventValues()}
-	if len(text) > l.event && wholeState.Match(text[:min(len(text), 64<<10)]) {
+	if len(text) > l.event && fullState.Match(text[:min(len(text), 64<<10)]) {
 		// The line may have two states: its own and the machine's first. Unresolved marks count
 		// too.
-		r.perField = codec.MaxElements + 4*deepest
+		r.perField = codec.MaxElements + 4*maxDepth
 		r.left = max(2*r.perField+l.event/4, l.state/8, r.left)
 	}
 	v, err := r.parse(text)

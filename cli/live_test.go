@@ -135,11 +135,11 @@ func TestRead_ChangesNothing(t *testing.T) {
 		require.NoError(t, err)
 		for _, args := range []string{"info", "ls", "show ann", "log ann", "query", "tail", "stats", "check", "scrub", "verify", "recover -dry-run", "migrate -dry-run", "keys ls", "export"} {
 			words := strings.Fields(args)
-			verb, rest := words[:1], words[1:]
+			command, rest := words[:1], words[1:]
 			if args == "keys ls" {
-				verb, rest = words, nil
+				command, rest = words, nil
 			}
-			run(t, append(append(verb, file), rest...)...)
+			run(t, append(append(command, file), rest...)...)
 			after, err := os.ReadFile(file)
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(before, after), "%s has changed the file", args)

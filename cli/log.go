@@ -8,11 +8,11 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-func logVerb() *verb {
+func logCommand() *command {
 	var r savepoint.EventRange
 	var wide bool
 	since, until := timeFlag{}, timeFlag{ahead: true}
-	return &verb{name: "log", args: "<file.db> <machine>", group: looks, about: "show the records of a machine", opens: true,
+	return &command{name: "log", args: "<file.db> <machine>", group: groupInspect, summary: "show the records of a machine", opens: true,
 		text: `
 Print the records of a machine: seq, time, event name, actor and event data.
 Records that the library wrote itself are shown in brackets.`,

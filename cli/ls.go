@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/jsonform"
 )
 
-func lsVerb() *verb {
+func lsCommand() *command {
 	o, since, until := lsOptions{}, timeFlag{}, timeFlag{ahead: true}
-	return &verb{name: "ls", args: "<file.db> [kind]", group: looks, about: "list machines", opens: true,
+	return &command{name: "ls", args: "<file.db> [kind]", group: groupInspect, summary: "list machines", opens: true,
 		text: `
 List the machines in a file, or those of one kind, sorted by name. Each line
 shows the machine's phase, and the seq and time of its latest record. If the
@@ -30,7 +30,7 @@ file hides IDs (HideIDs), the order is unspecified and -prefix is not supported.
 		run: func(ctx context.Context, c *call) error {
 			o.Since, o.Until = since.Time, until.Time
 			if o.Prefix != "" && c.arg(1) == "" {
-				return wrongf("-prefix requires a kind: %s ls %s <kind>", c.name, c.args[0])
+				return usageErrorf("-prefix requires a kind: %s ls %s <kind>", c.name, c.args[0])
 			}
 			return c.read(ctx, func(d *database) error { return o.list(ctx, c, d) })
 		}}
@@ -49,26 +49,26 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	if !c.json {
 		p.table.head("KIND", "MACHINE", "RECORD", "PHASE", "WRITTEN (UTC)")
 	}
-	newest := newestHeads{most: o.recent}
-	damaged := 0
+	latest := recentHeads{most: o.recent}
+	corrupt := 0
 	err := d.heads(ctx, c.arg(1), o.ListOptions, func(h savepoint.Head, err error) error {
 		switch {
 		case err != nil:
-			damaged++
+			corrupt++
 			p.print(&h, err)
 		case o.recent > 0:
-			newest.add(h)
+			latest.add(h)
 		default:
 			p.print(&h, nil)
 		}
 		return nil
 	})
-	for _, h := range newest.sorted() {
+	for _, h := range latest.sorted() {
 		p.print(&h, nil)
 	}
 	p.end()
-	if err == nil && damaged > 0 {
-		err = foundf("%s cannot be read", count(damaged, "machine"))
+	if err == nil && corrupt > 0 {
+		err = problemsf("%s cannot be read", count(corrupt, "machine"))
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func (p *headPrinter) print(h *savepoint.Head, err error) {
 		}
 		p.table.styled(look, h.Kind, h.ID, strconv.FormatUint(h.Seq, 10), phase, stamp(h.Updated))
 	}
-	if p.printed++; p.printed == mostHeld {
+	if p.printed++; p.printed == maxHeldRows {
 		p.c.out.Flush() // show the first rows early, since the list may be long; a write error is sticky
 	}
 }
@@ -108,8 +108,8 @@ func (p *headPrinter) end() {
 	}
 }
 
-// newestHeads keeps the most recently written heads, in a heap with the oldest at the root.
-type newestHeads struct {
+// recentHeads keeps the most recently written heads, in a heap with the oldest at the root.
+type recentHeads struct {
 	most  int
 	heads []savepoint.Head
 }
@@ -118,18 +118,18 @@ type newestHeads struct {
 // follow the order of writes, because clocks may jump.
 func byActivity(a, b savepoint.Head) int { return cmp.Compare(a.Pos, b.Pos) }
 
-func (n *newestHeads) Len() int           { return len(n.heads) }
-func (n *newestHeads) Less(i, j int) bool { return byActivity(n.heads[i], n.heads[j]) < 0 }
-func (n *newestHeads) Swap(i, j int)      { n.heads[i], n.heads[j] = n.heads[j], n.heads[i] }
-func (n *newestHeads) Push(h any)         { n.heads = append(n.heads, h.(savepoint.Head)) }
-func (n *newestHeads) Pop() any {
+func (n *recentHeads) Len() int           { return len(n.heads) }
+func (n *recentHeads) Less(i, j int) bool { return byActivity(n.heads[i], n.heads[j]) < 0 }
+func (n *recentHeads) Swap(i, j int)      { n.heads[i], n.heads[j] = n.heads[j], n.heads[i] }
+func (n *recentHeads) Push(h any)         { n.heads = append(n.heads, h.(savepoint.Head)) }
+func (n *recentHeads) Pop() any {
 	last := len(n.heads) - 1
 	h := n.heads[last]
 	n.heads = n.heads[:last]
 	return h
 }
 
-func (n *newestHeads) add(h savepoint.Head) {
+func (n *recentHeads) add(h savepoint.Head) {
 	if len(n.heads) < n.most {
 		heap.Push(n, h)
 	} else if byActivity(h, n.heads[0]) > 0 {
@@ -139,7 +139,7 @@ func (n *newestHeads) add(h savepoint.Head) {
 }
 
 // sorted returns the heads, most recently written first.
-func (n *newestHeads) sorted() []savepoint.Head {
+func (n *recentHeads) sorted() []savepoint.Head {
 	slices.SortFunc(n.heads, func(a, b savepoint.Head) int { return byActivity(b, a) })
 	return n.heads
 }

@@ -145,8 +145,8 @@ func (m *mapping) prepare() error {
 	}
 	m.names, m.containers = m.fieldNames(), map[string]bool{}
 	for _, name := range m.names {
-		if strings.Count(name, ".") > deepest {
-			return fmt.Errorf("the field {%s} is nested deeper than %d levels", shorten(name, 40), deepest)
+		if strings.Count(name, ".") > maxDepth {
+			return fmt.Errorf("the field {%s} is nested deeper than %d levels", shorten(name, 40), maxDepth)
 		}
 		for path := range prefixes(name) {
 			m.containers[path] = m.containers[path] || path != name

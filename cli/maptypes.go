@@ -11,7 +11,7 @@ import (
 
 // pointedTo removes the pointers from a type.
 func pointedTo(t reflect.Type) reflect.Type {
-	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < deepest; hops++ { // type p *p
+	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < maxDepth; hops++ { // type p *p
 		t = t.Elem()
 	}
 	return t

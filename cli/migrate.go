@@ -10,10 +10,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-func migrateVerb() *verb {
+func migrateCommand() *command {
 	var o savepoint.MigrateOptions
 	kind := ""
-	return &verb{name: "migrate", args: "<file.db>", group: changes, about: "migrate machines to the current version of their kind", opens: true, asks: true,
+	return &command{name: "migrate", args: "<file.db>", group: groupModify, summary: "migrate machines to the current version of their kind", opens: true, asks: true,
 		text: `
 Migrate the machines of all kinds, or of one kind, to the version in this
 binary, using its migrations. The state before the migration is kept.
@@ -82,11 +82,11 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 		if c.json {
 			continue
 		}
-		verb := "migrated"
+		outcome := "migrated"
 		if r.DryRun {
-			verb = "can be migrated"
+			outcome = "can be migrated"
 		}
-		fmt.Fprintf(c.out, "%s: %s not at version %s, %s %s\n", printable(r.Kind), count(r.Machines, "machine"), r.To, thousands(r.Migrated), verb)
+		fmt.Fprintf(c.out, "%s: %s not at version %s, %s %s\n", printable(r.Kind), count(r.Machines, "machine"), r.To, thousands(r.Migrated), outcome)
 		for _, change := range r.Changes {
 			fmt.Fprintf(c.out, "  %s from %s, after record %d\n", printable(change.ID), change.From, change.Seq)
 			for _, d := range change.Differences {
@@ -101,7 +101,7 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 		c.printJSON(migrationsJSON(reports))
 	}
 	if failed > 0 {
-		return foundf("%s cannot be migrated", count(failed, "machine"))
+		return problemsf("%s cannot be migrated", count(failed, "machine"))
 	}
 	return nil
 }

@@ -77,7 +77,7 @@ func (d *database) find(ctx context.Context, name string) (savepoint.Head, error
 		return savepoint.Head{}, fmt.Errorf("%w: no machine %q%s", savepoint.ErrNotFound, name, d.longer(ctx, kinds, name))
 	}
 	slices.Sort(names)
-	return savepoint.Head{}, wrongf("ambiguous machine name: use %s", strings.Join(names, " or "))
+	return savepoint.Head{}, usageErrorf("ambiguous machine name: use %s", strings.Join(names, " or "))
 }
 
 // named is like headOf, but ignores a corrupt head. The corruption is reported when the machine is

@@ -25,8 +25,8 @@ func parseDocument(text []byte) (any, error) {
 	return r.resolved(v)
 }
 
-// deepest is the maximum nesting depth of JSON. It exceeds the depth that the library can store.
-const deepest = 200
+// maxDepth is the maximum nesting depth of JSON. It exceeds the depth that the library can store.
+const maxDepth = 200
 
 // A dialect determines how a jsonReader represents values.
 type dialect int
@@ -95,7 +95,7 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 	if rest := bytes.TrimSpace(text[r.dec.InputOffset():]); len(rest) > 0 {
 		return nil, fmt.Errorf("unexpected %.20q after the first value: put each value on its own line", rest)
 	}
-	return v, halfCharacter(text)
+	return v, checkSurrogates(text)
 }
 
 var errIncomplete = errors.New("unexpected end of JSON")
@@ -108,8 +108,8 @@ func (r *jsonReader) value(depth int) (any, error) {
 	if r.left--; r.left < r.floor {
 		return nil, fmt.Errorf("%w: more values than a record can store", savepoint.ErrTooLarge)
 	}
-	if depth > deepest {
-		return nil, fmt.Errorf("%w: JSON nested deeper than %d levels", savepoint.ErrTooLarge, deepest)
+	if depth > maxDepth {
+		return nil, fmt.Errorf("%w: JSON nested deeper than %d levels", savepoint.ErrTooLarge, maxDepth)
 	}
 	switch t := t.(type) {
 	case json.Number:
@@ -199,9 +199,9 @@ func (r *jsonReader) literal(v any) (any, error) {
 	return map[string]any{m.name: content}, err
 }
 
-// halfCharacter returns an error if a JSON string contains an unpaired UTF-16 surrogate. Decoding
+// checkSurrogates returns an error if a JSON string contains an unpaired UTF-16 surrogate. Decoding
 // would turn them all into the same replacement character.
-func halfCharacter(text []byte) error {
+func checkSurrogates(text []byte) error {
 	for rest := text; ; {
 		at := bytes.Index(rest, []byte(`\u`))
 		if at < 0 {

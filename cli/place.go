@@ -79,17 +79,17 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 		m.alike = true
 		return 1, nil
 	}
-	var newest int64
+	var latest int64
 	if r, err := i.recordAt(ctx, m, m.had); err != nil {
 		return 0, err
 	} else if r != nil {
-		newest = r.Time
+		latest = r.Time
 	} else if head, _, err := headOf(ctx, i.db, m.named(), l.id); err != nil {
 		return 0, err
 	} else {
-		newest = head.Updated.UnixMicro()
+		latest = head.Updated.UnixMicro()
 	}
-	if l.Time > newest {
+	if l.Time > latest {
 		return m.had + 1, nil
 	}
 	for seq := m.base + 1; seq <= m.had; seq++ {
@@ -98,11 +98,11 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 			return 0, err
 		}
 		if r != nil && m.matches(l, r) {
-			m.alike = l.Time == newest
+			m.alike = l.Time == latest
 			return seq, nil
 		}
 	}
-	if l.Time == newest {
+	if l.Time == latest {
 		return m.had + 1, nil
 	}
 	return 1, nil // the comparison with record 1 then reports the conflict

@@ -7,8 +7,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-func purgeVerb() *verb {
-	return &verb{name: "purge", args: "<file.db> <machine>", group: changes, about: "permanently delete a machine and its history", opens: true, asks: true,
+func purgeCommand() *command {
+	return &command{name: "purge", args: "<file.db> <machine>", group: groupModify, summary: "permanently delete a machine and its history", opens: true, asks: true,
 		text: `
 Permanently delete a machine and its entire history from the file, the mirrors
 and the archive. It can then be restored only from a backup, and a machine of an

@@ -12,11 +12,11 @@ import (
 
 var origins = []savepoint.Origin{savepoint.OriginUser, savepoint.OriginSystem, savepoint.OriginTimeout, savepoint.OriginRecovery, savepoint.OriginAdmin}
 
-func queryVerb() *verb {
+func queryCommand() *command {
 	var q savepoint.Query
 	since, until := timeFlag{}, timeFlag{ahead: true}
 	var wide bool
-	return &verb{name: "query", args: "<file.db>", group: looks, about: "search the records of all machines", opens: true,
+	return &command{name: "query", args: "<file.db>", group: groupInspect, summary: "search the records of all machines", opens: true,
 		text: `
 Search the records of all machines, and print those that match all of the given
 flags, in the order in which they were written. With -json, the output is an

@@ -158,7 +158,7 @@ func (p *recordPrinter) end() error {
 		p.c.note("no matching records")
 	}
 	if p.lost > 0 {
-		return foundf("%s cannot be read", count(p.lost, "record"))
+		return problemsf("%s cannot be read", count(p.lost, "record"))
 	}
 	return nil
 }

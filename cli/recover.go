@@ -14,9 +14,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-func recoverVerb() *verb {
+func recoverCommand() *command {
 	var o recoverFlags
-	return &verb{name: "recover", args: "<file.db> [machine]", group: changes, about: "repair a machine, or roll it back to a point in time", opens: true, asks: true,
+	return &command{name: "recover", args: "<file.db> [machine]", group: groupModify, summary: "repair a machine, or roll it back to a point in time", opens: true, asks: true,
 		text: `
 Rebuild a corrupt machine, or roll a machine back to an earlier point in time.
 The resulting state is stored as a new record. Earlier records are kept, so a
@@ -25,7 +25,7 @@ machines and report those that fail.
 
 Requires your kind's Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {
-			f.Var(&o.to, "to", "roll back to this `point` in time: "+momentHelp)
+			f.Var(&o.to, "to", "roll back to this `point` in time: "+pointHelp)
 			f.BoolVar(&o.beforeError, "before-error", false, "roll back to just before the latest error mark, or before the first record that fails")
 			f.BoolVar(&o.partial, "partial", false, "as a last resort, discard corrupt records and those after them")
 			f.BoolVar(&o.takeBack, "take-back", false, "allow -partial to roll back intact records too")
@@ -42,7 +42,7 @@ Requires your kind's Go types; those of package document are built in.`,
 }
 
 type recoverFlags struct {
-	to          moment
+	to          pointFlag
 	beforeError bool
 	partial     bool
 	takeBack    bool
@@ -66,7 +66,7 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 	}
 	return c.change(ctx, func(_ *database, head savepoint.Head, m machines) (string, error) {
 		if kind != "" && kind != m.named() {
-			return "", wrongf("%s contains rules for kind %q, not %q", o.rules, kind, m.named())
+			return "", usageErrorf("%s contains rules for kind %q, not %q", o.rules, kind, m.named())
 		}
 		want := o.options()
 		want.DryRun = true
@@ -112,7 +112,7 @@ func printRecover(c *call, rep *report.Recover) error {
 // all rebuilds all machines. With -partial, it repairs the corrupt ones.
 func (o *recoverFlags) all(ctx context.Context, c *call) error {
 	if o.to.text != "" || o.beforeError || o.takeBack || o.rules != "" {
-		return wrongf("recover: -rules, -to, -before-error and -take-back require a machine")
+		return usageErrorf("recover: -rules, -to, -before-error and -take-back require a machine")
 	}
 	run := func(db *savepoint.DB) error {
 		kinds, err := db.Kinds(ctx)
@@ -172,7 +172,7 @@ func printRecoverAll(c *call, rep *report.RecoverAll) error {
 			thousands(rep.Healthy), thousands(rep.Recovered), thousands(len(rep.Failed)))
 	}
 	if len(rep.Failed) > 0 {
-		return foundf("%s cannot be rebuilt: use -partial to roll back to the last intact record", count(len(rep.Failed), "machine"))
+		return problemsf("%s cannot be rebuilt: use -partial to roll back to the last intact record", count(len(rep.Failed), "machine"))
 	}
 	return nil
 }

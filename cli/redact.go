@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-func redactVerb() *verb {
+func redactCommand() *command {
 	var r redaction
-	return &verb{name: "redact", args: "<file.db> <machine> <record...>", group: changes, about: "erase fields or actors from a machine's records", opens: true, asks: true,
+	return &command{name: "redact", args: "<file.db> <machine> <record...>", group: groupModify, summary: "erase fields or actors from a machine's records", opens: true, asks: true,
 		text: `
 Erase event fields or actors from the given records, for example to remove what
 one player wrote while keeping the game. List every record that contains the
@@ -39,12 +39,12 @@ Requires your kind's Go types; those of package document are built in.`,
 			for _, text := range c.args[2:] {
 				seq, err := strconv.ParseUint(text, 10, 63)
 				if err != nil || seq == 0 {
-					return wrongf("redact: invalid record number %q", text)
+					return usageErrorf("redact: invalid record number %q", text)
 				}
 				seqs = append(seqs, seq)
 			}
 			if len(r.fields) == 0 && !r.actor {
-				return wrongf("redact: specify what to erase with -clear or -actor")
+				return usageErrorf("redact: specify what to erase with -clear or -actor")
 			}
 			return c.change(ctx, func(d *database, head savepoint.Head, _ machines) (string, error) {
 				return r.look(ctx, d, head, seqs)

@@ -19,7 +19,7 @@ func TestRedact_Advice(t *testing.T) {
 		must(s.Compact(ctx, "a", savepoint.Latest()))
 		must(s.Save(ctx, "a", purse{Rolls: []int{4}}))
 	})
-	for _, c := range []struct{ seq, field, says string }{
+	for _, c := range []struct{ seq, field, wantText string }{
 		{"1", "Note", `"compact -undo"`},
 		{"2", "Rolls.0", "use State.Rolls.0"},
 		{"2", "Nothing", "has no field Nothing\n"},
@@ -27,7 +27,7 @@ func TestRedact_Advice(t *testing.T) {
 	} {
 		code, _, errs := withPurses(t, "", "redact", path, "a", c.seq, "-clear", c.field, "-yes")
 		assert.NotZero(t, code)
-		assert.Contains(t, errs, c.says)
+		assert.Contains(t, errs, c.wantText)
 	}
 	code, _, errs := withPurses(t, "", "redact", path, "a", "2", "-clear", "State.Rolls.0", "-yes")
 	assert.Zero(t, code, errs)

@@ -17,9 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/rehearsal"
 )
 
-func rehearseVerb() *verb {
+func rehearseCommand() *command {
 	var b continuous
-	return &verb{name: "rehearse", args: "<file.db>", group: checks, about: "test this release against the machines in play", opens: true,
+	return &command{name: "rehearse", args: "<file.db>", group: groupCheck, summary: "test this release against the machines in play", opens: true,
 		text: `
 Replay the machines in play with the kinds in this binary, before you deploy it.
 This detects a changed Apply, a stricter Validate, a failing migration, a panic
@@ -133,7 +133,7 @@ func (c *call) rehearse(ctx context.Context, d *database, source string) error {
 	rep.Problems = append(rejected, slices.DeleteFunc(rep.Problems, func(p rehearsal.Problem) bool { return slices.Contains(names, p.Kind) })...)
 	c.printRehearsal(&rep, source)
 	if n := len(rep.Problems); n > 0 {
-		return foundf("the rehearsal found %s", count(n, "problem"))
+		return problemsf("the rehearsal found %s", count(n, "problem"))
 	}
 	if rep.Uncompared > 0 {
 		c.note("the latest moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", count(rep.Uncompared, "machine"))

@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/salvage"
 )
 
-func salvageVerb() *verb {
-	return &verb{name: "salvage", args: "<corrupt.db> <new.db>", group: mends, about: "copy the intact data of a corrupt file to a new one", opens: true,
+func salvageCommand() *command {
+	return &command{name: "salvage", args: "<corrupt.db> <new.db>", group: groupMaintain, summary: "copy the intact data of a corrupt file to a new one", opens: true,
 		text: `
 Create a new database from everything that is still intact in a file that can no
 longer be opened. Use it as a last resort, if you have no recent backup. The
@@ -38,7 +38,7 @@ then continue, and the earlier ones stay restorable.`,
 				printSalvage(c, r)
 			}
 			if r.Lost > 0 || r.DamagedMachines > 0 || r.Nameless > 0 {
-				return foundf("some data could not be salvaged")
+				return problemsf("some data could not be salvaged")
 			}
 			return nil
 		}}

@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-func scrubVerb() *verb {
-	return &verb{name: "scrub", args: "<file.db>", group: checks, about: "read a file from disk and list corrupt values", opens: true,
+func scrubCommand() *command {
+	return &command{name: "scrub", args: "<file.db>", group: groupCheck, summary: "read a file from disk and list corrupt values", opens: true,
 		text: `
 Read all pages and values of a file from disk, bypassing the page cache where
 the operating system allows it, and verify their checksums. Each corrupt value
@@ -68,15 +68,15 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 	} else {
 		printCheck(c, &rep, "read from disk")
 	}
-	return errors.Join(judgeMeta(d), judgeCheck(&rep))
+	return errors.Join(metaError(d), checkError(&rep))
 }
 
-// judgeMeta returns an error if one of the file's two meta pages is corrupt.
-func judgeMeta(d *database) error {
+// metaError returns an error if one of the file's two meta pages is corrupt.
+func metaError(d *database) error {
 	if r := d.OpenReport(); !r.MetaDamaged || r.MetaHealed {
 		return nil
 	}
-	return foundf("a meta page is corrupt; it will be repaired when the file is next opened for writing")
+	return problemsf("a meta page is corrupt; it will be repaired when the file is next opened for writing")
 }
 
 // printCheck prints what a check has found.
@@ -87,13 +87,13 @@ func printCheck(c *call, r *engine.CheckReport, how string) {
 	}
 }
 
-// judgeCheck returns an error if a check found problems.
-func judgeCheck(r *engine.CheckReport) error {
+// checkError returns an error if a check found problems.
+func checkError(r *engine.CheckReport) error {
 	switch {
 	case len(r.Differs) > 0:
-		return foundf("the file's contents differ from what was written: restore a backup, or run \"salvage\"")
+		return problemsf("the file's contents differ from what was written: restore a backup, or run \"salvage\"")
 	case r.Damaged > 0:
-		return foundf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", count(r.Damaged, "corrupt value"))
+		return problemsf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", count(r.Damaged, "corrupt value"))
 	}
 	return nil
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/readable"
 )
 
-func showVerb() *verb {
-	var at, from moment
-	return &verb{name: "show", args: "<file.db> <machine>", group: looks, about: "show a machine's state, now or at any point in time", opens: true,
+func showCommand() *command {
+	var at, from pointFlag
+	return &command{name: "show", args: "<file.db> <machine>", group: groupInspect, summary: "show a machine's state, now or at any point in time", opens: true,
 		text: `
 Show the latest state of a machine, or its state right after a record or at a
 given time. Specify the machine by its ID, or as kind/id.
@@ -22,7 +22,7 @@ keep. Without them, the command shows the latest stored state up to the
 requested point, followed by the events after it. If there are such events, the
 exit status is 3, because the state is older than requested.`,
 		flags: func(f *flag.FlagSet) {
-			f.Var(&at, "at", "show the state at this `point` in time: "+momentHelp)
+			f.Var(&at, "at", "show the state at this `point` in time: "+pointHelp)
 			f.Var(&from, "diff", "show what has changed since this `point` in time")
 		},
 		run: func(ctx context.Context, c *call) error {
@@ -112,8 +112,8 @@ func printStateJSON(c *call, s *shown) {
 	c.out.Write(append(b, "}\n"...))
 }
 
-// mostDifferences is the maximum number of differences printed.
-const mostDifferences = 1000
+// maxDifferences is the maximum number of differences printed.
+const maxDifferences = 1000
 
 // printDifferences prints the differences between states a and b.
 func printDifferences(c *call, a, b *shown) error {
@@ -122,7 +122,7 @@ func printDifferences(c *call, a, b *shown) error {
 			return err
 		}
 	}
-	lines := readable.Diff(a.state, b.state, mostDifferences)
+	lines := readable.Diff(a.state, b.state, maxDifferences)
 	if c.json {
 		dst := append([]byte(`{"from":`), strconv.FormatUint(a.Seq, 10)...)
 		dst = append(append(dst, `,"to":`...), strconv.FormatUint(b.Seq, 10)...)

@@ -16,10 +16,10 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-func statsVerb() *verb {
+func statsCommand() *command {
 	var o analysis.Options
 	since, until := timeFlag{}, timeFlag{ahead: true}
-	return &verb{name: "stats", args: "<file.db> [machine]", group: looks, about: "count events, phases and actors", opens: true,
+	return &command{name: "stats", args: "<file.db> [machine]", group: groupInspect, summary: "count events, phases and actors", opens: true,
 		text: `
 Count the events, phase transitions and actors in the records of one machine or
 of all machines, and show the time between consecutive records.`,

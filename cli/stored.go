@@ -52,7 +52,7 @@ type shown struct {
 // stateAt returns the state of a machine at a point in time. If this binary or the running server
 // has the types, it rebuilds the state. Otherwise the result is the latest stored state up to that
 // point.
-func (d *database) stateAt(ctx context.Context, head savepoint.Head, m *moment) (*shown, error) {
+func (d *database) stateAt(ctx context.Context, head savepoint.Head, m *pointFlag) (*shown, error) {
 	if d.live != nil {
 		if s, err := d.shownAt(ctx, head, m); err != nil || s.Behind == 0 {
 			return s, err
@@ -69,7 +69,7 @@ func (d *database) stateAt(ctx context.Context, head savepoint.Head, m *moment) 
 	return s, shownErr
 }
 
-func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *moment) (*shown, error) {
+func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *pointFlag) (*shown, error) {
 	s := &shown{}
 	h, stored, err := storedAt(ctx, d.DB, head.Kind, head.ID, m.point())
 	if s.Head = h; err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/contract"
 )
 
-func tailVerb() *verb {
+func tailCommand() *command {
 	o := tailOptions{n: 10}
-	return &verb{name: "tail", args: "<file.db>", group: looks, about: "show the latest records of all machines", opens: true,
+	return &command{name: "tail", args: "<file.db>", group: groupInspect, summary: "show the latest records of all machines", opens: true,
 		text: `
 Print the latest records of all machines, oldest first. With -json, each record
 is printed on its own line.

@@ -57,7 +57,7 @@ func (b *continuous) open(c *call) (err error) {
 			o.Archive = archive.Dir(filepath.Join(dir, "archive"))
 		}
 	case t == nil:
-		return wrongf("%s: specify the backup's directory or URL with -from", c.verb.name)
+		return usageErrorf("%s: specify the backup's directory or URL with -from", c.command.name)
 	}
 	b.read = &meteredTarget{Target: t}
 	b.target = b.read
@@ -101,7 +101,7 @@ func (b *continuous) directory(c *call, name string) (string, error) {
 		c.note("using the backup in %s", names[0])
 		return names[0], nil
 	}
-	return "", wrongf("%s contains no backup of %s; pass one of these to -from: %s", b.from, name, strings.Join(names, " "))
+	return "", usageErrorf("%s contains no backup of %s; pass one of these to -from: %s", b.from, name, strings.Join(names, " "))
 }
 
 // list returns the generations of the backup. If there is no backup yet, the error matches

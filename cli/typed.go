@@ -185,7 +185,7 @@ func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (
 			}
 		}
 		m, err := typedKind[savepoint.Doc]{doc}.register(db)
-		if _, refused := errors.AsType[*savepoint.KindError](err); refused {
+		if _, rejected := errors.AsType[*savepoint.KindError](err); rejected {
 			return nil, fmt.Errorf("%w %q", errNoTypes, kind)
 		}
 		return m, err

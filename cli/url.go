@@ -26,10 +26,10 @@ func isURL(place string) bool { return strings.Contains(place, "://") || urlStar
 func (c *call) rejectURLs(f *flag.FlagSet, about string) (err error) {
 	reject := func(name, value string) {
 		if err == nil && isURL(value) {
-			err = wrongf("%s%s takes a path, not a URL: a backup's URL goes in -from or BACKUP_URL, and a key store's in -key-store or KEY_STORE_URL", about, name)
+			err = usageErrorf("%s%s takes a path, not a URL: a backup's URL goes in -from or BACKUP_URL, and a key store's in -key-store or KEY_STORE_URL", about, name)
 		}
 	}
-	for i, name := range strings.Fields(c.verb.args) {
+	for i, name := range strings.Fields(c.command.args) {
 		if pathArg.MatchString(name) {
 			reject(name, c.arg(i))
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-func vacuumVerb() *verb {
-	return &verb{name: "vacuum", args: "<file.db>", group: mends, about: "reclaim free space", opens: true, asks: true,
+func vacuumCommand() *command {
+	return &command{name: "vacuum", args: "<file.db>", group: groupMaintain, summary: "reclaim free space", opens: true, asks: true,
 		text: `
 Shrink a file by copying its contents to a new file, verifying the copy, and
 replacing the original with it. This needs enough disk space for the copy. After
@@ -20,19 +20,19 @@ machines.
 The command asks for confirmation only if the file has corrupt values, because
 its free space may contain intact copies of them that "salvage" can find.`,
 		run: func(ctx context.Context, c *call) error {
-			damaged := int64(0)
+			corrupt := int64(0)
 			if err := c.read(ctx, func(d *database) error {
 				if d.live != nil {
 					return errLive
 				}
 				rep, err := runCheck(ctx, c, d)
-				damaged = rep.Damaged
+				corrupt = rep.Damaged
 				return err
 			}); err != nil {
 				return err
 			}
-			if damaged > 0 {
-				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find intact copies in its free space, which a vacuum discards.", count(damaged, "value"), c.name)
+			if corrupt > 0 {
+				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find intact copies in its free space, which a vacuum discards.", count(corrupt, "value"), c.name)
 				if err := c.confirm(ctx, what); err != nil {
 					return err
 				}

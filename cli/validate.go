@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-func backupsValidateVerb() *verb {
+func backupsValidateCommand() *command {
 	var b continuous
-	return &verb{name: "backups validate", args: "<file.db>", group: copies, about: "verify the integrity of the continuous backup", opens: true, flags: b.flag,
+	return &command{name: "backups validate", args: "<file.db>", group: groupBackup, summary: "verify the integrity of the continuous backup", opens: true, flags: b.flag,
 		text: `
 Read the entire continuous backup of a database, and verify that it matches what
 was written. Then restore its latest state to a temporary file in TMPDIR, and
@@ -82,7 +82,7 @@ func (v *validation) compareWithFile(ctx context.Context, generations []backup.G
 		return nil
 	}
 	last, err := lastPosition(ctx, d)
-	v.foreign = ofAnother(generations, d.OpenReport().Identity.ID)
+	v.foreign = isForeignBackup(generations, d.OpenReport().Identity.ID)
 	current := func(g backup.Generation) bool { return g.Newest != nil && g.Newest.Pos >= last }
 	if !v.foreign && d.live == nil && last > 0 && !slices.ContainsFunc(generations, current) {
 		v.c.note("the file has records up to position %s, but the backup does not: %s", thousands(last), backupCatchesUp)
@@ -161,9 +161,9 @@ func (v *validation) report() error {
 	v.External.print(c)
 	switch {
 	case !v.OK():
-		return foundf("parts of the backup are corrupt or missing")
+		return problemsf("parts of the backup are corrupt or missing")
 	case v.foreign:
-		return foundf("this is the backup of another database: if %s has replaced a lost file, stop its server, move it aside and restore; otherwise give it a different backup location", c.args[0])
+		return problemsf("this is the backup of another database: if %s has replaced a lost file, stop its server, move it aside and restore; otherwise give it a different backup location", c.args[0])
 	}
 	return v.External.verdict()
 }

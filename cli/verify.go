@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-func verifyVerb() *verb {
-	return &verb{name: "verify", args: "<file.db> [machine]", group: checks, about: "replay machines and compare with their stored states", opens: true,
+func verifyCommand() *command {
+	return &command{name: "verify", args: "<file.db> [machine]", group: groupCheck, summary: "replay machines and compare with their stored states", opens: true,
 		text: `
 Replay one machine or all machines, and compare the results with the stored
 states. A difference means that an Apply method has changed, or is not
@@ -107,7 +107,7 @@ func (v *verification) all(ctx context.Context) error {
 
 // kind verifies the machines of a kind concurrently.
 func (v *verification) kind(ctx context.Context, m verifier, kind string) error {
-	heads := make(chan savepoint.Head, mostHeld)
+	heads := make(chan savepoint.Head, maxHeldRows)
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
@@ -183,7 +183,7 @@ func (v *verification) end() error {
 	}
 	switch {
 	case v.wrong > 0:
-		return foundf("found differences in %s", count(v.wrong, "machine"))
+		return problemsf("found differences in %s", count(v.wrong, "machine"))
 	case len(v.skipped) > 0:
 		return fmt.Errorf("%w %s", errNoTypes, quoted(v.skipped))
 	}

@@ -6,8 +6,8 @@ import (
 	"runtime/debug"
 )
 
-func versionVerb() *verb {
-	return &verb{name: "version", group: others, about: "print the savepoint version",
+func versionCommand() *command {
+	return &command{name: "version", group: groupOther, summary: "print the savepoint version",
 		text: `
 Print the version of the savepoint library in this binary. Files in a newer
 format than it supports are rejected.`,

@@ -24,9 +24,9 @@ func Picture[S any](draw func(state *S) string) Option {
 	return func(p *program) { p.views = append(p.views, inspect.PictureOf(draw)) }
 }
 
-func pageVerb() *verb {
+func pageCommand() *command {
 	address := "localhost:0"
-	return &verb{name: "page", args: "<file.db>", group: looks, about: "browse a database in the web inspector", opens: true, plain: true,
+	return &command{name: "page", args: "<file.db>", group: groupInspect, summary: "browse a database in the web inspector", opens: true, plain: true,
 		text: `
 Serve the web inspector for a browser on this host, until you press Ctrl-C. It
 shows an overview of the database, its machines, and their states at any point
@@ -44,7 +44,7 @@ while the inspector is running; the inspector then reads through that server.`,
 				return err
 			}
 			defer l.Close()
-			p := &page{c: c, ctx: ctx}
+			p := &inspector{c: c, ctx: ctx}
 			if _, err := p.begin(); err != nil { // report problems with the file immediately
 				return err
 			}
@@ -67,7 +67,7 @@ while the inspector is running; the inspector then reads through that server.`,
 func listen(address string) (net.Listener, string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || port == "" {
-		return nil, "", wrongf("page: invalid -http address %q: use a host and port, such as localhost:8080", address)
+		return nil, "", usageErrorf("page: invalid -http address %q: use a host and port, such as localhost:8080", address)
 	}
 	l, err := net.Listen("tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -78,10 +78,10 @@ func listen(address string) (net.Listener, string, error) {
 	return l, fmt.Sprintf("http://%s/", net.JoinHostPort(cmp.Or(host, "localhost"), fmt.Sprint(l.Addr().(*net.TCPAddr).Port))), nil
 }
 
-// A page serves the inspector, and keeps the database open only while it handles requests. A server
+// An inspector serves the web UI, and keeps the database open only while it handles requests. A server
 // that starts in the meantime can therefore open the file, and the inspector then reads through
 // that server's socket.
-type page struct {
+type inspector struct {
 	c   *call
 	ctx context.Context
 
@@ -107,7 +107,7 @@ const (
 )
 
 // ServeHTTP implements http.Handler.
-func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *inspector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := path.Base(r.URL.Path)
 	stream := name == "live" || name == "follow"
 	turn := time.Now()
@@ -134,7 +134,7 @@ func (p *page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // nextTurn returns when a stream may start. A stream joins the current turn during the turn's first
 // half.
-func (p *page) nextTurn() time.Time {
+func (p *inspector) nextTurn() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if since := time.Since(p.turn); p.served || since > turnsApart {
@@ -146,7 +146,7 @@ func (p *page) nextTurn() time.Time {
 }
 
 // begin opens the database if it is not already open. The caller must call end.
-func (p *page) begin() (*database, error) {
+func (p *inspector) begin() (*database, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.db != nil && p.requests == 0 && p.outdated() {
@@ -170,7 +170,7 @@ func (p *page) begin() (*database, error) {
 }
 
 // outdated reports whether a server has started or stopped since the database was opened.
-func (p *page) outdated() bool {
+func (p *inspector) outdated() bool {
 	if p.db.live == nil {
 		return hasSocket(p.c.args[0])
 	}
@@ -180,7 +180,7 @@ func (p *page) outdated() bool {
 
 // register registers the application's kinds. If the types do not match a stored kind, the
 // inspector shows its stored states.
-func (p *page) register(db *database) {
+func (p *inspector) register(db *database) {
 	kinds, err := db.Kinds(p.ctx)
 	for i := range kinds {
 		if _, err := db.program.machines(p.ctx, db.DB, kinds[i].Name); err != nil && !errors.Is(err, errNoTypes) {
@@ -192,7 +192,7 @@ func (p *page) register(db *database) {
 	}
 }
 
-func (p *page) end() {
+func (p *inspector) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.requests--; p.requests == 0 {
@@ -204,14 +204,14 @@ func (p *page) end() {
 	}
 }
 
-func (p *page) close() {
+func (p *inspector) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closeIdle()
 }
 
 // closeIdle closes the database if no request is in progress. The caller must hold mu.
-func (p *page) closeIdle() {
+func (p *inspector) closeIdle() {
 	if p.db == nil || p.requests > 0 {
 		return
 	}

@@ -16,7 +16,7 @@ const (
 )
 
 // A painter applies styles to strings. The zero painter leaves them unchanged.
-type painter struct{ colours bool }
+type painter struct{ colors bool }
 
 // painterFor returns the painter for a stream. It uses colors only on a terminal that supports
 // them, and only if NO_COLOR is not set (see no-color.org).
@@ -25,7 +25,7 @@ func painterFor(stream any) painter {
 }
 
 func (p painter) paint(s style, text string) string {
-	if !p.colours || s == "" || text == "" {
+	if !p.colors || s == "" || text == "" {
 		return text
 	}
 	return "\x1b[" + string(s) + "m" + text + "\x1b[0m"
@@ -35,7 +35,7 @@ var fieldName = regexp.MustCompile(`(?m)^ *"(?:[^"\\]|\\.)*":`)
 
 // fields colors the field names in the output of pretty.
 func (p painter) fields(doc []byte) []byte {
-	if !p.colours {
+	if !p.colors {
 		return doc
 	}
 	return fieldName.ReplaceAllFunc(doc, func(b []byte) []byte { return []byte(p.paint(cyan, string(b))) })

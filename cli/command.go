@@ -9,13 +9,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/settings"
 )
 
-// A verb is one command of the tool.
-type verb struct {
-	name  string // one or two words: "ls", "backups ls"
-	args  string // "<file.db> [kind]"; [] marks an optional argument, and "..." a repeated last one
-	group string // the heading under which help lists it
-	about string // a summary of a few words
-	text  string // its help text, in lines of at most 80 characters
+// A command is one subcommand of the tool.
+type command struct {
+	name    string // one or two words: "ls", "backups ls"
+	args    string // "<file.db> [kind]"; [] marks an optional argument, and "..." a repeated last one
+	group   string // the heading under which help lists it
+	summary string // a summary of a few words
+	text    string // its help text, in lines of at most 80 characters
 
 	flags func(*flag.FlagSet) // adds its own flags; nil if it has none
 	run   func(context.Context, *call) error
@@ -27,18 +27,18 @@ type verb struct {
 
 // The groups of commands, in the order in which help lists them.
 const (
-	looks   = "inspect"
-	checks  = "check"
-	copies  = "back up and transfer"
-	changes = "modify machines"
-	mends   = "maintain the file"
-	others  = "other commands"
+	groupInspect  = "inspect"
+	groupCheck    = "check"
+	groupBackup   = "back up and transfer"
+	groupModify   = "modify machines"
+	groupMaintain = "maintain the file"
+	groupOther    = "other commands"
 )
 
-var groups = []string{looks, checks, copies, changes, mends, others}
+var groups = []string{groupInspect, groupCheck, groupBackup, groupModify, groupMaintain, groupOther}
 
 // arity returns the minimum and maximum number of arguments. most is -1 if there is no limit.
-func (v *verb) arity() (least, most int) {
+func (v *command) arity() (least, most int) {
 	for arg := range strings.FieldsSeq(v.args) {
 		if most++; !strings.HasPrefix(arg, "[") {
 			least++
@@ -50,15 +50,15 @@ func (v *verb) arity() (least, most int) {
 	return least, most
 }
 
-// findVerb returns the command that args starts with, and the remaining arguments.
-func findVerb(args []string) (*verb, []string, error) {
-	all := verbs()
+// findCommand returns the command that args starts with, and the remaining arguments.
+func findCommand(args []string) (*command, []string, error) {
+	all := commands()
 	for _, words := range []int{2, 1} {
 		if len(args) < words {
 			continue
 		}
 		name := strings.Join(args[:words], " ")
-		if i := slices.IndexFunc(all, func(v *verb) bool { return v.name == name }); i >= 0 {
+		if i := slices.IndexFunc(all, func(v *command) bool { return v.name == name }); i >= 0 {
 			return all[i], args[words:], nil
 		}
 	}
@@ -70,10 +70,10 @@ func findVerb(args []string) (*verb, []string, error) {
 		}
 	}
 	if len(second) > 0 {
-		return nil, nil, wrongf("%s requires a subcommand: %s", args[0], strings.Join(second, ", "))
+		return nil, nil, usageErrorf("%s requires a subcommand: %s", args[0], strings.Join(second, ", "))
 	}
 	if near := settings.Nearest(args[0], names); near != "" {
-		return nil, nil, wrongf("unknown command %q; did you mean %s?", args[0], near)
+		return nil, nil, usageErrorf("unknown command %q; did you mean %s?", args[0], near)
 	}
-	return nil, nil, wrongf("unknown command %q", args[0])
+	return nil, nil, usageErrorf("unknown command %q", args[0])
 }

@@ -14,15 +14,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
-// A moment is a flag.Value for a point in time: a number, a time, or a duration before now. The
+// A pointFlag is a flag.Value for a point in time: a number, a time, or a duration before now. The
 // zero value means the latest point.
-type moment struct {
+type pointFlag struct {
 	text   string
 	number uint64    // a seq or a position
 	at     time.Time // if zero, number applies
 }
 
-const momentHelp = "a number, " + timeparse.Help
+const pointHelp = "a number, " + timeparse.Help
 
 // groupedDigits matches a number as the commands print it, such as 1,206.
 var groupedDigits = regexp.MustCompile(`^\d{1,3}(,\d{3})+$`)
@@ -30,8 +30,8 @@ var groupedDigits = regexp.MustCompile(`^\d{1,3}(,\d{3})+$`)
 var errEmpty = errors.New("empty value: specify a point in time, or omit the flag")
 
 // Set implements flag.Value.
-func (m *moment) Set(text string) error {
-	*m = moment{text: text}
+func (m *pointFlag) Set(text string) error {
+	*m = pointFlag{text: text}
 	switch text {
 	case "": // probably an unset variable in a script
 		return errEmpty
@@ -52,15 +52,15 @@ func (m *moment) Set(text string) error {
 }
 
 // String implements flag.Value.
-func (m *moment) String() string { return m.text }
+func (m *pointFlag) String() string { return m.text }
 
-// newest reports whether m means the latest point.
-func (m *moment) newest() bool { return m.text == "" || m.text == "latest" }
+// isLatest reports whether m means the latest point.
+func (m *pointFlag) isLatest() bool { return m.text == "" || m.text == "latest" }
 
 // point returns m as a point in a machine's history, where a number is a seq.
-func (m *moment) point() savepoint.Point {
+func (m *pointFlag) point() savepoint.Point {
 	switch {
-	case m.newest():
+	case m.isLatest():
 		return savepoint.Latest()
 	case m.at.IsZero():
 		return savepoint.AtSeq(m.number)
@@ -97,14 +97,14 @@ func (t *timeFlag) String() string {
 	return stamp(t.Time)
 }
 
-// sayMoments prints the time that each time flag resolved to, because a time of day does not
+// reportTimes prints the time that each time flag resolved to, because a time of day does not
 // specify the day, and the user may be in a different time zone. It returns an error if -until is
 // before -since.
-func sayMoments(c *call, f *flag.FlagSet, about string) error {
+func reportTimes(c *call, f *flag.FlagSet, about string) error {
 	times := map[string]time.Time{}
 	f.Visit(func(one *flag.Flag) {
 		switch v := one.Value.(type) {
-		case *moment:
+		case *pointFlag:
 			times[one.Name] = v.at
 		case *timeFlag:
 			if v.ahead && v.Before(times["since"]) { // flags are visited in lexical order, so since is already set
@@ -116,7 +116,7 @@ func sayMoments(c *call, f *flag.FlagSet, about string) error {
 		}
 	})
 	if since, until := times["since"], times["until"]; !until.IsZero() && since.After(until) {
-		return wrongf("%s-until %s is before -since %s", about, exactly(until), exactly(since))
+		return usageErrorf("%s-until %s is before -since %s", about, exactly(until), exactly(since))
 	}
 	for _, name := range slices.Sorted(maps.Keys(times)) {
 		if t := times[name]; !t.IsZero() {

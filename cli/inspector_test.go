@@ -110,9 +110,9 @@ func TestPage_Refused(t *testing.T) {
 	require.NoError(t, err)
 	defer l.Close()
 	for _, c := range []struct {
-		code int
-		says string
-		args []string
+		code     int
+		wantText string
+		args     []string
 	}{
 		{3, "address " + l.Addr().String() + " is already in use", []string{path, "-http", l.Addr().String()}},
 		{2, "use a host and port, such as localhost:8080", []string{path, "-http", "8080"}},
@@ -120,6 +120,6 @@ func TestPage_Refused(t *testing.T) {
 	} {
 		code, _, errs := run(t, append([]string{"page"}, c.args...)...)
 		assert.Equal(t, c.code, code)
-		assert.Contains(t, errs, c.says)
+		assert.Contains(t, errs, c.wantText)
 	}
 }

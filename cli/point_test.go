@@ -13,23 +13,23 @@ import (
 )
 
 func TestMoment(t *testing.T) {
-	var m moment
+	var m pointFlag
 	require.Error(t, m.Set("yesterday"))
 	require.NoError(t, m.Set("40"))
 	assert.Equal(t, savepoint.AtSeq(40), m.point())
-	assert.False(t, m.newest())
+	assert.False(t, m.isLatest())
 	require.NoError(t, m.Set("latest"))
-	assert.True(t, m.newest())
+	assert.True(t, m.isLatest())
 }
 
 // TestVerbs_Moments gives each flag that takes a moment one that is still to come, which it
 // refuses, and a time of day that is to come today: then it takes yesterday's, and says so. An
 // empty text is refused, too.
 func TestVerbs_Moments(t *testing.T) {
-	parse := func(v *verb, args ...string) (string, error) {
+	parse := func(v *command, args ...string) (string, error) {
 		var said bytes.Buffer
 		c := newCall(&program{name: "savepoint"}, nil, &bytes.Buffer{}, &said)
-		c.verb = v
+		c.command = v
 		for least, _ := v.arity(); least > 0; least-- {
 			args = append(args, "x")
 		}
@@ -38,11 +38,11 @@ func TestVerbs_Moments(t *testing.T) {
 	}
 	later := time.Now().UTC().Add(90 * time.Second)
 	tried, fraction := 0, map[bool]string{true: ".000000", false: ".999999"} // all but the beginning of a search are the end of the second
-	for _, v := range verbs() {
+	for _, v := range commands() {
 		newCall(&program{}, nil, &bytes.Buffer{}, &bytes.Buffer{}).flagSet(v).VisitAll(func(one *flag.Flag) {
 			ahead := false
 			switch value := one.Value.(type) {
-			case *moment:
+			case *pointFlag:
 			case *timeFlag:
 				ahead = value.ahead
 			default:
@@ -65,7 +65,7 @@ func TestVerbs_Moments(t *testing.T) {
 	assert.Greater(t, tried, 10)
 
 	for _, name := range []string{"log", "ls", "query", "stats"} {
-		v, _, err := findVerb([]string{name})
+		v, _, err := findCommand([]string{name})
 		require.NoError(t, err)
 		_, err = parse(v, "-since", "1h", "-until", "2h")
 		assert.ErrorContains(t, err, "is before -since")
