@@ -21,7 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// serve serves an engine with one machine of three records.
+// serve starts a server for an engine that contains one machine with three records.
 func serve(t *testing.T, path string) (*Server, engine.Engine) {
 	t.Helper()
 	e := memory.New()
@@ -46,8 +46,7 @@ func serve(t *testing.T, path string) (*Server, engine.Engine) {
 	return s, e
 }
 
-// TestServe_Reads compares what a client reads with what the engine returns, and ends calls in the
-// middle.
+// TestServe_Reads checks that a client reads what the engine returns, and can stop a call early.
 func TestServe_Reads(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, e := serve(t, path)
@@ -99,7 +98,8 @@ func TestServe_Reads(t *testing.T) {
 	require.ErrorIs(t, c.SetNote(t.Context(), "n", nil), engine.ErrReadOnly)
 }
 
-// TestServe_Ends ends calls that take long: by the client's ctx, and by the server's Close.
+// TestServe_Ends checks that a long call ends when the client's ctx is canceled, and when the
+// server is closed.
 func TestServe_Ends(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
@@ -108,7 +108,7 @@ func TestServe_Ends(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	heard := 0
 	err = c.Listen(ctx, func(string) {
-		if heard++; heard == 2 { // the first one is from the client itself
+		if heard++; heard == 2 { // the first notification comes from the client itself
 			cancel()
 		}
 	})
@@ -124,8 +124,8 @@ func TestServe_Ends(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 }
 
-// TestServe_Paths replaces a socket that a crash has left, leaves another file alone, and takes a
-// path that is longer than an address of a socket.
+// TestServe_Paths checks that Serve replaces a socket left by a crash, leaves any other file alone,
+// and accepts a path that is too long for a socket address.
 func TestServe_Paths(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: SocketOf(path), Net: "unix"})
@@ -155,8 +155,8 @@ func TestServe_Paths(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
-// TestServe_OtherDirectory: a server whose process has changed its directory removes its own
-// socket, and not that of another server there.
+// TestServe_OtherDirectory checks that a server whose process has changed its working directory
+// removes its own socket, not another server's socket in the new directory.
 func TestServe_OtherDirectory(t *testing.T) {
 	mine, others := t.TempDir(), t.TempDir()
 	t.Chdir(others)
@@ -173,8 +173,8 @@ func TestServe_OtherDirectory(t *testing.T) {
 	assert.NoFileExists(t, SocketOf(filepath.Join(others, "games.db")))
 }
 
-// TestServe_Limits serves at most maxConnections at once, and ends one that sends nothing or
-// garbage.
+// TestServe_Limits checks that the server handles at most maxConnections concurrently, and closes a
+// connection that sends nothing or garbage.
 func TestServe_Limits(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
@@ -195,7 +195,7 @@ func TestServe_Limits(t *testing.T) {
 	require.Eventually(t, func() bool { _, err := Dial(t.Context(), path); return err == nil }, time.Minute, time.Millisecond)
 }
 
-// TestDial_Silent: Dial returns an error if a server accepts the connection and does not respond.
+// TestDial_Silent checks that Dial fails if a server accepts the connection but does not respond.
 func TestDial_Silent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	silent, err := net.ListenUnix("unix", &net.UnixAddr{Name: SocketOf(path), Net: "unix"})
@@ -207,8 +207,8 @@ func TestDial_Silent(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 }
 
-// TestClient_Silent: a call takes as long as it takes, while the server is alive. A server that has
-// stopped in the middle of one is given up.
+// TestClient_Silent checks that a call has no time limit while the server is alive, but fails if
+// the server hangs in the middle of it.
 func TestClient_Silent(t *testing.T) {
 	defer func(alive, silent time.Duration) { keepAliveInterval, silenceTimeout = alive, silent }(keepAliveInterval, silenceTimeout)
 	keepAliveInterval, silenceTimeout = 5*time.Millisecond, 500*time.Millisecond
@@ -218,7 +218,7 @@ func TestClient_Silent(t *testing.T) {
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*silenceTimeout)
 	defer cancel()
-	_, err = c.Verify(ctx, "kind", "id") // it ends with ctx
+	_, err = c.Verify(ctx, "kind", "id") // returns when ctx is done
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.NoError(t, s.Close())
 

@@ -60,8 +60,8 @@ func (b *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generat
 
 const backupCatchesUp = "it will catch up when the server next starts"
 
-// isForeignBackup reports whether the backup was written only by databases other than the one with this
-// ID.
+// isForeignBackup reports whether the backup was written only by databases other than the one with
+// this ID.
 func isForeignBackup(generations []backup.Generation, id string) bool {
 	return slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database != "" }) &&
 		!slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database == id })

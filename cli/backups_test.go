@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestRestore_Generation: where a copy of the database was written to as well, restore names both
-// histories, with the flag for each, and restores the one that is named.
+// TestRestore_Generation checks that if a copy of the database was also written to, restore lists
+// both histories with the flag for each, and restores the selected one.
 func TestRestore_Generation(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))
@@ -62,8 +62,8 @@ func TestRestore_Generation(t *testing.T) {
 	}
 }
 
-// TestBackup_Kept: a database that was set back is backed up to where a newer backup is. That one
-// is kept, and the verb says where.
+// TestBackup_Kept backs up a database that was rolled back over a more recent backup. That backup
+// is kept, and the command reports where.
 func TestBackup_Kept(t *testing.T) {
 	t.Chdir(t.TempDir())
 	play := func() {
@@ -96,8 +96,8 @@ func TestBackup_Kept(t *testing.T) {
 	assert.Equal(t, newer, kept)
 }
 
-// TestBackups_NotThatOfTheFile: a sound backup is of no use if it is that of another file of the
-// same name, or lacks what a command has written.
+// TestBackups_NotThatOfTheFile checks that an intact backup is reported if it belongs to a
+// different file with the same name, or lacks what a command has written.
 func TestBackups_NotThatOfTheFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("BACKUP_DIRECTORY", "backups")

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 )
 
-// playedFile returns the path of a file with machines that have as many records each.
+// playedFile returns the path of a file with the given number of machines and records per machine.
 func playedFile(b *testing.B, machines, records int) (path string) {
 	b.Helper()
 	path = filepath.Join(b.TempDir(), "scores.db")
@@ -46,7 +46,7 @@ func size(full int) int {
 	return full
 }
 
-// firstWrite notes when something is printed for the first time.
+// firstWrite records the time of the first output.
 type firstWrite struct {
 	at    time.Time
 	bytes int64
@@ -66,8 +66,8 @@ func runs(b *testing.B, to io.Writer, args ...string) {
 	require.Zero(b, cli.Run(context.Background(), args, nil, to, &errs, cli.Kind(scores)), "%v: %s", args, &errs)
 }
 
-// BenchmarkLs lists 100,000 machines, or as many as LS_MACHINES says. first-ms is when the first
-// ones are printed.
+// BenchmarkLs lists 100,000 machines, or the number in LS_MACHINES. first-ms is the time to the
+// first output.
 func BenchmarkLs(b *testing.B) {
 	machines, err := strconv.Atoi(cmp.Or(os.Getenv("LS_MACHINES"), "100000"))
 	require.NoError(b, err)
@@ -98,8 +98,8 @@ func BenchmarkExport(b *testing.B) {
 	b.ReportMetric(float64(records)*float64(b.N)/b.Elapsed().Seconds(), "records/s")
 }
 
-// BenchmarkShow shows a machine of 10,000 records after the last one, and after one in the middle,
-// where no snapshot is left.
+// BenchmarkShow shows a machine with 10,000 records, at its latest record and at one in the middle,
+// where no snapshot remains.
 func BenchmarkShow(b *testing.B) {
 	path := playedFile(b, 1, 10_000)
 	for _, at := range []string{"10000", "5000"} {

@@ -1,7 +1,7 @@
 package cli
 
-// commands returns all commands, in the order in which help lists them. Each call returns new values,
-// because a command stores its parsed flags.
+// commands returns all commands, in the order in which help lists them. Each call returns new
+// values, because a command stores its parsed flags.
 func commands() []*command {
 	return []*command{
 		infoCommand(), lsCommand(), showCommand(), logCommand(), queryCommand(), tailCommand(), statsCommand(), pageCommand(),

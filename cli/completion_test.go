@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCompletion_Bash lets bash complete command lines with the script.
+// TestCompletion_Bash runs the completion script in bash.
 func TestCompletion_Bash(t *testing.T) {
 	bash, err := exec.LookPath("bash")
 	if err != nil {
@@ -36,8 +36,8 @@ func TestCompletion_Bash(t *testing.T) {
 	assert.Equal(t, "autoload -U +X bashcompinit && bashcompinit\n"+script, good(t, "completion", "zsh"))
 }
 
-// TestCompletion_Fish: each verb and flag has a line. Whether fish takes them is not tested where
-// it is not installed.
+// TestCompletion_Fish checks the script's lines for commands and flags. It runs the script only if
+// fish is installed.
 func TestCompletion_Fish(t *testing.T) {
 	script := good(t, "completion", "fish")
 	for _, want := range []string{

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/transfer"
 )
 
-// copies runs a command that copies. Its shards are files in a directory.
+// copies runs the command that cli.Copies creates, with files in a directory as its shards.
 func copies(t *testing.T, shards string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	open := func(_ context.Context, _, shard string, write bool) (transfer.Target, error) {
@@ -29,8 +29,8 @@ func copies(t *testing.T, shards string, args ...string) (code int, stdout, stde
 	return code, out.String(), errs.String()
 }
 
-// TestCopies copies the file of a running server to a shard and back, and once more what has
-// changed.
+// TestCopies copies the file of a running server to a shard and back, and then copies what has
+// changed since.
 func TestCopies(t *testing.T) {
 	path, db, s := live(t, savepoint.Options{})
 	shards, back := t.TempDir(), filepath.Join(t.TempDir(), "back.db")
@@ -62,7 +62,8 @@ func TestCopies(t *testing.T) {
 	assert.Equal(t, []string{path}, left)
 }
 
-// TestCopies_Refused: wrong use ends with 2, and what cannot be done with 3; nothing is made then.
+// TestCopies_Refused checks that a usage error exits with 2 and a failure with 3, and that neither
+// creates a file.
 func TestCopies_Refused(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)

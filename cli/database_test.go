@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// TestWrite_NoBackup: a verb that writes does what it says, and begins no continuous backup where
-// the settings of the server name one.
+// TestWrite_NoBackup checks that a command that writes makes its change without starting the
+// continuous backup that the server's settings configure.
 func TestWrite_NoBackup(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))

@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/jsonform"
 )
 
-// TestJSON_Exact prints documents of all types, and reads back the same ones.
+// TestJSON_Exact checks that documents of all types survive a round trip through JSON.
 func TestJSON_Exact(t *testing.T) {
 	for _, doc := range []any{
 		nil, true, int64(-7), uint64(math.MaxUint64), 2.0, 0.5, 1e300, math.Inf(-1), "a \"b\"\n\u2028<é", "no UTF-8 \xff", []byte{0, 1, 255},
@@ -35,13 +35,13 @@ func TestJSON_Exact(t *testing.T) {
 		_, err := parseDocument([]byte(bad))
 		assert.Error(t, err, bad)
 	}
-	for _, good := range []string{`"\\ud800"`, `"\ud83c\udfb2"`, ` {"a" : [ ] } `} { // the first one has no escape but that of the backslash
+	for _, good := range []string{`"\\ud800"`, `"\ud83c\udfb2"`, ` {"a" : [ ] } `} { // in the first string, only the backslash is escaped
 		_, err := parseDocument([]byte(good))
 		assert.NoError(t, err, good)
 	}
 }
 
-// TestPretty breaks a document into lines that fit, and changes nothing in it.
+// TestPretty checks that pretty wraps a document to the line width without changing its value.
 func TestPretty(t *testing.T) {
 	numbers := []any{}
 	for i := range 100 {
@@ -60,7 +60,7 @@ func TestPretty(t *testing.T) {
 	assert.True(t, codec.Equal(want, back), text)
 }
 
-// TestColumns prints no control characters, whatever a player calls himself.
+// TestColumns checks that control characters in a player's name are not printed.
 func TestColumns(t *testing.T) {
 	var b strings.Builder
 	c := newCall(&program{}, nil, &b, nil)

@@ -19,8 +19,8 @@ func (w won) Apply(s *score, _ savepoint.Meta) error { s.Points += w.Points; ret
 
 var scores = savepoint.Kind[score]{Name: "score", Events: savepoint.Events[score]{"won": won{}}}
 
-// The main function of a program is one line with Main. Run is the same for a program that prints
-// elsewhere.
+// A main function usually consists of one call to Main. Use Run to supply the arguments and streams
+// yourself.
 func ExampleRun() {
 	dir, err := os.MkdirTemp("", "")
 	if err != nil {

@@ -96,7 +96,7 @@ func TestExport_Gaps(t *testing.T) {
 					}
 				}
 				path = filepath.Join(t.TempDir(), "new.db")
-				for range 2 { // the second import finds everything there
+				for range 2 { // the second import finds that all records exist
 					code, _, errs = withPurses(t, lines, "import", path)
 					require.Zero(t, code, "round %d: %s", round, errs)
 				}

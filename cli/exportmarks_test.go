@@ -193,8 +193,9 @@ func TestImport_Killed(t *testing.T) {
 	assert.Len(t, must(os.ReadDir(dir)), 1, "the copy of the killed import is removed")
 }
 
-// TestImport_SameDatabase checks that the file which an import puts in place is still the same
-// database: behind a link, with its permissions, its positions and the keys of its machines.
+// TestImport_SameDatabase checks that the file that an import swaps in is still the same database:
+// it stays behind its symbolic link, and keeps its permissions, its positions and the keys of its
+// machines.
 func TestImport_SameDatabase(t *testing.T) {
 	t.Parallel()
 	dir, keys := t.TempDir(), t.TempDir()
@@ -257,8 +258,8 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-// TestExport_WhileWritten makes a transaction on a server while its first machine is being printed
-// and the last one has not been read yet. The export contains neither half.
+// TestExport_WhileWritten commits a transaction on a server while the transaction's first machine
+// is being printed and its last one has not been read yet. The export contains neither half.
 func TestExport_WhileWritten(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "live.db")
@@ -280,8 +281,8 @@ func TestExport_WhileWritten(t *testing.T) {
 	assert.Equal(t, 1, strings.Count(out.String(), `"id":"z"`))
 }
 
-// TestImport_Check imports an event that today's Check rejects: as a part of an export it is
-// history, and as a line of another log it is an error.
+// TestImport_Check imports an event that the current Check rejects. It is accepted as part of an
+// export, but not from another program's log.
 func TestImport_Check(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -20,7 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// runAs runs a command of a program that has a kind, and no cache to hide what cannot be loaded.
+// runAs runs a command in a binary that has the kind k. The cache is off, so that it cannot hide a
+// machine that fails to load.
 func runAs[S any](t *testing.T, k savepoint.Kind[S], stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -30,7 +31,7 @@ func runAs[S any](t *testing.T, k savepoint.Kind[S], stdin string, args ...strin
 }
 
 // moved exports a file and imports it into a new one, whose path it returns. A second import must
-// find everything there.
+// find that all records exist.
 func moved[S any](t *testing.T, k savepoint.Kind[S], path string) string {
 	t.Helper()
 	code, lines, errs := runAs(t, k, "", "export", path)
@@ -44,7 +45,8 @@ func moved[S any](t *testing.T, k savepoint.Kind[S], path string) string {
 	return to
 }
 
-// deployment is a database that two versions of a program use in turns. It logs what they observe.
+// deployment is a database that two versions of an application use alternately. It logs what they
+// observe.
 type deployment struct {
 	t        *testing.T
 	path     string
@@ -54,7 +56,7 @@ type deployment struct {
 	log      []string
 }
 
-// saw logs a result, or what kind of error came instead.
+// saw logs a result, or the class of the error.
 func (d *deployment) saw(what string, result any, err error) {
 	if err != nil {
 		result = "failed"
@@ -67,8 +69,8 @@ func (d *deployment) saw(what string, result any, err error) {
 	d.log = append(d.log, fmt.Sprint(what, ": ", result))
 }
 
-// serve runs random operations with one version, looks at every point of every machine, and may
-// roll back to version 1. It reports whether all machines are of version 1 afterwards.
+// serve runs random operations with one version, reads every point of every machine, and may roll
+// back to version 1. It reports whether all machines are at version 1 afterwards.
 func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.Event[S], operations int) bool {
 	ctx, rng := d.t.Context(), d.rng
 	db := must(savepoint.Open(d.path, &savepoint.Options{Now: func() time.Time { return d.now }, Logger: slog.New(slog.DiscardHandler), NoVerify: true, RetainEvery: -1}))
@@ -161,7 +163,7 @@ func TestExport_AcrossVersions(t *testing.T) {
 	}
 }
 
-// doubled is earned with a rule that version 2 has changed.
+// doubled is the event earned, with a rule that changed in version 2.
 type doubled earned
 
 func (e doubled) Apply(c *chest, _ savepoint.Meta) error { c.Gold += 2 * e.Gold; return nil }
@@ -256,7 +258,7 @@ func TestImport_SnapshotOnly(t *testing.T) {
 	assert.NotContains(t, good(t, "export", path), `"id":"b"`)
 }
 
-// TestImport_NewerMachine checks that a program does not import a machine that it could not load.
+// TestImport_NewerMachine checks that a binary does not import a machine that it could not load.
 func TestImport_NewerMachine(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -268,7 +270,7 @@ func TestImport_NewerMachine(t *testing.T) {
 	assert.NoFileExists(t, to)
 }
 
-// TestExport_RenamedKind moves the machines of a kind whose program no longer lists its former
+// TestExport_RenamedKind moves the machines of a kind whose application no longer lists its former
 // name.
 func TestExport_RenamedKind(t *testing.T) {
 	t.Parallel()
@@ -286,7 +288,7 @@ func TestExport_RenamedKind(t *testing.T) {
 	assert.Contains(t, errs, `Go types of kind "purse" (if the kind was renamed, list this name in Kind.FormerNames)`)
 }
 
-// TestImport_DocumentVersions imports documents of several versions without their program.
+// TestImport_DocumentVersions imports documents of several versions without their application.
 func TestImport_DocumentVersions(t *testing.T) {
 	t.Parallel()
 	var lines string
@@ -298,8 +300,7 @@ func TestImport_DocumentVersions(t *testing.T) {
 	assert.Contains(t, out, "3 records of 3 machines imported")
 }
 
-// TestImport_EarlierReleases imports what the command of each release has exported of the same
-// games.
+// TestImport_EarlierReleases imports the same games as exported by each earlier release.
 func TestImport_EarlierReleases(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"0.1.0", "0.2.0"} {

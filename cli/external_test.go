@@ -72,7 +72,7 @@ func TestExternal_NotChecked(t *testing.T) {
 	}
 }
 
-// A key store that fails is not one that has lost its keys.
+// An unreachable key store must not be reported as having lost its keys.
 func TestExternal_KeyStoreDown(t *testing.T) {
 	s := newSite(t, savepoint.Options{})
 	require.NoError(t, s.Close())

@@ -49,8 +49,8 @@ Exit status: 0 success, 1 problems found, 2 usage error, 3 command failed.
 `, c.name)
 }
 
-// printCommands prints the help for all two-word commands that start with first, and reports whether
-// there are any.
+// printCommands prints the help for all two-word commands that start with first, and reports
+// whether there are any.
 func (c *call) printCommands(first string) (found bool) {
 	for _, v := range commands() {
 		if strings.HasPrefix(v.name, first+" ") {

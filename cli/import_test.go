@@ -21,7 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// purse is what a player has. Its New is another one each time.
+// purse holds a player's coins. Its New function returns a different state each time.
 type purse struct {
 	Born  int64
 	Coins int
@@ -52,7 +52,7 @@ func (rolled) Apply(p *purse, m savepoint.Meta) error {
 var purses = savepoint.Kind[purse]{Name: "purse", Events: savepoint.Events[purse]{"paid": paid{}, "rolled": rolled{}},
 	New: func() purse { return purse{Born: rand.Int64()} }}
 
-// withPurses runs a command that knows purses.
+// withPurses runs a command in a binary that has the purse kind.
 func withPurses(t *testing.T, stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -62,7 +62,7 @@ func withPurses(t *testing.T, stdin string, args ...string) (code int, stdout, s
 
 var positions = regexp.MustCompile(`"pos":[0-9]+,`)
 
-// exportOf returns what is stored in a file.
+// exportOf returns the export of a file.
 func exportOf(t *testing.T, path string) string {
 	t.Helper()
 	code, out, errs := withPurses(t, "", "export", path)
@@ -70,7 +70,7 @@ func exportOf(t *testing.T, path string) string {
 	return positions.ReplaceAllString(out, "")
 }
 
-// randomLines returns the lines of an import with records of several machines, mixed.
+// randomLines returns import lines with the interleaved records of several machines.
 func randomLines(rng *rand.Rand, n int) (lines []string) {
 	seq := map[string]int{}
 	for i := range n {
@@ -85,7 +85,7 @@ func randomLines(rng *rand.Rand, n int) (lines []string) {
 	return lines
 }
 
-// badLines are ways in which a line may be wrong, with what the error says.
+// badLines lists ways to make a line invalid, each with the expected error.
 var badLines = []struct {
 	name, wantText string
 	spoil          func(line string) string
@@ -111,9 +111,9 @@ var badLines = []struct {
 	{"a gap", "(is|are) missing|import the records in between first|initial is allowed only on record 1", func(l string) string { return regexp.MustCompile(`"seq":`).ReplaceAllString(l, `"seq":9`) }},
 }
 
-// TestImport_EndsAtTheBadLine spoils one line of a random file after the other. Each import names
-// the line and ends there, the next one goes on from there, and in the end the database is that of
-// one good import.
+// TestImport_EndsAtTheBadLine makes one line of a random input invalid at a time. Each import stops
+// at that line and reports it, and the next import continues from there. The final database equals
+// the result of a single valid import.
 func TestImport_EndsAtTheBadLine(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, 1, 20)) {
@@ -133,7 +133,7 @@ func TestImport_EndsAtTheBadLine(t *testing.T) {
 			assert.Contains(t, errs, fmt.Sprintf("line %d: ", at+1), bad.name)
 			assert.Regexp(t, regexp.MustCompile(bad.wantText), errs, bad.name)
 			assert.Less(t, len(errs), 1000, bad.name)
-			if out != "" { // else it was the first line
+			if out != "" { // there is no output if the first line was invalid
 				assert.Regexp(t, fmt.Sprintf("^%d records? of . machines? imported, %d already present\n$", at-stored, stored), out, bad.name)
 			}
 			stored = at
@@ -145,8 +145,8 @@ func TestImport_EndsAtTheBadLine(t *testing.T) {
 	}
 }
 
-// TestImport_AnotherHistory changes what a random line says of a record that is there: the import
-// names the line, and changes nothing.
+// TestImport_AnotherHistory changes a random line so that it conflicts with an existing record. The
+// import reports the line and changes nothing.
 func TestImport_AnotherHistory(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
@@ -178,8 +178,8 @@ func TestImport_AnotherHistory(t *testing.T) {
 	}
 }
 
-// TestImport_Parts: the second part of a file goes on after the first one, also with another
-// program's numbers, and is refused without it.
+// TestImport_Parts checks that the second part of a file continues the first, even with another
+// program's numbering, and is rejected without the first.
 func TestImport_Parts(t *testing.T) {
 	t.Parallel()
 	lines := randomLines(rand.New(rand.NewPCG(1, 1)), 12)
@@ -196,7 +196,7 @@ func TestImport_Parts(t *testing.T) {
 	assert.Equal(t, exportOf(t, whole), exportOf(t, parts))
 }
 
-// TestImport_Encodings imports the same lines and mapping in each form in which Windows saves them.
+// TestImport_Encodings imports the same lines and mapping in each encoding that Windows uses.
 func TestImport_Encodings(t *testing.T) {
 	t.Parallel()
 	forms := map[string]func(string) string{
@@ -226,8 +226,8 @@ func TestImport_Encodings(t *testing.T) {
 	assert.NoFileExists(t, filepath.Join(dir, "none.db"))
 }
 
-// TestExport_Purses moves machines whose states do not follow from their events alone, and texts,
-// keys and times that JSON has no form for.
+// TestExport_Purses moves machines whose states do not follow from their events alone, with
+// strings, keys and times that JSON cannot represent.
 func TestExport_Purses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -274,14 +274,14 @@ func TestExport_Purses(t *testing.T) {
 	assert.Equal(t, want.Value, have.Value)
 	assert.Equal(t, want.Updated, have.Updated)
 
-	// What an older version has exported has no seeds.
+	// Exports from older releases have no seeds.
 	old := regexp.MustCompile(`,"seed":"[^"]*"`).ReplaceAllString(lines, "")
 	code, _, errs = withPurses(t, old, "import", filepath.Join(dir, "old.db"))
 	require.Zero(t, code, errs)
 	assert.Contains(t, errs, "the random seeds of 6 records")
 }
 
-// chest is a purse of version 2: the coins are called gold, and so is the event.
+// chest is version 2 of purse, in which the coins and their event are renamed to gold.
 type chest struct{ Gold int }
 
 type earned struct{ Gold int }
@@ -358,7 +358,7 @@ func TestExport_OlderVersions(t *testing.T) {
 	})
 }
 
-// within opens a file for a kind, and closes it again.
+// within opens a file, calls fn with the store of a kind, and closes the file.
 func within[S any](t *testing.T, path string, k savepoint.Kind[S], fn func(*savepoint.Store[S])) {
 	t.Helper()
 	db, err := savepoint.Open(path, nil)
@@ -369,9 +369,9 @@ func within[S any](t *testing.T, path string, k savepoint.Kind[S], fn func(*save
 	require.NoError(t, db.Close())
 }
 
-// TestImport_NextPart imports a log of dice rolls in parts whose lines have no seq. With times the
-// parts follow each other, also after a second import of one and where they overlap; without them
-// nothing is taken for what is there without a word.
+// TestImport_NextPart imports a log of dice rolls in parts whose lines have no seq. With times, the
+// parts are joined correctly, even if they overlap or are imported twice. Without times, no line is
+// silently treated as a duplicate.
 func TestImport_NextPart(t *testing.T) {
 	t.Parallel()
 	rolls := func(timed bool, from, to int) string {
@@ -417,11 +417,12 @@ func TestImport_NextPart(t *testing.T) {
 	}
 }
 
-// TestImport_Says imports lines with usual mistakes: each message says what to do.
+// TestImport_Says imports lines with common mistakes, and checks that each message explains what to
+// do.
 func TestImport_Says(t *testing.T) {
 	t.Parallel()
 	lines := randomLines(rand.New(rand.NewPCG(7, 1)), 6)
-	for n := range lines { // of one machine
+	for n := range lines { // make all lines belong to one machine
 		lines[n] = regexp.MustCompile(`"id":".","seq":\d+`).ReplaceAllString(lines[n], fmt.Sprintf(`"id":"a","seq":%d`, n+1))
 		lines[n] = regexp.MustCompile(`,"initial":{[^}]*}`).ReplaceAllString(lines[n], "")
 	}

@@ -78,9 +78,9 @@ func listen(address string) (net.Listener, string, error) {
 	return l, fmt.Sprintf("http://%s/", net.JoinHostPort(cmp.Or(host, "localhost"), fmt.Sprint(l.Addr().(*net.TCPAddr).Port))), nil
 }
 
-// An inspector serves the web UI, and keeps the database open only while it handles requests. A server
-// that starts in the meantime can therefore open the file, and the inspector then reads through
-// that server's socket.
+// An inspector serves the web UI, and keeps the database open only while it handles requests. A
+// server that starts in the meantime can therefore open the file, and the inspector then reads
+// through that server's socket.
 type inspector struct {
 	c   *call
 	ctx context.Context

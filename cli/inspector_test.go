@@ -20,8 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 )
 
-// served runs the verb page, and returns what reads an address of it, and what ends it as Ctrl-C
-// does.
+// served runs the page command. It returns a function that fetches a path from the inspector, and
+// one that stops the command as Ctrl-C does.
 func served(t *testing.T, path string, options ...cli.Option) (get func(string) string, end func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -49,8 +49,9 @@ func served(t *testing.T, path string, options ...cli.Option) (get func(string) 
 		}
 }
 
-// TestPage shows a file that is not in use: without the types the stored states, and with them
-// each. A server that starts meanwhile gets the file, and the page goes on with its states.
+// TestPage serves a closed file. The inspector shows the stored states without the types, and all
+// states with them. A server that starts in the meantime gets the file, and the inspector continues
+// through that server.
 func TestPage(t *testing.T) {
 	path, db, _ := live(t, savepoint.Options{})
 	require.NoError(t, db.Close())
@@ -78,7 +79,8 @@ func TestPage(t *testing.T) {
 	assert.Zero(t, end())
 }
 
-// TestPage_Tabs: however many tabs follow a file, a server that starts gets it.
+// TestPage_Tabs checks that a starting server can open the file, however many tabs are following
+// it.
 func TestPage_Tabs(t *testing.T) {
 	t.Parallel()
 	path, db, _ := live(t, savepoint.Options{})
@@ -102,7 +104,7 @@ func TestPage_Tabs(t *testing.T) {
 	assert.Zero(t, end())
 }
 
-// TestPage_Refused: what cannot be served is said at once.
+// TestPage_Refused checks that the command fails immediately if it cannot serve.
 func TestPage_Refused(t *testing.T) {
 	path, db, _ := live(t, savepoint.Options{})
 	require.NoError(t, db.Close())

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestJSON runs each verb that has -json with it: what it prints is JSON, one value or a line each,
-// and nothing else.
+// TestJSON runs every command that supports -json, and checks that it prints only JSON: a single
+// value, or one value per line.
 func TestJSON(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))

@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-// TestLearn learns from a running server without the types, and then finds and mends a machine with
-// them.
+// TestLearn learns rules from a running server without the types, and then uses the rules to find
+// and repair a machine.
 func TestLearn(t *testing.T) {
 	path, db, s := live(t, savepoint.Options{})
 	rules := path + ".json"

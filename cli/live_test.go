@@ -21,7 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 )
 
-// run runs a command that knows no kinds, and returns what it printed.
+// run runs a command in a binary without kinds, and returns its exit status and output.
 func run(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -29,7 +29,7 @@ func run(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// live opens a file with the admin socket, and plays in it.
+// live opens a file with the admin socket enabled, and appends some events.
 func live(t *testing.T, o savepoint.Options) (path string, db *savepoint.DB, s *savepoint.Store[score]) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "scores.db")
@@ -46,8 +46,8 @@ func live(t *testing.T, o savepoint.Options) (path string, db *savepoint.DB, s *
 	return path, db, s
 }
 
-// TestLive_Exact: over the socket of a running server a command without types shows every moment,
-// and the socket goes with the server.
+// TestLive_Exact checks that a command without the types can show any point in time through a
+// running server's socket, and that the socket is removed when the server closes.
 func TestLive_Exact(t *testing.T) {
 	path, db, _ := live(t, savepoint.Options{})
 	code, out, errs := run(t, "show", path, "ann", "-at", "3", "-json")
@@ -72,8 +72,8 @@ func TestLive_Exact(t *testing.T) {
 	assert.Contains(t, out, "3 events after this state")
 }
 
-// TestLive_Tail follows a server while it writes: no record is missing and none comes twice, and
-// the command ends with the server.
+// TestLive_Tail follows a server while it writes. Every record appears exactly once, and the
+// command exits when the server closes.
 func TestLive_Tail(t *testing.T) {
 	path, db, s := live(t, savepoint.Options{})
 	r, w := io.Pipe()
@@ -101,8 +101,8 @@ func TestLive_Tail(t *testing.T) {
 	assert.Contains(t, errs.String(), "the server has closed")
 }
 
-// TestLive_NoSocket: a database works without the socket where that cannot be made, and the log
-// says why.
+// TestLive_NoSocket checks that a database works, and logs the reason, if its socket cannot be
+// created.
 func TestLive_NoSocket(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "scores.db")
@@ -119,8 +119,8 @@ func TestLive_NoSocket(t *testing.T) {
 	assert.Contains(t, log.String(), "is no socket")
 }
 
-// TestRead_ChangesNothing runs each verb that reads on a file that was closed, and on one whose
-// program was killed: not a byte is changed.
+// TestRead_ChangesNothing runs every read-only command on a cleanly closed file and on one whose
+// process was killed, and checks that no byte changes.
 func TestRead_ChangesNothing(t *testing.T) {
 	path, db, _ := live(t, savepoint.Options{})
 	killed := path + ".killed"

@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
-// timeIn returns the time that a value of another program stands for; see timeparse.Logged for format.
-// The time is zero for no value, and for a date with question marks, which PGN allows.
+// timeIn returns the time that a value of another program stands for; see timeparse.Logged for
+// format. The time is zero for no value, and for a date with question marks, which PGN allows.
 func timeIn(v any, format string) (time.Time, error) {
 	if v == nil {
 		return time.Time{}, nil

@@ -20,8 +20,8 @@ func good(t *testing.T, args ...string) string {
 	return out
 }
 
-// TestImport_Recorded imports the form in which the original server of Liap Tui has recorded its
-// games: rooms whose lines are mixed.
+// TestImport_Recorded imports the format in which the original Liap Tui server recorded its games,
+// with the lines of different rooms interleaved.
 func TestImport_Recorded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rooms.db")
 	args := []string{"import", path, mappings + "rooms.jsonl", "-map", mappings + "liaptui.json"}
@@ -34,7 +34,7 @@ func TestImport_Recorded(t *testing.T) {
 		`"phase":"declaration","phase_data":{"current_declarer":"Ann","redeal_multiplier":1,"weak_players":["Bot 3"]},`)
 	good(t, "verify", path)
 
-	// Lines of exported records may be mixed, too: here in the order of writing.
+	// Exported lines may be interleaved too; here they are in write order.
 	tail := good(t, "tail", path, "-json", "-n", "9")
 	mixed, again := filepath.Join(t.TempDir(), "mixed.jsonl"), filepath.Join(t.TempDir(), "again.db")
 	require.NoError(t, os.WriteFile(mixed, []byte(tail), 0o600))
@@ -78,8 +78,8 @@ func TestImport_PGN(t *testing.T) {
 	}
 }
 
-// TestImport_MappingErrors: what a mapping file does not fit is an error with the number of the
-// line, and not left out in silence.
+// TestImport_MappingErrors checks that a line that does not fit the mapping is reported with its
+// line number, not silently skipped.
 func TestImport_MappingErrors(t *testing.T) {
 	const rest = `"events":[{"if":{"type":"move","to.0":"*"},"event":"update","data":{"Set":{"to":"{to.0}"}}},{"if":{"type":"noise"}}]}`
 	const mapped = `{"kind":"k","id":"{room}","time":"{at}",` + rest
@@ -105,8 +105,8 @@ func TestImport_MappingErrors(t *testing.T) {
 	}
 }
 
-// TestImport_Values: a time is a text or a number of seconds, milliseconds or microseconds, and
-// values of fields that a line does not have are left out.
+// TestImport_Values checks that a time can be a string or a number of seconds, milliseconds or
+// microseconds, and that fields missing from a line are omitted.
 func TestImport_Values(t *testing.T) {
 	dir := t.TempDir()
 	path, file, m := filepath.Join(dir, "new.db"), filepath.Join(dir, "lines"), filepath.Join(dir, "map.json")
@@ -126,8 +126,8 @@ func TestImport_Values(t *testing.T) {
 	}
 }
 
-// TestMapping_Mistyped names a field that no line has, wherever the mapping uses it, and none that
-// some line has.
+// TestMapping_Mistyped checks that import warns about a field that no line has, wherever the
+// mapping uses it, but not about a field that some line has.
 func TestMapping_Mistyped(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("json", []byte(`{"game":1}`+"\n"+`{"game":1,"move":"e4"}`), 0o600))

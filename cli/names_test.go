@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestNames: each machine can be named, also where kinds and ids have slashes; a name that fits
-// several is refused with those that fit one.
+// TestNames checks that every machine can be named, even if kinds and IDs contain slashes. An
+// ambiguous name is rejected with a list of unambiguous ones.
 func TestNames(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rooms.db")
 	db, err := savepoint.Open(path, nil)

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOwner: what root makes for the database of another user is for that user.
+// TestOwner checks that files that root creates for another user's database belong to that user.
 func TestOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away")

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestImport_Sites imports what sites export, with the mapping that is shipped: games without a
-// round, with one that is "-", and with half a date; two games of the same players on one day are
-// two machines. The file is as it is, and as PowerShell saves it.
+// TestImport_Sites imports the exports of chess sites with the bundled mapping: games without a
+// round, with the round "-", and with a partial date. Two games between the same players on one day
+// become two machines. The file is imported both unchanged and as PowerShell saves it.
 func TestImport_Sites(t *testing.T) {
 	const players = "[White \"anna\"]\n[Black \"Jörg\"]\n"
 	text := "[Event \"Rated blitz game\"]\n[Site \"https://chess.example/abcd1234\"]\n[Date \"2026.12.20\"]\n" + players + "[UTCDate \"2026.12.20\"]\n[UTCTime \"17:14:13\"]\n[Variant \"Standard\"]\n\n" +
@@ -36,7 +36,8 @@ func TestImport_Sites(t *testing.T) {
 	}
 }
 
-// TestImport_NoDate: a game whose date is none is refused, and does not get the time of the import.
+// TestImport_NoDate checks that a game with an invalid date is rejected, rather than given the time
+// of the import.
 func TestImport_NoDate(t *testing.T) {
 	for _, date := range []string{"01.05.2024", "05/01/2024", "2024.02.31", "May 2024"} {
 		file := filepath.Join(t.TempDir(), "games.pgn")
@@ -47,8 +48,8 @@ func TestImport_NoDate(t *testing.T) {
 	}
 }
 
-// TestImport_CorrectedMapping: two games with one name are refused before one of them is stored, so
-// that a better id leaves none under the old one.
+// TestImport_CorrectedMapping checks that two games with the same name are rejected before either
+// is stored, so that nothing remains under the old ID after the mapping is corrected.
 func TestImport_CorrectedMapping(t *testing.T) {
 	dir := t.TempDir()
 	path, file, m := filepath.Join(dir, "chess.db"), filepath.Join(dir, "games.pgn"), filepath.Join(dir, "map.json")

@@ -22,9 +22,9 @@ func TestMoment(t *testing.T) {
 	assert.True(t, m.isLatest())
 }
 
-// TestVerbs_Moments gives each flag that takes a moment one that is still to come, which it
-// refuses, and a time of day that is to come today: then it takes yesterday's, and says so. An
-// empty text is refused, too.
+// TestVerbs_Moments tests every flag that takes a point in time. An empty value is rejected, and so
+// is a future time, except by -until. A time of day that is still ahead today resolves to
+// yesterday, and the command reports that.
 func TestVerbs_Moments(t *testing.T) {
 	parse := func(v *command, args ...string) (string, error) {
 		var said bytes.Buffer
@@ -37,7 +37,7 @@ func TestVerbs_Moments(t *testing.T) {
 		return said.String(), err
 	}
 	later := time.Now().UTC().Add(90 * time.Second)
-	tried, fraction := 0, map[bool]string{true: ".000000", false: ".999999"} // all but the beginning of a search are the end of the second
+	tried, fraction := 0, map[bool]string{true: ".000000", false: ".999999"} // all flags except -since resolve to the end of the second
 	for _, v := range commands() {
 		newCall(&program{}, nil, &bytes.Buffer{}, &bytes.Buffer{}).flagSet(v).VisitAll(func(one *flag.Flag) {
 			ahead := false
@@ -75,14 +75,14 @@ func TestVerbs_Moments(t *testing.T) {
 	}
 }
 
-// TestRestore_Zero: position 0 is no position, and not the newest one either.
+// TestRestore_Zero checks that position 0 is rejected rather than treated as the latest position.
 func TestRestore_Zero(t *testing.T) {
 	var errs bytes.Buffer
 	assert.Equal(t, 2, Run(t.Context(), []string{"restore", t.TempDir() + "/new.db", "-from", t.TempDir(), "-to", "0"}, nil, &bytes.Buffer{}, &errs))
 	assert.Contains(t, errs.String(), "the first position is 1")
 }
 
-// TestMoment_Here says what the clock on the wall shows, where that is not UTC.
+// TestMoment_Here checks that the local time is shown if the time zone is not UTC.
 func TestMoment_Here(t *testing.T) {
 	defer func(l *time.Location) { time.Local = l }(time.Local)
 	at := time.Date(2026, 12, 21, 23, 50, 0, 0, time.UTC)

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// TestProgress_Line: with a total there is a bar on a terminal, a part elsewhere, and the time that
-// is left.
+// TestProgress_Line checks that with a known total, the line shows the remaining time, and a bar on
+// a terminal or a percentage elsewhere.
 func TestProgress_Line(t *testing.T) {
 	for _, test := range []struct {
 		noun        string
@@ -38,8 +38,8 @@ func TestProgress_Line(t *testing.T) {
 	}
 }
 
-// TestProgress_NewFile: what a verb has written of a new file is counted before the file has its
-// name.
+// TestProgress_NewFile checks that the bytes of a new file are counted while it still has its
+// temporary name.
 func TestProgress_NewFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new.db")
 	p := newFile(path, 4000)
@@ -49,8 +49,8 @@ func TestProgress_NewFile(t *testing.T) {
 	assert.Contains(t, p.line(time.Second, false), ", 3s left")
 }
 
-// TestProgress_Rate: the time that is left follows from the last seconds, for the steps of a verb
-// are not equally fast.
+// TestProgress_Rate checks that the remaining time is estimated from the last few seconds, because
+// the stages of a command differ in speed.
 func TestProgress_Rate(t *testing.T) {
 	var p progress
 	for second := range int64(41) {
@@ -64,8 +64,8 @@ func TestProgress_Rate(t *testing.T) {
 	assert.Contains(t, p.line(time.Minute, false), "0 bytes per second", "and no time left")
 }
 
-// TestProgress_CountedTarget: of a continuous backup it is known how much there is to read, as soon
-// as a part of it was.
+// TestProgress_CountedTarget checks that the total size of a continuous backup is estimated as soon
+// as part of it has been read.
 func TestProgress_CountedTarget(t *testing.T) {
 	dir := backup.Dir(t.TempDir())
 	require.NoError(t, dir.Put(t.Context(), "start", nil))

@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestRedact_Advice checks that the errors for an archived record and for a field of a whole state
-// say what to do.
+// TestRedact_Advice checks that the errors for an archived record and for a field of a full state
+// explain what to do.
 func TestRedact_Advice(t *testing.T) {
 	t.Parallel()
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")

@@ -19,8 +19,8 @@ type said struct{ Text string }
 
 func (e said) Apply(t *talk, _ savepoint.Meta) error { t.Said = append(t.Said, e.Text); return nil }
 
-// TestShow_Damaged: where records after a stored state are damaged, a program without the types
-// shows that state, and says what is missing.
+// TestShow_Damaged checks that if the records after a stored state are corrupt, a binary without
+// the types shows that state and reports what is missing.
 func TestShow_Damaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "talks.db")
 	db, err := savepoint.Open(path, nil)
@@ -57,8 +57,8 @@ type pair struct {
 	B        string
 }
 
-// TestShow_Forms shows states of all forms, with and without the type of the kind: as they are
-// stored.
+// TestShow_Forms checks that states of all forms are shown as they are stored, with and without the
+// kind's type.
 func TestShow_Forms(t *testing.T) {
 	showsForm(t, talk{Said: []string{"one"}}, `{"Said":["one"]}`)
 	showsForm(t, pair{A: 1, B: "b"}, `[1,"b"]`)

@@ -21,7 +21,7 @@ import (
 type bank struct {
 	Pot  *big.Int
 	From netip.Addr
-	Card net.HardwareAddr // only its type has the text
+	Card net.HardwareAddr // its text form requires its Go type
 	Salt []byte
 	Note string
 }
@@ -102,7 +102,7 @@ func TestText_Commands(t *testing.T) {
 	}
 }
 
-// Each version's records are read with that version's shape, also under a new name of the kind.
+// Each version's records are read with that version's schema, even after the kind is renamed.
 func TestText_Versions(t *testing.T) {
 	type before struct{ From []byte }
 	type after struct{ From netip.Addr }

@@ -47,7 +47,7 @@ func TestURL_Verbs(t *testing.T) {
 	}
 }
 
-// Until a server has moved it to the URL, the archive is the directory beside the file.
+// Until a server has moved it to the URL, the archive is the directory next to the file.
 func TestURL_ArchiveNotMovedYet(t *testing.T) {
 	t.Chdir(t.TempDir())
 	var s site

@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestRates measures for a moment: something is written, and the file of the syncs is removed.
+// TestRates runs short measurements, and checks that something is written and that Syncs removes
+// its file.
 func TestRates(t *testing.T) {
 	dir := t.TempDir()
 	syncs, err := Syncs(t.Context(), dir, time.Millisecond)
