@@ -66,9 +66,9 @@ type Difference struct {
 // String returns a description of the difference.
 func (d Difference) String() string {
 	if d.Entries == d.Written {
-		return fmt.Sprintf("bucket %s has %d entries, but not those that were written", d.Bucket, d.Entries)
+		return fmt.Sprintf("bucket %s has %d entries, but their content differs from what was written", d.Bucket, d.Entries)
 	}
-	return fmt.Sprintf("bucket %s has %d entries, and %d were written", d.Bucket, d.Entries, d.Written)
+	return fmt.Sprintf("bucket %s has %d entries, but %d were written", d.Bucket, d.Entries, d.Written)
 }
 
 // LogValue returns the report as a group of attributes.

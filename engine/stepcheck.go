@@ -34,7 +34,7 @@ func (w *Write) check() error {
 		return fmt.Errorf("write to a machine without a key")
 	}
 	if w.Expect == 0 && w.Was != [16]byte{} {
-		return fmt.Errorf("write to machine %q: a machine that does not exist yet has no token", w.Machine)
+		return fmt.Errorf("write to machine %q: the token must be zero for a machine that does not exist yet", w.Machine)
 	}
 	if w.Purge {
 		return nil
@@ -43,18 +43,18 @@ func (w *Write) check() error {
 		return fmt.Errorf("write to machine %q ends at seq 0", w.Machine)
 	}
 	if w.Seq > MaxSeq {
-		return fmt.Errorf("write to machine %q ends at seq %d: the largest is %d", w.Machine, w.Seq, uint64(MaxSeq))
+		return fmt.Errorf("write to machine %q ends at seq %d: the maximum is %d", w.Machine, w.Seq, uint64(MaxSeq))
 	}
 	if w.Seq < w.Expect || w.Seq-w.Expect < uint64(len(w.Events)) {
 		return fmt.Errorf("write to machine %q: %d events do not fit between seq %d and %d", w.Machine, len(w.Events), w.Expect, w.Seq)
 	}
 	for i := range w.Snapshots {
 		if seq := w.Snapshots[i].Seq; seq > w.Seq {
-			return fmt.Errorf("write to machine %q up to seq %d: snapshot %d is after it", w.Machine, w.Seq, seq)
+			return fmt.Errorf("write to machine %q up to seq %d: snapshot %d is beyond that seq", w.Machine, w.Seq, seq)
 		}
 	}
 	if w.TrimTo > w.Seq {
-		return fmt.Errorf("write to machine %q up to seq %d: trim to %d is after it", w.Machine, w.Seq, w.TrimTo)
+		return fmt.Errorf("write to machine %q up to seq %d: trim to %d is beyond that seq", w.Machine, w.Seq, w.TrimTo)
 	}
 	return w.checkRestore()
 }
@@ -67,7 +67,7 @@ func (w *Write) checkRestore() error {
 	for i := range w.Restore {
 		o := &w.Restore[i]
 		if o.Seq <= seq || o.Pos <= pos || o.Seq > w.Expect {
-			return fmt.Errorf("write to machine %q from seq %d on: event %d at position %d cannot be restored after event %d at position %d", w.Machine, w.Expect, o.Seq, o.Pos, seq, pos)
+			return fmt.Errorf("write to machine %q after seq %d: event %d at position %d cannot be restored after event %d at position %d", w.Machine, w.Expect, o.Seq, o.Pos, seq, pos)
 		}
 		seq, pos = o.Seq, o.Pos
 	}
@@ -102,7 +102,7 @@ func (l Limits) Check(s *Step) error {
 	for i := range s.Writes {
 		w := &s.Writes[i]
 		if most := max(l.MaxKey, 1024); len(w.Machine) > most {
-			return fmt.Errorf("%w: the key of machine %.32q... has %d bytes, at most %d", ErrTooLarge, w.Machine, len(w.Machine), most)
+			return fmt.Errorf("%w: the key of machine %.32q... has %d bytes, the limit is %d", ErrTooLarge, w.Machine, len(w.Machine), most)
 		}
 		if w.Purge {
 			continue
@@ -111,10 +111,10 @@ func (l Limits) Check(s *Step) error {
 		size += w.size()
 	}
 	if l.MaxItems > 0 && items > l.MaxItems {
-		return fmt.Errorf("%w: step of %d items, at most %d", ErrTooLarge, items, l.MaxItems)
+		return fmt.Errorf("%w: step has %d items, the limit is %d", ErrTooLarge, items, l.MaxItems)
 	}
 	if l.MaxStep > 0 && size > l.MaxStep {
-		return fmt.Errorf("%w: step of %d bytes, at most %d", ErrTooLarge, size, l.MaxStep)
+		return fmt.Errorf("%w: step has %d bytes, the limit is %d", ErrTooLarge, size, l.MaxStep)
 	}
 	return nil
 }

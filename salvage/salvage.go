@@ -76,7 +76,7 @@ type Options struct {
 // value of the largest machine. The report is never nil.
 func File(ctx context.Context, from, to string, o *Options) (*Report, error) {
 	if from == "" || to == "" {
-		return &Report{}, errors.New("savepoint: salvage: a path is empty: name the damaged file, and the new one")
+		return &Report{}, errors.New("savepoint: salvage: a path is empty: specify both the corrupt file and the new file")
 	}
 	if o == nil {
 		o = &Options{}

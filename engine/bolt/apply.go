@@ -88,7 +88,7 @@ const applyAtOnce = 32 << 20
 func (a *applier) add(c *engine.Change) error {
 	a.report.Change, a.report.Time = c.Number, c.Time
 	if len(c.Bytes) == 0 {
-		return fmt.Errorf("%w: it cannot be applied to a copy", engine.ErrUnsupported)
+		return fmt.Errorf("%w: the change cannot be applied to a copy", engine.ErrUnsupported)
 	}
 	a.bytes += len(c.Bytes)
 	switch rest := c.Bytes[1:]; c.Bytes[0] {
@@ -110,7 +110,7 @@ func (a *applier) add(c *engine.Change) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("%w: a change of type %q", engine.ErrNewer, c.Bytes[0])
+	return fmt.Errorf("%w: unknown change type %q", engine.ErrNewer, c.Bytes[0])
 }
 
 // flush applies the queued changes.
@@ -168,7 +168,7 @@ func (v *storedValue) apply(tx *txn) error {
 	case v.bucket == sumHistory:
 		t, prefix = &tx.history, nil
 	case v.bucket != sumMeta || v.op != opClear && !bytes.HasPrefix(v.key, prefix):
-		return fmt.Errorf("%w: a change of bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
+		return fmt.Errorf("%w: unknown change to bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
 	}
 	switch v.op {
 	case opPut:
@@ -195,7 +195,7 @@ func (v *storedValue) apply(tx *txn) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("%w: a change of type %d", engine.ErrNewer, v.op)
+	return fmt.Errorf("%w: unknown change type %d", engine.ErrNewer, v.op)
 }
 
 // markCopied starts a new era and marks the file as a backup. It is the last write to a copy that

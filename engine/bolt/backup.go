@@ -58,7 +58,7 @@ func (b *backup) make(ctx context.Context) (engine.BackupReport, error) {
 	if err != nil {
 		return b.report, fmt.Errorf("backup to %s: %w", b.path, err)
 	}
-	b.e.opt.logger.Info("made a backup", "file", b.e.path, "to", b.path, "bytes", b.report.Bytes, "took", b.report.Took, "paused", b.report.Paused)
+	b.e.opt.logger.Info("backup created", "file", b.e.path, "to", b.path, "bytes", b.report.Bytes, "took", b.report.Took, "paused", b.report.Paused)
 	return b.report, nil
 }
 
@@ -355,7 +355,7 @@ func (b *backup) check() error {
 func (b *backup) accept(allPages bool, content engine.CheckReport) error {
 	b.report.Damaged = content.Damaged
 	if !allPages || len(content.Differs) > 0 {
-		return fmt.Errorf("%w: the file does not hold what was written to it: %v", engine.ErrCorrupt, content.Differs)
+		return fmt.Errorf("%w: the file's content differs from what was written to it: %v", engine.ErrCorrupt, content.Differs)
 	}
 	return nil
 }

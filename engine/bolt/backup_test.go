@@ -151,17 +151,17 @@ func TestBackup_Target(t *testing.T) {
 	require.NoError(t, err)
 	require.ErrorContains(t, back(other.path), "is open")
 	_, err = other.Backup(t.Context(), target, engine.BackupOptions{})
-	require.ErrorContains(t, err, "not a backup of this one")
+	require.ErrorContains(t, err, "not a backup of this database")
 	require.NoError(t, other.Close())
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "text"), []byte("a text"), 0o600))
 	link := filepath.Join(dir, "link")
 	require.NoError(t, os.Symlink(path, link))
 	for to, says := range map[string]string{
-		other.path:                      "not a backup of this one",
-		filepath.Join(dir, "text"):      "not a backup of this one",
-		dir:                             "not a backup of this one",
-		path:                            "the file itself",
-		link:                            "the file itself",
+		other.path:                      "not a backup of this database",
+		filepath.Join(dir, "text"):      "not a backup of this database",
+		dir:                             "not a backup of this database",
+		path:                            "the database file itself",
+		link:                            "the database file itself",
 		filepath.Join(dir, "none", "x"): "no such file",
 	} {
 		require.ErrorContains(t, back(to), says)
@@ -170,7 +170,7 @@ func TestBackup_Target(t *testing.T) {
 	require.NoError(t, err)
 	commitBolt(t, used, engine.Write{Machine: "b", Seq: 1, Events: []engine.Event{{Bytes: []byte("theirs")}}})
 	require.NoError(t, used.Close())
-	require.ErrorContains(t, back(target), "not a backup of this one")
+	require.ErrorContains(t, back(target), "not a backup of this database")
 	checkBolt(t, target)
 
 	ended, cancel := context.WithCancel(t.Context())

@@ -103,7 +103,7 @@ func (m *image) saveFreed(w *writtenPages) {
 	if m.lost.Load() != nil {
 		return
 	}
-	err := errors.New("the list of free pages cannot be read")
+	err := errors.New("cannot read the free list")
 	if !w.unknown {
 		err = m.save(w.pages.Now().FreedSince(m.pages))
 	}

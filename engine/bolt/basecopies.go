@@ -45,7 +45,7 @@ func (d *damagedBases) take(number uint64) []uint64 {
 // readBase reads the copy of a pinned snapshot. The caller owns the result.
 func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h format.Header, text []byte, err error) {
 	if !tx.bases.there() {
-		return h, nil, fmt.Errorf("it has no copy")
+		return h, nil, fmt.Errorf("the base snapshot has no copy")
 	}
 	var j format.Joiner
 	h, payload, err := joinPieces(&tx.bases, &j, number, seq, limit)
@@ -53,7 +53,7 @@ func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h forma
 	case err != nil:
 		return h, nil, err
 	case h.Type != format.TypeSnapshot || h.Number != number || h.Seq != seq:
-		return h, nil, fmt.Errorf("its copy is a %s %d of machine number %d", h.Type, h.Seq, h.Number)
+		return h, nil, fmt.Errorf("the copy of the base snapshot is a %s %d of machine number %d", h.Type, h.Seq, h.Number)
 	case h.Codec != format.Shared:
 		text, _, err = format.Decode(nil, h.Codec, payload, h.Raw)
 		return h, bytes.Clone(text), err
@@ -62,7 +62,7 @@ func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h forma
 	id, err := format.DictionaryID(payload)
 	d, ok := b.known.Load(id)
 	if err != nil || !ok {
-		return h, nil, fmt.Errorf("the dictionary of its copy is missing")
+		return h, nil, fmt.Errorf("the dictionary for the copy of the base snapshot is missing")
 	}
 	text, _, err = d.(*format.Dictionary).Decode(nil, payload, h.Raw)
 	return h, text, err
@@ -89,7 +89,7 @@ func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
 // noteCopy reports a base that was read from its copy, so that it is repaired.
 func (l *loader) noteCopy(seq uint64) {
 	if l.e.checks.bases.add(l.number, seq) {
-		l.e.opt.logger.Warn("a base is damaged or lost, and was read from its copy: the next write of the machine stores it again", "file", l.e.path, "machine", l.key, "seq", seq)
+		l.e.opt.logger.Warn("base snapshot is corrupt or missing; using its copy until the machine's next write stores it again", "file", l.e.path, "machine", l.key, "seq", seq)
 	}
 }
 

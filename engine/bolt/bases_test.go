@@ -64,9 +64,9 @@ func TestBases(t *testing.T) {
 					in        func(testing.TB, string, func(*bbolt.Tx) error)
 					change    func(b *bbolt.Bucket, k, v []byte)
 				}{
-					{"value", "read from its copy", changeSummed, func(b *bbolt.Bucket, k, v []byte) { v[len(v)-3] ^= 1; require.NoError(t, b.Put(k, v)) }},
-					{"lost", "read from its copy", change, remove},
-					{"key", "back under the keys", changeSummed, func(b *bbolt.Bucket, k, v []byte) {
+					{"value", "using its copy", changeSummed, func(b *bbolt.Bucket, k, v []byte) { v[len(v)-3] ^= 1; require.NoError(t, b.Put(k, v)) }},
+					{"lost", "using its copy", change, remove},
+					{"key", "repaired corrupt bucket keys", changeSummed, func(b *bbolt.Bucket, k, v []byte) {
 						remove(b, k, v)
 						k[0] ^= 0x80
 						require.NoError(t, b.Put(k, v))
@@ -86,7 +86,7 @@ func TestBases(t *testing.T) {
 						}
 						says := c.log
 						if logged.readOnly {
-							says = "read from its copy"
+							says = "using its copy"
 							require.NoError(t, e.Close())
 						}
 						require.Equal(t, 1, bytes.Count(log.Bytes(), []byte(says)), what)

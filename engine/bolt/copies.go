@@ -88,7 +88,7 @@ func (h *copyHold) start(f *os.File) {
 	defer h.mu.Unlock()
 	watch, err := watchOpens(f, h.changed, h.recount)
 	if err != nil {
-		h.e().opt.logger.Debug("who copies the file is not known: copy it with Backup or Pause", "file", h.e().path, "error", err)
+		h.e().opt.logger.Debug("cannot detect whether another program is copying the file; use Backup or Pause to copy it", "file", h.e().path, "error", err)
 		return
 	}
 	h.watch = watch
@@ -255,7 +255,7 @@ func (h *copyHold) follow() {
 	settles := now.Sub(h.opened) < settleTime && young < settleTrees
 	h.counts.Bytes = int64(h.e().handle.db.Stats().PendingPageN) * h.e().handle.pageSize()
 	if h.counts.Bytes > h.e().opt.hold.bytes {
-		h.giveUp(1, "it takes too much space")
+		h.giveUp(1, "the retained pages use too much space")
 	}
 	h.mu.Unlock()
 	if settles {
@@ -277,7 +277,7 @@ func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 // beforeWrite releases everything if the next transaction might have to remap the file.
 func (h *copyHold) beforeWrite() {
 	if h.held.Load() > 0 && h.e().handle.room(h.e().name.size.Load()) < remapRoom {
-		h.giveUpAll("the file has to be mapped again")
+		h.giveUpAll("the file must be remapped")
 	}
 }
 
@@ -298,7 +298,7 @@ func (h *copyHold) expire() {
 	for old < len(h.trees) && time.Since(h.trees[old].wanted) >= h.e().opt.hold.time {
 		old++
 	}
-	h.giveUp(old, "it takes too long")
+	h.giveUp(old, "the file has been open for too long")
 	if h.expiry = nil; len(h.trees) > 0 {
 		h.expiry = time.AfterFunc(h.e().opt.hold.time-time.Since(h.trees[0].wanted), h.expire)
 	}
@@ -311,7 +311,7 @@ func (h *copyHold) giveUp(n int, why string) {
 		return
 	}
 	h.counts.GivenUp += int64(n)
-	h.e().opt.logger.Warn("another program has the file open, and what it may be copying is not kept any longer: if it copies the file, the copy may be refused when it is opened; copy with Backup or Pause",
+	h.e().opt.logger.Warn("no longer retaining old pages for another program that has the file open; if it is copying the file, the copy may be rejected when it is opened; use Backup or Pause to copy it",
 		"file", h.e().path, "reason", why, "bytes", h.counts.Bytes)
 	h.release(n)
 }
@@ -374,7 +374,7 @@ func (h *copyHold) end() {
 // is opened only if the user declares it to be a copy.
 type copyOpening struct{ *opening }
 
-const adoptAdvice = "if it is a copy that was made while its original was written, take it on with AdoptCopy"
+const adoptAdvice = "if the file was copied while the original was being written, open it with AdoptCopy"
 
 // scan is journal.Scan for a copy.
 func (o copyOpening) scan(f io.ReaderAt, r journal.Range, id journal.ID, salt journal.Salt, checkpointed uint64) (*journal.Scanned, error) {
@@ -395,11 +395,11 @@ func (o copyOpening) check() error {
 	}
 	switch {
 	case r.Content.Entries == 0:
-		return fmt.Errorf("%w: it has no sums of what was written, as files of format 1: it cannot be known whether it is whole", engine.ErrCorrupt)
+		return fmt.Errorf("%w: the copy has no bucket checksums (files of format 1 have none), so it cannot be verified as intact", engine.ErrCorrupt)
 	case len(what) > 0:
-		return fmt.Errorf("%w: it does not hold what was written to the original: %v", engine.ErrCorrupt, what)
+		return fmt.Errorf("%w: the copy's content differs from what was written to the original: %v", engine.ErrCorrupt, what)
 	case r.Content.Damaged > 0 || r.DamagedHeads > 0 || r.CountersRebuilt:
-		return fmt.Errorf("%w: %d values in it are damaged", engine.ErrCorrupt, max(1, r.Content.Damaged))
+		return fmt.Errorf("%w: %d values in the copy are corrupt", engine.ErrCorrupt, max(1, r.Content.Damaged))
 	}
 	return nil
 }
@@ -415,7 +415,7 @@ func (o copyOpening) describe() error {
 			_, err = head.Cut(group)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %s: a record of the journal: %w", engine.ErrCorrupt, e.path, err)
+			return fmt.Errorf("%w: %s: journal record: %w", engine.ErrCorrupt, e.path, err)
 		}
 		r.Beyond, r.BeyondPos = int64(len(beyond)), head.Pos
 	}
@@ -438,5 +438,5 @@ func (o copyOpening) explain(err error) error {
 	if !o.e.opt.adoptCopy && (!o.found.copied || ofJournal) || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("%w (the file is a copy: it took longer than its pages were kept, or was made across a restart; copy the original again, with Backup if it is in use)", err)
+	return fmt.Errorf("%w (the file is a copy: copying took longer than the original retained its pages, or spanned a restart; copy the original again, with Backup if it is in use)", err)
 }

@@ -142,7 +142,7 @@ const (
 func readCounts(tx *txn) (headCounts, error) {
 	b := tx.counters.get(countersHeads)
 	if b == nil {
-		return nil, fmt.Errorf("the counts of machines are missing")
+		return nil, fmt.Errorf("the machine counts are missing")
 	}
 	h, payload, err := format.ParseSealed(b, longestCount)
 	if err == nil {
@@ -152,12 +152,12 @@ func readCounts(tx *txn) (headCounts, error) {
 		return nil, err
 	}
 	if h.Type != format.TypeCounts {
-		return nil, fmt.Errorf("value is a %s, not the counts of machines", h.Type)
+		return nil, fmt.Errorf("value is a %s, not the machine counts", h.Type)
 	}
 	c := headCounts{}
 	for len(payload) > 0 {
 		if len(payload) < headCountLen || len(payload) < headCountLen+int(payload[headCountLen-1]) {
-			return nil, fmt.Errorf("the counts of machines end early")
+			return nil, fmt.Errorf("the machine counts are truncated")
 		}
 		end := headCountLen + int(payload[headCountLen-1])
 		g := engine.Count{Kind: binary.BigEndian.Uint32(payload), Schema: binary.BigEndian.Uint64(payload[4:]),

@@ -52,7 +52,7 @@ func TestFileName_Unseen(t *testing.T) {
 	for seq := range uint64(3) {
 		require.NoError(t, commitSteps(e, stepOf(writeOf("c", seq, 1))))
 	}
-	require.Equal(t, 1, bytes.Count(log.Bytes(), []byte("cannot be looked at")))
+	require.Equal(t, 1, bytes.Count(log.Bytes(), []byte("cannot stat the file")))
 }
 
 func TestSpaceOf(t *testing.T) {

@@ -216,7 +216,7 @@ var fileMoves = map[string]struct {
 		require.NoError(t, os.Rename(dir+"/f.db", dir+"/f.old"))
 		require.NoError(t, os.WriteFile(dir+"/f.db", []byte("an older copy"), 0o600))
 		return dir + "/f.old"
-	}, "is another file now"},
+	}, "is now a different file"},
 	"removed, with another link": {"d/f.db", func(t *testing.T, dir string) string {
 		require.NoError(t, os.Link(dir+"/f.db", dir+"/f.link"))
 		require.NoError(t, os.Remove(dir+"/f.db"))
@@ -244,7 +244,7 @@ var fileMoves = map[string]struct {
 		require.NoError(t, os.Remove(dir+"/../soft.db"))
 		require.NoError(t, os.Symlink("d/other.db", dir+"/../soft.db"))
 		return dir + "/f.db"
-	}, "is another file now"},
+	}, "is now a different file"},
 	"symbolic link to itself": {"soft.db", func(t *testing.T, dir string) string {
 		require.NoError(t, os.Remove(dir+"/../soft.db"))
 		require.NoError(t, os.Symlink("soft.db", dir+"/../soft.db"))

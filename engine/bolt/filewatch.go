@@ -65,22 +65,22 @@ func (n *fileName) lost() error {
 	at, err := os.Stat(n.path)
 	switch linked := idOf(open).linked(&n.id); {
 	case err == nil && os.SameFile(at, open) && open.Size() < least:
-		return fmt.Errorf("%s was cut off at %d of %d bytes", n.path, open.Size(), least)
+		return fmt.Errorf("%s was truncated to %d of %d bytes", n.path, open.Size(), least)
 	case err == nil && os.SameFile(at, open) && linked: // the file system has changed its inode number
 		return nil
 	case err == nil && os.SameFile(at, open): // through a bind mount or a descriptor
 		return fmt.Errorf("%s was removed", n.path)
 	case err == nil && linked:
-		return fmt.Errorf("%s is another file now; the open one is at %s", n.path, n.now())
+		return fmt.Errorf("%s is now a different file; the open file is at %s", n.path, n.now())
 	case err == nil:
 		return fmt.Errorf("%s was replaced by another file", n.path)
 	case !linked:
 		return fmt.Errorf("%s was removed", n.path)
 	case leadsNowhere(err):
-		return fmt.Errorf("%s was renamed; it is at %s", n.path, n.now())
+		return fmt.Errorf("%s was renamed to %s", n.path, n.now())
 	}
 	if !n.unseen.Swap(true) {
-		n.log.Warn("the path of the file cannot be looked at: it is not known whether the next Open finds the file", "file", n.path, "error", err)
+		n.log.Warn("cannot stat the file's path; the next Open may not find the file", "file", n.path, "error", err)
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func (p *newestPage) check(f *os.File) error {
 	return err
 }
 
-var errOverwritten = errors.New("another program has written over")
+var errOverwritten = errors.New("another program has overwritten")
 
 // compare implements check. The caller must hold mu.
 func (p *newestPage) compare(f *os.File) error {

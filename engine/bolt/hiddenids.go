@@ -39,14 +39,14 @@ func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 		secret, err = newIDSecret(ctx, e)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("hide the ids in %s: %w", e.path, err)
+		return nil, fmt.Errorf("hide the IDs in %s: %w", e.path, err)
 	}
 	if secret == nil {
 		return e, nil
 	}
 	c, err := siv.New(secret)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the secret for the ids in %s: %w", engine.ErrCorrupt, e.path, err)
+		return nil, fmt.Errorf("%w: the secret for the IDs in %s: %w", engine.ErrCorrupt, e.path, err)
 	}
 	e.hidden.Store(true)
 	return &HiddenIDs{Engine: e, cipher: c, stored: map[string]string{}}, nil
@@ -65,7 +65,7 @@ func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 		return nil, err
 	}
 	if size.Machines > 0 {
-		return nil, fmt.Errorf("%w: it has %d machines whose ids can be read: hide the ids of a new file", engine.ErrUnsupported, size.Machines)
+		return nil, fmt.Errorf("%w: the file already has %d machines with readable IDs: set HideIDs on a new file", engine.ErrUnsupported, size.Machines)
 	}
 	secret := make([]byte, siv.KeyLen)
 	rand.Read(secret)
@@ -111,7 +111,7 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 // order of their stored keys.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	if kind, id := split(prefix); prefix != "" && (kind != prefix || id != "") {
-		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the ids: list without a prefix", engine.ErrUnsupported)
+		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the IDs: list without a prefix", engine.ErrUnsupported)
 	}
 	switch kind, id := split(after); {
 	case after == "" || id == "":

@@ -179,7 +179,7 @@ func TestJournal_PiecesAtOpening(t *testing.T) {
 // replayed.
 func TestJournal_MissingPiece(t *testing.T) {
 	for says, damage := range map[string]func(tx *bbolt.Tx) error{
-		"head of a value of": func(tx *bbolt.Tx) error { return tx.Bucket(bucketJournal).DeleteBucket([]byte("01")) },
+		"the head specifies": func(tx *bbolt.Tx) error { return tx.Bucket(bucketJournal).DeleteBucket([]byte("01")) },
 		"piece 1 of the journal has 8192 bytes": func(tx *bbolt.Tx) error {
 			return tx.Bucket(bucketJournal).Bucket([]byte("01")).Put(journalValue, make([]byte, 8<<10))
 		},

@@ -42,14 +42,14 @@ func (s *journalState) read(tx *txn, clean bool) (err error) {
 	}
 	switch {
 	case errors.Is(err, format.ErrNewer):
-		return fmt.Errorf("%w: the state of the journal: %w", engine.ErrNewer, err)
+		return fmt.Errorf("%w: journal state: %w", engine.ErrNewer, err)
 	case err != nil && s.there && !clean:
-		return fmt.Errorf("%w: the state of the journal: %w: the file was not closed, so the journal may hold writes that were acknowledged, "+
-			"and without its state they cannot be told from older ones: %w", engine.ErrCorrupt, err, advice.ErrSalvage)
+		return fmt.Errorf("%w: journal state: %w: the file was not closed, so the journal may contain acknowledged writes, "+
+			"and without its state they cannot be distinguished from older ones: %w", engine.ErrCorrupt, err, advice.ErrSalvage)
 	case !s.there && tx.counters.get(countersJournal) != nil && !clean:
-		return fmt.Errorf("%w: the bucket of the journal is missing, and the file was not closed: the journal may hold writes that were acknowledged: %w", engine.ErrCorrupt, advice.ErrSalvage)
+		return fmt.Errorf("%w: the journal's bucket is missing, and the file was not closed: the journal may contain acknowledged writes: %w", engine.ErrCorrupt, advice.ErrSalvage)
 	case err != nil && s.there:
-		s.lost = fmt.Errorf("the state of the journal: %w", err)
+		s.lost = fmt.Errorf("journal state: %w", err)
 	}
 	return nil
 }
@@ -332,7 +332,7 @@ func findJournal(f io.ReaderAt, size int64, root uint64, page int64) (place jour
 	for i, root := range roots {
 		at, length, err := pagecheck.Single(f, size, page, root, string(journalValue))
 		if err == nil && i > 0 && length != place.Length {
-			err = fmt.Errorf("%w: piece %d of the journal has %d bytes, the first one %d", pagecheck.ErrDamaged, i, length, place.Length)
+			err = fmt.Errorf("%w: piece %d of the journal has %d bytes, but the first piece has %d", pagecheck.ErrDamaged, i, length, place.Length)
 		}
 		if err != nil {
 			return journal.Range{}, nil, err

@@ -45,7 +45,7 @@ func appendKeys(b []byte, keys []keyCheck) []byte {
 func parseKeys(b []byte) (keys []keyCheck, err error) {
 	all, err := format.Field(b, fieldKeys)
 	if err == nil && len(all)%keyCheckLen != 0 {
-		err = fmt.Errorf("the list of keys has %d bytes", len(all))
+		err = fmt.Errorf("the key list has an invalid length of %d bytes", len(all))
 	}
 	if err != nil {
 		return nil, err
@@ -108,11 +108,11 @@ func (f *fileIdentity) addKey(key encryption.Key) (added bool, err error) {
 	at := slices.IndexFunc(f.keys, func(k keyCheck) bool { return k.id == check.id })
 	switch {
 	case at >= 0 && f.keys[at] != check:
-		return false, fmt.Errorf("%w %d has another secret than before: use another id for it", encryption.ErrKey, check.id)
+		return false, fmt.Errorf("%w %d has a different secret than before: use a new ID for the new secret", encryption.ErrKey, check.id)
 	case at >= 0:
 		return false, nil
 	case len(f.keys) == maxKeys:
-		return false, fmt.Errorf("%w %d would be number %d of the file: encrypt what the older ones have encrypted again", encryption.ErrKey, check.id, maxKeys+1)
+		return false, fmt.Errorf("%w %d would be the file's key number %d, which exceeds the limit: re-encrypt the data that uses older keys", encryption.ErrKey, check.id, maxKeys+1)
 	}
 	f.keys = append(f.keys, check)
 	return true, nil
@@ -164,7 +164,7 @@ func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 		err = forgetUnusedKeys(e, use)
 	}
 	if err == nil {
-		e.opt.logger.Info("everything was encrypted with the current key", "file", e.path, "key", keys.Used(), "use", use)
+		e.opt.logger.Info("all data is now encrypted with the current key", "file", e.path, "key", keys.Used(), "use", use)
 	}
 	return use, err
 }

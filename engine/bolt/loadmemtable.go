@@ -272,7 +272,7 @@ func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFun
 	return nil
 }
 
-var errWrites = errors.New("the writes of a machine in the journal do not follow each other")
+var errWrites = errors.New("a machine's writes in the journal are not consecutive")
 
 // emitWrite reads a write and emits its wanted events.
 func (v *journalView) emitWrite(b []byte, want *engine.LoadRange, emit emitFunc) error {

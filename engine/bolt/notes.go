@@ -38,7 +38,7 @@ func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 
 // SwapNote stores a note in its own transaction if the note's current value is old.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
-	errOther := errors.New("the note has another value")
+	errOther := errors.New("the note has a different value")
 	err := e.storeNote(ctx, name, value, func(tx *txn) error {
 		b := tx.meta.get(noteKey(name))
 		if b == nil || old == nil {
@@ -68,7 +68,7 @@ func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allow
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
 	if len(name) > maxKey || len(value) > e.opt.maxStep {
-		return fmt.Errorf("%w: %w: note of %d bytes under a name of %d", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name))
+		return fmt.Errorf("%w: %w: note of %d bytes with a name of %d bytes", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name))
 	}
 	return exclusively(e, func() error {
 		var stored []byte

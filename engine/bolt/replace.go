@@ -32,7 +32,7 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 		return old, errNoBackup
 	}
 	if err := lockFile(f, false); err != nil {
-		return old, fmt.Errorf("the file there is open: %w", err)
+		return old, fmt.Errorf("the destination file is open: %w", err)
 	}
 	defer unlockFile(f)
 	metas := pagecheck.ReadMetas(f)
@@ -56,7 +56,7 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 	return old, err
 }
 
-var errNoBackup = errors.New("there is a file that is not a backup of this one: name another path, or remove the file")
+var errNoBackup = errors.New("the destination exists and is not a backup of this database: choose another path, or remove the file")
 
 // see collects the eras and the last position.
 func (m *madeBackup) see(bucket string, key, value []byte) {
@@ -109,7 +109,7 @@ func (b *backup) mayReplace() error {
 		return err
 	}
 	if same, err := sameFile(info, b.e.file); err != nil || same {
-		return errors.Join(err, errors.New("it is the file itself: name another one"))
+		return errors.Join(err, errors.New("the destination is the database file itself: choose another path"))
 	}
 	old, err := readBackup(f)
 	if err != nil {
@@ -165,7 +165,7 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	if err == nil && before.id == old.id && before.made == old.made && hasAll(&old.history, &before.history) {
 		return nil
 	}
-	return fmt.Errorf("the backup there has records that this file does not have, and %s is kept from before: move one of them, or name another path", b.kept)
+	return fmt.Errorf("the existing backup contains records that the database lacks, and an earlier backup is already kept at %s: move one of them, or choose another path", b.kept)
 }
 
 // rename moves the new backup to its final path. If the existing file must be kept, it gets another

@@ -78,7 +78,7 @@ func TestBackup_LosesNothing(t *testing.T) {
 			require.Equal(t, kept, rep.Kept)
 			require.Equal(t, [][]uint64{mine, before}, [][]uint64{now, keptNow})
 		default:
-			require.ErrorContains(t, err, "is kept from before")
+			require.ErrorContains(t, err, "is already kept at")
 			require.Equal(t, [][]uint64{before, keptBefore}, [][]uint64{now, keptNow})
 			require.NoError(t, os.Remove(kept))
 		}

@@ -88,7 +88,7 @@ func (r *reserve) full(u unstored) error {
 	if !r.lacks(u) {
 		return nil
 	}
-	return fmt.Errorf("%w: %w: what is left is for deletes: delete something, or free space on the disk", engine.ErrDiskFull, engine.ErrNothingStored)
+	return fmt.Errorf("%w: %w: the remaining space is reserved for deletes: delete data, or free space on the disk", engine.ErrDiskFull, engine.ErrNothingStored)
 }
 
 // fullWith is like full, but also accounts for a new journal of the given size. A journal needs
@@ -206,7 +206,7 @@ func shrinkJournal(e *Engine) {
 		err = j.openNext(&next)
 	}
 	if err != nil {
-		e.opt.logger.Warn("the journal cannot be made smaller", "file", e.path, "error", err)
+		e.opt.logger.Warn("cannot shrink the journal", "file", e.path, "error", err)
 	}
 }
 
@@ -216,7 +216,7 @@ func shrinkJournal(e *Engine) {
 // only to close it.
 func giveBack(e *Engine) {
 	if err := cutOff(e); err != nil {
-		e.opt.logger.Warn("free space at the end of the file cannot be given back", "file", e.path, "error", err)
+		e.opt.logger.Warn("cannot release the free space at the end of the file", "file", e.path, "error", err)
 	}
 }
 

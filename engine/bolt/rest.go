@@ -57,7 +57,7 @@ type shortener struct {
 const restSlack = 8 << 20
 
 // errKeptWhole aborts an automatic vacuum.
-var errKeptWhole = errors.New("the file has damaged values, and its free pages may have good copies of them")
+var errKeptWhole = errors.New("the file has corrupt values, and its free pages may contain intact copies of them")
 
 // start checks and vacuums the file in a new goroutine, because a vacuum needs the checkpointer.
 // next is the LSN of the next group.
@@ -69,7 +69,7 @@ func (s *shortener) start(e *Engine, next uint64) {
 		if err := s.shorten(e, next); err == nil {
 			s.busy.Store(false)
 		} else if e.vacuums.ending.Err() == nil {
-			e.opt.logger.Info("the file keeps its free space until it is closed", "file", e.path, "reason", err)
+			e.opt.logger.Info("skipping automatic vacuum; the file keeps its free space until it is closed", "file", e.path, "reason", err)
 		}
 	}()
 }
@@ -84,7 +84,7 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 		return err
 	}
 	if hasAttributes(e.file) {
-		return errors.New("it has extended attributes or an access list, which a new file would lack")
+		return errors.New("the file has extended attributes or an access control list, which a new file would lack")
 	}
 	v := vacuum{e: e, rate: s.rate, unasked: true}
 	if _, err = v.make(ctx); err == nil && s.done != nil {

@@ -123,14 +123,14 @@ const salvageMark = ".savepoint-salvage-"
 
 func (s *salvage) run(ctx context.Context) (err error) {
 	if _, err := os.Lstat(s.to); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, fmt.Errorf("there is a file at %s: name another path", s.to))
+		return errors.Join(err, fmt.Errorf("%s already exists: choose another path", s.to))
 	}
 	if s.file, err = os.Open(s.from); err != nil {
 		return err
 	}
 	defer s.file.Close()
 	if err := lockFile(s.file, false); errors.Is(err, engine.ErrLocked) {
-		return fmt.Errorf("%w: stop the program that has it open", err)
+		return fmt.Errorf("%w: stop the process that has the file open", err)
 	}
 	dir, base := filepath.Split(s.to)
 	if dir == "" {
@@ -161,7 +161,7 @@ func (s *salvage) run(ctx context.Context) (err error) {
 		return err
 	}
 	if s.lastNumber == 0 && !s.report.Tree {
-		return fmt.Errorf("%w: no machine is found in it", engine.ErrForeign)
+		return fmt.Errorf("%w: no machines were found in the file", engine.ErrForeign)
 	}
 	if err := s.learnIDs(); err != nil {
 		return err
@@ -271,7 +271,7 @@ func (s *salvage) finish(temp string) error {
 	found := e.report
 	err = e.Close()
 	if err == nil && !found.Content.OK() {
-		err = fmt.Errorf("%w: the new file does not hold what was written to it: %d values are damaged, %v", engine.ErrCorrupt, found.Content.Damaged, found.Content.Differs)
+		err = fmt.Errorf("%w: the new file's content differs from what was written to it: %d values are corrupt, %v", engine.ErrCorrupt, found.Content.Damaged, found.Content.Differs)
 	}
 	return err
 }
@@ -286,7 +286,7 @@ func (s *salvage) rename(dir, temp string) error {
 		return err
 	}
 	if err = atomicfile.Rename(temp, s.to); errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("there is a file at %s by now: name another path", s.to)
+		return fmt.Errorf("%s was created in the meantime: choose another path", s.to)
 	}
 	if err != nil {
 		return err

@@ -77,7 +77,7 @@ func TestSalvage_Refuses(t *testing.T) {
 	there := filepath.Join(dir, "there.db")
 	require.NoError(t, os.WriteFile(there, []byte("mine"), 0o600))
 	_, err := Salvage(t.Context(), path, there, SalvageOptions{})
-	require.ErrorContains(t, err, "name another path")
+	require.ErrorContains(t, err, "choose another path")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err = Salvage(ctx, path, filepath.Join(dir, "new.db"), SalvageOptions{})

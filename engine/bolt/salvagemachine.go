@@ -82,7 +82,7 @@ func (m *salvagedMachine) put(values []foundValue) error {
 		values = slices.DeleteFunc(values, func(f foundValue) bool { return f.flags&isEncrypted != 0 })
 	}
 	if m.opaque && s.root.ahead.lsn > 0 { // events that belong to later heads cannot be removed from an encrypted block
-		return fmt.Errorf("%w: the program had ended in the middle of a checkpoint, and the rest of it is in the encrypted journal: give the keys", encryption.ErrKey)
+		return fmt.Errorf("%w: the process ended during a checkpoint, and the remaining data is in the encrypted journal: provide the keys", encryption.ErrKey)
 	}
 	for _, v := range versionsOf(values, s.isLive) {
 		switch {

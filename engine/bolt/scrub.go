@@ -166,7 +166,7 @@ func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) 
 
 // value records a corrupt value.
 func (s *scrub) value(bucket int, k, v []byte) {
-	s.found = append(s.found, scrubbed{bucket: bucket, key: bytes.Clone(k), value: bytes.Clone(v), why: errors.New("its checksum differs")})
+	s.found = append(s.found, scrubbed{bucket: bucket, key: bytes.Clone(k), value: bytes.Clone(v), why: errors.New("checksum mismatch")})
 }
 
 // page records a corrupt page whose first key is lo.

@@ -205,4 +205,4 @@ func cutStoredValue(b []byte) (v storedValue, rest []byte, err error) {
 	return v, b, nil
 }
 
-var errValues = errors.New("the values end early")
+var errValues = errors.New("the values are truncated")

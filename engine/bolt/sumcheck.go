@@ -297,7 +297,7 @@ func (p *contentPass) end(tx *txn) (r engine.CheckReport) {
 func judgeContent(e *Engine) (remakeIndex bool, err error) {
 	var lost []string
 	for _, d := range e.report.Content.Differs {
-		e.opt.logger.Error("the file does not hold what was written to it", "file", e.path, "difference", d.String())
+		e.opt.logger.Error("the file's content differs from what was written to it", "file", e.path, "difference", d.String())
 		switch d.Bucket {
 		case string(bucketPositions), string(bucketIndexes), string(bucketNumbers):
 			remakeIndex = true
@@ -314,6 +314,6 @@ func judgeContent(e *Engine) (remakeIndex bool, err error) {
 
 // lostPages returns the error for a file that has lost writes.
 func lostPages(e *Engine, what string) error {
-	return fmt.Errorf("%w: %s does not hold what was written to it: %s: keep the file and restore a backup, or read it with ReadOnly, "+
-		"or go on with what it holds by AcceptLostPages", engine.ErrCorrupt, e.path, what)
+	return fmt.Errorf("%w: the content of %s differs from what was written to it: %s: keep the file and restore a backup, or read it with ReadOnly, "+
+		"or set AcceptLostPages to continue with the data that remains", engine.ErrCorrupt, e.path, what)
 }

@@ -48,7 +48,7 @@ func (e *Engine) measureFile(ctx context.Context, u *engine.Usage) (names []stri
 			}
 			if len(entries) > 0 {
 				if checkpointed, _, err = parseJournalState(tx); err != nil {
-					return fmt.Errorf("%w: the state of the journal: %w", engine.ErrCorrupt, err)
+					return fmt.Errorf("%w: journal state: %w", engine.ErrCorrupt, err)
 				}
 			}
 			return e.measureSystem(tx, u)
@@ -106,7 +106,7 @@ func measureJournal(entries []journalEntry, checkpointed uint64, u *engine.Usage
 		}
 		part, err := splitEntry(entries[i].payload)
 		if err != nil {
-			return fmt.Errorf("%w: record %d of the journal: %w", engine.ErrCorrupt, entries[i].lsn, err)
+			return fmt.Errorf("%w: journal record %d: %w", engine.ErrCorrupt, entries[i].lsn, err)
 		}
 		u.Journal.Records += int64(part.records)
 		u.Journal.Bytes += int64(len(entries[i].payload))

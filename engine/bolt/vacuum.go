@@ -79,7 +79,7 @@ func removeOldVacuum(e *Engine) {
 		err = os.Remove(vacuumName(path))
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		e.opt.logger.Warn("the file of an unfinished vacuum cannot be removed", "file", e.path, "error", err)
+		e.opt.logger.Warn("cannot remove the temporary file of an unfinished vacuum", "file", e.path, "error", err)
 	}
 }
 
@@ -147,7 +147,7 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 func (v *vacuum) look() (info os.FileInfo, err error) {
 	e := v.e
 	if !replaceable {
-		return nil, fmt.Errorf("%w: on this system a file that is open cannot be replaced", engine.ErrUnsupported)
+		return nil, fmt.Errorf("%w: an open file cannot be replaced on this system", engine.ErrUnsupported)
 	}
 	if v.path, err = filepath.EvalSymlinks(e.name.path); err != nil {
 		return nil, err
@@ -156,13 +156,13 @@ func (v *vacuum) look() (info os.FileInfo, err error) {
 		return nil, err
 	}
 	if names := idOf(info).names(); names > 1 {
-		return nil, fmt.Errorf("the file has %d names, and only one of them would lead to the new file: remove the others, which are hard links", names)
+		return nil, fmt.Errorf("the file has %d hard links, and only one would point to the new file: remove the others", names)
 	}
 	v.report.Before = info.Size()
 	used, _ := e.reserve.pages()
 	needs := used + used/8 + 2*maxReserve
 	if free, size := diskSpace(e.file); size > 0 && free < needs {
-		return nil, fmt.Errorf("%w: the new file needs up to %d MB beside the old one, and the disk has %d MB left: nothing was changed",
+		return nil, fmt.Errorf("%w: the new file needs up to %d MB in addition to the old one, but the disk has %d MB left: nothing was changed",
 			engine.ErrDiskFull, needs>>20+1, free>>20)
 	}
 	return info, nil
@@ -199,7 +199,7 @@ func (v *vacuum) create(info os.FileInfo) error {
 		v.next.journal.checkpointer.stop()
 	}
 	if err := keepOwner(v.next.file, info); err != nil {
-		return fmt.Errorf("the new file cannot have the owner and the permissions of the old one: %w", err)
+		return fmt.Errorf("cannot give the new file the owner and permissions of the old one: %w", err)
 	}
 	return v.next.update(func(tx *txn) error {
 		err := tx.clear(tx.summed()...)
@@ -352,11 +352,11 @@ func (v *vacuum) check(ctx context.Context) error {
 		err = pages.Whole(nil)
 	}
 	if err != nil {
-		return fmt.Errorf("check of the new file: %w", err)
+		return fmt.Errorf("check the new file: %w", err)
 	}
 	found, err := v.next.Check(ctx)
 	if err == nil && len(found.Differs) > 0 {
-		err = fmt.Errorf("%w: the new file does not hold what was written to it: %s", engine.ErrCorrupt, found.Differs[0])
+		err = fmt.Errorf("%w: the new file's content differs from what was written to it: %s", engine.ErrCorrupt, found.Differs[0])
 	}
 	if err == nil && v.unasked && found.Damaged > 0 {
 		err = errKeptWhole
@@ -429,7 +429,7 @@ func closedWithin(c chan struct{}, d time.Duration) bool {
 
 // errSumsDiffer means that the new file's values differ from those that were written to the old
 // one.
-var errSumsDiffer = fmt.Errorf("%w: what was copied is not what was written to the file: nothing was changed", engine.ErrCorrupt)
+var errSumsDiffer = fmt.Errorf("%w: the copied data differs from what was written to the file: nothing was changed", engine.ErrCorrupt)
 
 // swap replaces the old file with the new one.
 func (v *vacuum) swap(ctx context.Context) error {
@@ -469,7 +469,7 @@ func (v *vacuum) swap(ctx context.Context) error {
 		e.memtable.release(generations)
 	}
 	if err := syncDirectory(filepath.Dir(v.path), &e.opt); err != nil {
-		err = fmt.Errorf("the new file is in use, and its name may be lost in a power cut: %w", err)
+		err = fmt.Errorf("the new file is in use, but a power failure may undo its rename: %w", err)
 		e.halt(err)
 		return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 	}
@@ -636,7 +636,7 @@ type changedKeys struct {
 // mostChanged limits the number of tracked keys.
 const mostChanged = 1 << 21
 
-var errChangesTooFast = errors.New("the file changes faster than it can be copied: try again when there is less load")
+var errChangesTooFast = errors.New("the file changes faster than it can be copied: retry under less load")
 
 func newChangedKeys() *changedKeys { return &changedKeys{bucket: sumLen, keys: map[string]struct{}{}} }
 

@@ -236,7 +236,7 @@ func TestVacuum_Path(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte("somebody else's"), 0o600))
 	_, err = e.Vacuum(t.Context(), 0)
 	require.ErrorIs(t, err, engine.ErrStopped)
-	require.ErrorContains(t, e.Close(), "is another file now")
+	require.ErrorContains(t, e.Close(), "is now a different file")
 	b, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, "somebody else's", string(b))

@@ -34,7 +34,7 @@ type piece struct {
 }
 
 // errPlaces means that the target has already used positions that the source's records need.
-var errPlaces = errors.New("the target has assigned positions that other records have in the source: copy to an empty target")
+var errPlaces = errors.New("the target has already used positions that the source's records need: copy to an empty target")
 
 // pieces returns, in order, the writes that consume the positions after last, up to and including
 // end.

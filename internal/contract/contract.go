@@ -97,12 +97,12 @@ func (c *Checked) checkResult(s *engine.Step, r *engine.Result) error {
 		switch added := w.Seq - w.Expect; {
 		case w.Purge:
 			if pos != 0 {
-				return broken("a purge of machine %q has the position %d", w.Machine, pos)
+				return broken("the purge of machine %q was assigned position %d", w.Machine, pos)
 			}
 		case pos > engine.MaxSeq:
 			return broken("position %d of machine %q is larger than %d", pos, w.Machine, uint64(engine.MaxSeq))
 		case added > 0 && (pos < added || pos-added < c.pos):
-			return broken("machine %q has the position %d after %d more records, and %d was given before", w.Machine, pos, added, c.pos)
+			return broken("machine %q has position %d after %d more records, but position %d was already assigned", w.Machine, pos, added, c.pos)
 		case added > 0:
 			c.pos = pos
 		}
@@ -112,7 +112,7 @@ func (c *Checked) checkResult(s *engine.Step, r *engine.Result) error {
 
 func checkRefusal(s *engine.Step, r *engine.Result) error {
 	if r.Pos != nil {
-		return broken("positions for a step that was refused: %w", r.Err)
+		return broken("positions returned for a rejected step: %w", r.Err)
 	}
 	conflict, is := errors.AsType[*engine.Conflict](r.Err)
 	if !is {
@@ -124,7 +124,7 @@ func checkRefusal(s *engine.Step, r *engine.Result) error {
 			return nil
 		}
 	}
-	return broken("a conflict that the step does not have: %w", r.Err)
+	return broken("the conflict does not match any write of the step: %w", r.Err)
 }
 
 // Load implements engine.Engine.
@@ -166,19 +166,19 @@ func (o *items) next(it *engine.Item) error {
 	}
 	switch {
 	case it.Part != engine.PartEvent && it.Part != engine.PartSnapshot:
-		return broken("an item of part %d", it.Part)
+		return broken("item has unknown part %d", it.Part)
 	case it.Part == engine.PartEvent && !o.want.Events, it.Part == engine.PartSnapshot && o.want.Snapshot == engine.NoSnapshot:
-		return broken("%s %d was not asked for", what, it.Seq)
+		return broken("%s %d was not requested", what, it.Seq)
 	case o.want.Limit > 0 && o.n > o.want.Limit:
-		return broken("%d items, and at most %d were asked for", o.n, o.want.Limit)
+		return broken("%d items delivered, but the limit is %d", o.n, o.want.Limit)
 	case it.Part == engine.PartSnapshot && last.Part == engine.PartEvent:
 		return broken("snapshot %d comes after event %d", it.Seq, last.Seq)
 	case max(it.Seq, it.Last) < from || it.Seq > to:
-		return broken("%s %d, and %d to %d were asked for", what, it.Seq, from, to)
+		return broken("%s %d is outside the requested range %d to %d", what, it.Seq, from, to)
 	case !first && (it.Seq > last.Seq) == o.want.Newest, !first && it.Seq == last.Seq:
 		return broken("%s %d comes after %d", what, it.Seq, last.Seq)
 	case !first && it.Pos > 0 && last.Pos > 0 && (it.Pos > last.Pos) == o.want.Newest:
-		return broken("event %d has position %d, and event %d position %d", it.Seq, it.Pos, last.Seq, last.Pos)
+		return broken("event %d at position %d is out of order with event %d at position %d", it.Seq, it.Pos, last.Seq, last.Pos)
 	case it.Err == nil && it.Part == engine.PartEvent && it.Pos == 0:
 		return broken("event %d has no position", it.Seq)
 	}
@@ -191,9 +191,9 @@ func (o *items) end(h *engine.Head) error {
 	case h.Number == 0 && (o.n > 0 || h.Seq != 0 || h.Pos != 0 || len(h.Bytes) > 0):
 		return broken("a machine without a number has %d items and is at %d", o.n, h.Seq)
 	case h.Number != 0 && (h.Seq == 0 || h.Seq > engine.MaxSeq || h.Pos > engine.MaxSeq):
-		return broken("its head is at %d, position %d", h.Seq, h.Pos)
+		return broken("invalid head at seq %d, position %d", h.Seq, h.Pos)
 	case o.greatest > h.Seq || o.pos > h.Pos:
-		return broken("it has an item %d at position %d, and its head is at %d, position %d", o.greatest, o.pos, h.Seq, h.Pos)
+		return broken("item %d at position %d is beyond the head at seq %d, position %d", o.greatest, o.pos, h.Seq, h.Pos)
 	}
 	return nil
 }
@@ -232,7 +232,7 @@ func (r headReader) Heads(ctx context.Context, machines []string, fn func(machin
 	err := r.HeadReader.Heads(ctx, machines, func(machine string, h engine.Head) error {
 		i := slices.Index(rest, machine)
 		if i < 0 {
-			wrong = broken("machine %q was not asked for, or not after those before it", machine)
+			wrong = broken("machine %q was not requested, or is out of order", machine)
 			return wrong
 		}
 		rest = rest[i+1:]
@@ -256,7 +256,7 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 		return fn(r)
 	})
 	if o.wrong == nil && err == nil && upTo < max(after, o.last) {
-		o.wrong = broken("it has read up to %d, and delivered %d", upTo, max(after, o.last))
+		o.wrong = broken("reported reading up to position %d, but delivered position %d", upTo, max(after, o.last))
 	}
 	if o.wrong != nil {
 		return after, fmt.Errorf("feed after %d: %w", after, o.wrong)
@@ -296,7 +296,7 @@ func (o *positions) next(pos uint64) error {
 	o.n++
 	switch {
 	case pos <= o.after || o.before > 0 && pos >= o.before:
-		o.wrong = broken("a record at position %d, and those after %d were asked for", pos, o.after)
+		o.wrong = broken("record at position %d is outside the requested range after %d", pos, o.after)
 	case o.n > 1 && (pos > o.last) == o.newest, pos == o.last:
 		o.wrong = broken("a record at position %d comes after one at %d", pos, o.last)
 	case o.limit > 0 && o.n > o.limit:

@@ -133,7 +133,7 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 	r := wire.Reader{B: b}
 	shape := r.Byte()
 	if shape != pageShape && shape != pageShapeOld && !r.Bad {
-		return dst, fmt.Errorf("%w: index page of shape %d", ErrNewer, shape)
+		return dst, fmt.Errorf("%w: index page with unknown layout %d", ErrNewer, shape)
 	}
 	count, terms := r.Uvarint(), r.Uvarint()
 	if r.Bad || count > MaxPageEntries || terms > count {
@@ -198,7 +198,7 @@ func (c *PageSummary) Parse(b []byte) error {
 	r := wire.Reader{B: b}
 	shape := r.Byte()
 	if shape != pageShape && shape != pageShapeOld && !r.Bad {
-		return fmt.Errorf("%w: page summary of shape %d", ErrNewer, shape)
+		return fmt.Errorf("%w: page summary with unknown layout %d", ErrNewer, shape)
 	}
 	*c = PageSummary{MinTime: r.Varint(), MaxTime: r.Varint(), Terms: c.Terms[:0], Actors: c.Actors[:0]}
 	terms := r.Uvarint()

@@ -56,7 +56,7 @@ func UnpackGroup(b []byte, limit int64) ([]byte, error) {
 	}
 	n, err := snappy.DecodedLen(b[1:])
 	if err == nil && int64(n) > limit {
-		err = fmt.Errorf("%w: %d bytes, at most %d", ErrTooLong, n, limit)
+		err = fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLong, n, limit)
 	}
 	var group []byte
 	if err == nil {

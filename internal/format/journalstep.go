@@ -192,7 +192,7 @@ func (g *GroupHeader) Cut(b []byte) (steps []byte, err error) {
 	r := wire.Reader{B: b}
 	shape := r.Byte()
 	if shape != stepShape && shape != stepShapeOld && !r.Bad {
-		return nil, fmt.Errorf("%w: group of shape %d", ErrNewer, shape)
+		return nil, fmt.Errorf("%w: group with unknown layout %d", ErrNewer, shape)
 	}
 	*g = GroupHeader{Number: r.Uvarint(), Pos: r.Uvarint(), Machines: r.Uvarint()}
 	if shape == stepShape {

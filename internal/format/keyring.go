@@ -54,7 +54,7 @@ func NewKeyring(source encryption.Keys) *Keyring {
 func (k *Keyring) Current() (encryption.Key, error) {
 	key, err := ask(k.source.Current)
 	if err == nil && key.ID() == 0 {
-		err = fmt.Errorf("%w: the source of keys has returned none", ErrKey)
+		err = fmt.Errorf("%w: the key source returned no key", ErrKey)
 	}
 	return key, err
 }
@@ -84,7 +84,7 @@ func (k *Keyring) Key(id uint32) (encryption.Key, error) {
 	}
 	key, err := ask(func() (encryption.Key, error) { return k.source.Key(id) })
 	if err == nil && key.ID() != id {
-		err = fmt.Errorf("%w %d: the source of keys has returned %v", ErrKey, id, key)
+		err = fmt.Errorf("%w %d: the key source returned %v", ErrKey, id, key)
 	}
 	if err == nil {
 		k.known.Store(id, key)
@@ -225,7 +225,7 @@ type derivedCipher struct {
 func ask(fn func() (encryption.Key, error)) (key encryption.Key, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			key, err = encryption.Key{}, fmt.Errorf("%w: the source of keys panicked: %v", ErrKey, v)
+			key, err = encryption.Key{}, fmt.Errorf("%w: the key source panicked: %v", ErrKey, v)
 		}
 	}()
 	if key, err = fn(); err != nil && !errors.Is(err, ErrKey) {
@@ -255,13 +255,13 @@ func (k *Keyring) derive(key encryption.Key, prefix [encryption.PrefixLen]byte) 
 	return d
 }
 
-var errTag = errors.New("it is not what was encrypted, or it was encrypted as another value")
+var errTag = errors.New("authentication failed: the data was modified, or belongs to a different value")
 
 // open decrypts a payload in place, so the result aliases sealed. After an error the contents of
 // sealed are unusable.
 func (k *Keyring) open(h *Header, sealed []byte, bound ...[]byte) ([]byte, error) {
 	if len(sealed) < SealedLen {
-		return nil, fmt.Errorf("encrypted payload has %d bytes", len(sealed))
+		return nil, fmt.Errorf("encrypted payload of %d bytes is too short", len(sealed))
 	}
 	aead, err := k.cipher(sealed)
 	if err != nil {

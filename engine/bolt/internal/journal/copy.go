@@ -78,7 +78,7 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 	run := 0
 	for run < len(s.whole) && s.whole[run].LSN == checkpointed+uint64(run)+1 {
 		if run > 0 && !rg.continues(s.whole[run-1].Place, s.whole[run].Place) {
-			return nil, end, corruptf("record %d at %d of the file does not follow record %d", s.whole[run].LSN, s.whole[run].Offset, s.whole[run-1].LSN)
+			return nil, end, corruptf("record %d at offset %d does not follow record %d", s.whole[run].LSN, s.whole[run].Offset, s.whole[run-1].LSN)
 		}
 		run++
 	}

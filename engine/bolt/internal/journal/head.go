@@ -54,7 +54,7 @@ func (r Range) page() int64 {
 
 func (r Range) validate() error {
 	if r.Offset < 0 || r.Length < HeadSize || r.Length > maxRing || r.Offset > 1<<62 {
-		return fmt.Errorf("journal: range of %d bytes at %d", r.Length, r.Offset)
+		return fmt.Errorf("journal: invalid range of %d bytes at offset %d", r.Length, r.Offset)
 	}
 	if r.Page < 0 || r.Page%Align != 0 || r.Page > maxPage {
 		return fmt.Errorf("journal: page size %d is not a multiple of %d", r.Page, Align)
@@ -95,13 +95,13 @@ func NewHead(r Range, segment int64, id ID) (Head, error) {
 func (h *Head) validate(r Range) error {
 	switch {
 	case h.Length != r.Length:
-		return fmt.Errorf("head of a value of %d bytes in a range of %d bytes", h.Length, r.Length)
+		return fmt.Errorf("the head specifies %d bytes, but the range has %d", h.Length, r.Length)
 	case h.Segment < Align || h.Segment > MaxSegment || h.Segment%Align != 0:
-		return fmt.Errorf("segment of %d bytes", h.Segment)
+		return fmt.Errorf("invalid segment size of %d bytes", h.Segment)
 	case h.Start < HeadSize || h.Start > h.Length:
-		return fmt.Errorf("record area at %d of %d", h.Start, h.Length)
+		return fmt.Errorf("invalid record area offset %d in %d bytes", h.Start, h.Length)
 	case h.Segments < 2 || h.Segments > (h.Length-h.Start)/h.Segment:
-		return fmt.Errorf("%d segments of %d bytes in %d", h.Segments, h.Segment, h.Length-h.Start)
+		return fmt.Errorf("invalid layout: %d segments of %d bytes in %d bytes", h.Segments, h.Segment, h.Length-h.Start)
 	}
 	return nil
 }
@@ -143,10 +143,10 @@ func ReadHead(f io.ReaderAt, r Range) (Head, error) {
 		return Head{}, fmt.Errorf("journal: read head: %w", err)
 	}
 	if string(b[:8]) != headMagic {
-		return Head{}, corruptf("no ring at %d of the file", r.Offset)
+		return Head{}, corruptf("no ring at offset %d", r.Offset)
 	}
 	if crc32.Checksum(b[:60], castagnoli) != binary.BigEndian.Uint32(b[60:]) {
-		return Head{}, corruptf("checksum of the head at %d of the file differs", r.Offset)
+		return Head{}, corruptf("checksum mismatch in the head at offset %d", r.Offset)
 	}
 	h := Head{
 		Format:   binary.BigEndian.Uint32(b[8:]),

@@ -17,12 +17,12 @@ import (
 // committed together with the checkpointed LSN of s after s was read.
 func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	if !s.CanResume() || salt.Until != s.Last() || seed(salt.Older) != s.ring.seed {
-		return nil, fmt.Errorf("%w: the ring does not continue with this one", ErrSaltUsed)
+		return nil, fmt.Errorf("%w: the ring cannot be resumed with this salt", ErrSaltUsed)
 	}
 	rg := s.ring
 	rg.seed, rg.older, rg.until = seed(salt.Own), s.ring.seed, salt.Until
 	if !rg.aligned(r) {
-		return nil, fmt.Errorf("%w: it starts at %d of the file, pages have %d bytes", ErrMisaligned, rg.base, r.page())
+		return nil, fmt.Errorf("%w: it starts at offset %d, and the page size is %d", ErrMisaligned, rg.base, r.page())
 	}
 	newest := &s.whole[len(s.whole)-1]
 	var stamp [stampSize]byte

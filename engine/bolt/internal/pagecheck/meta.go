@@ -119,7 +119,7 @@ func (m *Metas) pick() (*Meta, error) {
 	best := m.Newest()
 	switch {
 	case best == nil:
-		return nil, fmt.Errorf("%w: both meta pages are damaged", ErrDamaged)
+		return nil, fmt.Errorf("%w: both meta pages are corrupt", ErrDamaged)
 	case best.Version != Version:
 		return nil, fmt.Errorf("%w: bbolt format %d", ErrDamaged, best.Version)
 	case m[0].Sound && m[1].Sound && m[0].PageSize != m[1].PageSize:

@@ -17,7 +17,7 @@ import (
 
 // ErrDamaged is matched by every error about corrupt pages. Other errors come from reading the
 // file.
-var ErrDamaged = errors.New("the page structure is damaged")
+var ErrDamaged = errors.New("the page structure is corrupt")
 
 // Damage is an error about one page. It matches ErrDamaged.
 type Damage struct {
@@ -111,7 +111,7 @@ func New(r io.ReaderAt, size int64, metas *Metas) (*Check, error) {
 	c := &Check{r: r, meta: meta, page: int64(meta.PageSize), pages: meta.Pages}
 	switch {
 	case size > largestFile:
-		return nil, fmt.Errorf("%w: a file of %d bytes is more than bbolt can have", ErrDamaged, size)
+		return nil, fmt.Errorf("%w: a file of %d bytes exceeds bbolt's maximum size", ErrDamaged, size)
 	case c.pages < firstPage+2 || c.pages > uint64(size/c.page):
 		return nil, fmt.Errorf("%w: %d pages of %d bytes do not fit into a file of %d", ErrDamaged, c.pages, c.page, size)
 	}
@@ -163,7 +163,7 @@ func (c *Check) Whole(visit Visit) error {
 				c.free.add(id)
 				c.rep.Free++
 			default:
-				return damaged(id, "it is neither in use nor free, like %d others", c.pages-firstPage-c.rep.Used-c.rep.Free-1)
+				return damaged(id, "neither in use nor free, like %d other pages", c.pages-firstPage-c.rep.Used-c.rep.Free-1)
 			}
 		}
 	}
@@ -189,7 +189,7 @@ func readHeader(b []byte) header {
 // header, and marks the pages as used.
 func (c *Check) take(id uint64) (h header, err error) {
 	if id < firstPage || id >= c.pages {
-		return h, damaged(id, "a page from %d to %d was expected", firstPage, c.pages-1)
+		return h, damaged(id, "page ID is outside the range %d to %d", firstPage, c.pages-1)
 	}
 	b := c.buf[:c.page]
 	if err := c.read(b, int64(id)*c.page, id); err != nil {
@@ -199,18 +199,18 @@ func (c *Check) take(id uint64) (h header, err error) {
 	h.at, h.length = int64(id)*c.page, int64(1+h.overflow)*c.page
 	switch {
 	case h.id != id:
-		return h, damaged(id, "its header is that of page %d", h.id)
+		return h, damaged(id, "the header belongs to page %d", h.id)
 	case h.overflow >= c.pages-id:
-		return h, damaged(id, "its %d overflow pages go beyond the end at %d", h.overflow, c.pages)
+		return h, damaged(id, "its %d overflow pages extend past the end at page %d", h.overflow, c.pages)
 	case int64(h.overflow)*c.page > maxKeys*(longestKey+longestValue+elementSize):
-		return h, damaged(id, "it has %d overflow pages", h.overflow)
+		return h, damaged(id, "too many overflow pages: %d", h.overflow)
 	}
 	for i := id; i <= id+h.overflow; i++ {
 		if c.free.has(i) {
-			return h, damaged(i, "it is in use, in page %d, and in the free list", id)
+			return h, damaged(i, "in use by page %d, but also in the free list", id)
 		}
 		if !c.used.add(i) {
-			return h, damaged(i, "it is in use twice, once in page %d", id)
+			return h, damaged(i, "in use twice, once by page %d", id)
 		}
 	}
 	c.rep.Used += 1 + h.overflow
@@ -234,7 +234,7 @@ func readPage(r io.ReaderAt, b []byte, at int64, id uint64) (n int, err error) {
 	case n == len(b):
 		return n, nil
 	case err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		return n, damaged(id, "the file ends %d bytes into it", n)
+		return n, damaged(id, "the file ends %d bytes into the page", n)
 	}
 	return n, fmt.Errorf("read page %d: %w", id, err)
 }
@@ -247,7 +247,7 @@ func (c *Check) freeList() error {
 		return err
 	}
 	if h.flags != flagFree {
-		return damaged(h.id, "flags %#x are not those of a free list", h.flags)
+		return damaged(h.id, "invalid flags %#x for a free list", h.flags)
 	}
 	n, at := uint64(h.count), int64(headerSize)
 	if h.count == 0xffff {
@@ -266,7 +266,7 @@ func (c *Check) freeList() error {
 			id := ne.Uint64(b)
 			switch {
 			case id <= last || id >= c.pages:
-				return damaged(h.id, "free page %d after %d, of %d pages", id, last, c.pages)
+				return damaged(h.id, "free page %d, listed after %d, is out of order or beyond the file's %d pages", id, last, c.pages)
 			case c.used.has(id):
 				return damaged(h.id, "page %d of the list itself is listed as free", id)
 			}

@@ -53,7 +53,7 @@ func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
 		p.steps[level] = branchStep{b, l, i}
 		l = childOf(b, h, l, i)
 	}
-	return l, damaged(l.ID, "it is below %d others", deepest)
+	return l, damaged(l.ID, "nested below %d other pages", deepest)
 }
 
 // beside checks the leaf before (by is -1) or after (by is 1) the key's leaf, which is at level.
@@ -84,7 +84,7 @@ func (p *Prover) edge(l Leaf, by int) error {
 		}
 		l = childOf(b, h, l, i)
 	}
-	return damaged(l.ID, "it is below %d others", deepest)
+	return damaged(l.ID, "nested below %d other pages", deepest)
 }
 
 // page checks a page unless it is known to be valid, and returns Map from that page on.
@@ -130,7 +130,7 @@ func childOf(b []byte, h header, above Leaf, i int) Leaf {
 // checkBranch checks the elements of a branch page, and that its keys ascend within the bounds.
 func (f File) checkBranch(h header, lo, hi []byte) error {
 	if h.count == 0 || int64(headerSize+h.count*elementSize) > h.length {
-		return damaged(h.id, "%d children in a branch page of %d bytes", h.count, h.length)
+		return damaged(h.id, "invalid count of %d children in a branch page of %d bytes", h.count, h.length)
 	}
 	b := make([]byte, h.length)
 	if _, err := readPage(f.R, b, h.at, h.id); err != nil {
@@ -139,13 +139,13 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 	for i := range h.count {
 		at := headerSize + i*elementSize
 		if int64(at)+int64(ne.Uint32(b[at:]))+int64(ne.Uint32(b[at+4:])) > h.length {
-			return damaged(h.id, "the key of child %d is not in it", i)
+			return damaged(h.id, "the key of child %d is outside the page", i)
 		}
 		if err := inOrder(h.id, i, branchKey(b, i), lo, hi); err != nil {
 			return err
 		}
 		if i > 1 && bytes.Compare(branchKey(b, i-1), branchKey(b, i)) >= 0 {
-			return damaged(h.id, "the key of child %d is not greater than that of the child before it", i)
+			return damaged(h.id, "the key of child %d is not greater than the previous child's key", i)
 		}
 	}
 	return nil
@@ -156,7 +156,7 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 func (f File) checkLeaf(h header, l Leaf) error {
 	array := int64(headerSize + h.count*elementSize)
 	if h.flags != flagLeaf || h.count == 0 && l.Lo != nil || array > h.length {
-		return damaged(l.ID, "flags %#x and %d keys in a page of %d bytes", h.flags, h.count, h.length)
+		return damaged(l.ID, "invalid leaf: flags %#x and %d keys in a page of %d bytes", h.flags, h.count, h.length)
 	}
 	b := make([]byte, min(h.length, max(array, f.Page)))
 	if _, err := readPage(f.R, b, h.at, h.id); err != nil {

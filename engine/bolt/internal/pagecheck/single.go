@@ -8,7 +8,7 @@ import "io"
 func Single(r io.ReaderAt, size, page int64, id uint64, key string) (at, length int64, err error) {
 	pages := uint64(size / page)
 	if id < firstPage || id >= pages {
-		return 0, 0, damaged(id, "a page from %d to %d was expected", firstPage, pages-1)
+		return 0, 0, damaged(id, "page ID is outside the range %d to %d", firstPage, pages-1)
 	}
 	b := make([]byte, SingleAt(key))
 	at = int64(id) * page
@@ -19,11 +19,11 @@ func Single(r io.ReaderAt, size, page int64, id uint64, key string) (at, length 
 	end := int64(1+h.overflow) * page
 	switch {
 	case h.id != id:
-		return 0, 0, damaged(id, "its header is that of page %d", h.id)
+		return 0, 0, damaged(id, "the header belongs to page %d", h.id)
 	case h.flags != flagLeaf || h.count != 1:
-		return 0, 0, damaged(id, "flags %#x and %d keys are not those of a leaf with one", h.flags, h.count)
+		return 0, 0, damaged(id, "expected a leaf with one key, found flags %#x and %d keys", h.flags, h.count)
 	case h.overflow >= pages-id:
-		return 0, 0, damaged(id, "its %d overflow pages go beyond the end at %d", h.overflow, pages)
+		return 0, 0, damaged(id, "its %d overflow pages extend past the end at page %d", h.overflow, pages)
 	case e.flags != 0:
 		return 0, 0, damaged(id, "key 0: flags %#x", e.flags)
 	}
@@ -47,7 +47,7 @@ func Buckets(r io.ReaderAt, size, page int64, id uint64) (roots []uint64, err er
 	}
 	array := int64(headerSize + h.count*elementSize)
 	if h.flags != flagLeaf || h.count == 0 || array > page {
-		return nil, damaged(id, "flags %#x and %d keys are not those of a leaf", h.flags, h.count)
+		return nil, damaged(id, "expected a leaf, found flags %#x and %d keys", h.flags, h.count)
 	}
 	b := make([]byte, page)
 	if _, err := readPage(r, b, h.at, id); err != nil {

@@ -275,14 +275,14 @@ func (s *Survey) children(at int64, h header) (kids []kid, err error) {
 		e := table[from:]
 		pos, length := int64(from)+int64(ne.Uint32(e)), int64(ne.Uint32(e[4:]))
 		if pos != last || length == 0 || length > longestKey || pos+length > h.length {
-			return nil, damaged(h.id, "child %d", i)
+			return nil, damaged(h.id, "invalid key for child %d", i)
 		}
 		kids = append(kids, kid{id: ne.Uint64(e[8:])})
 		last += length
 	}
 	keys := s.Bytes(at+array, last-array)
 	if keys == nil {
-		return nil, damaged(h.id, "its keys")
+		return nil, damaged(h.id, "cannot read the keys")
 	}
 	keys = bytes.Clone(keys)
 	for i := range kids {

@@ -63,7 +63,7 @@ func (c *Check) enter(k kid) error {
 	case flagLeaf:
 		err = c.leafPage(k, h)
 	default:
-		err = damaged(h.id, "flags %#x are not those of a page in a tree", h.flags)
+		err = damaged(h.id, "invalid flags %#x for a branch or leaf page", h.flags)
 	}
 	return where(k, err)
 }
@@ -79,7 +79,7 @@ func where(k kid, err error) error {
 // frames.
 func (c *Check) push(id uint64) (*frame, error) {
 	if len(c.stack) == deepest {
-		return nil, damaged(id, "it is below %d others", deepest)
+		return nil, damaged(id, "nested below %d other pages", deepest)
 	}
 	if n := len(c.stack); n < cap(c.stack) {
 		c.stack = c.stack[:n+1]
@@ -104,7 +104,7 @@ func (c *Check) pop() {
 // hold adds a frame's memory to that of all frames, which is bounded.
 func (c *Check) hold(id uint64, f *frame) error {
 	if c.held += f.bytes(); c.held > heldBytes {
-		return damaged(id, "it and the pages above it need %d bytes", c.held)
+		return damaged(id, "the page and its ancestors are too large: %d bytes", c.held)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (f *frame) bytes() int { return len(f.page) + len(f.kids)*kidBytes }
 func (c *Check) branch(k kid, h header) error {
 	array := int64(headerSize + h.count*elementSize)
 	if h.count == 0 || array > h.length {
-		return damaged(h.id, "%d children in a branch page of %d bytes", h.count, h.length)
+		return damaged(h.id, "invalid count of %d children in a branch page of %d bytes", h.count, h.length)
 	}
 	// The keys follow one another without gaps, so the end of the last one bounds
 	// the bytes to be read.
@@ -133,7 +133,7 @@ func (c *Check) branch(k kid, h header) error {
 		at += length
 	}
 	if at > c.page+maxKeys*(longestKey+elementSize) {
-		return damaged(h.id, "%d bytes of keys in a branch page", at)
+		return damaged(h.id, "too many bytes of keys for a branch page: %d", at)
 	}
 	f, err := c.push(h.id)
 	if err != nil {
@@ -156,7 +156,7 @@ func (c *Check) branch(k kid, h header) error {
 		if i > 0 {
 			before := &f.kids[i-1]
 			if bytes.Compare(before.lo, key) >= 0 {
-				return damaged(h.id, "the key of child %d is not greater than that of the child before it", i)
+				return damaged(h.id, "the key of child %d is not greater than the previous child's key", i)
 			}
 			before.hi = key
 		}
@@ -176,7 +176,7 @@ func (c *Check) skipLeaves(f *frame) error {
 	var b [headerSize]byte
 	first := f.kids[0].id
 	if first < firstPage || first >= c.pages {
-		return damaged(first, "a page from %d to %d was expected", firstPage, c.pages-1)
+		return damaged(first, "page ID is outside the range %d to %d", firstPage, c.pages-1)
 	}
 	if err := c.read(b[:], int64(first)*c.page, first); err != nil {
 		return err
@@ -188,11 +188,11 @@ func (c *Check) skipLeaves(f *frame) error {
 		id := f.kids[i].id
 		switch {
 		case id < firstPage || id >= c.pages:
-			return damaged(id, "a page from %d to %d was expected", firstPage, c.pages-1)
+			return damaged(id, "page ID is outside the range %d to %d", firstPage, c.pages-1)
 		case c.free.has(id):
-			return damaged(id, "it is in use, and in the free list")
+			return damaged(id, "in use, but also in the free list")
 		case !c.used.add(id):
-			return damaged(id, "it is in use twice")
+			return damaged(id, "in use twice")
 		}
 	}
 	c.rep.Used += uint64(len(f.kids))
@@ -231,9 +231,9 @@ func (c *Check) leafPage(k kid, h header) error {
 	array := int64(headerSize + h.count*elementSize)
 	switch {
 	case array > h.length:
-		return damaged(h.id, "%d keys in a page of %d bytes", h.count, h.length)
+		return damaged(h.id, "%d keys do not fit into a page of %d bytes", h.count, h.length)
 	case h.count == 0 && (k.level > 0 || k.lo != nil): // bbolt removes such a page, or makes it inline
-		return damaged(h.id, "there are no keys in it")
+		return damaged(h.id, "the page has no keys")
 	}
 	elements, err := c.part(h, 0, array)
 	if err != nil {
@@ -318,15 +318,15 @@ func (c *Check) bucket(k kid, h header, key []byte, from, to int64) (root kid, e
 // buckets.
 func (c *Check) inline(k kid, h header, page []byte) error {
 	wrong := func(format string, args ...any) error {
-		return damaged(h.id, "bucket %.40q in it: %s", k.bucket, fmt.Sprintf(format, args...))
+		return damaged(h.id, "inline bucket %.40q: %s", k.bucket, fmt.Sprintf(format, args...))
 	}
 	if len(page) < headerSize {
-		return wrong("a page of %d bytes", len(page))
+		return wrong("page of %d bytes is too short", len(page))
 	}
 	own := readHeader(page)
 	at := int64(headerSize + own.count*elementSize)
 	if own.id != 0 || own.flags != flagLeaf || own.overflow != 0 || at > int64(len(page)) {
-		return wrong("page %d, flags %#x, %d keys, %d overflow pages", own.id, own.flags, own.count, own.overflow)
+		return wrong("invalid header: page %d, flags %#x, %d keys, %d overflow pages", own.id, own.flags, own.count, own.overflow)
 	}
 	var last []byte
 	for i := range own.count {
@@ -375,7 +375,7 @@ func (e element) check(at, length int64) error {
 	case e.key == 0 || e.key > longestKey || e.value > longestValue:
 		return fmt.Errorf("lengths %d and %d", e.key, e.value)
 	case e.pos != at || at+e.key+e.value > length:
-		return fmt.Errorf("%d and %d bytes at %d should be at %d of %d bytes", e.key, e.value, e.pos, at, length)
+		return fmt.Errorf("key of %d bytes and value of %d bytes at %d should be at %d of %d bytes", e.key, e.value, e.pos, at, length)
 	}
 	return nil
 }

@@ -101,12 +101,12 @@ func (c *Cipher) Seal(dst, text, additional []byte) []byte {
 	return dst
 }
 
-var errSum = errors.New("it was not encrypted with this key")
+var errSum = errors.New("the data was not encrypted with this key")
 
 // Open decrypts and authenticates sealed, and appends the plaintext to dst.
 func (c *Cipher) Open(dst, sealed, additional []byte) ([]byte, error) {
 	if len(sealed) < Overhead {
-		return nil, fmt.Errorf("ciphertext of %d bytes", len(sealed))
+		return nil, fmt.Errorf("ciphertext of %d bytes is too short", len(sealed))
 	}
 	text := make([]byte, len(sealed)-Overhead)
 	c.crypt(block(sealed), text, sealed[Overhead:])
