@@ -33,7 +33,7 @@ func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[en
 	}
 	a := applier{report: engine.BackupReport{Path: path}}
 	var err error
-	a.e, err = openWith(path, config{mustExist: true, copied: true, wholeCheck: 1, noCompression: o.NoCompression, keys: format.NewKeyring(o.Keys), version: o.Version, logger: o.Logger})
+	a.e, err = openWith(path, config{mustExist: true, copied: true, fullCheckBytes: 1, noCompression: o.NoCompression, keys: format.NewKeyring(o.Keys), version: o.Version, logger: o.Logger})
 	if err != nil {
 		return a.report, err
 	}
@@ -66,7 +66,7 @@ func (a *applier) all(ctx context.Context, changes iter.Seq2[engine.Change, erro
 		if err == nil {
 			err = a.add(&c)
 		}
-		if err == nil && a.bytes >= applyAtOnce {
+		if err == nil && a.bytes >= applyBatchBytes {
 			err = a.flush()
 		}
 		if err != nil {
@@ -81,8 +81,8 @@ func (a *applier) all(ctx context.Context, changes iter.Seq2[engine.Change, erro
 	return err
 }
 
-// applyAtOnce is the number of bytes of changes to apply in one transaction.
-const applyAtOnce = 32 << 20
+// applyBatchBytes is the number of bytes of changes to apply in one transaction.
+const applyBatchBytes = 32 << 20
 
 // add queues a change for the next transaction.
 func (a *applier) add(c *engine.Change) error {

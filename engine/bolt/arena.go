@@ -25,9 +25,9 @@ type arena struct {
 // kernel took up to 50 ms to find a huge page, which blocked the committer and all readers.
 const arenaPiece = 1 << 20
 
-// providedAtOnce is the number of bytes that are faulted in at a time. It is a fraction of a piece,
+// provideChunk is the number of bytes that are faulted in at a time. It is a fraction of a piece,
 // so that a small file does not use an entire one.
-const providedAtOnce = arenaPiece / 8
+const provideChunk = arenaPiece / 8
 
 // copy returns a copy of b that is valid until free. If b is longer than a piece, the copy is on
 // the heap.
@@ -51,8 +51,8 @@ func (a *arena) copy(b []byte) []byte {
 		}
 		a.pieces, a.ready = append(a.pieces, a.left), 0
 	}
-	for ; a.ready < len(b); a.ready += providedAtOnce {
-		provide(a.left[a.ready:][:providedAtOnce])
+	for ; a.ready < len(b); a.ready += provideChunk {
+		provide(a.left[a.ready:][:provideChunk])
 	}
 	n := copy(a.left, b)
 	b, a.left, a.ready = a.left[:n:n], a.left[n:], a.ready-n

@@ -181,7 +181,7 @@ func (b *backup) copy(ctx context.Context) error {
 			return err
 		}
 	}
-	return b.copyMoment(ctx, w, first)
+	return b.copyConsistent(ctx, w, first)
 }
 
 // findRing records the location of the journal's records, which changes when the journal grows. The
@@ -235,9 +235,9 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 	return end, err
 }
 
-// copyMoment brings the copy to one point in time. The first round copied the pages in use in
+// copyConsistent brings the copy to one point in time. The first round copied the pages in use in
 // before, so only the pages written since then are copied again.
-func (b *backup) copyMoment(ctx context.Context, w *writtenPages, before pagecheck.Pages) error {
+func (b *backup) copyConsistent(ctx context.Context, w *writtenPages, before pagecheck.Pages) error {
 	e := b.e
 	resume, err := b.storeAll(ctx)
 	if err != nil {
@@ -246,7 +246,7 @@ func (b *backup) copyMoment(ctx context.Context, w *writtenPages, before pageche
 	release := sync.OnceFunc(resume)
 	defer release()
 	b.findRing()
-	pages, err := w.moment()
+	pages, err := w.finish()
 	if err != nil {
 		return err
 	}
@@ -307,10 +307,10 @@ func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
 }
 
 // putMetas writes both meta pages of the copy. They point to the same tree.
-func (b *backup) putMetas(newest *pagecheck.Meta) error {
+func (b *backup) putMetas(latest *pagecheck.Meta) error {
 	for page := range uint64(2) {
 		whole := make([]byte, b.size)
-		copy(whole, newest.With(page, newest.Tx-page))
+		copy(whole, latest.With(page, latest.Tx-page))
 		if _, err := b.e.opt.seams.writeCopy(b.file, whole, int64(page)*b.size); err != nil {
 			return err
 		}
@@ -339,7 +339,7 @@ func (b *backup) check() error {
 		return err
 	}
 	b.report.Bytes = info.Size()
-	c, err := openWith(b.file.Name(), config{readOnly: true, withoutKeys: true, wholeCheck: math.MaxInt64, maxStep: b.e.opt.maxStep})
+	c, err := openWith(b.file.Name(), config{readOnly: true, withoutKeys: true, fullCheckBytes: math.MaxInt64, maxStep: b.e.opt.maxStep})
 	if err != nil {
 		return fmt.Errorf("the copy cannot be opened: %w", err)
 	}
@@ -409,8 +409,8 @@ func (w *writtenPages) follow() {
 	}
 }
 
-// moment stops tracking and returns the file's current pages. No write transaction may be running.
-func (w *writtenPages) moment() (pagecheck.Pages, error) {
+// finish stops tracking and returns the file's current pages. No write transaction may be running.
+func (w *writtenPages) finish() (pagecheck.Pages, error) {
 	w.e.vacuums.written = nil
 	if w.unknown {
 		if err := w.begin(); err != nil {

@@ -11,16 +11,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// damagedBases tracks the snapshots that had to be read from their copies. A log cannot be replayed
+// corruptBases tracks the snapshots that had to be read from their copies. A log cannot be replayed
 // without its base, so the bases bucket holds a copy of each pinned snapshot, which has the same
 // key and is stored and removed with it. A corrupt snapshot is read from its copy, and rewritten by
 // its machine's next write.
-type damagedBases struct {
+type corruptBases struct {
 	mu    sync.Mutex
 	found map[uint64][]uint64 // seqs by machine number
 }
 
-func (d *damagedBases) add(number, seq uint64) (first bool) {
+func (d *corruptBases) add(number, seq uint64) (first bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if slices.Contains(d.found[number], seq) {
@@ -34,7 +34,7 @@ func (d *damagedBases) add(number, seq uint64) (first bool) {
 }
 
 // take returns the seqs of a machine's corrupt snapshots, and forgets them.
-func (d *damagedBases) take(number uint64) []uint64 {
+func (d *corruptBases) take(number uint64) []uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	seqs := d.found[number]

@@ -112,8 +112,8 @@ func (w *bucketWriter) putCounters(c *fileCounters) error {
 	return w.tx.counters.put(countersLast, w.keep(c.append(w.values[len(w.values):])))
 }
 
-// removeAtOnce is the number of keys that remove collects before deleting them.
-const removeAtOnce = 1000
+// removeBatch is the number of keys that remove collects before deleting them.
+const removeBatch = 1000
 
 // remove deletes all values of a machine number with a seq in the range [from, to], including all
 // their pieces. It returns the number of keys deleted.
@@ -123,7 +123,7 @@ func (w *bucketWriter) remove(t *tree, number, from, to uint64) (removed int, er
 		w.keys = w.keys[:0]
 		cur := t.cursor()
 		w.key = appendValueKey(w.key[:0], number, from)
-		for k, _ := cur.seek(w.key); k != nil && bytes.Compare(k, end) < 0 && len(w.keys) < removeAtOnce; k, _ = cur.next() {
+		for k, _ := cur.seek(w.key); k != nil && bytes.Compare(k, end) < 0 && len(w.keys) < removeBatch; k, _ = cur.next() {
 			w.keys = append(w.keys, bytes.Clone(k))
 		}
 		for _, k := range w.keys {
@@ -132,7 +132,7 @@ func (w *bucketWriter) remove(t *tree, number, from, to uint64) (removed int, er
 			}
 			removed++
 		}
-		if len(w.keys) < removeAtOnce {
+		if len(w.keys) < removeBatch {
 			return removed, nil
 		}
 	}

@@ -28,7 +28,7 @@ func (e *Engine) Close() error {
 	e.open.Lock()
 	defer e.open.Unlock()
 	if shorten && e.writable() == nil {
-		giveBack(e)
+		releaseSpace(e)
 	}
 	e.closed = true
 	return errors.Join(err, e.letGo())

@@ -42,7 +42,7 @@ type copyHold struct {
 	opened time.Time  // when the last one was opened
 	upTo   uint64     // the journal's last LSN at that time
 	trees  []heldTree // oldest first
-	newest heldTree   // has no transaction: the latest replacement journal, and the LSN from which its tree needs it
+	latest heldTree   // has no transaction: the latest replacement journal, and the LSN from which its tree needs it
 	expiry *time.Timer
 	counts engine.CopyHolds
 }
@@ -59,7 +59,7 @@ type heldTree struct {
 	id      uint64
 	wanted  time.Time        // when the file was last opened by a program that may be copying this tree
 	journal *journal.Journal // contains the data that is not in the tree; nil in direct mode
-	root    uint64           // that journal's root page; set only in copyHold.newest
+	root    uint64           // that journal's root page; set only in copyHold.latest
 	after   uint64           // this tree, or the previous one, needs the journal's records after this LSN
 }
 
@@ -109,7 +109,7 @@ func (h *copyHold) changed(opened, closed int) {
 		e.open.RLock()
 		defer e.open.RUnlock()
 		if h.e() == e && e.usable() == nil { // moveTo may have been called in the meantime
-			_ = e.broken("read", guarded(h.keepNewest)) // after an error, the copy may not be intact
+			_ = e.broken("read", guarded(h.keepLatest)) // after an error, the copy may not be intact
 		}
 		return
 	}
@@ -136,10 +136,10 @@ func (h *copyHold) recount() {
 	h.endIfClosed()
 }
 
-// keepNewest holds the latest tree. It must be called inside guarded, with Engine.open held.
-func (h *copyHold) keepNewest() error {
+// keepLatest holds the latest tree. It must be called inside guarded, with Engine.open held.
+func (h *copyHold) keepLatest() error {
 	e := h.e()
-	if err := e.newest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
+	if err := e.latest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
 		return err
 	}
 	if e.handle.room(e.name.size.Load()) < remapRoom {
@@ -188,12 +188,12 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 // installed a new journal can be held before journalReplaced is called, and its journal was looked
 // up even earlier. The caller must hold mu.
 func (h *copyHold) findJournal(t *heldTree) {
-	if h.newest.journal == nil || t.journal == h.newest.journal {
+	if h.latest.journal == nil || t.journal == h.latest.journal {
 		return
 	}
 	_ = guarded(func() error { // an error will fail the next read
-		if root, there := t.tx.journalRoot(); there && root == h.newest.root {
-			t.journal, t.after = h.newest.journal, h.newest.after
+		if root, there := t.tx.journalRoot(); there && root == h.latest.root {
+			t.journal, t.after = h.latest.journal, h.latest.after
 		}
 		return nil
 	})
@@ -255,11 +255,11 @@ func (h *copyHold) follow() {
 	settles := now.Sub(h.opened) < settleTime && young < settleTrees
 	h.counts.Bytes = int64(h.e().handle.db.Stats().PendingPageN) * h.e().handle.pageSize()
 	if h.counts.Bytes > h.e().opt.hold.bytes {
-		h.giveUp(1, "the retained pages use too much space")
+		h.abandon(1, "the retained pages use too much space")
 	}
 	h.mu.Unlock()
 	if settles {
-		_ = h.keepNewest() // as in changed
+		_ = h.keepLatest() // as in changed
 	}
 }
 
@@ -267,7 +267,7 @@ func (h *copyHold) follow() {
 func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.newest = heldTree{journal: j, root: s.root, after: s.checkpointed}
+	h.latest = heldTree{journal: j, root: s.root, after: s.checkpointed}
 	if n := len(h.trees); n > 0 {
 		h.findJournal(&h.trees[n-1])
 	}
@@ -277,17 +277,17 @@ func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 // beforeWrite releases everything if the next transaction might have to remap the file.
 func (h *copyHold) beforeWrite() {
 	if h.held.Load() > 0 && h.e().handle.room(h.e().name.size.Load()) < remapRoom {
-		h.giveUpAll("the file must be remapped")
+		h.abandonAll("the file must be remapped")
 	}
 }
 
-func (h *copyHold) giveUpAll(why string) {
+func (h *copyHold) abandonAll(why string) {
 	if h.held.Load() == 0 {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.giveUp(len(h.trees), why)
+	h.abandon(len(h.trees), why)
 }
 
 // expire releases the trees that have been held for too long.
@@ -298,15 +298,15 @@ func (h *copyHold) expire() {
 	for old < len(h.trees) && time.Since(h.trees[old].wanted) >= h.e().opt.hold.time {
 		old++
 	}
-	h.giveUp(old, "the file has been open for too long")
+	h.abandon(old, "the file has been open for too long")
 	if h.expiry = nil; len(h.trees) > 0 {
 		h.expiry = time.AfterFunc(h.e().opt.hold.time-time.Since(h.trees[0].wanted), h.expire)
 	}
 }
 
-// giveUp releases the n oldest trees even though a program may still be copying them. The caller
+// abandon releases the n oldest trees even though a program may still be copying them. The caller
 // must hold mu.
-func (h *copyHold) giveUp(n int, why string) {
+func (h *copyHold) abandon(n int, why string) {
 	if n = min(n, len(h.trees)); n == 0 {
 		return
 	}

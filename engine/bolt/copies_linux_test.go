@@ -153,9 +153,9 @@ func TestCopyHold_JournalReplaced(t *testing.T) {
 		commitBolt(t, e, writeOf("a", 0, 3))
 		now := e.journal.journal.Load()
 		require.NotSame(t, old, now)
-		replaced := h.newest
+		replaced := h.latest
 		if treeFirst {
-			h.newest = heldTree{}
+			h.latest = heldTree{}
 		}
 		var err error
 		tree.tx, err = e.handle.begin(false)
@@ -170,7 +170,7 @@ func TestCopyHold_JournalReplaced(t *testing.T) {
 			require.NoError(t, e.journal.checkpoint(nil))
 		}
 		require.Positive(t, now.State().Kept, "the journal would be written over")
-		h.giveUpAll("the test has ended")
+		h.abandonAll("the test has ended")
 	}
 }
 

@@ -251,8 +251,8 @@ func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, err
 	var w format.StepWrite
 	err := e.view(func(tx *txn) error {
 		gen := t.active()
-		for _, newest := range gen.newest {
-			if err := w.Parse(gen.ref(newest.last).write); err != nil {
+		for _, latest := range gen.latest {
+			if err := w.Parse(gen.ref(latest.last).write); err != nil {
 				return err
 			}
 			h := headOfWrite(&w)
@@ -270,7 +270,7 @@ func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, err
 			if follows == nil {
 				continue
 			}
-			oldest := gen.writes.oldest(newest.last, func(*writeRef) bool { return true })
+			oldest := gen.writes.oldest(latest.last, func(*writeRef) bool { return true })
 			if err := w.Parse(gen.ref(oldest).write); err != nil {
 				return err
 			}

@@ -48,7 +48,7 @@ func (b *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map
 	for kind, n := range counts {
 		s := b.samplesOf(kind, w.opt.dictionaryDue)
 		s.sample(snapshots, kind, max(1, n/(4*sampledMachines)))
-		d, generations := b.newest(w.tx, kind)
+		d, generations := b.latest(w.tx, kind)
 		if s.ready() && generations < maxDictionaries {
 			b.readAll(w.tx) // a new dictionary must not reuse an ID
 			if better := s.better(d); better != nil && b.learn(better) {
@@ -79,9 +79,9 @@ func (b *dictionaries) samplesOf(kind uint32, due int) *samples {
 	return s
 }
 
-// newest returns the latest intact dictionary of a kind, or nil if there is none, and the number of
+// latest returns the latest intact dictionary of a kind, or nil if there is none, and the number of
 // dictionaries that have been created for the kind.
-func (b *dictionaries) newest(tx *txn, kind uint32) (d *format.Dictionary, generations uint32) {
+func (b *dictionaries) latest(tx *txn, kind uint32) (d *format.Dictionary, generations uint32) {
 	for _, t := range []*tree{&tx.dictionaries, &tx.copies} {
 		cur := t.cursor()
 		for k, v := cur.before(dictionaryKey(kind, ^uint32(0))); len(k) == dictionaryKeyLen && binary.BigEndian.Uint32(k) == kind; k, v = cur.prev() {

@@ -94,10 +94,10 @@ func (n *fileName) now() string {
 	return "another path"
 }
 
-// newestPage remembers the bytes of the latest transaction's meta page. If the file's bytes differ,
+// latestPage remembers the bytes of the latest transaction's meta page. If the file's bytes differ,
 // another program has overwritten the file, for example by copying a backup over a database that is
 // in use. Any further write would then be lost or would corrupt the file.
-type newestPage struct {
+type latestPage struct {
 	path string                // for errors
 	tx   atomic.Uint64         // the page's transaction ID
 	gone atomic.Pointer[error] // the error that check returned on finding the file overwritten
@@ -110,7 +110,7 @@ type newestPage struct {
 // page, so this one stays in the file until follow is called again. If the previous page is gone,
 // the file was overwritten during the transaction; follow then changes nothing, and check reports
 // the problem from then on.
-func (p *newestPage) follow(f *os.File) {
+func (p *latestPage) follow(f *os.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.compare(f) == nil {
@@ -122,7 +122,7 @@ func (p *newestPage) follow(f *os.File) {
 }
 
 // check returns an error if the file no longer contains the page. It costs one system call.
-func (p *newestPage) check(f *os.File) error {
+func (p *latestPage) check(f *os.File) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	err := p.compare(f)
@@ -135,7 +135,7 @@ func (p *newestPage) check(f *os.File) error {
 var errOverwritten = errors.New("another program has overwritten")
 
 // compare implements check. The caller must hold mu.
-func (p *newestPage) compare(f *os.File) error {
+func (p *latestPage) compare(f *os.File) error {
 	if p.meta == nil {
 		return nil
 	}

@@ -18,7 +18,7 @@ type headCache struct {
 type memtableMachine struct {
 	head       storedHead
 	generation uint64 // 0 = not in any generation
-	at         int32  // index in generation.newest
+	at         int32  // index in generation.latest
 
 	cache *headCache
 	epoch uint64        // the epoch in which it was put into the active half; 0 = never

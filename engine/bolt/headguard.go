@@ -12,7 +12,7 @@ import (
 
 // If the disk loses a write to a page of heads, the page can revert to an older, valid version,
 // with stale heads and without the latest machines. Only the checksum of all heads proves that this
-// has not happened. With more than machinesAtOnce machines, Open does not compute it. Instead:
+// has not happened. With more than maxHeadsAtOpen machines, Open does not compute it. Instead:
 //
 //   - Open looks up the heads of the most recently created machines.
 //   - The first read or write of each machine looks for events and snapshots beyond its head, which
@@ -24,7 +24,7 @@ import (
 // new number, so its stored events and snapshots are not overwritten.
 
 const (
-	machinesAtOnce = 100_000 // the default of config.machinesAtOnce
+	maxHeadsAtOpen = 100_000 // the default of config.maxHeadsAtOpen
 	recentMachines = 256     // number of machines whose heads Open looks up
 )
 
@@ -101,7 +101,7 @@ func (g *headGuard) inMemtable(machine string) bool {
 	if g.e.memtable == nil {
 		return false
 	}
-	_, ok := g.e.memtable.newest(machine)
+	_, ok := g.e.memtable.latest(machine)
 	return ok
 }
 

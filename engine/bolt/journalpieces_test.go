@@ -136,7 +136,7 @@ func TestJournal_GrowsInPieces(t *testing.T) {
 func TestJournal_PiecesAtOpening(t *testing.T) {
 	long.Sweep(t)
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
-	small, large := config{journalBytes: 64 << 10}, config{journalBytes: 2 * wholeJournal}
+	small, large := config{journalBytes: 64 << 10}, config{journalBytes: 2 * maxSinglePieceJournal}
 	large.seams.commit = seen.of(t, path)
 	e := openAt(t, path, small)
 	busy(t, e, 0, 10)

@@ -46,11 +46,11 @@ type machineState struct {
 	head   storedHead // after the steps accepted so far; number 0 if nothing of the machine can be found
 	before storedHead // in the file, before the group
 
-	exists  bool
-	changed bool
-	stored  bool  // the file has a head for the key
-	lost    bool  // the head in the file is corrupt
-	refuse  error // why the machine cannot be written; nil if it can
+	exists    bool
+	changed   bool
+	stored    bool  // the file has a head for the key
+	lost      bool  // the head in the file is corrupt
+	rejection error // why the machine cannot be written; nil if it can
 
 	// Used by batch only, which stores the group in the buckets.
 	trimTo       uint64 // events up to this seq are removed; 0 = none
@@ -149,8 +149,8 @@ func (l *ledger) check(s *engine.Step, prepared []*machineState) error {
 			m = l.machine(w.Machine)
 		}
 		l.owners = append(l.owners, m)
-		if m.refuse != nil {
-			return m.refuse
+		if m.rejection != nil {
+			return m.rejection
 		}
 		token := m.head.token
 		if m.lost && token == [16]byte{} {
@@ -220,13 +220,13 @@ func (l *ledger) read(m *machineState) {
 	h, err := openHead(b, l.key, l.opt.maxValue(), l.opt.keys)
 	switch {
 	case errors.Is(err, format.ErrNewer) || errors.Is(err, format.ErrTooLong) || errors.Is(err, format.ErrKey):
-		m.refuse = &engine.Damage{Machine: m.key, Part: "head", Why: err}
+		m.rejection = &engine.Damage{Machine: m.key, Part: "head", Why: err}
 	case err != nil:
 		l.lost(m, h.number)
 	default:
 		m.head = h
 		l.phases.set(&m.head, h.bytes)
-		m.refuse = l.tx.guard.confirm(l.tx, m.key, &m.head)
+		m.rejection = l.tx.guard.confirm(l.tx, m.key, &m.head)
 	}
 	m.before = m.head
 }
@@ -292,13 +292,13 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 // adoptHead replaces a corrupt head with the one implied by the journaled write w. This is safe
 // because the head was valid when the write was accepted, and the write replaces it.
 func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
-	damaged := m.refuse == nil && m.lost || m.refuse != nil && !errors.Is(m.refuse, format.ErrNewer)
+	damaged := m.rejection == nil && m.lost || m.rejection != nil && !errors.Is(m.rejection, format.ErrNewer)
 	if !damaged || w.Expect == 0 {
 		return
 	}
 	l.opt.logger.Warn("replacing a corrupt head with the one from the journal", "file", l.path, "machine", m.key)
 	m.head = storedHead{number: w.Number, seq: w.Expect, pos: w.Pos - (w.Seq - w.Expect), trims: rand.Uint32(), edits: rand.Uint32()}
-	m.before, m.lost, m.refuse = m.head, false, nil
+	m.before, m.lost, m.rejection = m.head, false, nil
 }
 
 // countChanges returns how the accepted steps change the head counts. The result is valid until the

@@ -25,10 +25,10 @@ type journalView struct {
 	end    uint64             // last seq of the machine in the file
 	snaps  []memtableSnapshot // in delivery order: those to deliver, and those that hide a snapshot in the file
 	next   int                // index in snaps of the next one to deliver
-	newest bool               // deliver the latest item first
+	latest bool               // deliver the latest item first
 	events bool               // the events of the writes have been delivered
 
-	newestAt uint64 // seq after the latest snapshot of the writes, if only the latest is wanted
+	latestAt uint64 // seq after the latest snapshot of the writes, if only the latest is wanted
 
 	// Buffers that are reused.
 	write format.StepWrite // the write being read
@@ -68,8 +68,8 @@ func (v *journalView) reset() journalView {
 // begin finds the writes that the transaction does not see (R10). If only the latest snapshot is
 // wanted and a write has one, it advances want.After to that snapshot.
 func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
-	v.newer, v.snaps, v.next, v.events, v.newestAt = nil, v.snaps[:0], 0, false, 0
-	v.newest = want.Newest
+	v.newer, v.snaps, v.next, v.events, v.latestAt = nil, v.snaps[:0], 0, false, 0
+	v.latest = want.Newest
 	if len(v.held) == 0 {
 		return nil
 	}
@@ -87,7 +87,7 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 	}
 	v.end, _ = format.PeekSeqs(v.newer[0].bytes(v.newer[0].first))
 	top := &v.newer[len(v.newer)-1]
-	v.head = format.AppendHead(v.head[:0], top.bytes(top.newest))
+	v.head = format.AppendHead(v.head[:0], top.bytes(top.latest))
 	if err := v.write.Parse(v.head); err != nil {
 		return err
 	}
@@ -103,12 +103,12 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 // the file can contain it.
 func (v *journalView) collectSnapshots(want *engine.LoadRange) error {
 	only := want.Snapshot == engine.NewestSnapshot
-	found, newest := false, uint64(0)
+	found, latest := false, uint64(0)
 	w := &v.write
 search:
 	for g := range v.newer {
 		h := &v.newer[len(v.newer)-1-g]
-		for i := h.writes.withSnaps(h.newest); i >= h.first; i = h.writes.withSnaps(h.writes.at(i).before) {
+		for i := h.writes.withSnaps(h.latest); i >= h.first; i = h.writes.withSnaps(h.writes.at(i).before) {
 			if err := w.Parse(h.bytes(i)); err != nil {
 				return err
 			}
@@ -116,24 +116,24 @@ search:
 				s := &w.Snaps[len(w.Snaps)-1-k]
 				skip := s.Seq > want.SnapshotTo
 				if v.mention(memtableSnapshot{seq: s.Seq, b: s.Bytes, skip: skip}) && !skip {
-					found, newest = true, max(newest, s.Seq)
+					found, latest = true, max(latest, s.Seq)
 				}
 			}
 			for _, seq := range w.Drop {
 				v.mention(memtableSnapshot{seq: seq, skip: true})
 			}
-			if only && found && newest >= w.Expect {
+			if only && found && latest >= w.Expect {
 				break search
 			}
 		}
 	}
 	if only && found {
 		for i := range v.snaps {
-			v.snaps[i].skip = v.snaps[i].skip || v.snaps[i].seq != newest
+			v.snaps[i].skip = v.snaps[i].skip || v.snaps[i].seq != latest
 		}
-		want.After, v.newestAt = max(want.After, newest), newest+1
+		want.After, v.latestAt = max(want.After, latest), latest+1
 	}
-	if !v.newest {
+	if !v.latest {
 		slices.Reverse(v.snaps)
 	}
 	return nil
@@ -151,7 +151,7 @@ func (v *journalView) mention(s memtableSnapshot) bool {
 
 // order compares seqs in the order of delivery.
 func (v *journalView) order(a, b uint64) int {
-	if v.newest {
+	if v.latest {
 		a, b = b, a
 	}
 	return cmp.Compare(a, b)
@@ -164,7 +164,7 @@ func (v *journalView) hides(seq uint64) bool {
 }
 
 // snapshotsFrom returns the seq from which snapshots of the file are wanted.
-func (v *journalView) snapshotsFrom() uint64 { return v.newestAt }
+func (v *journalView) snapshotsFrom() uint64 { return v.latestAt }
 
 // skipSnapshots skips all snapshots of the writes. It is called when only the latest snapshot is
 // wanted and the file has a newer one.
@@ -198,7 +198,7 @@ func (v *journalView) beforeEvents(want *engine.LoadRange, emit emitFunc) error 
 			return err
 		}
 	}
-	if !v.newest || v.events {
+	if !v.latest || v.events {
 		return nil
 	}
 	return v.emitEvents(want, emit)
@@ -220,7 +220,7 @@ func (v *journalView) emitEvents(want *engine.LoadRange, emit emitFunc) error {
 	}
 	for i := range v.newer {
 		deliver := v.emitUp
-		if v.newest {
+		if v.latest {
 			i, deliver = len(v.newer)-1-i, v.emitDown
 		}
 		if err := deliver(&v.newer[i], want, emit); err != nil {
@@ -243,17 +243,17 @@ func (v *journalView) emitDown(h *heldWrites, want *engine.LoadRange, emit emitF
 	return nil
 }
 
-// seqsAtOnce is the number of seqs for which emitUp collects writes in one round. Writes can only
+// seqsPerRound is the number of seqs for which emitUp collects writes in one round. Writes can only
 // be searched backward, and the caller may want just a few.
-const seqsAtOnce = 256
+const seqsPerRound = 256
 
 // emitUp emits the wanted events of a generation, oldest first.
 func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFunc) error {
 	after, _ := format.PeekSeqs(h.bytes(h.first))
-	_, last := format.PeekSeqs(h.bytes(h.newest))
+	_, last := format.PeekSeqs(h.bytes(h.latest))
 	for after = max(after, want.After); after < min(last, want.To); {
 		v.page = v.page[:0]
-		for i := h.upTo(min(want.To, after+seqsAtOnce)); i >= h.first; i = h.writes.at(i).before {
+		for i := h.upTo(min(want.To, after+seqsPerRound)); i >= h.first; i = h.writes.at(i).before {
 			if _, seq := format.PeekSeqs(h.bytes(i)); seq <= after {
 				break
 			}
@@ -281,7 +281,7 @@ func (v *journalView) emitWrite(b []byte, want *engine.LoadRange, emit emitFunc)
 		return err
 	}
 	for k := range w.Events {
-		if v.newest {
+		if v.latest {
 			k = len(w.Events) - 1 - k
 		}
 		back := uint64(len(w.Events) - 1 - k)

@@ -65,7 +65,7 @@ func place(at uint64) *windows.Overlapped {
 // so it opens a lock file exclusively. The system removes that file when it is closed, even after a
 // crash.
 func lockDirectory(name, base string, deadline time.Time) (unlock func(), err error) {
-	path, err := windows.UTF16PtrFromString(filepath.Join(name, besideName(base, ".savepoint-lock")))
+	path, err := windows.UTF16PtrFromString(filepath.Join(name, siblingName(base, ".savepoint-lock")))
 	if err != nil {
 		return nil, err
 	}

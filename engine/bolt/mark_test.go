@@ -28,10 +28,10 @@ func TestHistory_Eras(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, uint64(writes)))
 		e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
 		var gave []uint64 // the id of the era that gave each position
-		var newest engine.Era
+		var latest engine.Era
 		open := func(tx *txn) (eras []engine.Era, err error) {
 			if eras, err = beginEra(tx, uint64(len(gave))); err == nil {
-				newest = eras[len(eras)-1]
+				latest = eras[len(eras)-1]
 			}
 			return eras, err
 		}
@@ -43,17 +43,17 @@ func TestHistory_Eras(t *testing.T) {
 				switch {
 				case err != nil:
 					return err
-				case seen[newest.ID]:
+				case seen[latest.ID]:
 					return errors.New("two openings of copies must differ")
-				case newest.After != uint64(len(gave)):
-					return fmt.Errorf("the era begins after %d, the last position is %d", newest.After, len(gave))
+				case latest.After != uint64(len(gave)):
+					return fmt.Errorf("the era begins after %d, the last position is %d", latest.After, len(gave))
 				case len(eras) > maxEras:
 					return fmt.Errorf("%d eras are kept", len(eras))
 				}
-				seen[newest.ID] = true
+				seen[latest.ID] = true
 				if rng.IntN(100) < writes {
 					for range 1 + rng.IntN(3) {
-						gave = append(gave, newest.ID)
+						gave = append(gave, latest.ID)
 					}
 				}
 				if rng.IntN(50) == 0 {
@@ -92,7 +92,7 @@ func TestHistory_Eras(t *testing.T) {
 func TestMark_Original(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db")
 	whole := func() bool {
-		e, err := openWith(path, config{wholeCheck: 1})
+		e, err := openWith(path, config{fullCheckBytes: 1})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, e.Close()) }()
 		return e.report.Check.Whole

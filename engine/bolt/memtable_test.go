@@ -17,9 +17,9 @@ import (
 func TestMemtable_Copies(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Small"])
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 3, 0))))
-	newest, ok := e.memtable.newest("a")
+	latest, ok := e.memtable.latest("a")
 	require.True(t, ok)
-	found := [][]byte{newest.write, e.memtable.newestOf([]string{"a"}, nil)[0].write,
+	found := [][]byte{latest.write, e.memtable.latestOf([]string{"a"}, nil)[0].write,
 		e.memtable.entriesAfter(0, 9)[0].payload, e.memtable.entriesBefore(engine.All, 9)[0].payload, e.memtable.all()[0].payload}
 	var want [][]byte
 	for _, b := range found {

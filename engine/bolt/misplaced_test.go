@@ -248,7 +248,7 @@ func kept(t *testing.T, file []byte) string {
 }
 
 // TestMisplaced_Copies makes copies of files to which small transactions are written meanwhile. The
-// newest root page of such a copy can be missing while an older one is whole. Each copy is refused,
+// latest root page of such a copy can be missing while an older one is whole. Each copy is refused,
 // or reports it, or has everything that was acknowledged when it began.
 func TestMisplaced_Copies(t *testing.T) {
 	t.Parallel()

@@ -93,8 +93,8 @@ func TestKeys_Mended(t *testing.T) {
 	})
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	bad, mended := t.TempDir()+"/bad.db", 0
-	for i := 0; i < long.N(t, 30, 3000) || mended == 0 && i < 3000; i++ { // the file differs between runs, and few of its bits can be mended
+	bad, repairedKeys := t.TempDir()+"/bad.db", 0
+	for i := 0; i < long.N(t, 30, 3000) || repairedKeys == 0 && i < 3000; i++ { // the file differs between runs, and few of its bits can be mended
 		b := bits[rng.IntN(len(bits))]
 		changed := bytes.Clone(raw)
 		changed[b.at] ^= b.bit
@@ -110,8 +110,8 @@ func TestKeys_Mended(t *testing.T) {
 		require.NoError(t, e.Close())
 		if e.report.Content.Damaged > 0 { // else the bit is in a page that is free
 			require.True(t, reportOf(t, bad, config{}).Content.OK())
-			mended++
+			repairedKeys++
 		}
 	}
-	require.Positive(t, mended)
+	require.Positive(t, repairedKeys)
 }

@@ -129,9 +129,9 @@ func (r *reserve) wants(u unstored) (end, size int64) {
 	return r.end + tailReserve + list + max(0, max(size, copied)+2*u.bytes+u.born*bytesOfMachine-r.free), size
 }
 
-// giveBack truncates the file to the reserve needed for u, which is all the data not stored yet.
+// releaseSpace truncates the file to the reserve needed for u, which is all the data not stored yet.
 // The caller must exclude commits and transactions.
-func (r *reserve) giveBack(u unstored) {
+func (r *reserve) releaseSpace(u unstored) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.none {
@@ -210,11 +210,11 @@ func shrinkJournal(e *Engine) {
 	}
 }
 
-// giveBack truncates the file after its last used page, first moving pages from the end into free
+// releaseSpace truncates the file after its last used page, first moving pages from the end into free
 // pages. The pages of a closed file are durable and are not overwritten, so an error leaves the
 // file intact, only longer. The caller holds Engine.open for writing, and afterwards uses bbolt
 // only to close it.
-func giveBack(e *Engine) {
+func releaseSpace(e *Engine) {
 	if err := cutOff(e); err != nil {
 		e.opt.logger.Warn("cannot release the free space at the end of the file", "file", e.path, "error", err)
 	}

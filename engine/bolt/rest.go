@@ -39,7 +39,7 @@ func rest(j *journalWriter) bool {
 	defer e.writing.Unlock()
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
-	e.reserve.giveBack(e.memtable.unstored()) // groups may have arrived since the checkpoint
+	e.reserve.releaseSpace(e.memtable.unstored()) // groups may have arrived since the checkpoint
 	return true
 }
 
@@ -56,8 +56,8 @@ type shortener struct {
 
 const restSlack = 8 << 20
 
-// errKeptWhole aborts an automatic vacuum.
-var errKeptWhole = errors.New("the file has corrupt values, and its free pages may contain intact copies of them")
+// errKeepFreePages aborts an automatic vacuum.
+var errKeepFreePages = errors.New("the file has corrupt values, and its free pages may contain intact copies of them")
 
 // start checks and vacuums the file in a new goroutine, because a vacuum needs the checkpointer.
 // next is the LSN of the next group.

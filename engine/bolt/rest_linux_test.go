@@ -81,6 +81,6 @@ func TestRest_KeepsTheFile(t *testing.T) {
 			return b.Put(key, v)
 		})
 	}))
-	e.newest.meta = nil
-	require.ErrorIs(t, s.shorten(e, next), errKeptWhole)
+	e.latest.meta = nil
+	require.ErrorIs(t, s.shorten(e, next), errKeepFreePages)
 }

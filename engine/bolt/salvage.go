@@ -260,7 +260,7 @@ func (s *salvage) eachMachine(ctx context.Context) error {
 
 // finish opens the new file as an application would, and closes it.
 func (s *salvage) finish(temp string) error {
-	c := config{mustExist: true, wholeCheck: math.MaxInt64, keys: s.opt.keys}
+	c := config{mustExist: true, fullCheckBytes: math.MaxInt64, keys: s.opt.keys}
 	if c.keys == nil && s.encrypted { // without keys it can be checked, but not written
 		c.readOnly, c.withoutKeys = true, true
 	}
@@ -350,15 +350,15 @@ func (s *salvage) rootAt(page uint64) *foundRoot {
 // case it also uses the transaction ID in each root page.
 func (s *salvage) findRoot() error {
 	s.root = &foundRoot{}
-	newest := s.metas.Newest()
-	page, behind := uint64(0), newest == nil || s.metas.Damaged()
-	if newest != nil {
-		page = newest.Root
+	latest := s.metas.Newest()
+	page, behind := uint64(0), latest == nil || s.metas.Damaged()
+	if latest != nil {
+		page = latest.Root
 	}
 	if behind {
 		best := uint64(0)
 		for at, r := range s.roots {
-			if r.transaction > best && (newest == nil || r.transaction == newest.Tx+1) {
+			if r.transaction > best && (latest == nil || r.transaction == latest.Tx+1) {
 				best, page = r.transaction, at
 			}
 		}

@@ -16,9 +16,9 @@ import (
 // foundVersion is one version of a value, with its pieces.
 type foundVersion struct {
 	foundValue
-	pieces []foundValue
-	whole  bool // all pieces are present
-	live   bool
+	pieces   []foundValue
+	complete bool // all pieces are present
+	live     bool
 }
 
 // versionsOf groups the pieces of values, which are sorted.
@@ -31,7 +31,7 @@ func versionsOf(values []foundValue, live func(*foundValue) bool) (all []foundVe
 			v.lsn = max(v.lsn, values[n].lsn)
 		}
 		v.pieces = values[i:n:n]
-		v.whole = v.flags&isDamaged == 0 && len(v.pieces) == int(max(1, v.count))
+		v.complete = v.flags&isCorrupt == 0 && len(v.pieces) == int(max(1, v.count))
 		all = append(all, v)
 		i = n
 	}
@@ -73,7 +73,7 @@ func (m *salvagedMachine) put(values []foundValue) error {
 	for i := range values {
 		f := &values[i]
 		counts, encrypted := s.isLive(f), f.flags&isEncrypted != 0
-		live = live || counts && f.flags&isDamaged == 0
+		live = live || counts && f.flags&isCorrupt == 0
 		locked = locked || counts && encrypted
 		m.opaque = m.opaque || encrypted
 	}
@@ -86,21 +86,21 @@ func (m *salvagedMachine) put(values []foundValue) error {
 	}
 	for _, v := range versionsOf(values, s.isLive) {
 		switch {
-		case v.part == foundNumber && v.whole && m.key == nil:
+		case v.part == foundNumber && v.complete && m.key == nil:
 			b, err := s.read(&v.foundValue)
 			if err != nil {
 				return err
 			}
 			m.setKey(b[format.HeaderLen:])
-		case v.part == foundHead && v.whole:
+		case v.part == foundHead && v.complete:
 			m.heads = append(m.heads, v)
-		case v.part == foundSnapshot && v.whole:
+		case v.part == foundSnapshot && v.complete:
 			m.snapshots = append(m.snapshots, v)
 		case v.part == foundDrop:
 			m.drops = append(m.drops, v.foundValue)
-		case v.part == foundBlock && v.whole:
+		case v.part == foundBlock && v.complete:
 			m.blocks = append(m.blocks, v)
-		case v.part == foundBlock && v.flags&isDamaged != 0:
+		case v.part == foundBlock && v.flags&isCorrupt != 0:
 			m.damaged = append(m.damaged, v.foundValue)
 		}
 	}
@@ -321,7 +321,7 @@ func (m *salvagedMachine) carry() error {
 		return nil
 	}
 	s.report.Encrypted++
-	newest := func(a, b foundVersion) int {
+	latest := func(a, b foundVersion) int {
 		rank := map[bool]int{true: 1}
 		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(rank[b.live], rank[a.live]), cmp.Compare(b.lsn, a.lsn), cmp.Compare(b.size, a.size))
 	}
@@ -330,7 +330,7 @@ func (m *salvagedMachine) carry() error {
 		of  func(tx *txn) *tree
 		all []foundVersion
 	}{{inEvents, m.blocks}, {inSnapshots, m.snapshots}} {
-		slices.SortStableFunc(part.all, newest)
+		slices.SortStableFunc(part.all, latest)
 		live := slices.ContainsFunc(part.all, func(v foundVersion) bool { return v.live })
 		for i := range part.all {
 			v := &part.all[i]
@@ -378,18 +378,18 @@ func (m *salvagedMachine) storeHead(value []byte) error {
 const maxDamaged = 10_000
 
 // report adds the machine's losses to the salvage report.
-func (m *salvagedMachine) report(newest bool) {
+func (m *salvagedMachine) report(latest bool) {
 	r := &m.s.report
 	r.Snapshots += int64(len(m.keep))
 	for _, l := range m.lost {
 		r.Lost += int64(l.To - l.From + 1)
 	}
-	if len(m.lost) == 0 && !m.made && newest {
+	if len(m.lost) == 0 && !m.made && latest {
 		return
 	}
 	r.DamagedMachines++
 	if len(r.Damaged) < maxDamaged {
 		kind, id, _ := record.SplitMachineKey(m.owner)
-		r.Damaged = append(r.Damaged, engine.SalvagedMachine{Kind: strings.Clone(kind), ID: strings.Clone(id), Seq: m.head.seq, Lost: m.lost, Head: m.made, Newest: newest})
+		r.Damaged = append(r.Damaged, engine.SalvagedMachine{Kind: strings.Clone(kind), ID: strings.Clone(id), Seq: m.head.seq, Lost: m.lost, Head: m.made, Newest: latest})
 	}
 }

@@ -38,7 +38,7 @@ func (c *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 		number, seq, piece, ok := splitValueKey(key)
 		if h := (format.Header{}); ok && len(value) >= format.HeaderLen {
 			if h = format.PeekHeader(value); h.Type == format.TypeBlock || h.Number != number {
-				c.add(&foundValue{number: number, part: foundBlock, seq: seq, piece: piece, page: page, at: at, flags: isDamaged})
+				c.add(&foundValue{number: number, part: foundBlock, seq: seq, piece: piece, page: page, at: at, flags: isCorrupt})
 			}
 		}
 		return false
@@ -416,7 +416,7 @@ const (
 
 // The flags of a foundValue.
 const (
-	isDamaged   = 1 << 0 // the value is corrupt; at is its offset
+	isCorrupt   = 1 << 0 // the value is corrupt; at is its offset
 	isEncrypted = 1 << 1 // unreadable: encrypted, or in a newer format
 	isShared    = 1 << 2 // compressed with a dictionary
 )

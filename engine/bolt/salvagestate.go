@@ -239,9 +239,9 @@ func (m *salvagedMachine) dropSnapshots() {
 	}
 }
 
-// newest reports whether the latest state can be rebuilt, from a snapshot or a full-state record
+// latest reports whether the latest state can be rebuilt, from a snapshot or a full-state record
 // after which no record is lost.
-func (m *salvagedMachine) newest() (bool, error) {
+func (m *salvagedMachine) latest() (bool, error) {
 	after := uint64(0)
 	for _, l := range m.lost {
 		after = l.To
@@ -266,11 +266,11 @@ func (m *salvagedMachine) newest() (bool, error) {
 // store puts the events, the snapshots and the head.
 func (m *salvagedMachine) store() error {
 	s := m.s
-	newest, err := m.newest()
+	latest, err := m.latest()
 	if err != nil {
 		return err
 	}
-	if len(m.lost) > 0 && newest { // treat the lost records as if a recovery had discarded them
+	if len(m.lost) > 0 && latest { // treat the lost records as if a recovery had discarded them
 		for _, l := range m.lost {
 			m.record.Gaps = append(m.record.Gaps, record.Gap{From: l.From, To: l.To})
 		}
@@ -294,7 +294,7 @@ func (m *salvagedMachine) store() error {
 		}
 	}
 	s.counters.pos = max(s.counters.pos, m.head.pos)
-	m.report(newest)
+	m.report(latest)
 	return m.storeHead(m.head.append(nil, m.key, new([headPartLen]byte), s.opt.keys.Sealer()))
 }
 

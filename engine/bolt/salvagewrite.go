@@ -106,7 +106,7 @@ func (s *salvage) putPages() error {
 		for i := range all {
 			page := &all[i]
 			last := ^page.seq
-			if page.part != partPage || !page.whole || page.number < next || last > s.counters.pos || last < page.number {
+			if page.part != partPage || !page.complete || page.number < next || last > s.counters.pos || last < page.number {
 				continue
 			}
 			next = last + 1
@@ -114,7 +114,7 @@ func (s *salvage) putPages() error {
 				return err
 			}
 			for j := range all {
-				if sum := &all[j]; sum.part == partSummary && sum.whole && sum.seq == page.seq {
+				if sum := &all[j]; sum.part == partSummary && sum.complete && sum.seq == page.seq {
 					return s.putVersion(inIndexes, sum, page.number, last)
 				}
 			}

@@ -19,7 +19,7 @@ import (
 func TestScan_Merges(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
-	const machines = 3 * scanAtOnce
+	const machines = 3 * scanBatch
 	for name, only := range map[string]func(n int) (file, mem bool){
 		"all in both":          func(n int) (file, mem bool) { return true, true },
 		"file only":            func(n int) (file, mem bool) { return true, false },
@@ -59,7 +59,7 @@ func TestScan_Merges(t *testing.T) {
 				return got
 			}
 			require.Equal(t, want, scan("", 0))
-			for _, limit := range []int{1, scanAtOnce - 1, scanAtOnce, scanAtOnce + 1, machines} {
+			for _, limit := range []int{1, scanBatch - 1, scanBatch, scanBatch + 1, machines} {
 				require.Equal(t, want[:min(limit, len(want))], scan("", limit), "limit %d", limit)
 			}
 			for _, after := range []string{"m/00000", "m/01234", "m/02999", "m/9"} {
@@ -80,17 +80,17 @@ func TestScan_CheckpointBetween(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "scan.db"), config{journalBytes: 1 << 20})
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 1)), stepOf(writeOf("b", 0, 1)), stepOf(writeOf("c", 0, 1))))
 	s := newHeadScan(e, "", "")
-	s.mem.start(e.memtable, s.from, scanAtOnce)
+	s.mem.start(e.memtable, s.from, scanBatch)
 	purge := writeOf("b", 1, 0)
 	purge.Purge = true
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 1, 4)), stepOf(purge)))
 	require.NoError(t, e.view(func(tx *txn) (err error) {
 		s.mem.checkpointed, _, err = parseJournalState(tx)
-		s.file.copy(tx, s.prefix, s.from, scanAtOnce, e.opt.readBytes)
+		s.file.copy(tx, s.prefix, s.from, scanBatch, e.opt.readBytes)
 		return err
 	}))
 	var got []string
-	n, err := s.round(context.Background(), scanAtOnce, func(machine string, h engine.Head) error {
+	n, err := s.round(context.Background(), scanBatch, func(machine string, h engine.Head) error {
 		got = append(got, fmt.Sprint(machine, " ", h.Seq))
 		return nil
 	})
@@ -103,7 +103,7 @@ func TestScan_CheckpointBetween(t *testing.T) {
 // machines of the memtable is left out, and does not count: the round does not go on
 // in the file past the machines whose newest writes it has copied.
 func TestScan_PurgedBetween(t *testing.T) {
-	const machines = scanAtOnce + 100
+	const machines = scanBatch + 100
 	e := openAt(t, filepath.Join(t.TempDir(), "scan.db"), config{journalBytes: 16 << 20})
 	write := func(seq uint64, except int) {
 		var steps []engine.Step

@@ -99,7 +99,7 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 		if began = true; errors.Is(err, engine.ErrCorrupt) { // the root page of the bucket
 			s.found, err, c.all, c.some = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}}), nil, true, true
 		}
-		s.tell()
+		s.notify()
 		if c.all {
 			c.addTo(&s.report, name, want)
 			s.conclude(c, len(s.report.Differs) > compared)
@@ -203,9 +203,9 @@ func (s *scrub) name(tx *txn) {
 	}
 }
 
-// tell reports what a round has found. A corrupt event or snapshot affects only its machine; for
+// notify reports what a round has found. A corrupt event or snapshot affects only its machine; for
 // anything else, the next Open must decide whether to repair or reject the file.
-func (s *scrub) tell() {
+func (s *scrub) notify() {
 	for i := range s.found {
 		f := &s.found[i]
 		if f.damage.Why == nil {

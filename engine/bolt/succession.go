@@ -76,12 +76,12 @@ func (f successionFile) checkpoint(all bool) error {
 // openReleased opens a file that a server has just released. It defers the checks as for a large
 // file. Where Open would first compare the heads with their checksum, it does so in the background.
 func openReleased(path string, c config) (*Engine, error) {
-	c.released, c.wholeCheck, c.machinesAtOnce = true, 1, 1
+	c.released, c.fullCheckBytes, c.maxHeadsAtOpen = true, 1, 1
 	e, err := openWith(path, c)
 	if err != nil {
 		return nil, err
 	}
-	if g := e.checks.guard; g != nil && g.machines <= machinesAtOnce {
+	if g := e.checks.guard; g != nil && g.machines <= maxHeadsAtOpen {
 		go g.compareAll()
 	}
 	return e, nil

@@ -21,7 +21,7 @@ type contentChecks struct {
 	current *bucketCheck // the check that is between two rounds; guarded like Engine.batch
 	guard   *headGuard   // set by Open; nil if it compared all heads with their checksum, or the file is read-only
 	recheck atomic.Bool  // see session.recheck
-	bases   damagedBases
+	bases   corruptBases
 }
 
 // run is [Engine.Check].
@@ -106,10 +106,10 @@ type bucketCheck struct {
 	// For each corrupt value or key, the amount by which the checksum would be higher if it were
 	// intact. This keeps a corrupt value, which its reader reports, from also counting as a
 	// mismatch.
-	mended  []uint64
-	entries int64 // read
-	bytes   int64
-	damaged int64
+	repairedKeys []uint64
+	entries      int64 // read
+	bytes        int64
+	damaged      int64
 
 	scrub    *scrub // that is running the check, or nil
 	scrubbed bool   // a scrub began the check, and has found no corruption so far
@@ -193,13 +193,13 @@ func (c *bucketCheck) see(k, v []byte) {
 	if c.scrub != nil {
 		c.scrub.value(c.number, k, v)
 	}
-	if len(c.mended) < maxMended {
-		c.mended = append(c.mended, written-hash)
+	if len(c.repairedKeys) < maxRepairedKeys {
+		c.repairedKeys = append(c.repairedKeys, written-hash)
 	}
 }
 
-// maxMended bounds bucketCheck.mended.
-const maxMended = 1000
+// maxRepairedKeys bounds bucketCheck.repairedKeys.
+const maxRepairedKeys = 1000
 
 // writtenHash returns the hash that an entry should have, as far as its remaining bytes show, and
 // whether the entry is intact and has that hash.
@@ -223,10 +223,10 @@ func (c *bucketCheck) differs(want bucketSum) bool {
 		return false
 	}
 	lacking, together := want.sum-c.found.sum, uint64(0)
-	for _, by := range c.mended {
+	for _, by := range c.repairedKeys {
 		together += by
 	}
-	return c.found.entries != want.entries || together != lacking && !slices.Contains(c.mended, lacking)
+	return c.found.entries != want.entries || together != lacking && !slices.Contains(c.repairedKeys, lacking)
 }
 
 // addTo adds the results for the named bucket to r.

@@ -206,7 +206,7 @@ func TestContent_CheckWhileWriting(t *testing.T) {
 }
 
 // partlyChecked opens a file as a large one, which is not checked as a whole.
-var partlyChecked = config{wholeCheck: 1}
+var partlyChecked = config{fullCheckBytes: 1}
 
 // machinesLost are ways to lose machines, or writes to them, of which no value and no page
 // shows a sign.
@@ -284,7 +284,7 @@ func TestMachinesCheck_DamagedPage(t *testing.T) {
 	binary.NativeEndian.PutUint64(last[8:], root)
 	require.NoError(t, os.WriteFile(path, raw, 0o600))
 	o := partlyChecked
-	o.machinesAtOnce = 1
+	o.maxHeadsAtOpen = 1
 	for _, o := range []config{partlyChecked, o} {
 		_, err = openWith(path, o)
 		require.ErrorIs(t, err, engine.ErrCorrupt)

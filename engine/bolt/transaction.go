@@ -22,7 +22,7 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 	if err := e.usable(); err != nil {
 		return err
 	}
-	least := e.newest.tx.Load()
+	least := e.latest.tx.Load()
 	return e.broken("read", guarded(func() error {
 		tx, err := e.handle.begin(false)
 		if err != nil {
@@ -31,8 +31,8 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 		defer func() { _ = tx.rollback() }() // also after a panic: a transaction that remaps the file waits for this one
 		// The engine may not have recorded its latest commit yet. Any other ID comes from another
 		// program.
-		if id := tx.id(); least > 0 && (id < least || id > e.newest.tx.Load()+1) {
-			if err := e.newest.check(e.file); err != nil {
+		if id := tx.id(); least > 0 && (id < least || id > e.latest.tx.Load()+1) {
+			if err := e.latest.check(e.file); err != nil {
 				e.halt(err)
 				return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 			}
@@ -104,7 +104,7 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		return e.confirm()
 	case !committing:
 		if fullDisk(err) || fullAtWrite(err) {
-			e.copies.giveUpAll("the disk is full")
+			e.copies.abandonAll("the disk is full")
 		}
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
@@ -112,7 +112,7 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 	if !errors.Is(err, engine.ErrNothingStored) {
 		e.halt(err)
 	} else if errors.Is(err, engine.ErrDiskFull) {
-		e.copies.giveUpAll("the disk is full")
+		e.copies.abandonAll("the disk is full")
 	}
 	return err
 }
@@ -142,7 +142,7 @@ func (e *Engine) confirm() error {
 func (e *Engine) findable() error {
 	err := e.name.check()
 	if err == nil {
-		err = e.newest.check(e.file)
+		err = e.latest.check(e.file)
 	}
 	if err == nil {
 		return nil
@@ -159,7 +159,7 @@ func (e *Engine) overwritten() error {
 	if err := e.writable(); err != nil {
 		return err
 	}
-	if err := e.newest.check(e.file); err != nil {
+	if err := e.latest.check(e.file); err != nil {
 		e.halt(err)
 	}
 	return e.writable()
@@ -174,7 +174,7 @@ func (e *Engine) usable() error {
 	if dead := e.dead.Load(); dead != nil {
 		return *dead
 	}
-	if gone := e.newest.gone.Load(); gone != nil { // the file no longer contains what this engine stored
+	if gone := e.latest.gone.Load(); gone != nil { // the file no longer contains what this engine stored
 		return fmt.Errorf("%w: %w", engine.ErrStopped, *gone)
 	}
 	return nil
@@ -216,7 +216,7 @@ func (e opaqueError) Error() string { return e.cause.Error() }
 // die records that bbolt panicked, and returns the error that all calls return from now on. It
 // matches ErrStopped and ErrCorrupt.
 func (e *Engine) die(doing string, cause error) error {
-	if err := e.newest.check(e.file); err != nil {
+	if err := e.latest.check(e.file); err != nil {
 		cause = fmt.Errorf("%w: %w", err, cause)
 	}
 	err := fmt.Errorf("%w: %w: %s %s: %w: close it and check the file", engine.ErrStopped, engine.ErrCorrupt, doing, e.path, cause)

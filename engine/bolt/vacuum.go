@@ -51,9 +51,9 @@ type vacuum struct {
 
 const (
 	vacuumMark = ".savepoint-vacuum"
-	// changesAtOnce is how many changed keys may accumulate in the first round before they are
+	// changesPerRound is how many changed keys may accumulate in the first round before they are
 	// copied.
-	changesAtOnce = 1 << 16
+	changesPerRound = 1 << 16
 	// After a round that takes less than shortRound, so little is left that writers can wait for
 	// the final one. After mostRounds they wait in any case.
 	shortRound = 10 * time.Millisecond
@@ -69,7 +69,7 @@ const (
 // process that holds the lock creates it.
 func vacuumName(path string) string {
 	dir, base := filepath.Split(path)
-	return filepath.Join(dir, besideName(base, vacuumMark))
+	return filepath.Join(dir, siblingName(base, vacuumMark))
 }
 
 // removeOldVacuum removes the unfinished file of a vacuum that crashed.
@@ -252,7 +252,7 @@ func (v *vacuum) copyAll(ctx context.Context) error {
 			if err := v.spaceLeft(); err != nil {
 				return err
 			}
-			if v.changed.len() >= changesAtOnce {
+			if v.changed.len() >= changesPerRound {
 				if err := v.copyChanged(ctx, nil); err != nil {
 					return err
 				}
@@ -359,7 +359,7 @@ func (v *vacuum) check(ctx context.Context) error {
 		err = fmt.Errorf("%w: the new file's content differs from what was written to it: %s", engine.ErrCorrupt, found.Differs[0])
 	}
 	if err == nil && v.unasked && found.Damaged > 0 {
-		err = errKeptWhole
+		err = errKeepFreePages
 	}
 	return err
 }
@@ -549,7 +549,7 @@ func (v *vacuum) exchange() {
 	e, next := v.e, v.next
 	e.open.Lock()
 	defer e.open.Unlock()
-	next.name.path, next.name.log, next.newest.path = e.name.path, e.name.log, e.newest.path
+	next.name.path, next.name.log, next.latest.path = e.name.path, e.name.log, e.latest.path
 	e.openedFile, next.openedFile = next.openedFile, e.openedFile
 	e.copies.moveTo(e, &next.copies)
 	next.copies.owner.Store(next)

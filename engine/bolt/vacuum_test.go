@@ -303,7 +303,7 @@ func TestVacuum_Damaged(t *testing.T) {
 		require.NoError(t, withoutWrites(e, func() error {
 			return e.handle.db.Update(func(tx *bbolt.Tx) error { return fn(tx.Bucket(bucketMachines)) })
 		}))
-		e.newest.meta = nil
+		e.latest.meta = nil
 	}
 	change(func(b *bbolt.Bucket) error {
 		v := bytes.Clone(b.Get([]byte("a")))

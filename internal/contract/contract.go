@@ -87,7 +87,7 @@ func (c *Checked) Commit(ctx context.Context, steps []engine.Step, out []engine.
 
 func (c *Checked) checkResult(s *engine.Step, r *engine.Result) error {
 	if r.Err != nil {
-		return checkRefusal(s, r)
+		return checkRejection(s, r)
 	}
 	if len(r.Pos) != len(s.Writes) {
 		return broken("%d positions for %d writes", len(r.Pos), len(s.Writes))
@@ -110,7 +110,7 @@ func (c *Checked) checkResult(s *engine.Step, r *engine.Result) error {
 	return nil
 }
 
-func checkRefusal(s *engine.Step, r *engine.Result) error {
+func checkRejection(s *engine.Step, r *engine.Result) error {
 	if r.Pos != nil {
 		return broken("positions returned for a rejected step: %w", r.Err)
 	}

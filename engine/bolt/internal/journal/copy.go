@@ -56,16 +56,16 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 	}
 	s := &Scanned{ring: rg, salt: salt, checkpointed: checkpointed}
 	var before Place // the latest checkpointed record
-	newest := uint64(0)
+	latest := uint64(0)
 	err = rg.walk(f, func(p Place, block []byte) bool {
 		if !rg.body(block, p) {
 			return false
 		}
-		if p.LSN > newest && rg.Format == formatRing {
-			newest, end.Pin = p.LSN, binary.BigEndian.Uint64(block[32:])
+		if p.LSN > latest && rg.Format == formatRing {
+			latest, end.Pin = p.LSN, binary.BigEndian.Uint64(block[32:])
 		}
 		if p.LSN > checkpointed {
-			s.whole = append(s.whole, Record{p, rg.gather(make([]byte, p.Length), block, p)})
+			s.intact = append(s.intact, Record{p, rg.gather(make([]byte, p.Length), block, p)})
 		} else if p.LSN > before.LSN {
 			before = p
 		}
@@ -76,15 +76,15 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 	}
 	s.settle(nil)
 	run := 0
-	for run < len(s.whole) && s.whole[run].LSN == checkpointed+uint64(run)+1 {
-		if run > 0 && !rg.continues(s.whole[run-1].Place, s.whole[run].Place) {
-			return nil, end, corruptf("record %d at offset %d does not follow record %d", s.whole[run].LSN, s.whole[run].Offset, s.whole[run-1].LSN)
+	for run < len(s.intact) && s.intact[run].LSN == checkpointed+uint64(run)+1 {
+		if run > 0 && !rg.continues(s.intact[run-1].Place, s.intact[run].Place) {
+			return nil, end, corruptf("record %d at offset %d does not follow record %d", s.intact[run].LSN, s.intact[run].Offset, s.intact[run-1].LSN)
 		}
 		run++
 	}
-	s.whole, end.Beyond = s.whole[:run], s.whole[run:]
+	s.intact, end.Beyond = s.intact[:run], s.intact[run:]
 	if run > 0 {
-		before = s.whole[run-1].Place
+		before = s.intact[run-1].Place
 	}
 	if s.Last() < rg.until { // the ring started with more records, so it was created after copying began
 		return s, end, nil

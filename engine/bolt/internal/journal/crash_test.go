@@ -69,7 +69,7 @@ func (w *world) tears(c change, fn func(img []byte)) {
 //
 // Some pictures are recovered and written on, up to the next power cut.
 func TestCrash_Pictures(t *testing.T) {
-	pictures, whole, torn, second := 0, 0, 0, 0
+	pictures, intact, torn, second := 0, 0, 0, 0
 	rounds := long.N(t, long.Pick(2, 4), 600)
 	for seed := range long.Seeds(t, rounds) {
 		w := newWorld(t, seed, seed%2 == 0)
@@ -81,7 +81,7 @@ func TestCrash_Pictures(t *testing.T) {
 				require.NoError(t, err, "write of record %d at %d", acked+1, c.off)
 				pictures++
 				if s.Last() > acked {
-					whole++
+					intact++
 				}
 				if s.Torn != nil {
 					require.Equal(t, acked+1, s.Torn.LSN)
@@ -114,10 +114,10 @@ func TestCrash_Pictures(t *testing.T) {
 		w.disk.during = nil
 		w.finish()
 	}
-	t.Logf("%d pictures, %d with the group in flight whole, %d with its header only, %d recovered and gone on", pictures, whole, torn, second)
+	t.Logf("%d pictures, %d with the group in flight whole, %d with its header only, %d recovered and gone on", pictures, intact, torn, second)
 	if !long.Repeats() {
 		assert.Greater(t, pictures, 1500*rounds)
-		assert.Greater(t, whole, 40*rounds)
+		assert.Greater(t, intact, 40*rounds)
 		assert.Greater(t, torn, 400*rounds)
 		assert.Greater(t, second, 5*rounds)
 	}

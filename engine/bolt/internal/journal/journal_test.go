@@ -98,10 +98,10 @@ func payload(g *Group) []byte {
 func TestGroup_Pieces(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	var g, whole Group
+	var g, intact Group
 	for range 500 {
 		g.Reset()
-		whole.Reset()
+		intact.Reset()
 		var want []byte
 		for range rng.IntN(6) {
 			piece := make([]byte, []int{rng.IntN(100), rng.IntN(3 * Align), firstPayload, laterPayload, Align}[rng.IntN(5)])
@@ -115,15 +115,15 @@ func TestGroup_Pieces(t *testing.T) {
 				g.Build(func(dst []byte) []byte { return append(dst, piece...) })
 			}
 		}
-		whole.Write(want)
+		intact.Write(want)
 		require.Equal(t, len(want), g.Len())
 		require.True(t, bytes.Equal(want, payload(&g)))
 		require.Equal(t, laid(len(want)), len(g.b))
 		require.Equal(t, len(want), payloadOf(len(g.b)))
 		ring := ring{Head: Head{Format: formatRing, Segment: 1 << 20, Segments: 2}}
 		ring.seal(g.b, 7, Align)
-		ring.seal(whole.b, 7, Align)
-		require.True(t, bytes.Equal(g.b, whole.b))
+		ring.seal(intact.b, 7, Align)
+		require.True(t, bytes.Equal(g.b, intact.b))
 	}
 }
 

@@ -24,23 +24,23 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	if !rg.aligned(r) {
 		return nil, fmt.Errorf("%w: it starts at offset %d, and the page size is %d", ErrMisaligned, rg.base, r.page())
 	}
-	newest := &s.whole[len(s.whole)-1]
+	latest := &s.intact[len(s.intact)-1]
 	var stamp [stampSize]byte
-	if err := readFull(f, stamp[:], newest.Offset); err != nil {
+	if err := readFull(f, stamp[:], latest.Offset); err != nil {
 		return nil, err
 	}
 	rg.lap = binary.BigEndian.Uint64(stamp[8:]) / uint64(rg.Segments*rg.Segment/Align)
 	j := newJournal(f, rg, s.checkpointed)
-	at := newest.Offset - rg.base
-	j.segment, j.fill = at/rg.Segment, at%rg.Segment+rg.span(newest.Length)
-	for i := range s.whole {
-		if j.note(s.whole[i].Place); (s.whole[i].Offset-rg.base)/rg.Segment != j.segment {
-			j.sealed = s.whole[i].LSN
+	at := latest.Offset - rg.base
+	j.segment, j.fill = at/rg.Segment, at%rg.Segment+rg.span(latest.Length)
+	for i := range s.intact {
+		if j.note(s.intact[i].Place); (s.intact[i].Offset-rg.base)/rg.Segment != j.segment {
+			j.sealed = s.intact[i].LSN
 		}
 	}
-	j.last = newest.LSN - 1
+	j.last = latest.LSN - 1
 	var g Group
-	if _, err := g.Write(newest.Payload); err != nil {
+	if _, err := g.Write(latest.Payload); err != nil {
 		return nil, err
 	}
 	_, err := j.Append(&g)
@@ -57,18 +57,18 @@ func (s *Scanned) NextSalt() Salt {
 // CanResume reports whether Resume can continue the ring. The ring must have records that are not
 // checkpointed, all with the same salt, and space to append the latest one again.
 func (s *Scanned) CanResume() bool {
-	r, n := &s.ring, len(s.whole)
+	r, n := &s.ring, len(s.intact)
 	if n == 0 || !r.Writable() || r.until > s.checkpointed && r.older != r.seed {
 		return false
 	}
-	newest := s.whole[n-1]
-	at, need := newest.Offset-r.base, r.span(newest.Length)
+	latest := s.intact[n-1]
+	at, need := latest.Offset-r.base, r.span(latest.Length)
 	if at%r.Segment+2*need <= r.Segment {
 		return true
 	}
 	next := (at/r.Segment + 1) % r.Segments
-	for i := range s.whole {
-		if (s.whole[i].Offset-r.base)/r.Segment == next {
+	for i := range s.intact {
+		if (s.intact[i].Offset-r.base)/r.Segment == next {
 			return false
 		}
 	}

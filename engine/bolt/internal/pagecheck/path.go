@@ -47,7 +47,7 @@ func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
 			return l, err
 		}
 		if h.flags != flagBranch {
-			return l, errors.Join(p.beside(level, -1), p.beside(level, 1))
+			return l, errors.Join(p.neighbor(level, -1), p.neighbor(level, 1))
 		}
 		i := sort.Search(h.count-1, func(i int) bool { return bytes.Compare(branchKey(b, i+1), key) > 0 })
 		p.steps[level] = branchStep{b, l, i}
@@ -56,8 +56,8 @@ func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
 	return l, damaged(l.ID, "nested below %d other pages", deepest)
 }
 
-// beside checks the leaf before (by is -1) or after (by is 1) the key's leaf, which is at level.
-func (p *Prover) beside(level, by int) error {
+// neighbor checks the leaf before (by is -1) or after (by is 1) the key's leaf, which is at level.
+func (p *Prover) neighbor(level, by int) error {
 	for above := level - 1; above >= 0; above-- {
 		step := &p.steps[above]
 		if h, i := readHeader(step.page), step.i+by; i >= 0 && i < h.count {
