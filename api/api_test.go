@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	next    = "next.txt"   // what is not released yet
-	except  = "except.txt" // what was released and does not hold any more, each with its reason
+	next    = "next.txt"   // additions that are not released yet
+	except  = "except.txt" // released lines that no longer apply, each with its reason
 	command = "SAVEPOINT_UPDATE=1 go test ./api"
 )
 
-// TestPromises compares what programs can use of the root module with the lists.
+// TestPromises compares the public API of the root module with the lists.
 func TestPromises(t *testing.T) {
 	goNames := names(t, "..")
 	hold(t, "", slices.Concat(goNames, errorRelations(t, goNames), product(t)))
 }
 
-// TestPromises_Modules does so with the other modules that are published. Their dependencies have
-// to be compiled for it.
+// TestPromises_Modules does the same for the other published modules, which requires compiling
+// their dependencies.
 func TestPromises_Modules(t *testing.T) {
 	if os.Getenv("SAVEPOINT_UPDATE") == "" && long.N(t, 0, 100) == 0 {
 		t.Skipf("long only: it compiles what the other modules depend on (%s is not set)", long.Variable)
@@ -38,15 +38,15 @@ func TestPromises_Modules(t *testing.T) {
 	}
 }
 
-// published returns the folders of the modules besides the root that the Makefile publishes.
+// published returns the directories of the modules, other than the root, that the Makefile
+// publishes.
 func published(t *testing.T) []string {
 	m := regexp.MustCompile(`(?m)^PUBLISHED \?= \. (.+)$`).FindStringSubmatch(read(t, "../Makefile"))
 	require.NotNil(t, m, "the Makefile has no list PUBLISHED that begins with the root")
 	return strings.Fields(m[1])
 }
 
-// hold compares what a module has with what the lists say of it, and brings next.txt up to date if
-// the caller asks for it.
+// hold compares a module's API with the lists, and updates next.txt if requested.
 func hold(t *testing.T, dir string, have []string) {
 	t.Helper()
 	if dir != "protobuf" { // It is imported for its side effect, and exports nothing.
@@ -55,7 +55,7 @@ func hold(t *testing.T, dir string, have []string) {
 	all := lists(t)
 	excepted := all[except]
 	delete(all, except)
-	promised := map[string]string{} // line: its list
+	promised := map[string]string{} // maps each line to its list
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		for _, line := range all[name] {
 			if moduleOf(t, line) == dir {
@@ -86,7 +86,8 @@ func hold(t *testing.T, dir string, have []string) {
 	}
 }
 
-// compare returns the promised lines that are not there, and those that no list has.
+// compare returns the promised lines that are missing from have, and the lines of have that are in
+// no list.
 func compare(promised map[string]string, have []string) (broken, unlisted []string) {
 	for _, line := range slices.Sorted(maps.Keys(promised)) {
 		if !slices.Contains(have, line) {
@@ -103,7 +104,7 @@ func compare(promised map[string]string, have []string) (broken, unlisted []stri
 
 var subject = regexp.MustCompile(`^\S+: (?:type|method \S+|\w+) [\w.-]+`)
 
-// similar returns what is there of the same name, for a message.
+// similar returns the lines that declare the same name as line, for use in a failure message.
 func similar(line string, lines []string) (text string) {
 	name := subject.FindString(line)
 	for _, l := range lines {
@@ -114,8 +115,8 @@ func similar(line string, lines []string) (text string) {
 	return text
 }
 
-// update writes next.txt: what it had of other modules, and what the released lists do not have of
-// this one.
+// update rewrites next.txt. It keeps the lines of other modules, and adds the lines of this module
+// that are in no released list.
 func update(t *testing.T, dir string, have, listed []string, promised map[string]string) {
 	var lines []string
 	for _, line := range listed {
@@ -132,7 +133,7 @@ func update(t *testing.T, dir string, have, listed []string, promised map[string
 	require.NoError(t, os.WriteFile(next, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
 }
 
-// lists reads the lists of this folder. An exception without a reason above it is an error.
+// lists reads the lists in this directory. An exception without a reason above it is an error.
 func lists(t *testing.T) map[string][]string {
 	files, err := filepath.Glob("*.txt")
 	require.NoError(t, err)
@@ -155,7 +156,7 @@ func lists(t *testing.T) map[string][]string {
 	return all
 }
 
-// moduleOf returns the folder of the module that a line is about, "" for the root.
+// moduleOf returns the directory of the module that a line belongs to, or "" for the root.
 func moduleOf(t *testing.T, line string) string {
 	where, _, _ := strings.Cut(line, ":")
 	of := ""

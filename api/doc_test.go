@@ -1,45 +1,44 @@
-// Package api_test holds the product against the lists in this folder. A program that was written
-// for a release goes on compiling and working with every later one; the lists say what it may use,
-// a line for each thing:
+// Package api_test checks the public API against the lists in this directory. An application
+// written for one release keeps compiling and working with every later release. The lists specify
+// what it may use, one feature per line:
 //
-//	0.2.0.txt    what that release added, one file for each release; these files never change
-//	next.txt     what came since and is not released: it may still change
-//	except.txt   lines of a release that do not hold any more, each below a comment with the reason
+//	0.2.0.txt    what that release added; there is one file per release, and it never changes
+//	next.txt     unreleased additions, which may still change
+//	except.txt   released lines that no longer apply, each below a comment with the reason
 //
-// go test ./api makes the same lists from the compiler's export data and from the product itself,
-// and compares them. The modules besides the root are compared too with SAVEPOINT_LONG set, as in
-// make check.
+// go test ./api generates the same lists from the compiler's export data and by running the library
+// and its commands, and compares them. Modules other than the root are also compared if
+// SAVEPOINT_LONG is set, as it is in make check.
 //
-//   - If something is gone or changed, put it back as it was, beside what is new, and mark it as
-//     deprecated. An exception is for a result that was wrong, or a default that keeps its effect
-//     only with another value.
-//   - If something is new, SAVEPOINT_UPDATE=1 go test ./api writes it into next.txt. Look at the
-//     lines: after a release they stay.
-//   - At a release, rename next.txt to the version, start an empty one, and set libraryVersion in
-//     the root package to the version. After the release, set it to the next version followed by
-//     "-dev".
+//   - If something was removed or changed, restore it next to its replacement and mark it as
+//     deprecated. Add an exception only for a result that was wrong, or for a default that needs a
+//     different value to keep its effect.
+//   - If something is new, SAVEPOINT_UPDATE=1 go test ./api adds it to next.txt. Review the new
+//     lines, because they are permanent once released.
+//   - For a release, rename next.txt after the version, create an empty next.txt, and set
+//     libraryVersion in the root package to the version. After the release, set it to the next
+//     version followed by "-dev".
 //
 // # Promised
 //
-//   - Each exported name of the public packages, with its type. Names of parameters do not count;
-//     type parameters do.
-//   - An exported interface stays as it is, because programs implement it: what an implementation
-//     may have besides is an interface of its own, such as engine.Feeder. Only interfaces with
-//     methods that are not exported may grow.
-//   - A type whose values can be compared with == stays so. A new field must not be a slice, a map
-//     or a function there.
-//   - Values of constants, and tags of fields.
-//   - Which errors match which others with errors.Is.
-//   - Options with their defaults, presets, settings in files and in the environment; verbs,
-//     arguments and flags of the commands; metrics with their labels; the addresses of packages
-//     monitor and inspect.
+//   - Every exported name of the public packages, with its type. This includes type parameters, but
+//     not parameter names.
+//   - Exported interfaces do not change, because applications implement them. Optional methods go
+//     into a separate interface, such as engine.Feeder. Only interfaces with unexported methods may
+//     grow.
+//   - A comparable type stays comparable, so it must not gain a slice, map or function field.
+//   - The values of constants, and struct tags.
+//   - Which errors match each other under errors.Is.
+//   - Options and their defaults, presets, and settings in files and in the environment; commands
+//     with their arguments and flags; metrics and their labels; the routes of packages monitor and
+//     inspect.
 //
 // # Not promised
 //
-//   - Literals of structs without the names of fields, and conversions between structs: a struct
-//     may get fields.
-//   - That a program's own type can embed one of ours without a clash of names: types may get
-//     methods.
-//   - Texts for people: errors, logs, help, and what the commands print without -json.
-//   - Packages in internal, examples and tests, and the module bench.
+//   - Unkeyed struct literals and conversions between struct types, because a struct may gain
+//     fields.
+//   - That an application's type can embed one of ours without a name conflict, because types may
+//     gain methods.
+//   - Human-readable text: error messages, logs, help, and command output without -json.
+//   - The packages in internal, examples and tests, and the bench module.
 package api_test

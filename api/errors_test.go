@@ -25,7 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// sentinels are the errors that programs compare with, by their names.
+// sentinels maps names to the errors that applications test for with errors.Is.
 var sentinels = map[string]error{
 	"savepoint.ErrLocked":      savepoint.ErrLocked,
 	"savepoint.ErrForeign":     savepoint.ErrForeign,
@@ -91,7 +91,7 @@ var sentinels = map[string]error{
 	"savepoint/savepointtest.ErrInjected": savepointtest.ErrInjected,
 }
 
-// typed are errors that programs take apart.
+// typed lists the error types that applications inspect with errors.As.
 var typed = map[string]error{
 	"savepoint.ConflictError":         &savepoint.ConflictError{},
 	"savepoint.CorruptError":          &savepoint.CorruptError{},
@@ -111,7 +111,7 @@ var typed = map[string]error{
 	"savepoint/engine.Damage":         &engine.Damage{},
 }
 
-// foreign are errors of the standard library that programs may compare with.
+// foreign lists the standard library errors that applications may test for.
 var foreign = map[string]error{
 	"io/fs.ErrNotExist": fs.ErrNotExist, "io/fs.ErrExist": fs.ErrExist, "io/fs.ErrClosed": fs.ErrClosed, "io/fs.ErrPermission": fs.ErrPermission,
 	"errors.ErrUnsupported": errors.ErrUnsupported, "context.Canceled": context.Canceled, "context.DeadlineExceeded": context.DeadlineExceeded,
@@ -122,8 +122,9 @@ var (
 	typedLine    = regexp.MustCompile(`^(\S+): method \(\*?(\w+)\) Error\(\) string$`)
 )
 
-// errorRelations lists which errors match which others, as errors.Is has it: a program that handles
-// one of them relies on it. The names that packages export say whether an error is missing here.
+// errorRelations lists which errors match each other under errors.Is, because error handling in
+// applications relies on that. It uses the exported names to detect errors that are missing from
+// the tables above.
 func errorRelations(t *testing.T, names []string) (lines []string) {
 	for _, line := range names {
 		if m := sentinelLine.FindStringSubmatch(line); m != nil {
@@ -147,8 +148,8 @@ func errorRelations(t *testing.T, names []string) (lines []string) {
 	return lines
 }
 
-// TestErrors_NoRefusals lets a callback return each error of the library with words around it:
-// ErrRefused and ErrIllegal are refusals, and no other.
+// TestErrors_NoRefusals returns each of the library's errors, wrapped, from a callback. Only
+// ErrRefused and ErrIllegal count as refusals.
 func TestErrors_NoRefusals(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
@@ -156,7 +157,7 @@ func TestErrors_NoRefusals(t *testing.T) {
 	require.NoError(t, err)
 	for name, why := range sentinels {
 		if !strings.HasPrefix(name, "savepoint.") {
-			continue // programs get these inside of others
+			continue // applications only see these wrapped in other errors
 		}
 		_, err := s.Update(t.Context(), "g", func(*savepoint.Machine[savepoint.Doc]) error { return fmt.Errorf("no: %w", why) })
 		refusal := errors.Is(why, savepoint.ErrRefused) || errors.Is(why, savepoint.ErrIllegal)

@@ -20,7 +20,7 @@ import (
 
 const module = "github.com/liap-tui/savepoint"
 
-// names lists what the public packages of the module in a directory export, as the compiler has it.
+// names lists the exports of the public packages of the module in dir, according to the compiler.
 func names(t *testing.T, dir string) (lines []string) {
 	t.Helper()
 	list := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Export,Name,Module", "./...")
@@ -32,7 +32,7 @@ func names(t *testing.T, dir string) (lines []string) {
 	root, err := filepath.Abs(dir)
 	require.NoError(t, err)
 
-	exports := map[string]string{} // import path: file
+	exports := map[string]string{} // maps import paths to export data files
 	var public []string
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
 		var p struct {
@@ -61,20 +61,19 @@ func names(t *testing.T, dir string) (lines []string) {
 	return l.lines
 }
 
-// isPublic reports whether programs may use a package. The examples and the tests are none for
-// them.
+// isPublic reports whether applications may import a package. Examples and tests are not public.
 func isPublic(path string) bool {
 	rest, ours := strings.CutPrefix(path, module)
 	parts := strings.Split(rest, "/")
 	return ours && !slices.Contains(parts, "internal") && (len(parts) < 2 || parts[1] != "examples" && parts[1] != "tests")
 }
 
-// lister writes down what programs can use of packages, one line for each thing. The names of
-// parameters do not count, and an alias is the type that it names.
+// A lister lists the public API of packages, one feature per line. It ignores parameter names, and
+// treats an alias as the type that it denotes.
 type lister struct {
 	lines  []string
-	hidden map[types.Object]string // types that programs cannot name, or only by an alias: how they are written
-	queue  []*types.Named          // the hidden ones without an alias, whose members are not written yet
+	hidden map[types.Object]string // the spelling of types that applications cannot name, or can name only by an alias
+	queue  []*types.Named          // hidden types without an alias whose members are not listed yet
 }
 
 func (l *lister) names(packages []*types.Package) {
@@ -102,7 +101,7 @@ func (l *lister) names(packages []*types.Package) {
 	l.lines = slices.Compact(l.lines)
 }
 
-// aliased returns the type that an alias names, or nil if o is none.
+// aliased returns the type that the alias o denotes, or nil if o is not an alias.
 func aliased(o types.Object) *types.Named {
 	if t, ok := o.(*types.TypeName); ok && t.IsAlias() {
 		named, _ := types.Unalias(t.Type()).(*types.Named)
@@ -111,12 +110,12 @@ func aliased(o types.Object) *types.Named {
 	return nil
 }
 
-// reachable reports whether programs can name a type where it is declared.
+// reachable reports whether applications can name a type in the package that declares it.
 func reachable(o types.Object) bool {
 	return o.Pkg() == nil || o.Exported() && !slices.Contains(strings.Split(o.Pkg().Path(), "/"), "internal")
 }
 
-// place returns the path of a package, short if it is ours.
+// place returns the path of a package, abbreviated if the package is ours.
 func place(p *types.Package) string {
 	if rest, ours := strings.CutPrefix(p.Path(), module); ours {
 		return "savepoint" + rest
@@ -146,8 +145,8 @@ func (l *lister) object(o types.Object) {
 	}
 }
 
-// members writes down a type. Its name is empty if programs cannot write it: then only what it has
-// counts.
+// members lists a type. The name is empty if applications cannot refer to the type, in which case
+// only its members matter.
 func (l *lister) members(in, name string, t *types.Named) {
 	line := func(format string, args ...any) {
 		if name != "" || !strings.HasPrefix(format, "type ") {
@@ -181,8 +180,7 @@ func (l *lister) members(in, name string, t *types.Named) {
 	}
 }
 
-// fields writes down the exported fields, those of an embedded struct that is not exported among
-// them.
+// fields lists the exported fields, including those promoted from an unexported embedded struct.
 func (l *lister) fields(line func(string, ...any), name string, s *types.Struct) {
 	for i := range s.NumFields() {
 		f, tag := s.Field(i), ""
@@ -200,7 +198,7 @@ func (l *lister) fields(line func(string, ...any), name string, s *types.Struct)
 	}
 }
 
-// text returns a type as programs see it.
+// text formats a type as applications see it.
 func (l *lister) text(t types.Type) string {
 	switch t := types.Unalias(t).(type) {
 	case *types.Basic:
@@ -249,8 +247,8 @@ func (l *lister) text(t types.Type) string {
 	panic(fmt.Sprintf("a type that the lister does not know: %T", t))
 }
 
-// methods returns an interface with everything that a program has to implement, also what it
-// embeds.
+// methods formats an interface with all the methods that an application must implement, including
+// embedded ones.
 func (l *lister) methods(t *types.Interface) string {
 	if t.Empty() {
 		return "any"
@@ -275,7 +273,8 @@ func (l *lister) methods(t *types.Interface) string {
 	return "interface{" + strings.Join(slices.Compact(parts), "; ") + "}"
 }
 
-// named returns the name of a type. What a hidden one has counts too, because programs can use it.
+// named returns the name of a type. The members of a hidden type are listed too, because
+// applications can use them.
 func (l *lister) named(o *types.TypeName, t *types.Named) string {
 	if o.Pkg() == nil {
 		return o.Name()

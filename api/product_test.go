@@ -23,8 +23,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// product lists what is no Go name, and what users, scripts, dashboards and files of settings rely
-// on. The product itself is asked.
+// product lists the features other than Go names that users, scripts, dashboards and settings files
+// rely on. It finds them by running the library and its commands.
 func product(t *testing.T) []string {
 	lines := slices.Concat(options(t), settings(t), verbs(t), metricNames(t), health(t), pages(t))
 	slices.Sort(lines)
@@ -63,8 +63,8 @@ func quoted(t *testing.T, err error) (words []string) {
 	return words
 }
 
-// settings lists the keys of a file of settings, as the error of one that is not known has them,
-// and the variables of the environment.
+// settings lists the environment variables and the keys of a settings file. It takes the keys from
+// the error for an unknown key.
 func settings(t *testing.T) (lines []string) {
 	file := filepath.Join(t.TempDir(), "savepoint.json")
 	require.NoError(t, os.WriteFile(file, []byte(`{"?????????????????????????": 1}`), 0o600))
@@ -86,8 +86,8 @@ var (
 	initial  = regexp.MustCompile(`\(default (.+)\)$`)
 )
 
-// verbs lists the verbs of the command savepoint, their arguments and their flags, as its help has
-// them, and those of savepoint-copy.
+// verbs lists the commands of savepoint with their arguments and flags, as shown in the help, and
+// does the same for savepoint-copy.
 func verbs(t *testing.T) (lines []string) {
 	run := func(args []string, o ...cli.Option) string {
 		var out, errors strings.Builder
@@ -105,8 +105,8 @@ func verbs(t *testing.T) (lines []string) {
 	return append(lines, usage(t, "savepoint-copy", run([]string{"-help"}, cli.Copies("", nil), cli.Name("savepoint-copy")))...)
 }
 
-// usage lists the arguments and the flags in the help of a command. The names of their values do
-// not count.
+// usage lists the arguments and flags in the help of a command. It ignores the placeholders for
+// their values.
 func usage(t *testing.T, name, help string) (lines []string) {
 	first, _, _ := strings.Cut(help, "\n")
 	args, ok := strings.CutPrefix(first, "usage: "+name)
@@ -151,7 +151,7 @@ func memory(t *testing.T) *savepoint.DB {
 	return db
 }
 
-// judged is a database in a certain health.
+// judged is a database with a fixed health status.
 type judged struct {
 	monitor.Database
 	health report.Health
@@ -159,7 +159,7 @@ type judged struct {
 
 func (j judged) Health() report.Health { return j.health }
 
-// health lists the responses of the address for load balancers.
+// health lists the responses of the health endpoint for load balancers.
 func health(t *testing.T) (lines []string) {
 	db := memory(t)
 	for _, status := range []report.HealthStatus{report.Good, report.Degraded, report.Failing} {
@@ -192,7 +192,7 @@ func fields(above string, v any) (names []string) {
 	return names
 }
 
-// pages lists the addresses of package inspect, as its answer to a wrong one has them.
+// pages lists the routes of package inspect, which it takes from the response to an unknown route.
 func pages(t *testing.T) (lines []string) {
 	w := httptest.NewRecorder()
 	all := inspect.Options{Allow: func(*http.Request) bool { return true }}

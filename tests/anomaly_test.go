@@ -42,7 +42,7 @@ func TestAnomalies(t *testing.T) {
 			}
 		}
 		round := []string{"turn", "scoring", "waiting"}
-		for range 4 { // each change every third time: 4 among the last 10
+		for range 4 { // each transition is every third one, so it occurs 4 times in the last 10
 			move("rounds", round...)
 		}
 		assert.Equal(t, []string{"rounds loop waiting -> turn 4 10"}, told(), "more than three times among the last ten")
@@ -96,15 +96,15 @@ func TestAnomalies(t *testing.T) {
 	})
 }
 
-// Below a limit nothing is reported; limits that make no sense are refused. Only the machines that
-// were written to last are remembered.
+// Nothing is reported below a limit, and invalid limits are rejected. Only the most recently
+// written machines are tracked.
 func TestAnomalies_Limits(t *testing.T) {
 	rounds := func(o anomaly.Options, ids ...string) []anomaly.Anomaly {
 		w, err := anomaly.New(o)
 		require.NoError(t, err)
 		db := open(t, savepoint.Memory, &savepoint.Options{Hooks: []savepoint.Hooks{w.Hooks()}})
 		s := register(t, db)
-		for range 8 { // in every nine changes each is there three times
+		for range 8 { // each transition occurs three times in any nine
 			for _, to := range []string{"turn", "scoring", "waiting"} {
 				for _, id := range ids {
 					_, err := s.Append(t.Context(), id, moved{To: to})
@@ -124,7 +124,7 @@ func TestAnomalies_Limits(t *testing.T) {
 	}
 }
 
-// listing is a log handler that asks the watcher.
+// listing is a log handler that queries the watcher.
 type listing struct {
 	slog.Handler
 	w **anomaly.Watcher
@@ -133,7 +133,7 @@ type listing struct {
 
 func (l listing) Handle(context.Context, slog.Record) error { *l.n += len((*l.w).List()); return nil }
 
-// TestAnomalies_LoggerAsks: the logger of a watcher may use the watcher.
+// TestAnomalies_LoggerAsks checks that a watcher's logger may call the watcher.
 func TestAnomalies_LoggerAsks(t *testing.T) {
 	var w *anomaly.Watcher
 	n := 0

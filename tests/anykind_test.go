@@ -26,8 +26,8 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// TestAnyKind reads machines through the DB as through their Store, and again when nobody has
-// registered the kind.
+// TestAnyKind checks that reading through the DB gives the same results as reading through the
+// Store, even if the kind is not registered.
 func TestAnyKind(t *testing.T) {
 	t.Parallel()
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "any.db")
@@ -84,9 +84,9 @@ func TestAnyKind(t *testing.T) {
 	check(db)
 }
 
-// TestStates_NotRegistered compares the states that a program without the kind is shown with those
-// that its own program has: each is one of them, and the first is the newest that is stored up to
-// the point.
+// TestStates_NotRegistered compares the states that an application sees without the kind with those
+// that it sees with the kind. Each must be a real state, and the first must be the latest one
+// stored at or before the point.
 func TestStates_NotRegistered(t *testing.T) {
 	t.Parallel()
 	hidden := savepoint.Options{Encryption: encryption.File(keyFile(t, 1)), HideIDs: true}
@@ -110,7 +110,7 @@ func showsStored(t *testing.T, strategy savepoint.Strategy, o savepoint.Options)
 	_, err = s.Mark(ctx, "a", 22, errors.New("wrong"))
 	require.NoError(t, err)
 	write(t, s, "a", 26, 34)
-	stored := []uint64{0, 10, 20, 24, 25, 30} // by policy, by Save, and the mark after that
+	stored := []uint64{0, 10, 20, 24, 25, 30} // stored by the policy, by Save, and by the Mark that follows it
 	if strategy == savepoint.SnapshotOnly {
 		stored = []uint64{}
 		for seq := range uint64(34) {
@@ -169,8 +169,8 @@ func showsStored(t *testing.T, strategy savepoint.Strategy, o savepoint.Options)
 	}
 }
 
-// TestStates_AsAt compares the heads of States with those of At, in a game that two versions of its
-// kind have played: phases are renamed, and a note is dropped.
+// TestStates_AsAt compares the heads returned by States and At for a game that was played under two
+// versions of its kind. The migration renames phases and drops the note event.
 func TestStates_AsAt(t *testing.T) {
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
 		there := somewhere(t)
@@ -184,13 +184,13 @@ func TestStates_AsAt(t *testing.T) {
 				require.Equal(t, at(t, s, seq).Head, got.Head, "%s: at %d", st, seq)
 				seq++
 			}
-			assert.EqualValues(t, 8, seq) // five moves, a note and a migration, and the state before them
+			assert.EqualValues(t, 8, seq) // five moves, a note, a migration, and the initial state
 		})
 	}
 }
 
-// TestStates_CompactedMeanwhile removes records while the states after them are read: no state is
-// made without them.
+// TestStates_CompactedMeanwhile removes records while the states after them are being read. No
+// state may be built without them.
 func TestStates_CompactedMeanwhile(t *testing.T) {
 	db, s := reopen(t, savepoint.Memory, ledgerKind(10), nil)
 	write(t, s, "a", 1, 20)
@@ -208,8 +208,8 @@ func TestStates_CompactedMeanwhile(t *testing.T) {
 	says(t, last, savepoint.ErrCompacted)
 }
 
-// TestStates_OverSocket compares what a program without the kind reads of a running server with
-// what the server itself has.
+// TestStates_OverSocket compares what a client without the kind reads from a running server with
+// what the server itself reads.
 func TestStates_OverSocket(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS == "windows" {
@@ -256,7 +256,7 @@ type picked struct{ Card string }
 
 func (e picked) Apply(h *hand, _ savepoint.Meta) error { *h = append(*h, e.Card); return nil }
 
-// TestStates_NoFields reads a state that has no fields of its own, as a Doc has it.
+// TestStates_NoFields reads a state that has no struct fields, such as a Doc.
 func TestStates_NoFields(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s, err := savepoint.Register(db, savepoint.Kind[hand]{Name: "hand", Events: savepoint.Events[hand]{"picked": picked{}}})
@@ -269,7 +269,7 @@ func TestStates_NoFields(t *testing.T) {
 	}
 }
 
-// loadedBytes is an engine that notes how many bytes one Load has delivered at most.
+// loadedBytes is an engine that records the largest number of bytes returned by one Load.
 type loadedBytes struct {
 	engine.Engine
 	most int
@@ -285,8 +285,8 @@ func (e *loadedBytes) Load(ctx context.Context, key string, r engine.LoadRange, 
 	return head, err
 }
 
-// TestEvents_Pages reads a log of small and large records in both directions: each once, and never
-// much of it at a time.
+// TestEvents_Pages reads a log of small and large records in both directions. Each record must
+// appear once, and only a small part of the log may be loaded at a time.
 func TestEvents_Pages(t *testing.T) {
 	t.Parallel()
 	e := &loadedBytes{Engine: memory.New()}

@@ -24,7 +24,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// chapterFiles are the files below an archive's directory.
+// chapterFiles returns the files under an archive's directory.
 func chapterFiles(t *testing.T, dir string) (files []string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
@@ -36,7 +36,7 @@ func chapterFiles(t *testing.T, dir string) (files []string) {
 	return files
 }
 
-// What a compaction gave to an archive comes back with Unarchive, record by record.
+// Unarchive restores every record that a compaction has archived.
 func TestArchiveDir_ChaptersComeBack(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "to", "archive")
@@ -62,7 +62,7 @@ func TestArchiveDir_ChaptersComeBack(t *testing.T) {
 			}
 		}
 		assert.Len(t, chapterFiles(t, dir), 16)
-		note(t, s, "g", 1) // it goes on meanwhile
+		note(t, s, "g", 1) // the game continues in the meantime
 		for i, id := range ids {
 			assert.Zero(t, recordsOf(t, s, id)-map[string]int{"g": 1}[id])
 			rep, err := s.Unarchive(ctx, id)
@@ -116,7 +116,7 @@ func TestArchiveDir_Damage(t *testing.T) {
 			for what, b := range bad {
 				require.NoError(t, os.WriteFile(name, b, 0o666))
 				_, err := s.Unarchive(ctx, "g")
-				if err == nil && what == "flipped" && bytes.Equal(unpack(flipped), unpack(good)) { // a bit of gzip that nobody reads
+				if err == nil && what == "flipped" && bytes.Equal(unpack(flipped), unpack(good)) { // the flipped bit is in an unused part of the gzip format
 					_, err = s.Compact(ctx, "g", savepoint.AtSeq(5))
 					require.NoError(t, err)
 					continue
@@ -139,7 +139,7 @@ func TestArchiveDir_Damage(t *testing.T) {
 		_, err = s.Unarchive(ctx, "g")
 		require.ErrorIs(t, err, savepoint.ErrNotFound)
 		require.NoError(t, os.RemoveAll(filepath.Dir(filepath.Dir(name))))
-		require.NoError(t, os.WriteFile(filepath.Dir(filepath.Dir(name)), nil, 0o666)) // in its way
+		require.NoError(t, os.WriteFile(filepath.Dir(filepath.Dir(name)), nil, 0o666)) // a file blocks the directory
 		rep, err := s.Compact(ctx, "g", savepoint.AtSeq(6))
 		require.ErrorContains(t, err, "nothing is removed")
 		assert.Zero(t, rep.Records)
@@ -174,7 +174,7 @@ func digestAt(t *testing.T, s *savepoint.Store[table], id string, seq uint64) st
 	return ""
 }
 
-// A chapter that is whole in itself and not what the machine went through.
+// Unarchive rejects a chapter that is intact but does not match the machine's history.
 func TestUnarchive_ProvesTheRecords(t *testing.T) {
 	a := newShelf()
 	onEachKind(t, savepoint.Options{Archive: a}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
@@ -229,7 +229,7 @@ func pack(t *testing.T, text string) []byte {
 	return []byte(b.String())
 }
 
-// What comes back from the archive has its place in the feed again.
+// Unarchived records return to their positions in the feed.
 func TestUnarchive_Feed(t *testing.T) {
 	onEachKind(t, savepoint.Options{Archive: newShelf()}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
 		ctx := t.Context()
@@ -263,8 +263,8 @@ func TestUnarchive_Feed(t *testing.T) {
 	})
 }
 
-// The recorded games, cut at a third and at the end, and put back: every state
-// is the one that was there.
+// The recorded games are compacted at a third of their length and at the end, and then unarchived.
+// Every state must be unchanged.
 func TestUnarchive_RecordedGames(t *testing.T) {
 	t.Parallel()
 	lines := recordedLines(t)
@@ -323,8 +323,8 @@ func TestUnarchive_RecordedGames(t *testing.T) {
 	t.Logf("%d records of %d bytes, %d in the archive", gone, bytes, packed)
 }
 
-// TestLimits_Items uses an engine that takes few items in a step: a write with more is refused and
-// changes nothing, and a long log is archived and put back in segments that fit.
+// TestLimits_Items uses an engine that allows few items per step. A write with more items is
+// rejected and changes nothing, and a long log is archived and restored in segments that fit.
 func TestLimits_Items(t *testing.T) {
 	e := memory.NewLimited(engine.Limits{AtomicAcross: true, MaxItems: 64})
 	db, s := openOn(t, e, savepoint.Options{Archive: newShelf()})

@@ -23,8 +23,8 @@ import (
 
 var everyStrategy = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned}
 
-// openLogged opens a database in memory. The function closes it and returns its warnings and
-// errors.
+// openLogged opens an in-memory database. The returned function closes it and returns the logged
+// warnings and errors.
 func openLogged(t *testing.T) (*savepoint.DB, func() string) {
 	var log bytes.Buffer
 	handler := slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})
@@ -35,7 +35,7 @@ func openLogged(t *testing.T) (*savepoint.DB, func() string) {
 	}
 }
 
-// A scoresheet cannot read its own text while it has no moves.
+// A scoresheet without moves cannot decode its own encoding.
 type scoresheet struct{ moves []string }
 
 var (
@@ -63,7 +63,7 @@ type match struct {
 
 func (s scoresheet) IsZero() bool { return len(s.moves) == 0 }
 
-// A notation begins a blank sheet, adds a move to it, or just ticks.
+// A notation starts a blank sheet, adds a move to it, or only ticks.
 type notation struct {
 	Begin bool
 	Move  string

@@ -15,10 +15,10 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// absent is an engine on a store that does not answer while it is away.
+// absent is an engine whose store can become unreachable.
 type absent struct {
 	*memory.Owned
-	away chan struct{} // nil, or closed when the store is back
+	away chan struct{} // nil, or closed when the store is reachable again
 }
 
 func (s *absent) wait() {
@@ -37,8 +37,8 @@ func (s *absent) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 	return s.Owned.Commit(ctx, steps, out)
 }
 
-// TestAway: Stats and Health do not wait for a store that does not answer, and say since when that
-// is so.
+// TestAway checks that Stats and Health do not wait for an unreachable store, and report since when
+// it has been unreachable.
 func TestAway(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		e := &absent{Owned: memory.New().Own()}
@@ -78,7 +78,8 @@ func TestAway(t *testing.T) {
 	})
 }
 
-// TestAway_Lost: a database that another process has taken over is failing from the same moment on.
+// TestAway_Lost checks that a database is reported as failing as soon as another process has taken
+// it over.
 func TestAway_Lost(t *testing.T) {
 	mine := memory.New().Own()
 	db, _ := openOn(t, mine, savepoint.Options{})

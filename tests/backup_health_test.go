@@ -194,7 +194,7 @@ func TestBackupHealth_TwoServers(t *testing.T) {
 	}
 }
 
-// A server does not take its own previous run for another server, and looks once a minute when
+// A server does not mistake its own previous run for another server, and checks once a minute when
 // idle.
 func TestBackupHealth_Alone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -211,8 +211,8 @@ func TestBackupHealth_Alone(t *testing.T) {
 	})
 }
 
-// The lease is uncertain from the first moment of a start without the store, and its holder does
-// not look for other servers.
+// If the store is unreachable at startup, the lease is uncertain from the start. The holder of a
+// lease does not look for other servers.
 func TestBackupHealth_Lease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, path := t.TempDir(), filepath.Join(t.TempDir(), "games.db")

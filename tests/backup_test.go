@@ -23,8 +23,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestBackup_OneMoment moves points between machines while backups are made. Each backup opens, has
-// what was acknowledged before, and no point is lost or doubled in it: it is of one moment.
+// TestBackup_OneMoment checks that a backup is consistent. It transfers points between machines
+// while backups run. Each backup must open and contain every write acknowledged before it began,
+// and no points may be lost or duplicated.
 func TestBackup_OneMoment(t *testing.T) {
 	t.Parallel()
 	db := open(t, engines["file"](t), nil)
@@ -83,8 +84,9 @@ func TestBackup_OneMoment(t *testing.T) {
 	all.Wait()
 }
 
-// TestBackup_Writer writes a backup to a writer, which is a file that opens; a writer that fails, a
-// ctx that ends and a database in memory are errors, and nothing is left beside the file.
+// TestBackup_Writer checks that a backup written to an io.Writer is a valid database file. A
+// failing writer, a canceled context and an in-memory database cause errors, and no temporary files
+// are left next to the database.
 func TestBackup_Writer(t *testing.T) {
 	path := engines["file"](t)
 	db := open(t, path, nil)
@@ -109,7 +111,7 @@ func TestBackup_Writer(t *testing.T) {
 	assert.Equal(t, load(t, s, "g").Value, load(t, r, "g").Value)
 
 	text := db.PositionText(load(t, s, "g").Pos)
-	begin(t, r, "other", 3) // the restored file goes its own way
+	begin(t, r, "other", 3) // the restored file diverges from the original
 	begin(t, s, "h", 3)
 	_, err = r.DB().ParsePosition(t.Context(), db.PositionText(db.Stats().Positions))
 	var history *savepoint.HistoryError
@@ -138,7 +140,7 @@ type failingWriter struct{}
 
 func (failingWriter) Write([]byte) (int, error) { return 0, errDisk }
 
-// TestBackup_Rate: a slow backup does not hold up writes, nor Close, which ends it.
+// TestBackup_Rate checks that a slow backup blocks neither writes nor Close, which cancels it.
 func TestBackup_Rate(t *testing.T) {
 	db := open(t, engines["file"](t), &savepoint.Options{BackupRate: 1})
 	s := register(t, db)
@@ -154,8 +156,8 @@ func TestBackup_Rate(t *testing.T) {
 	require.ErrorIs(t, <-done, savepoint.ErrClosed)
 }
 
-// TestBackup_MendsMachine damages all snapshots of a machine and one of its events. Only a recovery
-// on request asks the continuous backup, which has them.
+// TestBackup_MendsMachine corrupts all snapshots of a machine and one of its events. The continuous
+// backup has intact copies, but only an explicit recovery reads it.
 func TestBackup_MendsMachine(t *testing.T) {
 	t.Parallel()
 	k := ledgerKind(10)
@@ -186,12 +188,12 @@ func TestBackup_MendsMachine(t *testing.T) {
 	assert.Len(t, entries, 1, "the restored file is gone")
 }
 
-// partTarget is a target that does not store objects whose names have a text.
+// partTarget is a target that does not store objects whose names contain text.
 type partTarget struct {
 	backup.Target
 	text    string
 	refused atomic.Bool
-	held    sync.RWMutex // while it is locked, no Put goes on
+	held    sync.RWMutex // Put blocks while this is locked
 }
 
 func (r *partTarget) Put(ctx context.Context, name string, data []byte) error {
@@ -204,8 +206,8 @@ func (r *partTarget) Put(ctx context.Context, name string, data []byte) error {
 	return r.Target.Put(ctx, name, data)
 }
 
-// playBackedUp opens the file at path with a continuous backup, and appends events to machine "a"
-// after the first full copy: only the log has them.
+// playBackedUp opens the file at path with continuous backup, and appends events to machine "a"
+// after the first full backup, so that they are only in the backup's log.
 func playBackedUp(t *testing.T, path string, target backup.Target, from, to int, event func(int) booked) {
 	t.Helper()
 	db, s := reopen(t, path, ledgerKind(10), &savepoint.Options{Backup: backup.Options{Target: target}})
@@ -219,9 +221,9 @@ func playBackedUp(t *testing.T, path string, target backup.Target, from, to int,
 	require.NoError(t, db.Close())
 }
 
-// TestBackup_MendsAtEachStage: a recovery finds the records of its own history, however little the
-// present opening has stored, whether or not that continues the log, and beside the history of a
-// copy.
+// TestBackup_MendsAtEachStage checks that a recovery finds the records of its own history in the
+// backup. That must hold however little the current run has uploaded, whether or not it continues
+// the backup's log, and even if the backup also contains the history of a copy.
 func TestBackup_MendsAtEachStage(t *testing.T) {
 	t.Parallel()
 	stages := map[string]string{"nothing": "generations/", "start": "/log/", "log": "/copies/", "all": "none", "no write": "none"}
@@ -238,14 +240,14 @@ func TestBackup_MendsAtEachStage(t *testing.T) {
 				if strings.Contains(before, "copy") {
 					playBackedUp(t, other, target, 13, 35, func(i int) booked { return entry(100 + i) })
 				}
-				spoil(t, path, "events", "a", 15) // a write of another program: the next opening does not continue the log
+				spoil(t, path, "events", "a", 15) // this is an external write, so the next Open does not continue the log
 				spoil(t, path, "snapshots", "a", 10, 20)
 				if strings.Contains(before, "continued") {
-					playBackedUp(t, path, target, 1, 0, nil) // its full copy has the damage
+					playBackedUp(t, path, target, 1, 0, nil) // its full backup contains the corruption
 				}
 
 				slow := &partTarget{Target: target, text: refused}
-				slow.held.Lock() // so that the write is stored with the start, and not a pause later
+				slow.held.Lock() // so that the write is in the first upload instead of the one after a pause
 				db, s := reopen(t, path, k, &savepoint.Options{Backup: backup.Options{Target: slow}})
 				defer db.Close() // it returns ErrBehind
 				if stage != "no write" {

@@ -15,16 +15,16 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 )
 
-// processorTime is what the process has used so far, in user and in system mode.
+// processorTime returns the user and system CPU time that the process has used so far.
 func processorTime(tb testing.TB) time.Duration {
 	var u syscall.Rusage
 	require.NoError(tb, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkGo is the processor time of an event that one goroutine appends without
-// waiting, to 2,000 machines in memory; the committer and the engine are part of it.
-// With TMPDIR in memory the disk has no part in it.
+// BenchmarkGo measures the CPU time per event when one goroutine appends to 2,000 cached machines
+// without waiting. The time includes the committer and the engine. To exclude the disk, put TMPDIR
+// on a memory file system.
 func BenchmarkGo(b *testing.B) { benchmarkGo(b, nil, false) }
 
 // BenchmarkGoRef is BenchmarkGo with a Ref for each machine.
@@ -62,8 +62,8 @@ func benchmarkGo(b *testing.B, o *savepoint.Options, byRef bool) {
 	b.ReportMetric(float64(processorTime(b)-start)/float64(b.N), "cpu-ns/event")
 }
 
-// BenchmarkLoadFromFile is the processor time of a Load that rebuilds the machine from
-// its first state and 60 records, because nothing is kept in memory.
+// BenchmarkLoadFromFile measures the CPU time of a Load that rebuilds a machine from its initial
+// state and 60 records, because nothing is cached.
 func BenchmarkLoadFromFile(b *testing.B) {
 	ctx := b.Context()
 	db := open(b, filepath.Join(b.TempDir(), "game.db"), &savepoint.Options{Cache: savepoint.CacheOptions{Off: true}})

@@ -13,13 +13,13 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// BenchmarkStore_List makes a million rooms in memory, which takes minutes, and reports the
-// processor time of the first list by phase. Then it asks for 20 rooms by what all, some and next
-// to none of them match.
+// BenchmarkStore_List creates a million rooms in memory, which takes minutes, and reports the CPU
+// time of the first List by phase. It then lists 20 rooms with filters that match all, some and
+// almost none of them.
 func BenchmarkStore_List(b *testing.B) { benchmarkLists(b, savepoint.Memory) }
 
-// BenchmarkStore_List_File is BenchmarkStore_List for a file that was opened again: the first list
-// beside the checks that follow an opening, and once they have settled.
+// BenchmarkStore_List_File is BenchmarkStore_List for a reopened file. It measures the first List
+// both during the checks that follow Open and after they have finished.
 func BenchmarkStore_List_File(b *testing.B) { benchmarkLists(b, filepath.Join(b.TempDir(), "game.db")) }
 
 func benchmarkLists(b *testing.B, path string) {
@@ -41,7 +41,7 @@ func benchmarkLists(b *testing.B, path string) {
 	}
 	require.NoError(b, last.Err())
 	firstList := func(settled bool) time.Duration {
-		if path != savepoint.Memory { // with an empty cache
+		if path != savepoint.Memory { // reopen to empty the cache
 			require.NoError(b, db.Close())
 			db, s = rooms(b, path, o, room(savepoint.EventSourced))
 		}

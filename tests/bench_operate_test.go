@@ -20,9 +20,9 @@ import (
 	"github.com/liap-tui/savepoint/metrics"
 )
 
-// BenchmarkDB_Vacuum makes vacuums of a file while 64 goroutines write. The file has 50 MB, or as
-// many as VACUUM_MB says. paused-ms is how long writers waited at the end of a vacuum, slowest-ms
-// the slowest write while it ran.
+// BenchmarkDB_Vacuum vacuums a file while 64 goroutines write. The file size is 50 MB unless
+// VACUUM_MB is set. paused-ms is how long writers waited at the end of a vacuum, and slowest-ms is
+// the slowest write during it.
 func BenchmarkDB_Vacuum(b *testing.B) {
 	size, err := strconv.Atoi(cmp.Or(os.Getenv("VACUUM_MB"), "50"))
 	require.NoError(b, err)
@@ -63,7 +63,7 @@ func BenchmarkDB_Vacuum(b *testing.B) {
 	all.Wait()
 }
 
-// BenchmarkWritePrometheus is one scrape of a database.
+// BenchmarkWritePrometheus measures one scrape of a database.
 func BenchmarkWritePrometheus(b *testing.B) {
 	db := open(b, filepath.Join(b.TempDir(), "game.db"), nil)
 	_, err := counters(b, db).Append(b.Context(), "g", counted{1, "7H", longNote})

@@ -35,8 +35,8 @@ func BenchmarkView(b *testing.B) {
 
 var longNote = strings.Repeat("the seat plays and the others look on; ", 2)
 
-// BenchmarkAppend is a durable append of one event of about 120 bytes, by 1 to 512 writers, to
-// 10,000 machines that are in the cache.
+// BenchmarkAppend measures a durable append of one event of about 120 bytes, with 1 to 512 writers
+// and 10,000 cached machines.
 func BenchmarkAppend(b *testing.B) {
 	const machines = 10000
 	ids := make([]string, machines)
@@ -81,9 +81,9 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkRebuild rebuilds the state of a machine from the file: from its
-// newest snapshot alone, from a snapshot and 90 records, from its first state
-// and 249 records, and from a snapshot and 90 records of an older version.
+// BenchmarkRebuild rebuilds a machine's state from the file: from its latest snapshot alone, from a
+// snapshot and 90 records, from its initial state and 249 records, and from a snapshot and 90
+// records of an older version.
 func BenchmarkRebuild(b *testing.B) {
 	ctx := context.Background()
 	up := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
@@ -131,8 +131,8 @@ func BenchmarkRebuild(b *testing.B) {
 	}
 }
 
-// BenchmarkDB_Update_Transfers writes to two machines at once, from many goroutines. runs/op is how
-// often the callback runs for each Update.
+// BenchmarkDB_Update_Transfers writes to two machines atomically, from many goroutines. runs/op is
+// the number of times that the callback runs per Update.
 func BenchmarkDB_Update_Transfers(b *testing.B) {
 	for _, c := range []struct {
 		writers, machines int
@@ -177,8 +177,8 @@ func BenchmarkDB_Update_Transfers(b *testing.B) {
 	}
 }
 
-// BenchmarkOldMoment rebuilds a game of 100,000 moves at moments all over its log: with the default
-// snapshots, and with the newest ten alone.
+// BenchmarkOldMoment rebuilds a game of 100,000 moves at points throughout its log, both with the
+// default snapshots and with only the latest ten.
 func BenchmarkOldMoment(b *testing.B) {
 	const moves = 100_000
 	for _, keep := range []int{0, 10} {

@@ -65,7 +65,7 @@ func TestBuckets_Memory(t *testing.T) {
 	assert.Zero(t, u.Journal)
 }
 
-// opaqueEngine is an engine without further abilities.
+// opaqueEngine is an engine that implements no optional interfaces.
 type opaqueEngine struct{ engine.Engine }
 
 func TestBuckets_Unsupported(t *testing.T) {

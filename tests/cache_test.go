@@ -26,7 +26,7 @@ import (
 
 func cacheOf(db *savepoint.DB) report.CacheStats { return db.Stats().Cache }
 
-// levelOf views a machine and returns the level that had it.
+// levelOf views a machine and returns the cache level that served it.
 func levelOf(t *testing.T, s *savepoint.Store[table], id string) string {
 	t.Helper()
 	before := cacheOf(s.DB())
@@ -43,8 +43,8 @@ func levelOf(t *testing.T, s *savepoint.Store[table], id string) string {
 	return "nothing"
 }
 
-// TestCache_LeastRecentlyUsedByCount fills a cache of three machines: a fourth one evicts the one
-// that was used least recently.
+// TestCache_LeastRecentlyUsedByCount fills a cache of three machines, and checks that a fourth
+// evicts the least recently used one.
 func TestCache_LeastRecentlyUsedByCount(t *testing.T) {
 	db := open(t, savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 3}})
 	s := register(t, db)
@@ -60,10 +60,10 @@ func TestCache_LeastRecentlyUsedByCount(t *testing.T) {
 	assert.EqualValues(t, 3, cacheOf(db).Live+cacheOf(db).Encoded)
 }
 
-// TestCache_BytesDemoteThenEvict fills a cache beyond its bytes: machines first lose their decoded
-// state, then are evicted, and each level shows the same state.
+// TestCache_BytesDemoteThenEvict exceeds the cache's byte limit. Machines first lose their decoded
+// state and are then evicted, and every level returns the same state.
 func TestCache_BytesDemoteThenEvict(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the limit counts with the garbage
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the limit includes garbage collector headroom
 	db := open(t, savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Bytes: 400 << 10}})
 	s := register(t, db)
 	const n = 60
@@ -91,8 +91,8 @@ func TestCache_BytesDemoteThenEvict(t *testing.T) {
 	assert.NotZero(t, levels["engine"])
 }
 
-// TestCache_BytesIncludeGarbage writes more machines than the cache has room for: the heap may grow
-// by Cache.Bytes for those that stay, whatever GOGC says, before the collector runs.
+// TestCache_BytesIncludeGarbage writes more machines than fit in the cache. Whatever GOGC is, the
+// cached machines may raise the garbage collector's heap goal by at most Cache.Bytes.
 func TestCache_BytesIncludeGarbage(t *testing.T) {
 	const limit = 16 << 20
 	for _, percent := range []int{50, 100} {
@@ -100,12 +100,12 @@ func TestCache_BytesIncludeGarbage(t *testing.T) {
 		db := open(t, filepath.Join(t.TempDir(), "game.db"), &savepoint.Options{Journal: -1, NoVerify: true, Cache: savepoint.CacheOptions{Bytes: limit}})
 		s := register(t, db)
 		var part float64
-		for range 3 { // something else in the process may have used memory meanwhile
+		for range 3 { // retry, because something else in the process may have allocated memory
 			for i := 0; i < 500 || cacheOf(db).Evicted == 0; i++ {
 				s.Go(t.Context(), fmt.Sprint("g-", i), &noted{Text: strings.Repeat("x", 16<<10)})
 			}
 			require.NoError(t, db.Flush(t.Context()))
-			_, err := s.Append(t.Context(), "last", &noted{}) // machines whose writes were queued have stayed: this makes room
+			_, err := s.Append(t.Context(), "last", &noted{}) // machines with queued writes could not be evicted; this write evicts them
 			require.NoError(t, err)
 			full := heapGoal()
 			bridge.Of(db).EvictAll()
@@ -117,7 +117,7 @@ func TestCache_BytesIncludeGarbage(t *testing.T) {
 	}
 }
 
-// heapGoal returns the size that the heap may have before the collector runs.
+// heapGoal returns the heap size at which the garbage collector next runs.
 func heapGoal() int64 {
 	heapInUse()
 	s := []metrics.Sample{{Name: "/gc/heap/goal:bytes"}}
@@ -125,8 +125,8 @@ func heapGoal() int64 {
 	return int64(s[0].Value.Uint64())
 }
 
-// TestCache_Expires lets the time to live of two machines pass: they leave the cache, by the
-// monotonic clock.
+// TestCache_Expires checks that two machines are evicted when their TTL has passed on the monotonic
+// clock.
 func TestCache_Expires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{TTL: time.Minute}})
@@ -145,9 +145,9 @@ func TestCache_Expires(t *testing.T) {
 	})
 }
 
-// TestCache_Expires_WithoutUse leaves the database alone for longer than the time to live: the
-// machines leave the memory by themselves. One that is used later than that is loaded again, and
-// not served from memory, at whatever moment between two sweeps it is.
+// TestCache_Expires_WithoutUse checks that expired machines are evicted even if the database is
+// idle. A machine that is used after its TTL is reloaded instead of served from memory, at any time
+// between two sweeps.
 func TestCache_Expires_WithoutUse(t *testing.T) {
 	for idle := 50 * time.Second; idle < 90*time.Second; idle += time.Second {
 		synctest.Test(t, func(t *testing.T) {
@@ -174,7 +174,8 @@ func TestCache_Expires_WithoutUse(t *testing.T) {
 	}
 }
 
-// TestCache_Off switches the cache off: each read goes to the engine, and the states are right.
+// TestCache_Off checks that with the cache disabled, every read goes to the engine and returns the
+// correct state.
 func TestCache_Off(t *testing.T) {
 	db := open(t, engines["file"](t), &savepoint.Options{Cache: savepoint.CacheOptions{Off: true}})
 	s := register(t, db)
@@ -185,8 +186,8 @@ func TestCache_Off(t *testing.T) {
 	assert.EqualValues(t, 4, load(t, s, "a").Seq)
 }
 
-// TestCache_QueuedWritesAreNeverEvicted queues writes for twenty machines with a cache of one: none
-// of them is lost.
+// TestCache_QueuedWritesAreNeverEvicted queues writes for twenty machines with a cache size of one,
+// and checks that none is lost.
 func TestCache_QueuedWritesAreNeverEvicted(t *testing.T) {
 	db := open(t, engines["file"](t), &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 1}})
 	s := register(t, db)
@@ -204,8 +205,8 @@ func TestCache_QueuedWritesAreNeverEvicted(t *testing.T) {
 	}
 }
 
-// TestRecoverAll_Warm rebuilds all machines after opening: they are live, Progress told of each,
-// and the one that cannot be rebuilt is in the report by its name.
+// TestRecoverAll_Warm rebuilds all machines after Open. They must be live afterwards, Progress must
+// be called for each, and the report must name the one that cannot be rebuilt.
 func TestRecoverAll_Warm(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -238,7 +239,7 @@ func TestRecoverAll_Warm(t *testing.T) {
 	})
 }
 
-// TestRecoverAll_Workers counts how many machines are rebuilt at once.
+// TestRecoverAll_Workers counts how many machines are rebuilt concurrently.
 func TestRecoverAll_Workers(t *testing.T) {
 	for _, workers := range []int{1, 3} {
 		bubble(t, func(t *testing.T, ctx context.Context) {
@@ -258,8 +259,8 @@ func TestRecoverAll_Workers(t *testing.T) {
 	}
 }
 
-// TestCache_Warm loads thirty machines at once after opening: all are live, and an id without a
-// machine leaves no entry.
+// TestCache_Warm loads thirty machines in one call after Open. All must be live, and an unknown ID
+// must leave no cache entry.
 func TestCache_Warm(t *testing.T) {
 	path := engines["file"](t)
 	db, err := savepoint.Open(path, nil)
@@ -281,8 +282,8 @@ func TestCache_Warm(t *testing.T) {
 	require.ErrorIs(t, s.Warm(t.Context(), "bad\x00id"), savepoint.ErrBadID)
 }
 
-// TestCache_UnknownMachinesLeaveNothing asks for machines that do not exist: neither the cache nor
-// the counters keep an entry.
+// TestCache_UnknownMachinesLeaveNothing checks that reading machines that do not exist leaves no
+// entry in the cache or the counters.
 func TestCache_UnknownMachinesLeaveNothing(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -296,8 +297,8 @@ func TestCache_UnknownMachinesLeaveNothing(t *testing.T) {
 	assert.Zero(t, cacheOf(db).Live+cacheOf(db).Encoded)
 }
 
-// TestCache_FailedMachinesAreEvicted lets the first write of many machines fail: they do not fill
-// the cache for ever.
+// TestCache_FailedMachinesAreEvicted checks that machines whose first write failed do not stay in
+// the cache forever.
 func TestCache_FailedMachinesAreEvicted(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -356,9 +357,9 @@ func (e named) Apply(s *sliceShape, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestCache_EstimatesItsMemory compares the estimated bytes of some thousand machines with the
-// memory that the process frees when they leave the cache: after they were written to, and after
-// they were read from the file.
+// TestCache_EstimatesItsMemory compares the estimated size of a few thousand machines with the
+// memory that is freed when they are evicted, both after writing them and after reading them from
+// the file.
 func TestCache_EstimatesItsMemory(t *testing.T) {
 	long.Sweep(t)
 	text := func(n, i int) string { return strings.Repeat(string(rune('a'+i%26)), n) }
@@ -416,7 +417,7 @@ func estimates[S any](t *testing.T, state func(i int) S) {
 		func(i int) []savepoint.Event[S] { return []savepoint.Event[S]{put[S]{state(i)}} })
 }
 
-// estimatesKind compares the machines of a kind, of which the one with number i gets events(i).
+// estimatesKind runs the comparison for one kind. Machine i receives events(i).
 func estimatesKind[S any](t *testing.T, k savepoint.Kind[S], events func(i int) []savepoint.Event[S]) {
 	const machines = 3000
 	ctx := t.Context()
@@ -434,7 +435,7 @@ func estimatesKind[S any](t *testing.T, k savepoint.Kind[S], events func(i int) 
 	}
 	for _, how := range []string{"written", "read"} {
 		var ratio float64
-		for range 3 { // something else in the process may have used memory meanwhile
+		for range 3 { // retry, because something else in the process may have allocated memory
 			bridge.Of(db).EvictAll()
 			for i := range machines {
 				require.NoError(t, fill[how](fmt.Sprint("machine-", i), i))
@@ -453,10 +454,10 @@ func estimatesKind[S any](t *testing.T, k savepoint.Kind[S], events func(i int) 
 	}
 }
 
-// heapInUse returns the bytes of the objects that can be reached.
+// heapInUse returns the size in bytes of all reachable objects.
 func heapInUse() int64 {
 	runtime.GC()
-	runtime.GC() // what sync.Pools hold is freed by the second one
+	runtime.GC() // the second collection frees the contents of sync.Pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)

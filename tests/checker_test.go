@@ -12,12 +12,13 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// applies is embedded in the events of this file, so that Check is all they differ in.
+// applies is embedded in the events of this file, so that they differ only in Check.
 type applies struct{}
 
 func (applies) Apply(*table, savepoint.Meta) error { return nil }
 
-// Events whose Check has the parameters and the result that their type parameters say.
+// The type parameters of these events determine the parameters and the result of their Check
+// methods.
 type (
 	byValue[A, B, R any]    struct{ applies }
 	byPointer[A, B, R any]  struct{ applies }
@@ -54,9 +55,9 @@ func checksFor[A any]() []savepoint.Event[table] {
 	return slices.Concat(checksWith[A, savepoint.Meta](), checksWith[A, *savepoint.Meta](), checksWith[A, any](), checksWith[A, string]())
 }
 
-// TestRegister_ChecksThatNobodyWouldCall registers events with a Check of every form: by value and
-// by pointer, with the state, a pointer to it and other types, with and without a Meta, with other
-// results. One that is no Checker is refused.
+// TestRegister_ChecksThatNobodyWouldCall registers events with every form of Check method: with a
+// value or pointer receiver; taking the state, a pointer to it or another type; with and without a
+// Meta; and with other results. An event whose Check does not implement Checker is rejected.
 func TestRegister_ChecksThatNobodyWouldCall(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	accepted := 0
@@ -109,8 +110,8 @@ type (
 	}
 )
 
-// TestRegister_InheritedChecks embeds rules in events: those that Go promotes are called, and an
-// event that has rules which another Check hides is refused.
+// TestRegister_InheritedChecks embeds Check methods in events. A promoted method is called, and an
+// event in which one Check shadows another is rejected.
 func TestRegister_InheritedChecks(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s, err := savepoint.Register(db, savepoint.Kind[table]{Name: "good", Events: savepoint.Events[table]{"a": inherited{}, "b": &inheritedByPointer{}}})

@@ -19,9 +19,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDB_Close_EveryMethod calls every exported method of DB, Store and Ref after Close: each
-// returns ErrClosed or is one of those that read memory only. A method that is missing in its
-// tables fails the test.
+// TestDB_Close_EveryMethod calls every exported method of DB, Store and Ref after Close. Each must
+// return ErrClosed, unless it only reads memory. The test fails if a method is missing from its
+// tables.
 func TestDB_Close_EveryMethod(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -174,8 +174,8 @@ func only[T any](seq func(yield func(T, error) bool)) (last error) {
 	return last
 }
 
-// TestDB_Close_WhileIterating closes the database inside a range over Events: the iterator ends
-// with ErrClosed, never with a list that is silently too short.
+// TestDB_Close_WhileIterating closes the database while ranging over Events. The iterator must end
+// with ErrClosed instead of silently stopping early.
 func TestDB_Close_WhileIterating(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -197,8 +197,8 @@ func TestDB_Close_WhileIterating(t *testing.T) {
 	assert.NotEmpty(t, slices.Collect(maps.Keys(engines)))
 }
 
-// TestDB_Shutdown_CallbackThatDoesNotEnd keeps a callback running: Shutdown returns when its ctx
-// ends.
+// TestDB_Shutdown_CallbackThatDoesNotEnd checks that Shutdown returns when its context is done,
+// even if a callback is still running.
 func TestDB_Shutdown_CallbackThatDoesNotEnd(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -213,7 +213,7 @@ func TestDB_Shutdown_CallbackThatDoesNotEnd(t *testing.T) {
 		defer cancel()
 		closed := make(chan error, 1)
 		go func() { closed <- db.Shutdown(short) }()
-		time.Sleep(2 * time.Minute) // of the bubble's clock
+		time.Sleep(2 * time.Minute) // on the bubble's fake clock
 		select {
 		case err := <-closed:
 			require.ErrorIs(t, err, context.DeadlineExceeded)

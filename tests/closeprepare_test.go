@@ -175,8 +175,8 @@ func TestDB_Shutdown_LastCallFails(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// A file that is handed over has an empty journal before writes are rejected and keeps its size,
-// and the successor does not read all of it.
+// During a handover, the journal is emptied before writes are rejected, the file keeps its size,
+// and the successor does not read the entire file.
 func TestDB_Shutdown_HandsTheFileOver(t *testing.T) {
 	path, ctx := filepath.Join(t.TempDir(), "games.db"), t.Context()
 	size := func() int64 {

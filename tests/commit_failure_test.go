@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestCommit_OneWriterAtATime registers kinds while writes are committed: SetNote never runs beside
-// a Commit.
+// TestCommit_OneWriterAtATime registers kinds while writes are committed, and checks that SetNote
+// never runs concurrently with Commit.
 func TestCommit_OneWriterAtATime(t *testing.T) {
 	ctx := t.Context()
 	f := newFaulty()
@@ -38,14 +38,15 @@ func TestCommit_OneWriterAtATime(t *testing.T) {
 	assert.Empty(t, f.broken)
 }
 
-// TestCommit_Failure_NothingAcknowledgedIsLost lets each commit of a run fail in each way, once and
-// for ever, while writes are queued after it:
-//  1. after reopening, what was acknowledged is there, what was refused or aborted is not, and what
-//     is in doubt is whole or absent;
-//  2. a retry under the same key stores each write exactly once, after reopening where writing has
+// TestCommit_Failure_NothingAcknowledgedIsLost makes each commit of a run fail in every way, once
+// or permanently, with more writes queued behind it. It checks that:
+//
+//   - after reopening, acknowledged writes are present, rejected and aborted ones are absent, and
+//     those in doubt are complete or absent;
+//   - a retry with the same key stores each write exactly once, after reopening if writing has
 //     stopped;
-//  3. after a failure that may have stored something nothing is acknowledged, and machines without
-//     a write in doubt can be read.
+//   - after a failure that may have stored something, nothing more is acknowledged, and machines
+//     without a write in doubt can still be read.
 func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	t.Parallel()
 	full := fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)
@@ -104,7 +105,7 @@ func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 			for first, strategy := range strategies {
 				for n := long.Pick(first, 0); n < 12; n += long.Pick(len(strategies), 1) {
 					for _, once := range []bool{true, false} {
-						closeTells := name != "another process" // which has written what Close would have added
+						closeTells := name != "another process" // the other process has already written what Close would add
 						failsAt(t, strategy, fault, closeTells, func(commit int) bool { return commit == n || !once && commit > n })
 					}
 				}
@@ -113,8 +114,8 @@ func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	}
 }
 
-// failsAt makes a run of writes with a fault at the commits that at selects, and checks what is
-// stored after reopening.
+// failsAt runs a series of writes, injects a fault into the commits that at selects, and checks
+// what is stored after reopening.
 func failsAt(t *testing.T, strategy savepoint.Strategy, fault func(*faulty, func(int) bool), closeTells bool, at func(int) bool) {
 	ctx := t.Context()
 	f := newFaulty()
@@ -203,9 +204,9 @@ func inOrderOfAcks(t *testing.T, s *savepoint.Store[tally], id string, doubts ma
 	}
 }
 
-// TestCommit_Failure_StopsForGood lets a commit fail after it may have been stored: its group and
-// the writes queued after it are in doubt, later ones return ErrStopped, machines without such a
-// write are still read, and the engine gets no other commit.
+// TestCommit_Failure_StopsForGood fails a commit that may have been stored. Its group and the
+// writes queued behind it are in doubt, and later writes return ErrStopped. Machines without such a
+// write can still be read, and the engine receives no further commits.
 func TestCommit_Failure_StopsForGood(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()

@@ -21,9 +21,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestCompact_LogStartsAtThePoint removes the records before a point: what is after it reads as
-// before, what is before it is ErrCompacted, the report counts what is really gone, snapshots with
-// a tag and keys stay, and a second Compact up to the same point removes nothing.
+// TestCompact_LogStartsAtThePoint removes the records before a point. Later points read as before,
+// earlier ones return ErrCompacted, and the report counts what was actually removed. Tagged
+// snapshots and idempotency keys are kept, and a second Compact to the same point removes nothing.
 func TestCompact_LogStartsAtThePoint(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
@@ -100,8 +100,8 @@ func TestCompact_LogStartsAtThePoint(t *testing.T) {
 	}
 }
 
-// TestCompact_StaysAfterReopening compacts and reopens, with and without a journal: the log still
-// starts at the point, and the keys of the removed records are known.
+// TestCompact_StaysAfterReopening compacts and reopens, with and without a journal. The log must
+// still start at the point, and the keys of the removed records must still be known.
 func TestCompact_StaysAfterReopening(t *testing.T) {
 	path := engines["file"](t)
 	k := tableKind()
@@ -153,7 +153,7 @@ func TestCompact_StaysAfterReopening(t *testing.T) {
 	}
 }
 
-// TestCompact_ManySegments archives more bytes than one segment takes.
+// TestCompact_ManySegments archives more bytes than fit in one segment.
 func TestCompact_ManySegments(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
@@ -165,7 +165,7 @@ func TestCompact_ManySegments(t *testing.T) {
 	}
 	onEachKind(t, savepoint.Options{Archive: newShelf()}, k, func(t *testing.T, s *savepoint.Store[table]) {
 		long.Sample(t, strings.HasSuffix(t.Name(), "file"))
-		for i := range 25 { // more bytes than one segment takes
+		for i := range 25 { // more bytes than fit in one segment
 			_, err := s.Append(t.Context(), "g", &noted{Text: fmt.Sprint(i, string(text))})
 			require.NoError(t, err)
 		}
@@ -186,8 +186,8 @@ type dice struct{}
 
 func (dice) Apply(t *table, _ savepoint.Meta) error { t.Turn = rand.IntN(1 << 30); return nil }
 
-// TestCompact_RefusesWhatItCannotProve has an Apply that is not deterministic in the log: Compact
-// returns an error and removes nothing. Under snapshot-only Compact is ErrUnsupported.
+// TestCompact_RefusesWhatItCannotProve checks that Compact fails and removes nothing if the log
+// contains a nondeterministic event. Under SnapshotOnly, Compact returns ErrUnsupported.
 func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 	k := tableKind()
 	k.Events["dice"] = dice{}
@@ -197,7 +197,7 @@ func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 		require.NoError(t, err)
 		_, err = s.Append(t.Context(), "g", moved{To: "scoring"})
 		require.NoError(t, err)
-		found, err := s.DeleteSnapshot(t.Context(), "g", rolled.Seq) // Earlier releases stored none.
+		found, err := s.DeleteSnapshot(t.Context(), "g", rolled.Seq) // Earlier releases stored no snapshot here.
 		require.NoError(t, err)
 		require.True(t, found)
 		for _, to := range []uint64{2, 5} {
@@ -214,8 +214,8 @@ func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 	})
 }
 
-// TestCompact_RefusesAfterApplyChanged changes Apply so that replay results in other states than
-// those that are stored: Compact removes nothing, so the stored states stay provable.
+// TestCompact_RefusesAfterApplyChanged changes Apply so that a replay no longer produces the stored
+// states. Compact must remove nothing, so that those states can still be verified.
 func TestCompact_RefusesAfterApplyChanged(t *testing.T) {
 	f := newFaulty()
 	f.stays = true
@@ -238,7 +238,7 @@ func TestCompact_RefusesAfterApplyChanged(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// rounded is a number that encodes itself, and loses its lowest bit by that.
+// rounded is a number whose custom encoding loses its lowest bit.
 type rounded int
 
 func (r rounded) MarshalBinary() ([]byte, error)      { return []byte{byte(r) &^ 1}, nil }
@@ -250,8 +250,9 @@ type oneMore struct{}
 
 func (oneMore) Apply(r *rounding, _ savepoint.Meta) error { r.N++; return nil }
 
-// TestCompact_RefusesABaseThatLeadsElsewhere has a log that replays well from its beginning, and to
-// other states from the state that would become its base: nothing is removed.
+// TestCompact_RefusesABaseThatLeadsElsewhere uses a log that replays correctly from its start, but
+// produces different states from the snapshot that would become its base. Compact must remove
+// nothing.
 func TestCompact_RefusesABaseThatLeadsElsewhere(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s, err := savepoint.Register(db, savepoint.Kind[rounding]{Name: "rounding", Events: savepoint.Events[rounding]{"more": oneMore{}}, Snapshot: noPolicy})
@@ -269,7 +270,7 @@ func TestCompact_RefusesABaseThatLeadsElsewhere(t *testing.T) {
 	assert.Zero(t, db.Stats().Nondeterminism, "the encoding is at fault, not Apply")
 }
 
-// addedTwice is added with an Apply that adds the number twice.
+// addedTwice is a version of added whose Apply adds the number twice.
 type addedTwice struct {
 	N    int64
 	Slot string
@@ -280,8 +281,8 @@ func (e addedTwice) Apply(t *tally, m savepoint.Meta) error {
 	return added(e).Apply(t, m)
 }
 
-// TestCompact_PurgedMeanwhile purges the machine and writes a new one of the same id while the
-// archive stores the records of the first one: Compact goes on with the new one.
+// TestCompact_PurgedMeanwhile purges a machine and creates a new one with the same ID while the old
+// one's records are being archived. Compact must continue with the new machine.
 func TestCompact_PurgedMeanwhile(t *testing.T) {
 	a := newShelf()
 	onEachKind(t, savepoint.Options{Archive: a}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
@@ -303,7 +304,7 @@ func TestCompact_PurgedMeanwhile(t *testing.T) {
 	})
 }
 
-// TestCompact_ReadOnly returns ErrReadOnly from Compact and Retain.
+// TestCompact_ReadOnly checks that Compact and Retain return ErrReadOnly on a read-only database.
 func TestCompact_ReadOnly(t *testing.T) {
 	path := engines["file"](t)
 	db, err := savepoint.Open(path, nil)
@@ -317,8 +318,8 @@ func TestCompact_ReadOnly(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrReadOnly)
 }
 
-// TestCompact_AroundAGap compacts a log whose partial recovery left a gap: up to before the gap and
-// up to after it, not into it.
+// TestCompact_AroundAGap compacts a log in which a partial recovery left a gap. The new base may
+// lie before or after the gap, but not inside it.
 func TestCompact_AroundAGap(t *testing.T) {
 	f := newFaulty()
 	db, s := openFaulty(t, f, savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -362,8 +363,8 @@ func TestCompact_AroundAGap(t *testing.T) {
 	}
 }
 
-// TestCompact_BesideWriters compacts while three goroutines append: each record is in the log or
-// was counted as removed.
+// TestCompact_BesideWriters compacts while three goroutines append. Each record must be either in
+// the log or counted as removed.
 func TestCompact_BesideWriters(t *testing.T) {
 	k := kindOf(savepoint.Hybrid)
 	k.Snapshot.Events = 7
@@ -401,8 +402,8 @@ func TestCompact_BesideWriters(t *testing.T) {
 	})
 }
 
-// TestCompact_AcrossAMigration compacts records of an older version: they are not rewritten, the
-// newest snapshot among them becomes the base, and Unarchive brings all of them back.
+// TestCompact_AcrossAMigration compacts records of an older version. They are not rewritten, the
+// latest snapshot among them becomes the base, and Unarchive restores all of them.
 func TestCompact_AcrossAMigration(t *testing.T) {
 	f := newFaulty()
 	f.stays = true
@@ -464,7 +465,8 @@ func TestCompact_AcrossAMigration(t *testing.T) {
 }
 
 // TestCompact_BesideReaders compacts and unarchives a log of several pages while readers, which
-// take no lock, iterate over it: they see less or more of the past, never damage.
+// take no lock, iterate over it. The readers may see more or less of the history, but never
+// corruption.
 func TestCompact_BesideReaders(t *testing.T) {
 	t.Parallel()
 	k := kindOf(savepoint.Hybrid)
@@ -541,8 +543,8 @@ func TestCompact_BesideReaders(t *testing.T) {
 	})
 }
 
-// TestCompact_SnapshotAtTheBase takes a snapshot by hand at the base: it replaces the base, also
-// for a recovery that has no head to read.
+// TestCompact_SnapshotAtTheBase takes a manual snapshot at the base. It replaces the base, even for
+// a recovery that cannot read the head.
 func TestCompact_SnapshotAtTheBase(t *testing.T) {
 	f := newFaulty()
 	db, s := openFaulty(t, f, savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -575,8 +577,8 @@ func TestCompact_SnapshotAtTheBase(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestCompact_ClockSetBack: the state at the time of a log's base is found also if the clock was
-// set back after the machine had begun.
+// TestCompact_ClockSetBack checks that the state at the time of a log's base is found even if the
+// clock was set back after the machine was created.
 func TestCompact_ClockSetBack(t *testing.T) {
 	k := kindOf(savepoint.Hybrid)
 	c := newClock()

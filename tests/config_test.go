@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// documentedVariables are the variables at their documented values, and what they do.
+// documentedVariables lists the environment variables with their documented values and their
+// effects.
 var documentedVariables = []struct {
 	name, value string
 	does        func(o *savepoint.Options) bool
@@ -39,9 +40,9 @@ var documentedVariables = []struct {
 	{"AUTO_RECOVERY", "true", func(o *savepoint.Options) bool { return !o.NoRecoverAll }},
 }
 
-// TestFromEnv_Documented sets each variable alone to its documentedVariables value, and then all of
-// them: the field has the value, also over another one of the base, and a kind can be registered
-// and used, under each strategy, in a file and in memory.
+// TestFromEnv_Documented sets the documentedVariables one at a time and then all together. Each
+// must set its field, overriding the base options. It must then be possible to register and use a
+// kind under every strategy, in a file and in memory.
 func TestFromEnv_Documented(t *testing.T) {
 	use := func(t *testing.T) *savepoint.Options {
 		o, err := savepoint.FromEnv(nil)
@@ -81,13 +82,13 @@ func TestFromEnv_Documented(t *testing.T) {
 	assert.Equal(t, savepoint.Versioned, opposite.Strategy, "the base stays as it is")
 }
 
-// TestFromEnv_BadValues reports all bad values at once, each with its variable and what would be
-// right.
+// TestFromEnv_BadValues checks that all invalid values are reported together, each with its
+// variable and what is expected.
 func TestFromEnv_BadValues(t *testing.T) {
 	for name, bad := range map[string][]string{
 		"PERSISTENCE_STRATEGY":      {"HYBRID", "hybrid ", "1"},
 		"SNAPSHOT_INTERVAL_SECONDS": {"0", "-1", "5m", "1.5", "1e3", "99999999999999999999"},
-		"EVENT_RETENTION_DAYS":      {"2147483647"}, // it is more than a time.Duration holds
+		"EVENT_RETENTION_DAYS":      {"2147483647"}, // overflows a time.Duration
 		"MAX_EVENTS_PER_STATE":      {"many", "1k"},
 		"CACHE_ENABLED":             {"perhaps", "yes"},
 		"VACUUM_AT_OPEN":            {"0", "-0.5", "50", "NaN", "half"},
@@ -107,8 +108,8 @@ func TestFromEnv_BadValues(t *testing.T) {
 	says(t, err, nil, "CACHE_SIZE", "CACHE_ENABLED")
 }
 
-// TestFromEnv_RecoverySwitches sets both switches: either one that is false switches the recovery
-// off.
+// TestFromEnv_RecoverySwitches checks that recovery is disabled if either of the two switches is
+// false.
 func TestFromEnv_RecoverySwitches(t *testing.T) {
 	for _, enabled := range []bool{true, false} {
 		for _, auto := range []bool{true, false} {
@@ -139,8 +140,8 @@ func writeConfig(t *testing.T, text string) string {
 	return path
 }
 
-// TestFromFile_Precedence: the file overrides a default, the environment the file, and the program
-// the environment.
+// TestFromFile_Precedence checks that the file overrides the defaults, the environment overrides
+// the file, and the application overrides the environment.
 func TestFromFile_Precedence(t *testing.T) {
 	path := writeConfig(t, configFile)
 	o, err := savepoint.FromFile(path, nil)
@@ -152,7 +153,7 @@ func TestFromFile_Precedence(t *testing.T) {
 	assert.True(t, o.NoCompression && o.RecoverPartial && !o.NoRecoverAll)
 
 	t.Setenv("CACHE_SIZE", "200")
-	t.Setenv("PERSISTENCE_STRATEGY", "event_sourced") // as in the file: it counts all the same
+	t.Setenv("PERSISTENCE_STRATEGY", "event_sourced") // the same value as in the file, but it still counts as set
 	t.Setenv("SNAPSHOT_COMPRESSION", "true")
 	o, err = savepoint.FromEnv(o)
 	require.NoError(t, err)
@@ -179,8 +180,7 @@ func TestFromFile_Precedence(t *testing.T) {
 	assert.Contains(t, (*savepoint.Options)(nil).Sources(), "hybrid")
 }
 
-// TestPreset uses each preset alone and as a line of a file, where the settings beside it count
-// more.
+// TestPreset uses each preset alone and in a settings file, where the other settings override it.
 func TestPreset(t *testing.T) {
 	for name, want := range map[string]savepoint.Options{
 		"high_reliability": {Strategy: savepoint.Hybrid, Snapshot: savepoint.SnapshotPolicy{Every: 2 * time.Minute, Keep: 10}},
@@ -202,7 +202,7 @@ func TestPreset(t *testing.T) {
 	says(t, err, nil, `"fast"`, "high_performance")
 }
 
-// TestFromFile_BadFiles: each error names the file, the line and what would be right.
+// TestFromFile_BadFiles checks that each error names the file, the line and what is expected.
 func TestFromFile_BadFiles(t *testing.T) {
 	for text, want := range map[string][]string{
 		"{\n\"snapshots\": {\"interval\": 3}}": {"line 2", "snapshots.interval", "is it snapshot.interval?"},
@@ -231,8 +231,8 @@ func TestFromFile_BadFiles(t *testing.T) {
 	assert.Equal(t, savepoint.SnapshotOnly, o.Strategy)
 }
 
-// TestOptions_ArchiveBeside: what the options archive without naming an archive goes into a
-// directory beside the file.
+// TestOptions_ArchiveBeside checks that if the options enable archiving without naming an archive,
+// a directory next to the file is used.
 func TestOptions_ArchiveBeside(t *testing.T) {
 	path := engines["file"](t)
 	k := tableKind()

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// disagree saves base, then theirs, and then mine as if base were still the newest state.
+// disagree saves base, then theirs, and then mine as if base were still the latest state.
 func disagree(t *testing.T, change func(*savepoint.Kind[table]), base, theirs, mine table) (*savepoint.Store[table], savepoint.Head, error) {
 	t.Helper()
 	k := tableKind()
@@ -29,7 +29,7 @@ func disagree(t *testing.T, change func(*savepoint.Kind[table]), base, theirs, m
 	return s, h, err
 }
 
-// TestConflict_Policies saves against a newer state under each policy and strategy: refuse, use the
+// TestConflict_Policies makes a conflicting Save under each strategy and policy: reject, use the
 // latest, use the incoming, and manual, which returns all three states.
 func TestConflict_Policies(t *testing.T) {
 	base := table{Phase: "turn", Note: "base", Turn: 1}
@@ -63,8 +63,8 @@ func TestConflict_Policies(t *testing.T) {
 	}
 }
 
-// TestConflict_Merge merges changes of different fields and map entries, and refuses when both
-// sides changed the same one.
+// TestConflict_Merge checks that changes to different fields and map entries are merged, and that
+// the Save fails if both sides changed the same one.
 func TestConflict_Merge(t *testing.T) {
 	base := table{Phase: "turn", Note: "n", Turn: 1, Seats: []string{"ann"}, Scores: map[string]int{"ann": 1, "bob": 2, "cat": 3},
 		Hands: map[int][]string{0: {"7H"}, 1: {"8H"}}}
@@ -88,8 +88,8 @@ func TestConflict_Merge(t *testing.T) {
 	assert.EqualValues(t, 2, load(t, s, "g").Seq, "nothing is stored")
 }
 
-// TestConflict_OwnFunction decides a conflict with the kind's Merge: when it fails, panics or
-// returns an invalid state, nothing is stored.
+// TestConflict_OwnFunction resolves a conflict with the kind's Merge. Nothing is stored if Merge
+// fails, panics or returns an invalid state.
 func TestConflict_OwnFunction(t *testing.T) {
 	base := table{Phase: "turn", Scores: map[string]int{"ann": 1}}
 	theirs, mine := table{Phase: "turn", Scores: map[string]int{"ann": 4}}, table{Phase: "turn", Scores: map[string]int{"ann": 3}}
@@ -114,8 +114,8 @@ func TestConflict_OwnFunction(t *testing.T) {
 	}
 }
 
-// TestConflict_MissingSide saves where the base or the current state does not exist or is not kept:
-// a ConflictError each time. Register refuses a kind with two ways to decide conflicts.
+// TestConflict_MissingSide checks that Save returns a ConflictError if the base or the current
+// state does not exist or is not kept. Register rejects a kind with two ways to resolve conflicts.
 func TestConflict_MissingSide(t *testing.T) {
 	ctx := t.Context()
 	k := tableKind()
@@ -150,8 +150,8 @@ func TestConflict_MissingSide(t *testing.T) {
 	require.ErrorContains(t, err, "naming of revisions 9")
 }
 
-// TestConflict_KeysComeFirst repeats a merged Save under its key: the first result comes back,
-// nothing is merged twice.
+// TestConflict_KeysComeFirst checks that retrying a merged Save with its key returns the first
+// result and does not merge again.
 func TestConflict_KeysComeFirst(t *testing.T) {
 	ctx := t.Context()
 	k := tableKind()
@@ -170,8 +170,8 @@ func TestConflict_KeysComeFirst(t *testing.T) {
 	assert.Equal(t, table{Phase: "turn", Note: "m", Turn: 1}, load(t, s, "g").Value)
 }
 
-// TestConflict_IfSeqOfTheFuture saves with an IfSeq above the machine's seq, under each policy: no
-// other writer was first, so nothing is decided and nothing stored.
+// TestConflict_IfSeqOfTheFuture saves with an IfSeq above the machine's seq, under each policy. No
+// other writer came first, so there is no conflict to resolve and nothing is stored.
 func TestConflict_IfSeqOfTheFuture(t *testing.T) {
 	for _, p := range []savepoint.ConflictPolicy{savepoint.ConflictRefuse, savepoint.ConflictUseLatest, savepoint.ConflictUseIncoming,
 		savepoint.ConflictMerge, savepoint.ConflictManual} {

@@ -22,7 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// journaled is a state that shows which events made it, in which order.
+// journaled is a state that shows which events produced it, and in which order.
 type journaled struct {
 	N, Sum uint64
 	Text   []byte
@@ -49,13 +49,13 @@ func sumAfter(sum uint64, text []byte) uint64 {
 
 var journaledKind = savepoint.Kind[journaled]{Name: "journaled", Events: savepoint.Events[journaled]{"written": written{}}}
 
-// gameLog writes to games from 64 goroutines, at a rate, and remembers what each game was after
-// each event.
+// gameLog writes to games from 64 goroutines at a given rate, and remembers each game's state after
+// every event.
 type gameLog struct {
 	s    *savepoint.Store[journaled]
 	game []loggedGame
 	stop atomic.Bool
-	rest sync.RWMutex // held for writing while copies are judged
+	rest sync.RWMutex // locked for writing while copies are checked
 	all  sync.WaitGroup
 }
 
@@ -133,8 +133,8 @@ func (d *gameLog) total() (n uint64) {
 	return n
 }
 
-// judge opens a copy that began after before was acknowledged, and returns "right", "unsure" or
-// "refused". A copy that is wrong in silence fails the test.
+// judge opens a copy that was started after the writes in before were acknowledged, and returns
+// "right", "unsure" or "refused". A copy that is silently wrong fails the test.
 func (d *gameLog) judge(t *testing.T, path string, before []uint64) string {
 	db, err := savepoint.Open(path, &savepoint.Options{AdoptCopy: true, ReadOnly: true, NoRecoverAll: true, NoVerify: true})
 	if err != nil {
@@ -213,7 +213,7 @@ func slowly(cmd *exec.Cmd, to string, size int64, d time.Duration) error {
 	return errors.Join(pace(cmd, out, size, d), out.Close())
 }
 
-// pace reads what cmd prints so that size bytes take the time d.
+// pace reads the output of cmd at a rate of size bytes per d.
 func pace(cmd *exec.Cmd, to io.Writer, size int64, d time.Duration) error {
 	from, err := cmd.StdoutPipe()
 	if err != nil {
@@ -234,8 +234,8 @@ func pace(cmd *exec.Cmd, to io.Writer, size int64, d time.Duration) error {
 	}
 }
 
-// TestCopies_Tools copies a file with cp, rsync and tar while it is written: each copy is right, or
-// says that it may lack something, or is refused.
+// TestCopies_Tools copies a file with cp, rsync and tar while it is being written. Each copy must
+// be correct, report that it may be incomplete, or be rejected.
 func TestCopies_Tools(t *testing.T) {
 	t.Parallel()
 	games, rate, lasts, rounds, each := 200, 2000.0, 300*time.Millisecond, long.N(t, 1, 10), 1
@@ -260,8 +260,8 @@ func TestCopies_Tools(t *testing.T) {
 	d.end()
 }
 
-// copyAtOnce starts several copies of each program within a second, and judges them when all have
-// ended.
+// copyAtOnce starts several copies with each tool within a second, and checks them when all have
+// finished.
 func copyAtOnce(t *testing.T, d *gameLog, lasts time.Duration, each int, results map[string]int) {
 	path := d.s.DB().Path()
 	type copied struct {
@@ -316,8 +316,9 @@ func copyAtOnce(t *testing.T, d *gameLog, lasts time.Duration, each int, results
 	t.Logf("copies of %v at %.0f appends a second: %v; %+v, file %d MB", lasts, rate, results, d.s.DB().Stats().Copies, d.s.DB().Stats().FileBytes>>20)
 }
 
-// TestPause_Calls: in the function of a Pause reads work, and what would wait for a write returns
-// ErrNested, however it gets to the write. Writes of other goroutines wait, and so does the file.
+// TestPause_Calls checks that reads work inside the callback of Pause, and that any call that would
+// wait for a write, directly or not, returns ErrNested. Writes from other goroutines wait, and the
+// file does not change.
 func TestPause_Calls(t *testing.T) {
 	path := engines["file"](t)
 	db := open(t, path, nil)

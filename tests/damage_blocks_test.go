@@ -12,11 +12,13 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestDamage_Blocks damages each block of events in turn, with many events in a block:
-//  1. the damage is found, and other machines serve;
-//  2. the states before the block are served;
-//  3. the gap is the block, not more and not less;
-//  4. a partial recovery gives up the records from the block on.
+// TestDamage_Blocks corrupts each block of events in turn, with many events per block. It checks
+// that:
+//
+//   - the corruption is detected, and other machines keep working;
+//   - the states before the block can be read;
+//   - the gap covers exactly the block;
+//   - a partial recovery discards the records from the block onward.
 func TestDamage_Blocks(t *testing.T) {
 	t.Parallel()
 	k := ledgerKind(-1)

@@ -38,10 +38,11 @@ func sharing(t testing.TB, path string, names ...string) (n int) {
 	return n
 }
 
-// TestDamage_Dictionary removes the dictionaries that snapshots are compressed with:
-//  1. where there are events the states are rebuilt from them, and Verify names the damage;
-//  2. where there are none the machine is quarantined, and never shows an older state;
-//  3. the loss of one of the two copies changes nothing.
+// TestDamage_Dictionary removes the compression dictionaries of snapshots. It checks that:
+//
+//   - if there are events, the states are rebuilt from them, and Verify reports the corruption;
+//   - if there are none, the machine is quarantined, and never returns an older state;
+//   - losing one of the two copies has no effect.
 func TestDamage_Dictionary(t *testing.T) {
 	t.Parallel()
 	const machines, events = 5, 60

@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDamage_Head damages a machine's head: the machine is quarantined, its records are still
-// listed with an error that says there may be more, List names it, other machines serve, and Purge
-// makes the id usable again.
+// TestDamage_Head corrupts a machine's head. The machine is quarantined, and List reports it. Its
+// records are still listed, with an error saying that there may be more. Other machines keep
+// working, and Purge makes the ID usable again.
 func TestDamage_Head(t *testing.T) {
 	k := ledgerKind(5)
 	path := ledgers(t, k, nil, 12, "a", "b", "c")
@@ -51,9 +51,9 @@ func TestDamage_Head(t *testing.T) {
 	well(t, s, "b", 3)
 }
 
-// TestDamage_Head_PartialRecovery recovers a machine without a head, also with damaged events and
-// snapshots: a dry run and the recovery report the same, and the machine goes on after the last
-// good record.
+// TestDamage_Head_PartialRecovery recovers a machine that has lost its head, in some cases with
+// corrupt events and snapshots too. A dry run reports the same as the recovery, and the machine
+// continues after the last intact record.
 func TestDamage_Head_PartialRecovery(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm func(t *testing.T, path string)
@@ -118,8 +118,8 @@ func TestDamage_Head_PartialRecovery(t *testing.T) {
 	}
 }
 
-// TestDamage_Head_PartialRecoveryPrunes recovers a machine without a head whose kind keeps two
-// snapshots: the snapshot that the recovery stores prunes the oldest one.
+// TestDamage_Head_PartialRecoveryPrunes recovers a machine that has lost its head and whose kind
+// keeps two snapshots. The snapshot that the recovery stores must prune the oldest one.
 func TestDamage_Head_PartialRecoveryPrunes(t *testing.T) {
 	k := ledgerKind(3)
 	k.Snapshot.Keep = 2
@@ -140,9 +140,9 @@ func TestDamage_Head_PartialRecoveryPrunes(t *testing.T) {
 	assert.Equal(t, after(7), st.Value)
 }
 
-// TestDamage_Head_PartialGivesUpNoIntactRecords recovers a machine without a head whose records
-// after the damage follow a whole state: a MaxReplay that is too small for them is an error, and
-// they are not given up.
+// TestDamage_Head_PartialGivesUpNoIntactRecords recovers a machine that has lost its head, and
+// whose records after the corruption follow a full state. If MaxReplay is too small for those
+// records, the recovery must fail instead of discarding them.
 func TestDamage_Head_PartialGivesUpNoIntactRecords(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 4, "a")
@@ -166,8 +166,8 @@ func TestDamage_Head_PartialGivesUpNoIntactRecords(t *testing.T) {
 	assert.Equal(t, after(10), st.Value)
 }
 
-// TestDamage_Head_NothingIsLeft recovers a machine of which only a damaged head is left: the report
-// names one attempt, because without snapshots and records there is nothing more to try.
+// TestDamage_Head_NothingIsLeft recovers a machine of which only a corrupt head remains. The report
+// lists one attempt, because there are no snapshots or records to try.
 func TestDamage_Head_NothingIsLeft(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 1, "a")
@@ -181,8 +181,8 @@ func TestDamage_Head_NothingIsLeft(t *testing.T) {
 	assert.Len(t, rep.Tried, 1)
 }
 
-// TestDamage_Head_EarlierGapsAreFoundAgain loses the head of a machine that a partial recovery had
-// left with a gap: a recovery without the head finds that gap again.
+// TestDamage_Head_EarlierGapsAreFoundAgain corrupts the head of a machine in which a partial
+// recovery left a gap. A recovery without the head must find that gap again.
 func TestDamage_Head_EarlierGapsAreFoundAgain(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 10, "a")
@@ -207,9 +207,9 @@ func TestDamage_Head_EarlierGapsAreFoundAgain(t *testing.T) {
 	assert.True(t, v.OK())
 }
 
-// TestDamage_Head_FormerNames renames a kind in a file with a damaged head, whose kind is not known
-// when the heads are counted anew: a former name that the file does not have is not taken for its
-// kind.
+// TestDamage_Head_FormerNames renames a kind in a file with a corrupt head, whose kind is unknown
+// when the heads are recounted. The head must not be attributed to a former name that the file does
+// not contain.
 func TestDamage_Head_FormerNames(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 2, "a", "b")

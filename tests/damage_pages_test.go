@@ -29,21 +29,24 @@ import (
 const (
 	pageChild  = "SAVEPOINT_PAGE_CHILD"
 	pageEvents = 60
-	// pageWait is how long the child may take for a file; it is far more than it takes, also on a busy machine.
+	// pageWait is how long the child may take for one file. It is far more than needed, even on a
+	// busy host.
 	pageWait = 30 * time.Second
 )
 
 var pageIDs = []string{"a", "b", "c", "d", "e", "f"}
 
-// serveLines calls try with each line of in, the path of a file, and writes one line with what it returns to out.
+// serveLines reads file paths from in, one per line, calls try with each, and writes each result to
+// out as a line.
 func serveLines(in io.Reader, out io.Writer, try func(path string) string) {
 	for lines := bufio.NewScanner(in); lines.Scan(); {
 		fmt.Fprintln(out, strings.ReplaceAll(try(lines.Text()), "\n", " "))
 	}
 }
 
-// tryPages opens a damaged file, for reading and then for writing. It returns "served" when what it read is right or
-// is reported as damaged, "refused" with the error, or "WRONG" with what is wrong.
+// tryPages opens a corrupt file for reading and then for writing. It returns "served" if everything
+// it read was correct or reported as corrupt, "refused" with the error, or "WRONG" with a
+// description.
 func tryPages(path string) string {
 	before, err := os.ReadFile(path)
 	if err != nil {
@@ -74,13 +77,13 @@ func tryPages(path string) string {
 	return answer
 }
 
-// wrongPages is the error of a file that served wrong data.
+// wrongPages is the error for a file that returned wrong data.
 type wrongPages struct{ what string }
 
 func (e *wrongPages) Error() string { return e.what }
 
-// usePages reads everything and appends to each machine that serves. It returns nil when a machine or a call reports
-// damage, and a wrongPages error for wrong data.
+// usePages reads everything and appends to each usable machine. It returns nil if a machine or a
+// call reports corruption, and a wrongPages error for wrong data.
 func usePages(path string, o *savepoint.Options) error {
 	db, err := savepoint.Open(path, o)
 	if err != nil {
@@ -104,14 +107,14 @@ func usePages(path string, o *savepoint.Options) error {
 	return err
 }
 
-// damaged returns whether an error reports damage.
+// damaged reports whether err indicates corruption.
 func damaged(err error) bool {
 	var gap *savepoint.GapError
 	return errors.Is(err, savepoint.ErrCorrupt) || errors.Is(err, savepoint.ErrQuarantined) || errors.Is(err, savepoint.ErrStopped) ||
 		errors.Is(err, savepoint.ErrInDoubt) || errors.As(err, &gap)
 }
 
-// usePage checks one machine of a damaged file, and appends to it unless the file is open for reading only.
+// usePage checks one machine of a corrupt file, and appends to it unless the file is read-only.
 func usePage(s *savepoint.Store[ledger], id string, rep *savepoint.OpenReport, readOnly bool) error {
 	ctx := context.Background()
 	st, err := s.Load(ctx, id)
@@ -119,7 +122,7 @@ func usePage(s *savepoint.Store[ledger], id string, rep *savepoint.OpenReport, r
 	case damaged(err):
 		return nil
 	case errors.Is(err, savepoint.ErrNotFound) && rep.DamagedHeads > 0:
-		return nil // the id in its head is damaged, and the report says so
+		return nil // the ID in its head is corrupt, and the report says so
 	case err != nil:
 		return &wrongPages{fmt.Sprintf("load %s: %v", id, err)}
 	case st.Value != after(int(st.Seq)):
@@ -152,8 +155,8 @@ func usePage(s *savepoint.Store[ledger], id string, rep *savepoint.OpenReport, r
 	return nil
 }
 
-// pageFile returns a file with many pages. With clean it was closed, else it is a copy of an open one, with
-// records in its journal.
+// pageFile returns a file with many pages. If clean is set, the file was closed. Otherwise it is a
+// copy of an open file, with records in its journal.
 func pageFile(t testing.TB, pageSize int, clean bool) []byte {
 	path := filepath.Join(t.TempDir(), "game.db")
 	o := &savepoint.Options{Journal: 64 << 10, NoCompression: true}
@@ -192,19 +195,20 @@ func pageFile(t testing.TB, pageSize int, clean bool) []byte {
 	return b
 }
 
-// pagesOf is the content of a file and the numbers of its pages by what bbolt keeps in them.
+// pagesOf holds the contents of a file and its page numbers by bbolt page type.
 type pagesOf struct {
 	b      []byte
 	size   int
 	tree   []int // branch and leaf pages in use
-	branch []int // those of tree that are branch pages
+	branch []int // the branch pages in tree
 	free   int   // the page of the free list
 }
 
-// takeApart finds the pages of a sound file.
+// takeApart finds the pages of an intact file.
 func takeApart(t testing.TB, b []byte, size int) *pagesOf {
 	p := &pagesOf{b: b, size: size}
-	// The newer of the two meta pages: free list at 48, pages at 56, transaction at 64.
+	// Use the later of the two meta pages. The free list is at offset 48, the page count at 56 and
+	// the transaction ID at 64.
 	meta := b[:80]
 	if second := b[size : size+80]; binary.NativeEndian.Uint64(second[64:]) > binary.NativeEndian.Uint64(meta[64:]) {
 		meta = second
@@ -233,7 +237,7 @@ func takeApart(t testing.TB, b []byte, size int) *pagesOf {
 // at returns the bytes from the start of a page to the end of the file.
 func (p *pagesOf) at(id int) []byte { return p.b[id*p.size:] }
 
-// metas changes both meta pages and makes their checksums right again.
+// metas changes both meta pages and recomputes their checksums.
 func (p *pagesOf) metas(change func(meta []byte)) {
 	for i := range 2 {
 		m := p.b[i*p.size+16:]
@@ -244,7 +248,8 @@ func (p *pagesOf) metas(change func(meta []byte)) {
 	}
 }
 
-// pageDamages are the ways to damage a file. Each gets a copy of it and returns the damaged one.
+// pageDamages lists the ways to corrupt a file. Each function receives a copy and returns the
+// corrupt contents.
 var pageDamages = []struct {
 	name string
 	do   func(r *rand.Rand, p *pagesOf) []byte
@@ -281,7 +286,7 @@ var pageDamages = []struct {
 		}
 		return p.b
 	}},
-	{"a child", func(r *rand.Rand, p *pagesOf) []byte { // it may be any page of the tree: another one, an ancestor or the page itself
+	{"a child", func(r *rand.Rand, p *pagesOf) []byte { // it may point to any page of the tree: an unrelated one, an ancestor or the page itself
 		page := p.at(pick(r, p.branch))
 		n := int(binary.NativeEndian.Uint16(page[10:]))
 		binary.NativeEndian.PutUint64(page[16+r.IntN(n)*16+8:], uint64(pick(r, p.tree)))
@@ -311,7 +316,7 @@ var pageDamages = []struct {
 		was := bytes.Clone(one)
 		copy(one, two)
 		copy(two, was)
-		if r.IntN(2) == 0 { // each page has the number of its new place
+		if r.IntN(2) == 0 { // give each page the number of its new location
 			copy(two[:8], one[:8])
 			copy(one[:8], was[:8])
 		}
@@ -325,7 +330,7 @@ var pageDamages = []struct {
 	{"the free list", func(r *rand.Rand, p *pagesOf) []byte {
 		page := p.at(p.free)
 		n := int(binary.NativeEndian.Uint16(page[10:]))
-		if n == 0 || r.IntN(3) == 0 { // one entry more
+		if n == 0 || r.IntN(3) == 0 { // add an entry
 			n++
 			binary.NativeEndian.PutUint16(page[10:], uint16(n))
 		}
@@ -354,7 +359,8 @@ var pageDamages = []struct {
 // pick returns one of the numbers.
 func pick(r *rand.Rand, from []int) int { return from[r.IntN(len(from))] }
 
-// odd returns a number that is seldom right as a length or a page number: small, near a power of two, huge or random.
+// odd returns a number that is rarely valid as a length or a page number: small, near a power of
+// two, huge or random.
 func odd(r *rand.Rand) uint64 {
 	switch r.IntN(4) {
 	case 0:
@@ -367,12 +373,13 @@ func odd(r *rand.Rand) uint64 {
 	return r.Uint64()
 }
 
-// TestDamage_Pages damages the pages of files at random: no file ends or hangs the process that opens it, no file that is
-// refused is changed, and what is served is right. SAVEPOINT_PAGES sets how many files, SAVEPOINT_SEED which ones,
-// SAVEPOINT_PAGES_KEEP a directory for those that failed.
+// TestDamage_Pages corrupts the pages of files at random. No file may crash or hang the process
+// that opens it, a rejected file must stay unchanged, and all returned data must be correct.
+// SAVEPOINT_PAGES sets the number of files, SAVEPOINT_SEED selects them, and SAVEPOINT_PAGES_KEEP
+// names a directory for those that fail.
 //
-// The test is also the child process that opens the files: where bbolt panics, hangs or faults on one, only the
-// child ends.
+// The test also runs as the child process that opens the files, so that a panic, hang or fault in
+// bbolt affects only the child.
 func TestDamage_Pages(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(pageChild) != "" {
@@ -426,7 +433,7 @@ func TestDamage_Pages(t *testing.T) {
 	}
 }
 
-// pageChildProcess is the process that opens damaged files.
+// pageChildProcess is the process that opens corrupt files.
 type pageChildProcess struct {
 	cmd     *exec.Cmd
 	in      io.WriteCloser
@@ -452,7 +459,7 @@ func startPageChild(t *testing.T) *pageChildProcess {
 		for lines.Buffer(nil, 1<<20); lines.Scan(); {
 			c.answers <- lines.Text()
 		}
-		_ = lines.Err() // the child is killed, or its answer is missed
+		_ = lines.Err() // the child was killed, or try notices the missing answer
 	}()
 	t.Cleanup(c.end)
 	return c
@@ -464,7 +471,7 @@ func (c *pageChildProcess) end() {
 	_ = c.cmd.Wait()
 }
 
-// try returns the child's line about a file, or "DIED" or "HANGS" with what is known of the child.
+// try returns the child's result for a file, or "DIED" or "HANGS" with details.
 func (c *pageChildProcess) try(t *testing.T, path string) string {
 	t.Helper()
 	if _, err := fmt.Fprintln(c.in, path); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestDamage_Quarantine_Cleared takes a machine out of quarantine in each way: a recovery to a
-// point before the damage, Purge, and a new Register, which reads the machine again.
+// TestDamage_Quarantine_Cleared ends a quarantine in each way: by a recovery to a point before the
+// corruption, by Purge, and by a new Register, which rereads the machine.
 func TestDamage_Quarantine_Cleared(t *testing.T) {
 	k := ledgerKind(-1)
 	whole := ledgers(t, k, nil, 9, "a", "b")
@@ -40,7 +40,7 @@ func TestDamage_Quarantine_Cleared(t *testing.T) {
 			_, err := savepoint.Register(db, k)
 			require.NoError(t, err)
 			assert.Empty(t, db.Quarantined())
-			_, err = s.Load(t.Context(), "a") // it is read at once, and is still damaged
+			_, err = s.Load(t.Context(), "a") // it is reread immediately, and is still corrupt
 			require.ErrorIs(t, err, savepoint.ErrQuarantined)
 			assert.Len(t, db.Quarantined(), 1)
 			_, err = savepoint.Register(db, k)
@@ -80,8 +80,8 @@ func (e *sick) Load(ctx context.Context, machine string, want engine.LoadRange, 
 	return e.Engine.Load(ctx, machine, want, fn)
 }
 
-// TestDamage_Quarantine_TriedAgainEveryTenSeconds reads a quarantined machine once a second: the
-// engine is asked again after ten seconds, and when it can read the machine, the quarantine ends.
+// TestDamage_Quarantine_TriedAgainEveryTenSeconds reads a quarantined machine once a second. The
+// load is retried after ten seconds, and the quarantine ends when it succeeds.
 func TestDamage_Quarantine_TriedAgainEveryTenSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &sick{Engine: memory.New()}
@@ -96,7 +96,7 @@ func TestDamage_Quarantine_TriedAgainEveryTenSeconds(t *testing.T) {
 		require.ErrorIs(t, err, savepoint.ErrQuarantined)
 		since, loads := db.Quarantined()[0].Since, e.loads.Load()
 		for range 9 {
-			time.Sleep(time.Second) // of the bubble's clock
+			time.Sleep(time.Second) // on the bubble's fake clock
 			_, err = s.Load(t.Context(), "a")
 			require.ErrorIs(t, err, savepoint.ErrQuarantined)
 			says(t, err, nil, "it is ill")
@@ -116,9 +116,9 @@ func TestDamage_Quarantine_TriedAgainEveryTenSeconds(t *testing.T) {
 	})
 }
 
-// TestProgramError_BrokenApply lets Apply fail at replay: the error is the program's, nothing is
-// called damaged or given up, and the machine is there again once the kind is registered with an
-// Apply that works.
+// TestProgramError_BrokenApply makes Apply fail during a replay. That is a ProgramError, so nothing
+// is reported as corrupt or discarded. The machine works again once the kind is registered with a
+// correct Apply.
 func TestProgramError_BrokenApply(t *testing.T) {
 	factor.Store(1)
 	path := filepath.Join(t.TempDir(), "game.db")

@@ -12,14 +12,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// TestDamage_Query queries a file with damaged records and a damaged head: each page names the
-// damage it may belong to, and all other records are found.
+// TestDamage_Query queries a file with corrupt records and a corrupt head. Each result page reports
+// the corruption that may affect it, and all other records are found.
 func TestDamage_Query(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 6, "a", "b")
 	spoil(t, path, "events", "a", 3)
 	spoil(t, path, "machines", "b")
-	inFile(t, path, func(tx *bolt.Tx) error { // the block is sound, but its event cannot be decoded
+	inFile(t, path, func(tx *bolt.Tx) error { // the block is intact, but its event cannot be decoded
 		key := valueKey(t, tx, "a", 5)
 		h, payload, err := format.ParseValue(value(t, tx, "events", key), 1<<20)
 		require.NoError(t, err)

@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDamage_Rebuild_TriesInOrder damages or removes snapshots of a machine with 30 events and
-// snapshots at 0, 10, 20 and 30: the state is rebuilt from the newest good one, and the report
-// names what was tried before.
+// TestDamage_Rebuild_TriesInOrder corrupts or removes snapshots of a machine with 30 events and
+// snapshots at 0, 10, 20 and 30. The state is rebuilt from the latest intact snapshot, and the
+// report lists the earlier attempts.
 func TestDamage_Rebuild_TriesInOrder(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm   func(t *testing.T, path string)
@@ -68,8 +68,8 @@ func TestDamage_Rebuild_TriesInOrder(t *testing.T) {
 	}
 }
 
-// TestDamage_Rebuild_FromASave damages the only snapshot, the base: the state is rebuilt from a
-// Save in the log, and points before it from what New returns.
+// TestDamage_Rebuild_FromASave corrupts the base, which is the only snapshot. The state is rebuilt
+// from a Save in the log, and earlier points are rebuilt from the result of New.
 func TestDamage_Rebuild_FromASave(t *testing.T) {
 	k := ledgerKind(-1)
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -120,8 +120,7 @@ func TestDamage_Rebuild_FromASave(t *testing.T) {
 	well(t, s, "b", 9)
 }
 
-// TestDamage_Rebuild_KeysSurvive damages snapshots: a write that is repeated under its key still
-// happens once.
+// TestDamage_Rebuild_KeysSurvive checks that idempotency keys survive corrupt snapshots.
 func TestDamage_Rebuild_KeysSurvive(t *testing.T) {
 	k := ledgerKind(5)
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -146,8 +145,8 @@ func TestDamage_Rebuild_KeysSurvive(t *testing.T) {
 	}
 }
 
-// TestDamage_Rebuild_WithoutSnapshots removes all snapshots but the base: every point has the same
-// state as before.
+// TestDamage_Rebuild_WithoutSnapshots checks that every point keeps its state when all snapshots
+// but the base are removed.
 func TestDamage_Rebuild_WithoutSnapshots(t *testing.T) {
 	c := newClock()
 	o := &savepoint.Options{Now: c.Now}
@@ -227,8 +226,8 @@ func TestDamage_Rebuild_WithoutSnapshots(t *testing.T) {
 	}
 }
 
-// TestDamage_Rebuild_FromALaterSnapshot damages an event before a good snapshot: the machine
-// serves, only the points between the event and the snapshot are damaged.
+// TestDamage_Rebuild_FromALaterSnapshot corrupts an event before an intact snapshot. The machine
+// keeps working, and only the points between the event and the snapshot are unreadable.
 func TestDamage_Rebuild_FromALaterSnapshot(t *testing.T) {
 	k := ledgerKind(10)
 	path := ledgers(t, k, nil, 25, "a")
@@ -249,8 +248,8 @@ func TestDamage_Rebuild_FromALaterSnapshot(t *testing.T) {
 	says(t, err, savepoint.ErrCorrupt, "event 5")
 }
 
-// TestDamage_Rebuild_AtTimeNeverShowsAnOlderState damages records in the middle and at the end:
-// AtTime returns the right state or an error, never an older state.
+// TestDamage_Rebuild_AtTimeNeverShowsAnOlderState corrupts records in the middle and at the end of
+// a log. AtTime must return the correct state or an error, never an older state.
 func TestDamage_Rebuild_AtTimeNeverShowsAnOlderState(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {

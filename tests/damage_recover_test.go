@@ -20,12 +20,13 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDamage_Recover_Partial damages one event of one machine:
-//  1. that machine is quarantined, others serve;
-//  2. nothing is given up unless RecoverOptions.Partial asks for it;
-//  3. a partial recovery keeps the longest good prefix and everything that is written later, also
-//     after reopening;
-//  4. what was given up is named as a gap, and no point in it shows another state.
+// TestDamage_Recover_Partial corrupts one event of one machine. It checks that:
+//
+//   - that machine is quarantined, and the others keep working;
+//   - nothing is discarded unless RecoverOptions.Partial is set;
+//   - a partial recovery keeps the longest intact prefix and everything written later, even after
+//     reopening;
+//   - the discarded records are reported as a gap, and no point in it returns a wrong state.
 func TestDamage_Recover_Partial(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
@@ -103,9 +104,9 @@ func TestDamage_Recover_Partial(t *testing.T) {
 			require.NoError(t, err)
 			for turn := range 4 {
 				switch turn {
-				case 1, 2: // the file is closed and opened again
+				case 1, 2: // close and reopen the file
 					require.NoError(t, db.Close())
-					if turn == 2 { // without the snapshot of the recovery its record alone has the state
+					if turn == 2 { // without the recovery's snapshot, only its record contains the state
 						remove(t, path, "snapshots", "a", 101)
 					}
 					db, s = reopen(t, path, k, nil)
@@ -169,8 +170,8 @@ func TestDamage_Recover_Partial(t *testing.T) {
 	}
 }
 
-// TestDamage_Recover_PartialTwice recovers a machine partially two times: both gaps stay listed,
-// and no point in them is reached.
+// TestDamage_Recover_PartialTwice runs two partial recoveries on a machine. Both gaps stay listed,
+// and no point in them can be read.
 func TestDamage_Recover_PartialTwice(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 10, "a")
@@ -200,8 +201,9 @@ func TestDamage_Recover_PartialTwice(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrNoPoint)
 }
 
-// TestDamage_RecoverAll recovers many machines with several workers: it reports progress, healthy,
-// recovered and failed ones, selects by kind and time, and a dry run writes nothing.
+// TestDamage_RecoverAll recovers many machines with several workers. RecoverAll reports its
+// progress and the healthy, recovered and failed machines. It selects by kind and time, and a dry
+// run writes nothing.
 func TestDamage_RecoverAll(t *testing.T) {
 	c := newClock()
 	o := &savepoint.Options{Now: c.Now}
@@ -278,7 +280,7 @@ func TestDamage_RecoverAll(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// messages is a handler of a log that sends each message to what.
+// messages is a log handler that sends each message to the channel what.
 type messages struct {
 	slog.Handler
 	what chan string
@@ -288,9 +290,9 @@ func (h messages) Handle(_ context.Context, r slog.Record) error { h.what <- r.M
 
 func (h messages) Enabled(context.Context, slog.Level) bool { return true }
 
-// TestDamage_RecoverAll_InTheBackground opens a file that was not closed: all machines are checked
-// in the background, and a damaged one is quarantined before anybody reads it. After a clean close,
-// and with NoRecoverAll, nothing is checked.
+// TestDamage_RecoverAll_InTheBackground opens a file that was not closed. All machines are checked
+// in the background, and a corrupt one is quarantined before it is read. Nothing is checked after a
+// clean close or with NoRecoverAll.
 func TestDamage_RecoverAll_InTheBackground(t *testing.T) {
 	k := ledgerKind(-1)
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -332,8 +334,8 @@ func TestDamage_RecoverAll_InTheBackground(t *testing.T) {
 	assert.NotEmpty(t, b)
 }
 
-// TestDamage_Recover_RefusedWrite recovers to the longest good prefix where the write is refused:
-// the report names no record as restored or given up.
+// TestDamage_Recover_RefusedWrite recovers to the longest intact prefix, but the write is rejected.
+// The report must not list any record as restored or discarded.
 func TestDamage_Recover_RefusedWrite(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 7, "a")

@@ -26,12 +26,12 @@ import (
 // salvagedFile is what the child process reports about a file that was salvaged.
 type salvagedFile struct {
 	Wrong   string              // what is wrong; "" = nothing
-	Tree    bool                // the newest transaction was found
-	Records map[string][]uint64 // of the new file, by machine
+	Tree    bool                // the latest transaction was found
+	Records map[string][]uint64 // the seqs in the new file, by machine
 }
 
-// salvageOne salvages a damaged file and reads everything that the new one has. A record or a state
-// that nobody has written is wrong, and so is a machine that ends too early and is not in the
+// salvageOne salvages a corrupt file and reads everything in the new one. It reports a record or
+// state that was never written, and a machine that ends too early without being in the salvage
 // report.
 func salvageOne(path string) (out salvagedFile) {
 	ctx := context.Background()
@@ -97,8 +97,9 @@ func salvageOne(path string) (out salvagedFile) {
 	return out
 }
 
-// salvageFile returns a file with machines of pageEvents events, one that was purged, and one that
-// was purged and created again. With clean it was closed, else it is a copy of an open one.
+// salvageFile returns a file with machines of pageEvents events, one machine that was purged, and
+// one that was purged and recreated. If clean is set, the file was closed. Otherwise it is a copy
+// of an open file.
 func salvageFile(t testing.TB, clean bool) []byte {
 	path := filepath.Join(t.TempDir(), "game.db")
 	db, s := reopen(t, path, ledgerKind(7), &savepoint.Options{Journal: 64 << 10, NoCompression: true})
@@ -135,15 +136,15 @@ func salvageFile(t testing.TB, clean bool) []byte {
 	return b
 }
 
-// storedUnit is what one checksum covers, and the records in it.
+// storedUnit holds the bytes that one checksum covers, and the records in them.
 type storedUnit struct {
 	bytes []byte
 	id    string
 	seqs  []uint64
 }
 
-// unitsOf returns the blocks of a file, and the records of its journal that have what no block has.
-// The file is sound.
+// unitsOf returns the blocks of an intact file, and the journal records whose contents are in no
+// block.
 func unitsOf(t *testing.T, b []byte) (units []storedUnit) {
 	path := filepath.Join(t.TempDir(), "sound.db")
 	require.NoError(t, os.WriteFile(path, b, 0o600))
@@ -184,7 +185,7 @@ func unitsOf(t *testing.T, b []byte) (units []storedUnit) {
 	return units
 }
 
-// journalUnit returns the newest record of the journal that has an event.
+// journalUnit returns the latest journal record that contains the given event.
 func journalUnit(t *testing.T, b []byte, id string, seq uint64) storedUnit {
 	best := storedUnit{id: id, seqs: []uint64{seq}}
 	newest := uint64(0)
@@ -202,7 +203,7 @@ func journalUnit(t *testing.T, b []byte, id string, seq uint64) storedUnit {
 	return best
 }
 
-// salvageDamages are ways to damage a file beyond those of pageDamages.
+// salvageDamages lists ways to corrupt a file in addition to pageDamages.
 var salvageDamages = []struct {
 	name string
 	do   func(r *rand.Rand, p *pagesOf) []byte
@@ -237,9 +238,9 @@ var salvageDamages = []struct {
 	}},
 }
 
-// TestDamage_Salvage damages files at random and salvages them in a process of its own. Nothing may
-// be invented, and 99 of 100 records have to be there whose bytes are whole. SAVEPOINT_PAGES,
-// SAVEPOINT_SEED and SAVEPOINT_PAGES_KEEP are as in TestDamage_Pages.
+// TestDamage_Salvage corrupts files at random and salvages them in a child process. The salvage
+// must not invent anything, and must recover 99% of the records whose bytes are intact.
+// SAVEPOINT_PAGES, SAVEPOINT_SEED and SAVEPOINT_PAGES_KEEP work as in TestDamage_Pages.
 func TestDamage_Salvage(t *testing.T) {
 	if os.Getenv(pageChild) != "" {
 		serveLines(os.Stdin, os.Stdout, func(path string) string {
@@ -314,8 +315,8 @@ func TestDamage_Salvage(t *testing.T) {
 	assert.GreaterOrEqual(t, found, all*99/100)
 }
 
-// compareSalvaged counts the records of which a copy is whole in the damaged file, and those of
-// them that were salvaged.
+// compareSalvaged counts the records that have an intact copy in the corrupt file, and how many of
+// those were salvaged.
 func compareSalvaged(units []storedUnit, bad []byte, records map[string][]uint64) (whole, there int) {
 	have := map[string]bool{}
 	for id, seqs := range records {

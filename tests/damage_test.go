@@ -21,8 +21,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDamage_NewerValues_AreNotDamage reads values of a newer format: they return ErrNewer, the
-// machine is not quarantined, and no recovery overwrites them.
+// TestDamage_NewerValues_AreNotDamage checks that reading values in a newer format returns
+// ErrNewer. The machine is not quarantined, and no recovery overwrites the values.
 func TestDamage_NewerValues_AreNotDamage(t *testing.T) {
 	for _, bucket := range []string{"machines", "events", "snapshots"} {
 		t.Run(bucket, func(t *testing.T) {
@@ -53,15 +53,16 @@ func TestDamage_NewerValues_AreNotDamage(t *testing.T) {
 	}
 }
 
-// TestDamage_EveryByte flips a bit in each byte of the values of a machine, and of some of two
-// others:
-//  1. every flip is found, or the result is the same; no wrong state is ever shown;
-//  2. the errors name the damaged machine, and the others can be used.
+// TestDamage_EveryByte flips a bit in every byte of one machine's values, and in some bytes of two
+// other machines. It checks that:
+//
+//   - every flip is detected or has no effect, so that no wrong state is ever returned;
+//   - the errors name the corrupt machine, and the others remain usable.
 func TestDamage_EveryByte(t *testing.T) {
 	t.Parallel()
 	k := ledgerKind(4)
 	from := ledgers(t, k, nil, 9, "a", "b", "c")
-	inFile(t, from, func(tx *bolt.Tx) error { return tx.DeleteBucket([]byte("bases")) }) // a base would be read from its copy
+	inFile(t, from, func(tx *bolt.Tx) error { return tx.DeleteBucket([]byte("bases")) }) // otherwise a corrupt base would be read from its copy
 	path := filepath.Join(t.TempDir(), "compact.db")                                     // its pages have no stale copies of values
 	src, err := bolt.Open(from, 0o600, nil)
 	require.NoError(t, err)
@@ -125,8 +126,8 @@ func TestDamage_EveryByte(t *testing.T) {
 	assert.Equal(t, flips, found, "each byte is covered by a checksum")
 }
 
-// readsRight opens a file for reading in which one value of the machine harmed is damaged, checks
-// that nothing wrong is shown, and returns whether nothing reported the damage.
+// readsRight opens a file read-only in which one value of the machine harmed is corrupt. It checks
+// that no wrong data is returned, and reports whether the corruption went undetected.
 func readsRight(t *testing.T, path string, k savepoint.Kind[ledger], bucket, harmed string) (right bool) {
 	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})
 	require.NoError(t, err)
@@ -175,7 +176,7 @@ func readsRight(t *testing.T, path string, k savepoint.Kind[ledger], bucket, har
 				want++
 			}
 		}
-		if bucket != "machines" || want > 1 { // without a head the records may not be found, and an error said so
+		if bucket != "machines" || want > 1 { // without a head the records may not be found, which an error has reported
 			assert.EqualValues(t, 10, want)
 		}
 		for info, err := range s.Snapshots(ctx, id, savepoint.SnapshotRange{}) {
@@ -187,9 +188,9 @@ func readsRight(t *testing.T, path string, k savepoint.Kind[ledger], bucket, har
 	return right
 }
 
-// TestDamage_MovedRecords copies, swaps, moves and deletes values of machine "a", which has 12
-// events and snapshots at 0, 5 and 10, as machine "b" has: reads of "a" return what is right or an
-// error, and "b" can be used.
+// TestDamage_MovedRecords copies, swaps, moves and deletes values of machine "a". Like machine "b",
+// it has 12 events and snapshots at 0, 5 and 10. Reads of "a" must return correct data or an error,
+// and "b" must remain usable.
 func TestDamage_MovedRecords(t *testing.T) {
 	t.Parallel()
 	move := func(bucket string, from, to uint64, put func(tx *bolt.Tx, b *bolt.Bucket, kf, kt []byte) error) func(*testing.T, string) {
@@ -224,7 +225,7 @@ func TestDamage_MovedRecords(t *testing.T) {
 		"event behind the head":    {move("events", 11, 13, duplicate), true, nil},
 		"events swapped":           {move("events", 11, 12, swap), false, []uint64{11, 12}},
 		"old events swapped":       {move("events", 2, 3, swap), true, []uint64{2, 3}},
-		"event moved behind":       {move("events", 11, 13, moved), true, nil}, // opening puts it back
+		"event moved behind":       {move("events", 11, 13, moved), true, nil}, // Open moves it back
 		"snapshot over a later":    {move("snapshots", 5, 10, duplicate), true, nil},
 		"snapshots swapped":        {move("snapshots", 5, 10, swap), true, nil},
 		"snapshot moved":           {move("snapshots", 10, 12, moved), true, nil},
@@ -292,8 +293,8 @@ func TestDamage_MovedRecords(t *testing.T) {
 	}
 }
 
-// TestDamage_Chain_ExchangedRecord puts a sound record of another history in the place of one: the
-// digest of the chain finds it.
+// TestDamage_Chain_ExchangedRecord replaces a record with an intact one from a different history.
+// The chain digest must detect that.
 func TestDamage_Chain_ExchangedRecord(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 8, "a")
@@ -318,8 +319,8 @@ func TestDamage_Chain_ExchangedRecord(t *testing.T) {
 	says(t, err, savepoint.ErrCorrupt, "digest")
 }
 
-// TestDamage_OneMachineOfAHundred damages all values of one machine: the other 99 serve and take
-// writes.
+// TestDamage_OneMachineOfAHundred corrupts all values of one machine. The other 99 must still
+// accept reads and writes.
 func TestDamage_OneMachineOfAHundred(t *testing.T) {
 	var ids []string
 	for i := range 100 {
@@ -366,8 +367,8 @@ func TestDamage_OneMachineOfAHundred(t *testing.T) {
 	require.Len(t, db.Quarantined(), 1)
 }
 
-// TestDamage_Snapshot_CanBeDeleted lists a damaged snapshot with its error, and deletes it: Verify
-// is satisfied afterwards.
+// TestDamage_Snapshot_CanBeDeleted checks that a corrupt snapshot is listed with its error, and
+// that Verify passes once it is deleted.
 func TestDamage_Snapshot_CanBeDeleted(t *testing.T) {
 	k := ledgerKind(5)
 	path := ledgers(t, k, nil, 12, "a")
@@ -389,11 +390,13 @@ func TestDamage_Snapshot_CanBeDeleted(t *testing.T) {
 	assert.True(t, v.OK())
 }
 
-// TestDamage_EveryValue damages each stored value of a machine in turn, or loses it:
-//  1. another machine is not affected;
-//  2. the machine shows its right state or is quarantined, and no point ever shows a wrong one;
-//  3. after a partial recovery it serves again, from a right older state, and the report names what
-//     was given up.
+// TestDamage_EveryValue corrupts or drops each stored value of a machine in turn. It checks that:
+//
+//   - another machine is not affected;
+//   - the machine returns the correct state or is quarantined, and no point ever returns a wrong
+//     state;
+//   - after a partial recovery it works again from a correct older state, and the report lists what
+//     was discarded.
 func TestDamage_EveryValue(t *testing.T) {
 	k := tallyKind("tally", savepoint.Hybrid, savepoint.SnapshotPolicy{Events: 4, Every: -1, Keep: 3, OnClose: savepoint.Off})
 	for _, part := range []engine.Part{engine.PartEvent, engine.PartSnapshot} {
@@ -477,8 +480,8 @@ func TestDamage_EveryValue(t *testing.T) {
 	}
 }
 
-// A snapshot after a missing record keeps the machine in use. What writes its past anew must not
-// take the other records for all of them.
+// A snapshot after a missing record keeps the machine usable. Operations that rewrite its history
+// must not mistake the remaining records for the complete log.
 func TestDamage_MissingRecord_IsNotWrittenOver(t *testing.T) {
 	for _, seq := range []uint64{4, 8} {
 		ctx, k := t.Context(), ledgerKind(8)

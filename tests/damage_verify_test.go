@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDamage_Verify_NamesANondeterministicApply verifies a log with an Apply that is not
-// deterministic: the divergence names its event, also where only the live state shows it.
+// TestDamage_Verify_NamesANondeterministicApply verifies a log with a nondeterministic Apply. The
+// divergence names the event, even if only the live state reveals it.
 func TestDamage_Verify_NamesANondeterministicApply(t *testing.T) {
 	for name, path := range engines {
 		t.Run(name, func(t *testing.T) {
@@ -53,8 +53,9 @@ func TestDamage_Verify_NamesANondeterministicApply(t *testing.T) {
 	}
 }
 
-// TestDamage_Verify_NamesAChangedApply changes Apply between two runs: Verify names the event where
-// each record has a snapshot, and else one between the two snapshots around it, once.
+// TestDamage_Verify_NamesAChangedApply changes Apply between two runs. If every record has a
+// snapshot, Verify names the exact event. Otherwise it names one event between the two surrounding
+// snapshots, once.
 func TestDamage_Verify_NamesAChangedApply(t *testing.T) {
 	for _, every := range []int{1, 4} {
 		factor.Store(1)
@@ -81,9 +82,9 @@ func TestDamage_Verify_NamesAChangedApply(t *testing.T) {
 	}
 }
 
-// TestDamage_Verify_ExchangedRecord puts a record of another history in, which leads to the same
-// state: no replay differs from what is stored. Only the digest of the records finds it, in the
-// snapshot after the record or, after the last snapshot, in the head.
+// TestDamage_Verify_ExchangedRecord substitutes a record from a different history that produces the
+// same state, so that no replay differs from what is stored. Only the digest of the records detects
+// it. That digest is in the next snapshot or, if there is none, in the head.
 func TestDamage_Verify_ExchangedRecord(t *testing.T) {
 	for in, seq := range map[string]int{"snapshot": 4, "head": 8} {
 		t.Run(in, func(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestMachine_Delete_LikeSingleWrites makes random writes, deletions among them: to one machine
-// some of them in each Update, to another each in a call of its own. Both are in the same state
-// after each Update, and after opening again, and have the same log.
+// TestMachine_Delete_LikeSingleWrites makes random writes, including deletions. One machine
+// receives several per Update, and another receives each in a separate call. Both must have the
+// same log, and the same state after each Update and after reopening.
 func TestMachine_Delete_LikeSingleWrites(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -96,18 +96,19 @@ func TestMachine_Delete_LikeSingleWrites(t *testing.T) {
 	}
 }
 
-// stateOf returns the newest state and what a write decides of its head, or the error.
+// stateOf formats the latest state and the head fields that a write determines, or returns
+// "deleted".
 func stateOf(t *testing.T, s *savepoint.Store[tally], id string) string {
 	st, err := s.Load(t.Context(), id)
 	if err != nil {
 		require.ErrorIs(t, err, savepoint.ErrDeleted)
 		return "deleted"
 	}
-	st.Value.By = "" // has the time
+	st.Value.By = "" // contains the time
 	return fmt.Sprint(st.Seq, st.Phase, st.Revision, st.Value)
 }
 
-// logOf returns what happened to a machine.
+// logOf returns a summary of a machine's records.
 func logOf(t *testing.T, s *savepoint.Store[tally], id string) (log []string) {
 	for _, r := range records(t, s, id) {
 		log = append(log, fmt.Sprint(r.Seq, r.Name, r.From, r.To, r.Event))
@@ -115,8 +116,8 @@ func logOf(t *testing.T, s *savepoint.Store[tally], id string) (log []string) {
 	return log
 }
 
-// TestMachine_Delete_Errors deletes what is not there: nothing of the Update is stored, whatever
-// its callback returns.
+// TestMachine_Delete_Errors deletes a machine that does not exist. Nothing in the Update is stored,
+// whatever its callback returns.
 func TestMachine_Delete_Errors(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s, err := savepoint.Register(db, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -148,8 +149,8 @@ func TestMachine_Delete_Errors(t *testing.T) {
 	})
 }
 
-// TestMachine_Delete_Key repeats an Update that has deleted a machine, as a client does that got no
-// answer: it gets the first result, and a new life of the machine stays.
+// TestMachine_Delete_Key retries an Update that deleted a machine, as a client does after a lost
+// response. The retry returns the first result, and does not delete the recreated machine.
 func TestMachine_Delete_Key(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -186,7 +187,7 @@ func TestMachine_Delete_Key(t *testing.T) {
 
 const roomsFile = "SAVEPOINT_TEST_ROOMS"
 
-// moveRoom opens a room and lists it in the lobby, or closes it again, in one step each.
+// moveRoom atomically opens a room and lists it in the lobby, or atomically closes and unlists it.
 func moveRoom(ctx context.Context, s *savepoint.Store[tally], room string, open bool) error {
 	return s.DB().Update(ctx, func(tx *savepoint.Tx) error {
 		lobby, err := s.In(tx, "lobby")
@@ -225,8 +226,8 @@ func TestMachine_Delete_Child(t *testing.T) {
 	}
 }
 
-// TestMachine_Delete_Killed kills a server that opens and closes rooms: the lobby lists exactly
-// those that are there.
+// TestMachine_Delete_Killed kills a server that opens and closes rooms. The lobby must list exactly
+// the rooms that exist.
 func TestMachine_Delete_Killed(t *testing.T) {
 	t.Parallel()
 	path, closed := filepath.Join(t.TempDir(), "rooms.db"), 0
@@ -263,7 +264,7 @@ func TestMachine_Delete_Killed(t *testing.T) {
 	t.Log(closed, "closed rooms were seen")
 }
 
-// A Save after a Delete is judged as the first write of a new machine is.
+// A Save after a Delete is validated like the first write of a new machine.
 func TestDelete_SaveStartsFromNew(t *testing.T) {
 	ctx, kind := t.Context(), hoardKind()
 	kind.Legal = map[string][]string{"open": {}, "over": {}}

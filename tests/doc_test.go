@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// documented parses the package, its examples too.
+// documented parses the package, including its examples.
 func documented(t *testing.T) *doc.Package {
 	t.Helper()
 	set := token.NewFileSet()

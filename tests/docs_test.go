@@ -30,7 +30,8 @@ func TestDocs_NoDates(t *testing.T) {
 
 var dateInText = regexp.MustCompile(`\b20\d\d-\d\d-\d\d\b|\b(?:January|February|March|April|May|June|July|August|September|October|November|December) 20\d\d\b`)
 
-// datesIn returns the dates in lines of a page. A heading may have one, as that of a release does.
+// datesIn returns the dates in the lines of a page. Headings, such as those of releases, may
+// contain a date.
 func datesIn(lines []string) []string {
 	var dates []string
 	for _, line := range lines {
@@ -43,10 +44,11 @@ func datesIn(lines []string) []string {
 
 var (
 	testInText = regexp.MustCompile(`\b(?:Test|Fuzz|Example|Benchmark)[A-Z_]\w*`)
-	fileInText = regexp.MustCompile(`([\w./*-]*\w\.go)(?:\.?[^.\w]|\.?$)`) // not that of a host such as pkg.go.dev
+	fileInText = regexp.MustCompile(`([\w./*-]*\w\.go)(?:\.?[^.\w]|\.?$)`) // does not match host names such as pkg.go.dev
 )
 
-// TestDocs_Names: each test, Go file, exported name and target of make that a page names outside of its programs exists.
+// TestDocs_Names checks that every test, Go file, exported name and make target that a page
+// mentions outside its code blocks exists.
 func TestDocs_Names(t *testing.T) {
 	tests, files, api := testNames(t), []string(nil), ""
 	walk(t, func(name string) {
@@ -74,7 +76,8 @@ var (
 	exportedInText = regexp.MustCompile("`\\*?((?:[A-Z]\\w*|savepoint)(?:\\.[A-Z]\\w*)+|Err[A-Z]\\w*|[A-Z]\\w*Error)\\b")
 )
 
-// unknownExported returns the errors, and names such as Store.Load, in lines of a page of which a part is not exported.
+// unknownExported returns the error names and qualified names, such as Store.Load, in lines that
+// have a part that is not exported.
 func unknownExported(lines []string, exported map[string]bool) []string {
 	var unknown []string
 	for _, m := range exportedInText.FindAllStringSubmatch(strings.Join(lines, "\n"), -1) {
@@ -85,7 +88,7 @@ func unknownExported(lines []string, exported map[string]bool) []string {
 	return unknown
 }
 
-// unknownNames returns the names in lines of a page that are neither those of tests nor the ends of the paths of files.
+// unknownNames returns the names in lines that are neither test names nor suffixes of file paths.
 func unknownNames(lines []string, tests, files []string) []string {
 	var unknown []string
 	for _, line := range lines {
@@ -104,7 +107,8 @@ func unknownNames(lines []string, tests, files []string) []string {
 	return unknown
 }
 
-// testNames returns the names of the tests, fuzz targets, examples and benchmarks of every module of the tree, in order.
+// testNames returns the names of the tests, fuzz targets, examples and benchmarks of every module
+// of the tree, in order.
 func testNames(t *testing.T) []string {
 	t.Helper()
 	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example|Benchmark)\w*)\(`)
@@ -120,7 +124,7 @@ func testNames(t *testing.T) []string {
 	return names
 }
 
-// TestDocs_Sees holds the looking itself against a page that has one of each fault.
+// TestDocs_Sees tests the checks themselves, on a page that contains one mistake of each type.
 func TestDocs_Sees(t *testing.T) {
 	lines := []string{
 		"## 0.2.0, 1 March 2031", "measured on 2031-03-01 and 2 March 2031, not `2031-03-03`",
@@ -136,16 +140,16 @@ func TestDocs_Sees(t *testing.T) {
 	assert.False(t, isExcerpt("d\n// ...\na", file))
 }
 
-// A code block in a document that comes from the tree has a line above it that says from where:
+// A code block that is copied from the source tree is preceded by a line that names its source:
 //
-//	<!-- from: examples/quickstart/main.go -->              the whole file
-//	<!-- from: example_test.go ExampleStore_Append -->      what is inside the example, without its output
-//	<!-- from: example_test.go ExampleStore_Append.Output -->   what the example prints
-//	<!-- from: example_test.go Played Played.Check -->      declarations, with a blank line between them
-//	<!-- excerpt: example_test.go -->                       lines of the file, with "// ..." where some are left out
+//	<!-- from: examples/quickstart/main.go -->                 the entire file
+//	<!-- from: example_test.go ExampleStore_Append -->         the example's body, without its output
+//	<!-- from: example_test.go ExampleStore_Append.Output -->  the example's output
+//	<!-- from: example_test.go Played Played.Check -->         declarations, separated by blank lines
+//	<!-- excerpt: example_test.go -->                          lines of the file; "// ..." marks omissions
 var fromMarker = regexp.MustCompile(`^<!-- (?:from|excerpt): (\S+)((?: [\w.]+)*) -->$`)
 
-// isExcerpt reports whether a file has the lines of a block in their order, however they are indented.
+// isExcerpt reports whether a file contains the lines of a block in order, ignoring indentation.
 func isExcerpt(block, file string) bool {
 	rest := strings.Join(strings.Fields(file), " ")
 	for part := range strings.SplitSeq(block, "// ...") {
@@ -157,7 +161,8 @@ func isExcerpt(block, file string) bool {
 	return true
 }
 
-// TestDocs_CodeBlocks: all Go on the pages is that of programs and examples of the tree. TestPages of examples/liaptui runs their commands.
+// TestDocs_CodeBlocks checks that all Go code in the documentation comes from programs and examples
+// in the tree. TestPages in examples/liaptui runs the documented commands.
 func TestDocs_CodeBlocks(t *testing.T) {
 	for _, doc := range markdown(t) {
 		if doc == "docs/TUTORIAL.md" {
@@ -194,7 +199,7 @@ func TestDocs_CodeBlocks(t *testing.T) {
 	}
 }
 
-// source is the text of a file, or of the declarations in it.
+// source returns the text of a file, or of the named declarations in it.
 func source(file string, names []string) (string, error) {
 	text, err := os.ReadFile(filepath.FromSlash(file))
 	if err != nil || len(names) == 0 {
@@ -280,7 +285,7 @@ func declares(d ast.Decl) []string {
 
 var exampleOutput = regexp.MustCompile(`(?mi)^\s*// (unordered )?output:`)
 
-// exampleBody takes the output and one level of indentation off.
+// exampleBody removes the output comment and one level of indentation.
 func exampleBody(body string) string {
 	if at := exampleOutput.FindStringIndex(body); at != nil {
 		body = body[:at[0]]
@@ -301,8 +306,8 @@ var (
 	headingLine = regexp.MustCompile(`^#{1,6} +(.*?) *#*$`)
 )
 
-// TestDocs_ContinuousIntegration reads which steps CI takes: the README's test command, and every step of make check, among them
-// coverage, the race detector, fuzzing, crash images and benchmarks.
+// TestDocs_ContinuousIntegration checks that CI runs the README's test command and every step of
+// make check, including coverage, the race detector, fuzzing, crash images and benchmarks.
 func TestDocs_ContinuousIntegration(t *testing.T) {
 	ci := read(t, ".ci/run")
 	assert.Contains(t, ci, "step README go test ./...")
@@ -334,7 +339,7 @@ func TestDocs_Links(t *testing.T) {
 	}
 }
 
-// checkLink finds the file and the heading that a relative link in doc leads to.
+// checkLink checks that the file and heading of a relative link in doc exist.
 func checkLink(t *testing.T, doc, link string) error {
 	file, anchor, _ := strings.Cut(link, "#")
 	file, err := url.PathUnescape(file)
@@ -363,7 +368,7 @@ func checkLink(t *testing.T, doc, link string) error {
 	return nil
 }
 
-// anchors returns the names that links to the headings of a document use.
+// anchors returns the link anchors of a document's headings.
 func anchors(t *testing.T, doc string) []string {
 	var names []string
 	seen := map[string]int{}
@@ -412,7 +417,7 @@ func TestDocs_NoForeignPaths(t *testing.T) {
 	}
 }
 
-// tracked lists the files that git knows or would add; every file, where there is no git.
+// tracked lists the files that git tracks or would add. Without git, it lists every file.
 func tracked(t *testing.T) []string {
 	t.Helper()
 	if out, err := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output(); err == nil && len(out) > 0 {
@@ -423,7 +428,7 @@ func tracked(t *testing.T) []string {
 	return files
 }
 
-// markdown lists the documents of the tree, testdata left out.
+// markdown lists the documents in the tree, except those in testdata.
 func markdown(t *testing.T) []string {
 	t.Helper()
 	var docs []string

@@ -283,7 +283,7 @@ func TestDowntime_ClockGoesBack(t *testing.T) {
 }
 
 // A player has used 25 seconds of a turn that an outage interrupted, and then moves or times out.
-// Taking that back gives them the same time as it would without any outage.
+// An undo gives them the same time as it would without any outage.
 func TestDowntime_Undo(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, after time.Duration // outages before and after the end of the turn

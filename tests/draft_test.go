@@ -18,7 +18,7 @@ type stranger struct{ Text string }
 
 func (stranger) Apply(*table, savepoint.Meta) error { return nil }
 
-// TestDraft_BadEvents appends nil, unknown types and values in place of pointers: each is
+// TestDraft_BadEvents appends nil, unknown types, and values in place of pointers. Each returns
 // ErrBadEvent, and nothing is queued.
 func TestDraft_BadEvents(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
@@ -61,13 +61,13 @@ func TestDraft_BadEvents(t *testing.T) {
 	})
 }
 
-// nothing is an event of no bytes.
+// nothing is an event with an empty encoding.
 type nothing struct{}
 
 func (nothing) Apply(*table, savepoint.Meta) error { return nil }
 
-// TestDraft_EventTooLarge appends events around MaxEvent: the limit itself fits, one byte more is
-// ErrTooLarge.
+// TestDraft_EventTooLarge checks that an event of exactly MaxEvent bytes is accepted, and that one
+// more byte returns ErrTooLarge.
 func TestDraft_EventTooLarge(t *testing.T) {
 	const limit = 1000
 	for name, path := range engines {
@@ -105,8 +105,8 @@ func TestDraft_EventTooLarge(t *testing.T) {
 	}
 }
 
-// TestDraft_StateTooLarge writes states beyond MaxState, by Save and by an event whose snapshot is
-// due: each is ErrTooLarge, and nothing is queued.
+// TestDraft_StateTooLarge exceeds MaxState with a Save and with an event that triggers a snapshot.
+// Each returns ErrTooLarge, and nothing is queued.
 func TestDraft_StateTooLarge(t *testing.T) {
 	big := table{Note: strings.Repeat("x", 2000)}
 	for name, path := range engines {
@@ -123,7 +123,7 @@ func TestDraft_StateTooLarge(t *testing.T) {
 			says(t, err, savepoint.ErrTooLarge, `"g"`, "state", "MaxState 1000")
 			_, err = s.Update(ctx, "g", func(m *savepoint.Machine[table]) error { return m.Save(big) })
 			says(t, err, savepoint.ErrTooLarge, "MaxState 1000")
-			_, err = s.Append(ctx, "g", &noted{Text: big.Note}) // a snapshot is due with it
+			_, err = s.Append(ctx, "g", &noted{Text: big.Note}) // this event triggers a snapshot
 			says(t, err, savepoint.ErrTooLarge, "MaxState 1000")
 			assert.Equal(t, before, load(t, s, "g"))
 			assert.Equal(t, groups, db.Stats().Groups)
@@ -141,7 +141,7 @@ func TestDraft_StateTooLarge(t *testing.T) {
 	}
 }
 
-// judged fails or panics in Check, as its fields say.
+// judged fails or panics in Check, depending on its fields.
 type judged struct{ Fail, Panic bool }
 
 func (e judged) Check(*table, savepoint.Meta) error {
@@ -158,8 +158,8 @@ func (e judged) Apply(*table, savepoint.Meta) error { return nil }
 
 var errJudged = errors.New("judged")
 
-// TestDraft_CallbackFailsOrPanics lets each function of a kind and each callback fail and panic:
-// the error names the machine and the function, nothing is stored, and the machine takes the next
+// TestDraft_CallbackFailsOrPanics makes each function of a kind and each callback fail and panic.
+// The error names the machine and the function, nothing is stored, and the machine accepts the next
 // write.
 func TestDraft_CallbackFailsOrPanics(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
@@ -270,8 +270,8 @@ func TestDraft_CallbackFailsOrPanics(t *testing.T) {
 	})
 }
 
-// TestDraft_IllegalPhaseAndWrongSeq writes against Legal and against IfSeq with every verb: the
-// errors say what was expected and what is there, and nothing is stored.
+// TestDraft_IllegalPhaseAndWrongSeq violates Legal and IfSeq with every write method. The errors
+// report the expected and actual values, and nothing is stored.
 func TestDraft_IllegalPhaseAndWrongSeq(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -310,9 +310,9 @@ func TestDraft_IllegalPhaseAndWrongSeq(t *testing.T) {
 	})
 }
 
-// TestStore_NoWait_FullQueue fills a queue of one place while the engine holds a commit: a write
-// with NoWait is refused with ErrBusy, stores nothing and leaves the machine as it was; a write
-// without it waits until its context ends. Both succeed once the queue has a place.
+// TestStore_NoWait_FullQueue fills a one-slot queue while the engine blocks in a commit. A write
+// with NoWait returns ErrBusy, stores nothing and leaves the machine unchanged. A write without
+// NoWait waits until its context is done. Both succeed once the queue has a free slot.
 func TestStore_NoWait_FullQueue(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// keyFile makes a file with keys of these ids.
+// keyFile creates a key file with the given key IDs.
 func keyFile(tb testing.TB, ids ...int) string {
 	path := filepath.Join(tb.TempDir(), "savepoint.keys")
 	writeKeys(tb, path, ids...)
@@ -33,8 +33,8 @@ func writeKeys(tb testing.TB, path string, ids ...int) {
 	require.NoError(tb, os.WriteFile(path, []byte(text.String()), 0o600))
 }
 
-// TestEncryption_OfAProgram encrypts a database that a program has used without keys, changes the
-// key, and removes the old one. All verbs answer as before, and nobody reads the file, or a backup,
+// TestEncryption_OfAProgram encrypts an existing plaintext database, rotates the key and removes
+// the old one. All methods return the same as before, and neither the file nor a backup can be read
 // without the key.
 func TestEncryption_OfAProgram(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
@@ -101,8 +101,8 @@ func TestEncryption_OfAProgram(t *testing.T) {
 	says(t, err, savepoint.ErrUnsupported)
 }
 
-// TestAdoptCopy_Encrypted: a copy of an encrypted database is taken on with its keys, and stays as
-// it is without them.
+// TestAdoptCopy_Encrypted checks that a copy of an encrypted database can be adopted with its keys,
+// and is left unchanged without them.
 func TestAdoptCopy_Encrypted(t *testing.T) {
 	path, keys := filepath.Join(t.TempDir(), "game.db"), encryption.File(keyFile(t, 1))
 	db, s := reopen(t, path, ledgerKind(10), &savepoint.Options{Encryption: keys})
@@ -127,9 +127,9 @@ func TestAdoptCopy_Encrypted(t *testing.T) {
 	well(t, s, "a", 15)
 }
 
-// TestEncryption_Outside: nothing readable goes from an encrypted database into its archive and its
-// mirrors. All of it comes back, what was stored before the database was encrypted and with an
-// earlier key too, and a plain archive is an option.
+// TestEncryption_Outside checks that an encrypted database writes no plaintext to its archive or
+// mirrors. Everything can be restored, including data stored before encryption was enabled or with
+// an earlier key. An option allows a plaintext archive.
 func TestEncryption_Outside(t *testing.T) {
 	path, dir := filepath.Join(t.TempDir(), "game.db"), t.TempDir()
 	place := func(name string) string { return filepath.Join(dir, name) }
@@ -184,7 +184,7 @@ func TestEncryption_Outside(t *testing.T) {
 	require.NoError(t, s.DB().Close())
 }
 
-// TestEncryption_MirrorMends: a machine is mended from a mirror that was encrypted with an earlier
+// TestEncryption_MirrorMends repairs a machine from a mirror that was encrypted with an earlier
 // key.
 func TestEncryption_MirrorMends(t *testing.T) {
 	path, keys := filepath.Join(t.TempDir(), "game.db"), keyFile(t, 1)
@@ -204,9 +204,9 @@ func TestEncryption_MirrorMends(t *testing.T) {
 	assert.Equal(t, after(20), st.Value)
 }
 
-// TestEncryption_HiddenIDs uses many machines of two kinds whose ids are hidden: everything that
-// does not need their order works, also after reopening without the option, and no id is in the
-// file.
+// TestEncryption_HiddenIDs uses many machines of two kinds with hidden IDs. Everything that does
+// not depend on their order works, even after reopening without the option, and no ID appears in
+// the file.
 func TestEncryption_HiddenIDs(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	t.Setenv("ENCRYPTION_KEY_FILE", keyFile(t, 1))
@@ -214,7 +214,7 @@ func TestEncryption_HiddenIDs(t *testing.T) {
 	o, err := savepoint.FromEnv(nil)
 	require.NoError(t, err)
 	o.NoCompression = true
-	const machines = 600 // more than List reads at once
+	const machines = 600 // more than List reads in one batch
 	for range 2 {
 		db := open(t, path, o)
 		tables, counters := register(t, db), counters(t, db)

@@ -27,8 +27,7 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// grep returns the files below a directory that contain a text. Those in gzip are read as what they
-// hold.
+// grep returns the files under dir that contain text. It decompresses gzip files first.
 func grep(t testing.TB, dir, text string) (found []string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -53,8 +52,8 @@ func grep(t testing.TB, dir, text string) (found []string) {
 // playing returns an event with the name of a player.
 func playing(i int, player string) booked { return booked{N: i, Text: player + " plays a card"} }
 
-// TestPurge_LeavesNothing purges a game in whose records a player is named: the name is in no file
-// afterwards, not in that of the database, the archive or the mirror, and not in a later backup.
+// TestPurge_LeavesNothing purges a game whose records name a player. Afterwards the name must not
+// appear in the database, the archive, the mirror or a later backup.
 func TestPurge_LeavesNothing(t *testing.T) {
 	const player = "Rosalinde Quittenbaum"
 	dir := t.TempDir()
@@ -104,7 +103,8 @@ func (s *stubborn) Delete(ctx context.Context, kind, id string) error {
 	return s.Archive.(archive.Deleter).Delete(ctx, kind, id)
 }
 
-// TestPurge_ArchiveFails: the error says that records are left, and the next Purge removes them.
+// TestPurge_ArchiveFails checks that the error reports that archived records remain, and that the
+// next Purge removes them.
 func TestPurge_ArchiveFails(t *testing.T) {
 	dir := t.TempDir()
 	a := &stubborn{archive.Dir(dir), errDisk}
@@ -127,10 +127,10 @@ func erasable() savepoint.Kind[ledger] {
 	return k
 }
 
-// TestErasable_Purge plays two erasable games and makes a backup. The name of a player is readable
-// nowhere, not in the file, the mirror, the archive or the backup, and all ways to read and to
-// search work. After one game was purged, nobody can read it in the backup, the other one serves
-// there.
+// TestErasable_Purge plays two erasable games and takes a backup. A player's name must not be
+// readable in the file, the mirror, the archive or the backup, while all reads and searches work.
+// After one game is purged, it is unreadable in the backup too, and the other game is still
+// readable there.
 func TestErasable_Purge(t *testing.T) {
 	const player = "Rosalinde Quittenbaum"
 	dir, keys := t.TempDir(), keystore.Dir(t.TempDir())
@@ -173,7 +173,7 @@ func TestErasable_Purge(t *testing.T) {
 
 	db, s = reopen(t, place("game.db"), erasable(), o)
 	require.NoError(t, s.Purge(t.Context(), "a"))
-	write(t, s, "a", 1, 12) // another game has the id, and another key
+	write(t, s, "a", 1, 12) // a new game has the same ID and a different key
 	require.NoError(t, db.Close())
 
 	db, s = reopen(t, place("backup.db"), erasable(), &savepoint.Options{KeyStore: keys})
@@ -186,9 +186,9 @@ func TestErasable_Purge(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestErasable_LostKeys takes the key store away: each call for a machine says so and changes
-// nothing, also Recover and RecoverAll. With the keys the machines are there again, and without
-// them they can be purged.
+// TestErasable_LostKeys removes the key store. Every call on a machine, including Recover and
+// RecoverAll, reports the missing key and changes nothing. The machines work again when the keys
+// are back, and can be purged without them.
 func TestErasable_LostKeys(t *testing.T) {
 	path, keys := filepath.Join(t.TempDir(), "game.db"), keystore.Dir(t.TempDir())
 	db, s := reopen(t, path, erasable(), &savepoint.Options{KeyStore: keys})
@@ -226,10 +226,10 @@ func TestErasable_LostKeys(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrNotFound)
 }
 
-// badStore is a key store with a fault.
+// badStore is a key store with an injected fault.
 type badStore struct {
 	keystore.Store
-	present atomic.Pointer[func(method string) error] // nil: none
+	present atomic.Pointer[func(method string) error] // nil means no fault
 }
 
 func (b *badStore) fault(method string) error {
@@ -257,8 +257,9 @@ func (b *badStore) Delete(ctx context.Context, name string) error {
 	return b.Store.Delete(ctx, name)
 }
 
-// TestErasable_BadKeyStore: a key store that fails, panics or blocks refuses what needs it, within
-// 10 seconds, and other kinds go on. A machine whose key was not deleted is not purged.
+// TestErasable_BadKeyStore uses a key store that fails, panics or blocks. Calls that need it fail
+// within 10 seconds, and other kinds keep working. A machine whose key was not deleted is not
+// purged.
 func TestErasable_BadKeyStore(t *testing.T) {
 	for name, fault := range map[string]func(string) error{
 		"fails":  func(string) error { return errDisk },
@@ -289,7 +290,7 @@ func TestErasable_BadKeyStore(t *testing.T) {
 				assert.LessOrEqual(t, time.Since(began), 10*time.Second)
 				keys.present.Store(nil)
 				well(t, s, "a", 12)
-				if name == "blocks" { // a Delete that is still under way could remove a later key
+				if name == "blocks" { // a Delete that is still running could remove a later key
 					require.ErrorContains(t, s.Purge(t.Context(), "a"), "has not returned")
 				}
 				time.Sleep(2 * time.Hour)
@@ -300,8 +301,8 @@ func TestErasable_BadKeyStore(t *testing.T) {
 	}
 }
 
-// TestErasable_Switched makes a kind with machines erasable, and then plain again: all of its
-// machines are read, and those that have a key keep it.
+// TestErasable_Switched makes an existing kind erasable and then plain again. All its machines stay
+// readable, and those that have a key keep it.
 func TestErasable_Switched(t *testing.T) {
 	const player = "Rosalinde Quittenbaum"
 	dir := t.TempDir()
@@ -333,10 +334,9 @@ func TestErasable_Switched(t *testing.T) {
 	says(t, err, nil, "Erasable", "Options.KeyStore")
 }
 
-// TestRedact removes a player from a game that stays: from the events that name him, the states
-// after them, and what they say about the write. The rest of the game is as it was, Verify agrees,
-// the name is in no file, and the game goes on. Under each strategy with records, plain and
-// erasable.
+// TestRedact removes a player's name from a game: from its events, the states after them, and their
+// metadata. The rest of the game is unchanged, Verify passes, the name is in no file, and the game
+// continues. It runs under each strategy that keeps records, with plain and erasable kinds.
 func TestRedact(t *testing.T) {
 	t.Parallel()
 	const player = "Rosalinde Quittenbaum"
@@ -424,8 +424,8 @@ func TestRedact(t *testing.T) {
 	}
 }
 
-// TestRedact_DamagedSnapshots: a snapshot that cannot be read still shows most of what it said, so
-// it goes like a sound one.
+// TestRedact_DamagedSnapshots checks that a corrupt snapshot is removed like an intact one, because
+// it still reveals most of its contents.
 func TestRedact_DamagedSnapshots(t *testing.T) {
 	t.Parallel()
 	const player = "Rosalinde Quittenbaum"

@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestErrors_Prefix calls every method of DB and Store where it fails, in many ways: each error
-// begins with the library's name and has it once.
+// TestErrors_Prefix makes every method of DB and Store fail in many ways. Each error must start
+// with the library's name and contain it only once.
 func TestErrors_Prefix(t *testing.T) {
 	type call = func(ctx context.Context, db *savepoint.DB, s *savepoint.Store[nest], v verb) error
 	fails := map[string]call{
@@ -78,7 +78,7 @@ func TestErrors_Prefix(t *testing.T) {
 					}
 				}
 				cancel()
-				_ = db.Close() // it fails where writing has stopped
+				_ = db.Close() // it fails if writing has stopped
 			}
 		})
 	}

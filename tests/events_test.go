@@ -46,8 +46,8 @@ func TestStore_EventsAndAt(t *testing.T) {
 	})
 }
 
-// TestStore_Events_LongLog reads a log of several pages while the loop's body appends to it: every
-// record that was there before comes once, in order.
+// TestStore_Events_LongLog reads a log of several pages while the loop body appends to it. Every
+// record that existed at the start must appear once, in order.
 func TestStore_Events_LongLog(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)

@@ -19,7 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// command runs a verb of the command line with the kinds of a world, and returns what it prints.
+// command runs a CLI command with the world's kinds, and returns its output.
 func (w *world) command(in io.Reader, args ...string) []byte {
 	w.t.Helper()
 	options := []cli.Option{cli.Options(&savepoint.Options{Archive: newShelf()})}
@@ -32,12 +32,12 @@ func (w *world) command(in io.Reader, args ...string) []byte {
 	return out.Bytes()
 }
 
-// notThere is what is said of machines whose first records are not in the database.
+// notThere matches the message for machines whose first records are not in the database.
 var notThere = regexp.MustCompile(`savepoint: .* not in the database.*\n`)
 
-// TestExport_EqualDatabase exports the databases that random operations leave, imports them into
-// new ones, and compares the two. The operations go on there, with the keys of earlier writes among
-// them. A second export has the same lines.
+// TestExport_EqualDatabase exports the databases that random operations produce, imports them into
+// new ones, and compares the two. The operations then continue on the imported database, and reuse
+// the keys of earlier writes. A second export must have the same lines.
 func TestExport_EqualDatabase(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 2), 200)) {
@@ -68,8 +68,8 @@ func TestExport_EqualDatabase(t *testing.T) {
 	}
 }
 
-// edited changes fields of lines that were imported. None of them may be passed over as if it was
-// there already.
+// edited changes fields in lines that were already imported. The import must not skip any of them
+// as a duplicate.
 func (w *world) edited(path string, text []byte) {
 	lines := strings.SplitAfter(string(text), "\n")
 	lines = lines[:len(lines)-1]
@@ -108,7 +108,7 @@ func (w *world) edited(path string, text []byte) {
 	}
 }
 
-// tagged looks for the snapshots with tags.
+// tagged looks up the tagged snapshots.
 func (w *world) tagged() {
 	for k, machines := range w.model {
 		for id, p := range machines {
@@ -126,8 +126,8 @@ var positions = regexp.MustCompile(`,"pos":[0-9]+`)
 
 func withoutPositions(lines []byte) string { return positions.ReplaceAllString(string(lines), "") }
 
-// TestExport_GivenUp exports a log with a damaged record and no later state, which import rejects.
-// After a recovery has given the record up, the log is imported with its gap.
+// TestExport_GivenUp exports a log with a corrupt record and no later state, which import rejects.
+// After a recovery has discarded the record, the log is imported with its gap.
 func TestExport_GivenUp(t *testing.T) {
 	t.Parallel()
 	k := ledgerKind(-1)
@@ -157,7 +157,7 @@ func TestExport_GivenUp(t *testing.T) {
 	code, lines, errs = command(nil, "export", path)
 	require.Zero(t, code, errs)
 	path = filepath.Join(t.TempDir(), "new.db")
-	for range 2 { // the second import finds everything there
+	for range 2 { // the second import finds that everything already exists
 		code, _, errs = command(lines, "import", path)
 		require.Zero(t, code, errs)
 	}

@@ -221,7 +221,7 @@ func TestExtract_Histories(t *testing.T) {
 	require.NoError(t, db.Close())
 	requireRehearsed(t, 9, 0, file, o)
 
-	// The games are not migrated yet, so this release must still be able to go back.
+	// The games are not migrated yet, so it must still be possible to roll back this release.
 	migration := rallyMigration(func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil })
 	db, _ = openRallies(t, file, o, migration)
 	path := extractRallies(t, db)

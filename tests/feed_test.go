@@ -34,8 +34,8 @@ func inOrder(t *testing.T, db *savepoint.DB, from uint64, n int) (out []string, 
 	return out, pos
 }
 
-// TestFeed_OrderAndResume reads every record of every kind in the order of the acknowledgements,
-// typed where the kind is registered, and resumes from any position.
+// TestFeed_OrderAndResume checks that the feed returns every record of every kind in the order of
+// acknowledgement, with typed events for registered kinds, and that it resumes from any position.
 func TestFeed_OrderAndResume(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		tables := register(t, db)
@@ -74,8 +74,8 @@ func TestFeed_OrderAndResume(t *testing.T) {
 	})
 }
 
-// TestFeed_Live keeps ranging over a feed: after the newest record it waits for the next one, and
-// the loop's body may write to the machine it sees.
+// TestFeed_Live checks that a feed waits for the next record after the latest one, and that the
+// loop body may write to the machine that it sees.
 func TestFeed_Live(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -104,8 +104,8 @@ func TestFeed_Live(t *testing.T) {
 	})
 }
 
-// TestFeed_Ends ends a feed by its ctx, and by Close while it waits: each with its error. A feed
-// that starts after Close ends at once.
+// TestFeed_Ends ends a waiting feed by canceling its context and by Close, and checks each error. A
+// feed that starts after Close ends immediately.
 func TestFeed_Ends(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -132,7 +132,7 @@ func TestFeed_Ends(t *testing.T) {
 	})
 }
 
-// TestFeed_UnknownKind reads records whose kind is not registered: their events are documents.
+// TestFeed_UnknownKind checks that the events of an unregistered kind are returned as documents.
 func TestFeed_UnknownKind(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	db := open(t, path, nil)
@@ -157,8 +157,8 @@ func TestFeed_UnknownKind(t *testing.T) {
 	}
 }
 
-// TestFeed_PurgedAndCompacted leaves out purged machines, and reports the records that a compaction
-// removed once.
+// TestFeed_PurgedAndCompacted checks that the feed omits purged machines, and reports compacted
+// records once.
 func TestFeed_PurgedAndCompacted(t *testing.T) {
 	eng := memory.New()
 	db := open(t, "kept", &savepoint.Options{Engine: eng})
@@ -175,7 +175,7 @@ func TestFeed_PurgedAndCompacted(t *testing.T) {
 
 	head, err := eng.Load(t.Context(), "\x05tablea", engine.LoadRange{}, nil)
 	require.NoError(t, err)
-	trim := engine.Write{Machine: "\x05tablea", Expect: 2, Seq: 2, TrimTo: 2, Head: head.Bytes, Token: head.Token} // with the token it had: the database need not know
+	trim := engine.Write{Machine: "\x05tablea", Expect: 2, Seq: 2, TrimTo: 2, Head: head.Bytes, Token: head.Token} // keeping the token hides the change from the database
 	out := make([]engine.Result, 1)
 	require.NoError(t, eng.Commit(t.Context(), []engine.Step{{Writes: []engine.Write{trim}}}, out))
 	require.NoError(t, out[0].Err)
@@ -202,7 +202,7 @@ type orderly struct {
 	engine.Feeder
 }
 
-// Feed calls loaded as a Load of machine "" does.
+// Feed calls loaded as a Load of machine "" would.
 func (o orderly) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	upTo, err := o.Feeder.Feed(ctx, after, limit, fn)
 	o.mu.Lock()
@@ -214,8 +214,8 @@ func (o orderly) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 	return upTo, err
 }
 
-// TestFeed_BetweenReadAndWait writes in the moment after a read has found nothing and before the
-// wait starts: the record is shown, also when writing stops in that moment.
+// TestFeed_BetweenReadAndWait writes after a read has found nothing but before the feed starts to
+// wait. The record must be delivered, even if writing stops in that same window.
 func TestFeed_BetweenReadAndWait(t *testing.T) {
 	type take func(seq uint64, err error) bool
 	follow := map[string]func(ctx context.Context, db *savepoint.DB, s *savepoint.Store[table], yield take){
@@ -272,8 +272,8 @@ func TestFeed_BetweenReadAndWait(t *testing.T) {
 	}
 }
 
-// TestFeed_AfterFailStop stops writing while feeds wait: they show what is durable, then return the
-// cause.
+// TestFeed_AfterFailStop stops writing while feeds wait. They must deliver the durable records and
+// then return the cause.
 func TestFeed_AfterFailStop(t *testing.T) {
 	eng := memory.New()
 	f := newFaulty()
@@ -317,7 +317,7 @@ func TestFeed_AfterFailStop(t *testing.T) {
 	}
 }
 
-// TestFeed_Unsupported ranges over a feed of an engine without one: ErrUnsupported.
+// TestFeed_Unsupported checks that Feed returns ErrUnsupported if the engine has no feed.
 func TestFeed_Unsupported(t *testing.T) {
 	db := open(t, "kept", &savepoint.Options{Engine: newFaulty()})
 	for _, err := range db.Feed(t.Context(), 0) {

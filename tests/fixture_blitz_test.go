@@ -82,7 +82,7 @@ func current[S any](t *testing.T, s *savepoint.Store[S], id string) savepoint.St
 	return st
 }
 
-// runTimersFor runs the timers for a time. It is meant for a bubble of testing/synctest.
+// runTimersFor runs the timers for the given duration. It is meant for a synctest bubble.
 func runTimersFor[S any](t *testing.T, s *savepoint.Store[S], d time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)

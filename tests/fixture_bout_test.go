@@ -62,7 +62,7 @@ func boutKind() savepoint.Kind[bout] {
 	}
 }
 
-// boutKind2 returns version 2.0, whose migration calls up, and down to go back.
+// boutKind2 returns version 2.0, whose migration calls up, and whose rollback calls down.
 func boutKind2(up, down func(*bout)) savepoint.Kind[bout] {
 	convert := func(change func(*bout)) func(savepoint.Doc) (savepoint.Doc, error) {
 		return savepoint.StructMigration(func(b bout) (bout, error) {

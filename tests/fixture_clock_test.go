@@ -17,5 +17,5 @@ func newClock() *clock {
 
 func (c *clock) Now() time.Time { return time.UnixMicro(c.at.Load()).UTC() }
 
-// turn moves the clock, also back.
+// turn moves the clock forward or back.
 func (c *clock) turn(d time.Duration) { c.at.Add(d.Microseconds()) }

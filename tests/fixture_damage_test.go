@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// ledgers returns a closed file with machines of n events each. Each event has a block of its own,
-// so that it can be damaged alone.
+// ledgers returns a closed file with machines of n events each. Each event is in its own block, so
+// that it can be corrupted separately.
 func ledgers(t testing.TB, k savepoint.Kind[ledger], o *savepoint.Options, n int, ids ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -37,7 +37,7 @@ func apart(t testing.TB, tx *bolt.Tx) error {
 	require.NoError(t, b.ForEach(func(key, v []byte) error {
 		h, payload, err := format.ParseValue(v, 1<<20)
 		if err != nil || len(key) > 16 {
-			return nil // a damaged value, or an event in pieces, stays as it is
+			return nil // leave corrupt values and events in several pieces unchanged
 		}
 		payload, _, err = format.Decode(nil, h.Codec, payload, h.Raw)
 		require.NoError(t, err)
@@ -65,8 +65,8 @@ func apart(t testing.TB, tx *bolt.Tx) error {
 	return nil
 }
 
-// inFile changes a closed file with bbolt itself, and removes the sums, by which the change would
-// be found.
+// inFile changes a closed file directly with bbolt, and removes the checksums that would reveal the
+// change.
 func inFile(t testing.TB, path string, fn func(tx *bolt.Tx) error) {
 	t.Helper()
 	db, err := bolt.Open(path, 0o600, nil)
@@ -78,15 +78,15 @@ func inFile(t testing.TB, path string, fn func(tx *bolt.Tx) error) {
 		}
 		return err
 	}))
-	require.NoError(t, db.Update(func(*bolt.Tx) error { return nil })) // else the other meta page leads to a root page with sums
+	require.NoError(t, db.Update(func(*bolt.Tx) error { return nil })) // otherwise the other meta page still points to a root page with checksums
 	require.NoError(t, db.Close())
 }
 
 // headKey returns a machine's key in the bucket machines.
 func headKey(kind, id string) []byte { return append([]byte{byte(len(kind))}, kind+id...) }
 
-// valueKey returns the key, in the bucket events or snapshots, of a machine's value whose first seq
-// is seq.
+// valueKey returns the key, in the events or snapshots bucket, of the machine's value that starts
+// at seq.
 func valueKey(t testing.TB, tx *bolt.Tx, id string, seq uint64) []byte {
 	t.Helper()
 	v := tx.Bucket([]byte("machines")).Get(headKey("ledger", id))
@@ -108,8 +108,8 @@ func harm(v []byte) []byte {
 	return v
 }
 
-// spoil damages values of a machine: those with the seqs in the bucket events or snapshots, of a
-// base the copy too, or its head in machines.
+// spoil corrupts values of a machine. In the events or snapshots bucket it corrupts those with the
+// given seqs, including the copy of a base. In the machines bucket it corrupts the head.
 func spoil(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {
@@ -133,7 +133,8 @@ func spoil(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	})
 }
 
-// spoilFirst damages the first block of events, also in a file that does not show whose it is.
+// spoilFirst corrupts the first block of events. It works even if the file hides which machine the
+// block belongs to.
 func spoilFirst(t testing.TB, path string) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {
@@ -143,7 +144,7 @@ func spoilFirst(t testing.TB, path string) {
 	})
 }
 
-// remove deletes the values of a machine with the seqs, of a base the copy too.
+// remove deletes the machine's values with the given seqs, including the copy of a base.
 func remove(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {
@@ -162,8 +163,8 @@ func remove(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	})
 }
 
-// killed returns what the file of an open database would have if its process was killed now. A
-// checkpoint may be writing to it: only a reading that another one confirms shows one moment.
+// killed returns the contents that an open database's file would have if its process were killed
+// now. A checkpoint may be writing to the file, so it reads until two reads agree.
 func killed(t testing.TB, path string) []byte {
 	t.Helper()
 	for before := []byte(nil); ; {
@@ -176,7 +177,7 @@ func killed(t testing.TB, path string) []byte {
 	}
 }
 
-// copied copies a file as it is at one moment, and returns the path of the copy.
+// copied makes a consistent copy of a file, and returns the path of the copy.
 func copied(t testing.TB, path string) string {
 	t.Helper()
 	b := killed(t, path)
@@ -185,7 +186,7 @@ func copied(t testing.TB, path string) string {
 	return to
 }
 
-// foreignFile creates a bbolt file of another program, with the buckets.
+// foreignFile creates another application's bbolt file with the given buckets.
 func foreignFile(t testing.TB, path string, buckets ...string) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {
@@ -202,12 +203,12 @@ func foreignFile(t testing.TB, path string, buckets ...string) {
 	})
 }
 
-// newerFile raises the number of the file's format by one.
+// newerFile increments the file's format number.
 func newerFile(t *testing.T, path string) {
 	inFile(t, path, func(tx *bolt.Tx) error {
 		h, payload, err := format.ParseValue(value(t, tx, "meta", []byte("file")), 1<<20)
 		require.NoError(t, err)
-		at := 1 + int(payload[0]) // the number follows the id of the program
+		at := 1 + int(payload[0]) // the number follows the program ID
 		binary.BigEndian.PutUint32(payload[at:], binary.BigEndian.Uint32(payload[at:])+1)
 		return tx.Bucket([]byte("meta")).Put([]byte("file"), format.AppendValue(nil, &h, payload, nil))
 	})
@@ -220,14 +221,14 @@ func newerFileValue(t *testing.T, path string) {
 	})
 }
 
-// newer raises the format of a value and makes its checksum right, as a later version of the
-// library would write it.
+// newer raises the format of a value and recomputes its checksum, as if a later version of the
+// library had written it.
 func newer(v []byte) []byte {
 	v[4]++
 	return sealed(v)
 }
 
-// sealed puts the right checksum into a changed value.
+// sealed recomputes the checksum of a changed value.
 func sealed(v []byte) []byte {
 	table := crc32.MakeTable(crc32.Castagnoli)
 	sum := crc32.Update(crc32.Checksum(v[:44], table), table, v[format.HeaderLen:])
@@ -249,8 +250,8 @@ func blocks(t testing.TB, path, id string) (firsts []uint64) {
 	return firsts
 }
 
-// tamper replaces old with changed in each snapshot of a closed file, makes the checksums right
-// again, and returns how many snapshots it changed.
+// tamper replaces old with changed in each snapshot of a closed file, recomputes the checksums, and
+// returns how many snapshots it changed.
 func tamper(t testing.TB, path, old, changed string) (n int) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {

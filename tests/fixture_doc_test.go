@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// docs opens a database in a file and registers the kind of documents, after change if that is not
-// nil.
+// docs opens a database file and registers the document kind, after applying change to it unless
+// change is nil.
 func docs(t *testing.T, o *savepoint.Options, change func(*savepoint.Kind[savepoint.Doc])) (*savepoint.DB, *savepoint.Store[savepoint.Doc]) {
 	t.Helper()
 	db := open(t, engines["file"](t), o)

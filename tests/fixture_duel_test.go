@@ -35,8 +35,9 @@ func records[S any](t *testing.T, s *savepoint.Store[S], id string) (all []savep
 	return all
 }
 
-// duelV1 and duel are one game in two versions. From 1 to 2 the phase "turn" becomes "playing", a
-// pot is computed, "played" becomes "laid" with its card in two parts, and "noted" is dropped.
+// duelV1 and duel are two versions of one game. Version 2 renames the phase "turn" to "playing",
+// computes a pot, replaces the event "played" by "laid", whose card has two parts, and drops the
+// event "noted".
 type duelV1 struct {
 	Phase  string
 	Turn   int
@@ -170,7 +171,7 @@ type lasting struct {
 	steps []engine.Step
 	fail  error // the next Commit returns it
 
-	events atomic.Int64 // how many loads asked for records
+	events atomic.Int64 // the number of loads that requested records
 }
 
 func (k *lasting) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
@@ -193,8 +194,8 @@ func (k *lasting) Commit(ctx context.Context, steps []engine.Step, out []engine.
 	return k.Engine.Commit(ctx, steps, out)
 }
 
-// places are the places of a database that a test opens several times. Each returns the path and
-// options of Open.
+// places lists storage for databases that a test opens several times. Each entry provides the path
+// and options for Open.
 var places = map[string]func(t *testing.T) func(o savepoint.Options) (string, *savepoint.Options){
 	"memory": func(*testing.T) func(savepoint.Options) (string, *savepoint.Options) {
 		e := &lasting{Engine: memory.New()}
@@ -210,7 +211,7 @@ var places = map[string]func(t *testing.T) func(o savepoint.Options) (string, *s
 	},
 }
 
-// place returns the path and options that open one place, with o added.
+// A place returns the path and options that open one database, based on o.
 type place func(o savepoint.Options) (string, *savepoint.Options)
 
 // somewhere returns a place in memory.

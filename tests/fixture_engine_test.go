@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// faulty wraps an engine: it fails where a test wants it to, and checks how the library uses it.
+// faulty wraps an engine to inject faults, and checks how the library uses it.
 type faulty struct {
 	engine.Engine
 	stays bool // Close leaves the wrapped engine open
@@ -23,19 +23,19 @@ type faulty struct {
 	writing bool // a Commit or SetNote is running
 	broken  []string
 	commits int
-	refuse  func(commit, step int, s engine.Step) error       // refuses one step
-	fail    func(commit int) (stored bool, err error)         // fails the whole Commit
-	damage  func(machine string, it *engine.Item) (lost bool) // changes or loses an item that is read
-	head    func(machine string) error                        // damages a head that is read
+	refuse  func(commit, step int, s engine.Step) error       // rejects one step
+	fail    func(commit int) (stored bool, err error)         // fails the entire Commit
+	damage  func(machine string, it *engine.Item) (lost bool) // changes or drops an item that is read
+	head    func(machine string) error                        // corrupts a head that is read
 	loaded  func(machine string, want engine.LoadRange)       // is called after each Load
 	gate    chan struct{}                                     // each Commit waits for it, if it is not nil
 	delay   func()                                            // is called within each Commit
 }
 
-// newFaulty returns an engine in memory without faults.
+// newFaulty returns an in-memory engine with no faults set.
 func newFaulty() *faulty { return &faulty{Engine: memory.New()} }
 
-// begin notes a write that starts, and reports one that is still running.
+// begin records the start of a write, and reports it if another one is still running.
 func (f *faulty) begin(what string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -78,8 +78,8 @@ func (f *faulty) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 	if !stored {
 		return err
 	}
-	// After a refused step the engine refuses the machine's other steps of the group: they were
-	// made for a state that was not stored.
+	// After rejecting a step, the engine rejects the machine's other steps in the group, because
+	// they depend on a state that was not stored.
 	refused := map[string]bool{}
 	for i := range steps {
 		var why error
@@ -152,8 +152,8 @@ func openFaulty(t testing.TB, f *faulty, o savepoint.Options, k savepoint.Kind[t
 	return db, s
 }
 
-// bubble runs a test in a bubble of testing/synctest, with a clock of its own: a wait that never
-// ends fails at once.
+// bubble runs a test in a synctest bubble, which has a fake clock and fails immediately on a
+// deadlock.
 func bubble(t *testing.T, fn func(t *testing.T, ctx context.Context)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// ledger is a state that every lost, doubled or swapped event changes.
+// ledger is a state that reveals any lost, duplicated or reordered event.
 type ledger struct {
 	Sum   uint64
 	Count int
@@ -29,7 +29,7 @@ func (e booked) Apply(l *ledger, _ savepoint.Meta) error {
 	return nil
 }
 
-// after returns the ledger after the events 1 to n of write.
+// after returns the ledger after write has appended events 1 to n.
 func after(n int) (l ledger) {
 	for i := range n {
 		_ = entry(i+1).Apply(&l, savepoint.Meta{})
@@ -37,13 +37,13 @@ func after(n int) (l ledger) {
 	return l
 }
 
-// entry returns event i of write.
+// entry returns the event that write appends as number i.
 func entry(i int) booked {
 	return booked{N: i * i, Text: string(rune('A'+i%26)) + " says a word or two"}
 }
 
-// ledgerKind returns a kind with a snapshot after each number of events, below zero none, and none
-// at Close.
+// ledgerKind returns a kind that takes a snapshot at the given interval of events, or never if that
+// is negative. It takes no snapshot at Close.
 func ledgerKind(every int) savepoint.Kind[ledger] {
 	return savepoint.Kind[ledger]{
 		Name:     "ledger",
@@ -52,7 +52,7 @@ func ledgerKind(every int) savepoint.Kind[ledger] {
 	}
 }
 
-// write appends the events with the numbers from to to, each with a commit of its own.
+// write appends the events numbered from through to, each in its own commit.
 func write(t testing.TB, s *savepoint.Store[ledger], id string, from, to int) {
 	t.Helper()
 	for i := from; i <= to; i++ {
@@ -70,7 +70,7 @@ func reopen(t testing.TB, path string, k savepoint.Kind[ledger], o *savepoint.Op
 	return db, s
 }
 
-// well checks that a machine serves and is at the state after n events.
+// well checks that a machine can be loaded and has the state after n events.
 func well(t testing.TB, s *savepoint.Store[ledger], id string, n int) {
 	t.Helper()
 	st, err := s.Load(t.Context(), id)
@@ -80,7 +80,7 @@ func well(t testing.TB, s *savepoint.Store[ledger], id string, n int) {
 	}
 }
 
-// gone is what Events shows of a history with gaps.
+// gone holds what Events returns for a log with gaps.
 type gone struct {
 	seqs []uint64
 	gaps []savepoint.GapError
@@ -104,7 +104,7 @@ func history(t testing.TB, s *savepoint.Store[ledger], id string, r savepoint.Ev
 	return g
 }
 
-// fromTo returns the numbers from from to to.
+// fromTo returns the numbers in the closed interval [from, to].
 func fromTo(from, to uint64) (out []uint64) {
 	for s := from; s <= to; s++ {
 		out = append(out, s)
@@ -113,8 +113,8 @@ func fromTo(from, to uint64) (out []uint64) {
 }
 
 var (
-	cheats atomic.Int64 // cheated adds one and applies the result
-	factor atomic.Int64 // multiplied multiplies by it; a test changes it to change Apply
+	cheats atomic.Int64 // incremented and then used by cheated.Apply
+	factor atomic.Int64 // used by multiplied.Apply; a test sets it to change that Apply
 	broken atomic.Bool
 )
 
@@ -126,7 +126,8 @@ func (e cheated) Apply(l *ledger, _ savepoint.Meta) error {
 	return nil
 }
 
-// multiplied is an event whose Apply a test changes by factor, and lets fail by broken.
+// multiplied is an event whose Apply a test can change by setting factor, or make fail by setting
+// broken.
 type multiplied struct{ N int }
 
 func (e multiplied) Apply(l *ledger, _ savepoint.Meta) error {

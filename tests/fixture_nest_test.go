@@ -16,13 +16,13 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// nest is a state whose kind can do something in each of its functions: see hook.
+// nest is a state whose kind can run test code in each of its functions; see hook.
 type nest struct {
 	N     int
 	Shell shell
 }
 
-// shell encodes itself.
+// shell has a custom encoding.
 type shell struct{ n byte }
 
 func (s shell) MarshalBinary() ([]byte, error) {
@@ -46,14 +46,15 @@ func (e egg) Apply(n *nest, _ savepoint.Meta) error {
 	return nil
 }
 
-// hook does something once, in the function of a kind of nest that has the name.
+// A hook runs test code once, inside the named function of a nest kind.
 type hook struct {
 	mu   sync.Mutex
 	name string
 	do   func()
 }
 
-// nestHook is the hook of all kinds of nest, because an event has no way to one of its own.
+// nestHook is shared by all nest kinds, because an event cannot reach a hook that belongs to its
+// kind.
 var nestHook hook
 
 func (h *hook) set(name string, do func()) {
@@ -81,12 +82,12 @@ func (h *hook) reached(name string) {
 	do()
 }
 
-// nestFunctions are the functions of a kind of nest that reach the hook.
+// nestFunctions lists the functions of a nest kind that call the hook.
 var nestFunctions = []string{"New", "Phase", "Validate", "SnapshotWhen", "Merge", "Check", "Apply", "Up", "MarshalBinary", "UnmarshalBinary",
-	"callback", "loop"} // of a method, and the body of a loop over its results
+	"callback", "loop"} // a method's callback, and the body of a loop over its results
 
-// nestKind returns a kind of nest in which all functions reach the hook. Up belongs to a migration
-// from version 1.
+// nestKind returns a nest kind whose functions all call the hook. Up belongs to a migration from
+// version 1.
 func nestKind(name string, st savepoint.Strategy, version uint16) savepoint.Kind[nest] {
 	k := savepoint.Kind[nest]{
 		Name: name, Version: savepoint.V(version, 0, 0), Strategy: st, Snapshot: noPolicy, Events: savepoint.Events[nest]{"egg": egg{}},
@@ -104,7 +105,7 @@ func nestKind(name string, st savepoint.Strategy, version uint16) savepoint.Kind
 	return k
 }
 
-// verb is an exported method of DB or Store, with arguments that the test makes up from its types.
+// verb is an exported method of DB or Store, with arguments generated from its parameter types.
 type verb struct {
 	name string
 	call func(ctx context.Context, id string) error
@@ -134,7 +135,7 @@ func verbsOf(t *testing.T, db *savepoint.DB, s *savepoint.Store[nest]) (all []ve
 	return all
 }
 
-// callVerb calls a method with arguments for the types that it takes.
+// callVerb calls a method with generated arguments.
 func callVerb(t *testing.T, method reflect.Value, ctx context.Context, id string) (err error) {
 	var in []reflect.Value
 	for i := range method.Type().NumIn() {
@@ -185,12 +186,12 @@ func callVerb(t *testing.T, method reflect.Value, ctx context.Context, id string
 	return err
 }
 
-// keptMemory is an engine in memory that survives the Close of its database.
+// keptMemory is an in-memory engine that survives the Close of its database.
 type keptMemory struct{ *memory.Engine }
 
 func (keptMemory) Close() error { return nil }
 
-// nestCommit is the error of each Commit of a keptMemory, if it is not nil.
+// nestCommit, if not nil, is returned by every Commit of a keptMemory.
 var nestCommit error
 
 func (k keptMemory) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
@@ -200,7 +201,7 @@ func (k keptMemory) Commit(ctx context.Context, steps []engine.Step, out []engin
 	return k.Engine.Commit(ctx, steps, out)
 }
 
-// openNests opens a database on e and registers a version of the kind of nest.
+// openNests opens a database on e and registers a version of the nest kind.
 func openNests(t *testing.T, e keptMemory, st savepoint.Strategy, version uint16) (*savepoint.DB, *savepoint.Store[nest]) {
 	db, err := savepoint.Open("nests", &savepoint.Options{Engine: e})
 	require.NoError(t, err)
@@ -209,7 +210,8 @@ func openNests(t *testing.T, e keptMemory, st savepoint.Strategy, version uint16
 	return db, s
 }
 
-// alive checks that machines can be written and read, and that the seq follows from what is stored.
+// alive checks that machines can be written and read, and that their seqs are consistent with what
+// is stored.
 func alive(t *testing.T, ctx context.Context, s *savepoint.Store[nest], ids ...string) bool {
 	for _, id := range ids {
 		h, err := s.Append(ctx, id, egg{1})

@@ -24,7 +24,7 @@ type quarry struct {
 	Probe      passProbe `msgpack:",omitempty"`
 }
 
-// A passProbe counts the passes over a state: each encoding and each walk asks it once.
+// A passProbe counts the passes over a state: each encoding and each walk calls it once.
 type passProbe struct{ Set bool }
 
 // The tests that use these counters do not run in parallel.

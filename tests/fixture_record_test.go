@@ -9,9 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// storeRecords stores a new machine of the kind with a number, without the library above the
-// engine: the encoded state before its first record, and its records. So a test can have records
-// that only an older library wrote.
+// storeRecords writes a new machine of the kind with the given number directly to the engine: its
+// encoded initial state and its records. Tests use it to create records that only an older library
+// would write.
 func storeRecords(t testing.TB, eng engine.Engine, number uint32, kind, id string, state []byte, envelopes ...record.Envelope) {
 	t.Helper()
 	key := record.MachineKey(kind, id)

@@ -65,7 +65,8 @@ func (e played) Apply(t *table, _ savepoint.Meta) error {
 
 var errNotYourTurn = errors.New("not your turn")
 
-// noted is an event by pointer. Its Apply fails or panics as the fields say.
+// noted is an event that is registered by pointer. Its Apply fails or panics, depending on its
+// fields.
 type noted struct {
 	Text  string
 	Fail  bool
@@ -175,7 +176,7 @@ func onEachKind(t *testing.T, o savepoint.Options, k savepoint.Kind[table], fn f
 	}
 }
 
-// infos lists snapshots, none of which may be damaged.
+// infos lists snapshots, none of which may be corrupt.
 func infos(t *testing.T, s *savepoint.Store[table], id string, r savepoint.SnapshotRange) (out []savepoint.SnapshotInfo) {
 	t.Helper()
 	for info, err := range s.Snapshots(t.Context(), id, r) {

@@ -19,10 +19,10 @@ type tally struct {
 	Sum   int64
 	Slots map[string]int64
 	Last  []int64 // the numbers of the last five events
-	By    string  // actor, key, time and seq of the newest event, as Apply saw them
+	By    string  // actor, key, time and seq of the latest event, as Apply saw them
 }
 
-// added is an event that Check refuses by the phase, and that fails in Apply with the number
+// added is an event whose Check depends on the phase, and whose Apply fails for the number
 // failsInApply.
 type added struct {
 	N    int64
@@ -60,7 +60,7 @@ var errOdd = errors.New("no odd number while the phase is even")
 
 const failsInApply = 666
 
-// turned is an event by pointer, with a map, that changes the phase.
+// turned is an event that changes the phase. It contains a map and is registered by pointer.
 type turned struct {
 	To   string
 	More map[string]int64
@@ -104,7 +104,7 @@ func snapshotOnly(every time.Duration) savepoint.Kind[tally] {
 	return tallyKind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: -1, Every: every, Keep: 3, OnClose: savepoint.Off})
 }
 
-// add appends n events with the numbers from 0 on.
+// add appends n events, numbered from 0.
 func add(t testing.TB, s *savepoint.Store[tally], id string, n int) {
 	t.Helper()
 	for i := range n {

@@ -115,7 +115,7 @@ func (w *world) run(n int) {
 	require.NoError(w.t, w.db.Close())
 }
 
-// step makes one random call. It may be refused, but must not fail in any other way.
+// step makes one random call. It may be rejected, but must not fail in any other way.
 func (w *world) step() {
 	w.changed, w.read = true, nil
 	w.now += w.rng.Int64N(3_000_000)
@@ -226,7 +226,7 @@ func (w *world) maintain(k int, id string) (err error) {
 	return err
 }
 
-// events returns n random events, some of which are refused.
+// events returns n random events, some of which will be rejected.
 func (w *world) events(n int) (events []savepoint.Event[tally]) {
 	for range n {
 		var ev savepoint.Event[tally]

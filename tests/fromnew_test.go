@@ -17,9 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// harmedBase returns an engine that outlives its database, with a machine "g" of random events, and
-// the states after each of them. From then on the machine's first snapshot is damaged, as it is
-// stored now.
+// harmedBase returns an engine that outlives its database and contains a machine "g" with random
+// events. It also returns the state after each event. From then on, the currently stored first
+// snapshot of the machine reads as corrupt.
 func harmedBase(t *testing.T, rng *rand.Rand, k savepoint.Kind[tally], n int) (*faulty, []tally) {
 	t.Helper()
 	f := newFaulty()
@@ -53,9 +53,8 @@ func harmedBase(t *testing.T, rng *rand.Rand, k savepoint.Kind[tally], n int) (*
 	return f, states
 }
 
-// TestFromNew damages the first snapshot of games of fewer than 100 moves, whose only snapshot it
-// is: every point has the state that it had, Recover reports what the rebuild started at, and the
-// next write repairs the snapshot.
+// TestFromNew corrupts the only snapshot of games with fewer than 100 moves. Every point keeps its
+// state, Recover reports where the rebuild started, and the next write repairs the snapshot.
 func TestFromNew(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -98,8 +97,8 @@ func TestFromNew(t *testing.T) {
 	}
 }
 
-// TestFromNew_NotProven damages the first snapshot and something that the proof needs, or changes
-// New: no state is shown that the machine did not have.
+// TestFromNew_NotProven corrupts the first snapshot, and also changes New or corrupts something
+// that is needed to verify a rebuild from New. No state may be returned that the machine never had.
 func TestFromNew_NotProven(t *testing.T) {
 	var registered atomic.Bool
 	for name, change := range map[string]func(k *savepoint.Kind[tally], f *faulty){
@@ -129,7 +128,7 @@ func TestFromNew_NotProven(t *testing.T) {
 		"a record is another one": func(_ *savepoint.Kind[tally], f *faulty) {
 			base := f.damage
 			f.damage = func(m string, it *engine.Item) bool {
-				if it.Part == engine.PartEvent && it.Seq == 5 { // a sound record in the wrong place
+				if it.Part == engine.PartEvent && it.Seq == 5 { // an intact record in the wrong place
 					_, _ = f.Engine.Load(context.Background(), m, engine.LoadRange{Events: true, After: 3, To: 4}, func(other engine.Item) error {
 						it.Bytes = bytes.Clone(other.Bytes)
 						return nil

@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestHistory_RestoredBackup restores a backup, so that the file assigns the same positions again,
-// to other records. Every reader that has got further than the backup is told, and from where to go
-// on; one that has not, reads on.
+// TestHistory_RestoredBackup restores a backup, so that the file reassigns positions to different
+// records. A reader that was past the backup gets an error that says where to resume. Other readers
+// continue normally.
 func TestHistory_RestoredBackup(t *testing.T) {
 	ctx := t.Context()
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -50,8 +50,8 @@ func TestHistory_RestoredBackup(t *testing.T) {
 		}
 		return nil
 	}
-	told(feed(head.Pos), 0) // the number alone does not say more
-	write(t, s, "b", 1, 15) // now the file has come further than the reader
+	told(feed(head.Pos), 0) // a bare number does not identify where to resume
+	write(t, s, "b", 1, 15) // now the file is ahead of the reader
 	_, err = db.ParsePosition(ctx, late)
 	told(err, 10)
 	require.ErrorContains(t, err, "go on from there")
@@ -65,7 +65,7 @@ func TestHistory_RestoredBackup(t *testing.T) {
 	require.Len(t, rest, 15, "from the last common position on, nothing is missed")
 }
 
-// TestHistory_SavedPosition: a position that is saved in the file stays good over restarts.
+// TestHistory_SavedPosition checks that a position saved in the file stays valid across restarts.
 func TestHistory_SavedPosition(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	for i := range 10 {

@@ -21,7 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// diary writes down what hooks are told.
+// diary records the calls of hooks.
 type diary struct {
 	mu    sync.Mutex
 	lines []string
@@ -33,7 +33,7 @@ func (d *diary) add(format string, args ...any) {
 	d.lines = append(d.lines, fmt.Sprintf(format, args...))
 }
 
-// take returns the lines since it was called last.
+// take returns the lines recorded since its previous call.
 func (d *diary) take() []string {
 	synctest.Wait()
 	d.mu.Lock()
@@ -64,7 +64,7 @@ func (d *diary) hooks() savepoint.Hooks {
 	}
 }
 
-// TestHooks_TellWhatHappens makes one of each thing that hooks are told, under each way to write.
+// TestHooks_TellWhatHappens triggers every hook, with each way of writing.
 func TestHooks_TellWhatHappens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary
@@ -111,7 +111,8 @@ func TestHooks_TellWhatHappens(t *testing.T) {
 	})
 }
 
-// TestHooks_SnapshotOnly: a write of Go that waits in memory is told when it is durable.
+// TestHooks_SnapshotOnly checks that a write that Go buffers in memory is reported once it is
+// durable.
 func TestHooks_SnapshotOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary
@@ -135,7 +136,8 @@ type failing struct{ *memory.Engine }
 
 func (failing) Commit(context.Context, []engine.Step, []engine.Result) error { return errDisk }
 
-// TestHooks_Stopped tells that writing has ended, and the write that it ended with.
+// TestHooks_Stopped checks that hooks are told that writing has stopped, and about the write that
+// stopped it.
 func TestHooks_Stopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary
@@ -150,8 +152,8 @@ func TestHooks_Stopped(t *testing.T) {
 	})
 }
 
-// TestHooks_BadHooks: hooks that panic, end their goroutine or use the database do no harm. They
-// are named and counted, and the others are called all the same.
+// TestHooks_BadHooks checks that hooks that panic, exit their goroutine or use the database do no
+// harm. They are logged and counted, and the other hooks are still called.
 func TestHooks_BadHooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary
@@ -180,8 +182,8 @@ func TestHooks_BadHooks(t *testing.T) {
 	})
 }
 
-// TestHooks_Refused: an Update of several machines that is refused is told for each, a write with a
-// Key that was done before is not told again, and neither is a machine that was only read.
+// TestHooks_Refused checks that a rejected Update of several machines is reported for each of them.
+// Neither a retried write with a known Key nor a machine that was only read is reported.
 func TestHooks_Refused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary
@@ -215,7 +217,8 @@ func TestHooks_Refused(t *testing.T) {
 	})
 }
 
-// TestHooks_Close: a hook may close the database, which does not wait for the hook.
+// TestHooks_Close checks that a hook may close the database, and that Close does not wait for that
+// hook.
 func TestHooks_Close(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var db *savepoint.DB
@@ -237,7 +240,8 @@ func TestHooks_Close(t *testing.T) {
 	})
 }
 
-// TestHooks_Unusable: a machine that the program cannot rebuild is told once, and is in the health.
+// TestHooks_Unusable checks that a machine that the application cannot rebuild is reported once,
+// and appears in Health.
 func TestHooks_Unusable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := memory.New()

@@ -19,9 +19,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestHost_FunctionsThatEnd calls every method of DB and Store while a function of the kind panics,
-// or ends its goroutine by runtime.Goexit, as FailNow of a test does. No panic reaches the caller,
-// and nothing stays locked.
+// TestHost_FunctionsThatEnd calls every method of DB and Store while a function of the kind panics
+// or calls runtime.Goexit, as t.FailNow does. No panic may reach the caller, and nothing may stay
+// locked.
 func TestHost_FunctionsThatEnd(t *testing.T) {
 	ways := map[string]func(){"panic": func() { panic("in a function of the kind") }, "Goexit": runtime.Goexit}
 	for i, function := range nestFunctions {
@@ -33,7 +33,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 					reached := 0
 					for i, verbs := 0, 1; i < verbs; i++ {
 						for _, warm := range []bool{true, false} {
-							if long.Quick() && i > 0 && (i%2 == 0) != warm { // the first call says how many verbs there are
+							if long.Quick() && i > 0 && (i%2 == 0) != warm { // the first iteration determines the number of methods
 								continue
 							}
 							id := "a"
@@ -56,7 +56,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 							ended := make(chan struct{})
 							go func() {
 								defer close(ended)
-								defer func() { // the body of a loop is the caller's own
+								defer func() { // a loop body is the caller's own code
 									if p := recover(); function != "loop" {
 										assert.Nil(t, p, what)
 									}
@@ -71,7 +71,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 							cancel()
 							ctx, cancel = minute()
 							if !errors.Is(db.Flush(ctx), savepoint.ErrClosed) {
-								time.Sleep(11 * time.Second) // a machine in quarantine is tried again
+								time.Sleep(11 * time.Second) // so that a quarantined machine is retried
 								assert.True(t, alive(t, ctx, s, "a", "other"), what)
 							}
 							cancel()
@@ -85,7 +85,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 	}
 }
 
-// endingHandler is a log handler that ends in some way at each line above Info.
+// endingHandler is a log handler that panics or otherwise misbehaves on each line above Info.
 type endingHandler struct {
 	slog.Handler
 	end func()
@@ -98,9 +98,9 @@ func (h endingHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// TestHost_LogHandler stops all writing, which the committer logs, through handlers that panic, end
-// their goroutine, block or use the database: nobody waits for them, and what they did not log is
-// counted.
+// TestHost_LogHandler stops all writing, which the committer logs, with log handlers that panic,
+// exit their goroutine, block or use the database. Nothing may wait for the handlers, and the lost
+// lines are counted.
 func TestHost_LogHandler(t *testing.T) {
 	for way, end := range map[string]func(db *savepoint.DB, block chan struct{}){
 		"panic":  func(*savepoint.DB, chan struct{}) { panic("in the log handler") },

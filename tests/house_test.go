@@ -14,14 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// houseFile is a parsed file of the packages that the house test reads.
+// houseFile is a parsed source file for the TestHouse tests, which enforce coding conventions.
 type houseFile struct {
 	goFile
 	fset *token.FileSet
 	tree *ast.File
 }
 
-// houseFiles parses the files besides tests of the module, examples not among them.
+// houseFiles parses the module's files, except tests and examples.
 func houseFiles(t *testing.T) []houseFile {
 	t.Helper()
 	parsedFiles.Lock()
@@ -43,7 +43,7 @@ func houseFiles(t *testing.T) []houseFile {
 	return files
 }
 
-// parsedFiles is what houseFiles has returned: several tests read it.
+// parsedFiles caches the result of houseFiles, which several tests use.
 var parsedFiles struct {
 	sync.Mutex
 	list []houseFile
@@ -65,8 +65,8 @@ func eachFunc(files []houseFile, fn func(f houseFile, recv string, d *ast.FuncDe
 	}
 }
 
-// TestHouse_OneReader keeps the engine's Load, the only one with four arguments, to package
-// machinelog and to engines: what is or wraps one.
+// TestHouse_OneReader checks that the engine's Load method, the only Load with four arguments, is
+// called only by package machinelog, by engines and by their wrappers.
 func TestHouse_OneReader(t *testing.T) {
 	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/"}
 	inReader := 0

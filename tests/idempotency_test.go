@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestStore_Keys repeats writes under their keys: each happens once and returns its first result,
-// and the key refuses another write.
+// TestStore_Keys retries writes with their keys. Each write happens once and returns its first
+// result, and a different write with the same key is rejected.
 func TestStore_Keys(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -45,9 +45,9 @@ func TestStore_Keys(t *testing.T) {
 	})
 }
 
-// TestStore_Keys_TheLast256 writes with more keys than a machine remembers: the last 256 still
-// answer, the one before them is a new write. It is so in memory, after a snapshot and after
-// opening the file again.
+// TestStore_Keys_TheLast256 uses more keys than a machine remembers. The last 256 are still
+// recognized, and the one before them counts as a new write. This holds in memory, after a snapshot
+// and after reopening.
 func TestStore_Keys_TheLast256(t *testing.T) {
 	const keys, kept = 300, 256
 	path := engines["file"](t)
@@ -75,9 +75,9 @@ func TestStore_Keys_TheLast256(t *testing.T) {
 	assert.EqualValues(t, keys+1, h.Seq, "a key that is forgotten")
 }
 
-// TestStore_Keys_OfOneLife appends, deletes, recovers and opens again at random, each write with
-// one of few keys, and compares with a model: a key is valid in the life that it was used in, the
-// key of a deletion for ever, and the Head says which results are repeated.
+// TestStore_Keys_OfOneLife randomly appends, deletes, recovers and reopens, using a small set of
+// keys, and compares the results with a model. A key is valid until the machine is deleted, the key
+// of a deletion is valid forever, and the Head indicates which results are repeats.
 func TestStore_Keys_OfOneLife(t *testing.T) {
 	for _, strategy := range strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestStore_Keys_OfOneLife(t *testing.T) {
 			at, ctx := somewhere(t), t.Context()
 			k := tallyKind("tally", strategy, savepoint.SnapshotPolicy{Events: 3, Every: -1})
 			seq, deleted := uint64(0), false
-			life, past, deletions := map[string]uint64{}, map[string]uint64{}, map[string]uint64{} // the seq of the write with a key
+			life, past, deletions := map[string]uint64{}, map[string]uint64{}, map[string]uint64{} // the seq of the write that used each key
 			for range 40 {
 				use(t, at, k, func(s *savepoint.Store[tally]) {
 					for range 1 + r.IntN(8) {
@@ -97,7 +97,7 @@ func TestStore_Keys_OfOneLife(t *testing.T) {
 							require.NoError(t, err, "seed %d", seed)
 							first, repeated := life[name]
 							if !repeated {
-								if seq++; deleted { // and a record that begins from New
+								if seq++; deleted { // plus a record that restarts from New
 									seq++
 								}
 								first, life[name], deleted = seq, seq, false
@@ -132,8 +132,8 @@ func TestStore_Keys_OfOneLife(t *testing.T) {
 	}
 }
 
-// TestStore_Keys_LateRetryAfterDelete repeats a write of before the deletion: with MustExist it
-// begins no new life.
+// TestStore_Keys_LateRetryAfterDelete retries a write from before the deletion. With MustExist, it
+// does not recreate the machine.
 func TestStore_Keys_LateRetryAfterDelete(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		s, ctx := register(t, db), t.Context()

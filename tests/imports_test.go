@@ -28,10 +28,11 @@ const (
 	system  = "golang.org/x/sys"
 )
 
-// rules is the table of allowed imports beyond the standard library: one way down, one door per
-// dependency. A place is a root file, a package's directory or "dir/*" for all packages below dir; the
-// first row that matches decides, and a package that no row matches is refused. An import that ends in
-// "/*" allows all below it. Fix the code, not the table.
+// rules lists the allowed imports outside the standard library. Imports only go down the layers,
+// and each dependency is imported in one place. A row applies to a root file, a package directory,
+// or "dir/*" for all packages under dir. The first matching row decides, and a package that matches
+// no row is rejected. An import that ends in "/*" allows everything under it. Fix the code, not the
+// table.
 var rules = []rule{
 	{"*.go", rootMay},
 	{"engine", nil},
@@ -112,8 +113,8 @@ var rules = []rule{
 	{"cmd/*", []string{root + "/cli"}},
 }
 
-// testRules is the table for test files: what the package itself may import comes on top, and so do the
-// package under test, the switch of the long tests and testify.
+// testRules is the table for test files. They may also import whatever their package may import,
+// the package under test, internal/long and testify.
 var testRules = []rule{
 	{"*.go", rootTestsMay},
 	{"tests", list(rootTestsMay, bbolt, root+"/analysis", root+"/cli", root+"/inspect", root+"/keep", root+"/project", root+"/savepointtest", root+"/view")},
@@ -158,10 +159,11 @@ var (
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/tests/crashload", root+"/internal/format", root+"/salvage")
 
-	// requirements are the root module's direct ones: more need a reason in docs/DECISIONS.md.
+	// requirements lists the root module's direct dependencies. Adding one needs a reason in
+	// docs/DECISIONS.md.
 	requirements = []string{bbolt, msgpack, snappy, testify, system}
 
-	// vague says nothing about what is inside.
+	// vague lists names that say nothing about the contents.
 	vague = []string{"util", "utils", "common", "helper", "helpers", "type", "types", "base", "misc"}
 )
 
@@ -172,7 +174,8 @@ type rule struct {
 
 func list(some []string, more ...string) []string { return slices.Concat(some, more) }
 
-// goFile is a Go file of the root module, testdata left out; its path is slash-separated from the root.
+// goFile is a Go file of the root module, outside testdata. Its path is slash-separated and
+// relative to the root.
 type goFile struct {
 	path    string
 	pkg     string
@@ -236,7 +239,7 @@ func TestImports_Names(t *testing.T) {
 	}
 }
 
-// stem is the file's name without what the go command reads from its end.
+// stem returns the file name without the suffixes that the go command interprets.
 func stem(file string) string {
 	n := strings.TrimSuffix(path.Base(file), ".go")
 	for _, end := range []string{"_test", "_amd64", "_arm64", "_linux", "_darwin", "_windows", "_unix", "_other"} {
@@ -267,8 +270,9 @@ func TestImports_Requirements(t *testing.T) {
 	}
 }
 
-// TestImports_Modules: go installs the command only while its module replaces nothing, and the other modules require a commit that
-// can be downloaded, the same in all of them, because their replacements do not count for those who use them. make pin sets it.
+// TestImports_Modules checks that the command's module has no replace directives, which go install
+// does not allow. The other modules must all require the same downloadable commit, because their
+// replace directives do not apply to their users. make pin sets that commit.
 func TestImports_Modules(t *testing.T) {
 	required := ""
 	walk(t, func(name string) {
@@ -351,7 +355,8 @@ func importPaths(f *ast.File) []string {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// inOtherModule reports whether a directory above the file, short of the root, has a go.mod of its own.
+// inOtherModule reports whether a directory above the file, short of the root, has a go.mod of its
+// own.
 func inOtherModule(name string) bool {
 	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(filepath.FromSlash(dir), "go.mod")); err == nil {
@@ -361,8 +366,8 @@ func inOtherModule(name string) bool {
 	return false
 }
 
-// walk calls fn with the slash-separated path of every file of the tree that make did not build and git
-// does not own.
+// walk calls fn with the slash-separated path of every file in the tree, except build output and
+// git's own files.
 func walk(t *testing.T, fn func(name string)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {

@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// TestDamage_Head_Inspected looks at a machine without a head in the page: it is in the list with
-// what is wrong, and its records are shown.
+// TestDamage_Head_Inspected views a machine with a corrupt head in the inspector. It is listed with
+// its error, and its records are shown.
 func TestDamage_Head_Inspected(t *testing.T) {
 	k := ledgerKind(5)
 	path := ledgers(t, k, nil, 12, "a", "b", "c")
@@ -35,8 +35,8 @@ func TestDamage_Head_Inspected(t *testing.T) {
 	assert.Contains(t, state, `"event":"booked"`)
 }
 
-// TestDamage_Event_Inspected reads the report of a machine in quarantine, and ends the quarantine
-// from the page.
+// TestDamage_Event_Inspected reads the report of a quarantined machine in the inspector, and ends
+// the quarantine there.
 func TestDamage_Event_Inspected(t *testing.T) {
 	k := ledgerKind(5)
 	k.Strategy = savepoint.EventSourced

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// given is an event that replaces a state of any type, and holds one more.
+// given is an event that replaces a state of any type, and holds a second value of that type.
 type given[S any] struct{ To, Was S }
 
 func (e given[S]) Apply(s *S, _ savepoint.Meta) error { *s = e.To; return nil }
@@ -26,8 +26,8 @@ func givenKind[S any](version savepoint.Version, without ...string) savepoint.Ki
 		Events: savepoint.Events[S]{"given": given[S]{}}}
 }
 
-// tryWith opens the place, registers the kind and returns what it was refused with, or the state of
-// the machine "a".
+// tryWith opens the place and registers the kind. It returns the state of machine "a", or the error
+// that rejected the kind.
 func tryWith[S any](t *testing.T, at place, o savepoint.Options, k savepoint.Kind[S]) (st savepoint.State[S], err error) {
 	t.Helper()
 	path, opts := at(o)
@@ -62,9 +62,9 @@ type (
 	}
 )
 
-// TestRegister_ChangedFields changes the struct of a state and an event, under the same version and
-// a minor one: a field that is gone, renamed or of another type is refused with its name, until it
-// is listed; what loses nothing is accepted.
+// TestRegister_ChangedFields changes the struct of a state and an event, in the same version and in
+// a new minor version. A field that was removed, renamed or retyped is rejected by name until the
+// kind lists it. Changes that lose nothing are accepted.
 func TestRegister_ChangedFields(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		v1 := savepoint.V(1, 0, 0)
@@ -110,9 +110,9 @@ func TestRegister_ChangedFields(t *testing.T) {
 	assert.Equal(t, silver{5}, listed.Value)
 }
 
-// TestRegister_OnlyRead reads with a newer program that has new fields, events and a new version,
-// and writes to other kinds only: the program before it goes on, until the newer one writes to a
-// machine of the kind.
+// TestRegister_OnlyRead runs a newer release that has new fields, new events and a new version, but
+// only reads the kind and writes to other kinds. The previous release keeps working until the newer
+// one writes to a machine of the kind.
 func TestRegister_OnlyRead(t *testing.T) {
 	t.Parallel()
 	onEachPlace(t, func(t *testing.T, at place) {
@@ -147,9 +147,9 @@ func TestRegister_OnlyRead(t *testing.T) {
 	})
 }
 
-// TestRegister_OlderProgram goes back to the program before the last one, of the same version and
-// of a lower minor one: it is refused, and goes on where the loss is accepted by option or by
-// environment variable, with a line in the log for each field.
+// TestRegister_OlderProgram rolls back to the previous release, which has the same version or a
+// lower minor one. It is rejected unless an option or environment variable accepts the loss, in
+// which case each lost field is logged.
 func TestRegister_OlderProgram(t *testing.T) {
 	for name, newer := range map[string]savepoint.Version{"same version": savepoint.V(1, 0, 0), "minor version": savepoint.V(1, 2, 0)} {
 		t.Run(name, func(t *testing.T) {
@@ -189,9 +189,9 @@ func TestRegister_OlderProgram(t *testing.T) {
 	says(t, err, nil, "SAVEPOINT_ACCEPT_LOST_FIELDS", "use true or false")
 }
 
-// TestRegister_FieldsOfFormat1 reads what a program of format 1 wrote before it dropped a field, of
-// which the file kept no trace: the field is left out, which the log says once; a field that the
-// last program had is refused as always.
+// TestRegister_FieldsOfFormat1 reads data in format 1 with a field that the application later
+// dropped, and that the file has no record of. The field is ignored, which is logged once. Dropping
+// a field that the latest release had is rejected as usual.
 func TestRegister_FieldsOfFormat1(t *testing.T) {
 	eng := &lasting{Engine: memory.New()}
 	at := place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = eng; return "old", &o })

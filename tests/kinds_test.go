@@ -18,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestDB_Kinds lists what a file holds: kinds that are registered or not, with machines by version
-// and phase.
+// TestDB_Kinds lists the kinds in a file, registered or not, with their machines by version and
+// phase.
 func TestDB_Kinds(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		ctx := t.Context()
@@ -48,8 +48,8 @@ func TestDB_Kinds(t *testing.T) {
 	})
 }
 
-// TestDB_Kinds_NotRegistered registers a kind under a mistyped name: a minute after Open the log
-// and Stats name the kind that is in the file, and Stats only as long as it is not registered.
+// TestDB_Kinds_NotRegistered registers a kind under a mistyped name. A minute after Open, the log
+// and Stats report the kind that is in the file. Stats reports it only until it is registered.
 func TestDB_Kinds_NotRegistered(t *testing.T) {
 	eng := &lasting{Engine: memory.New()}
 	at := place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = eng; return "kept", &o })
@@ -59,7 +59,7 @@ func TestDB_Kinds_NotRegistered(t *testing.T) {
 		mistyped := tableKind()
 		mistyped.Name = "tabel"
 		useWith(t, at, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, mistyped, func(s *savepoint.Store[table]) {
-			time.Sleep(59 * time.Second) // of the bubble's clock
+			time.Sleep(59 * time.Second) // on the bubble's fake clock
 			assert.Empty(t, s.DB().Stats().Unregistered)
 			time.Sleep(2 * time.Second)
 			assert.Equal(t, []string{"table"}, s.DB().Stats().Unregistered)
@@ -72,8 +72,9 @@ func TestDB_Kinds_NotRegistered(t *testing.T) {
 	})
 }
 
-// TestRegister_UnknownPhase renames a phase in the program only: Register names it and how many
-// machines are in it. A migration, the old name in Legal, or no machine in it let the kind in.
+// TestRegister_UnknownPhase renames a phase in the code only. Register reports the phase and how
+// many machines are in it. The kind is accepted if it has a migration, if Legal lists the old name,
+// or if no machine is in that phase.
 func TestRegister_UnknownPhase(t *testing.T) {
 	at, ctx := somewhere(t), t.Context()
 	use(t, at, tableKind(), func(s *savepoint.Store[table]) { begin(t, s, "g", 1); begin(t, s, "h", 1); note(t, s, "waits", 1) })
@@ -106,9 +107,9 @@ func TestRegister_UnknownPhase(t *testing.T) {
 	use(t, at, renamed, func(*savepoint.Store[table]) {})
 }
 
-// TestMigration_UnknownPhase renames a phase, and its migration leaves some machines in the old
-// one: the dry run, Migrate, Load and a write name the phase, before the move that Legal would
-// refuse. Points of the past may have phases that are no more.
+// TestMigration_UnknownPhase renames a phase with a migration that leaves some machines in the old
+// one. The dry run, Migrate, Load and a write all report the phase, before Legal would reject a
+// move. Past points may have phases that no longer exist.
 func TestMigration_UnknownPhase(t *testing.T) {
 	for _, strategy := range strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -160,9 +161,9 @@ func TestMigration_UnknownPhase(t *testing.T) {
 	}
 }
 
-// TestKind_FormerNames renames a kind: its machines are there under the new name for every reader,
-// with their history and archive, also when the list of former names is gone, and an older program
-// goes on with them.
+// TestKind_FormerNames renames a kind. Every reader finds its machines under the new name, with
+// their history and archive, even after the list of former names is removed. An older release can
+// still use them.
 func TestKind_FormerNames(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		ctx, opt := t.Context(), savepoint.Options{Archive: newShelf()}
@@ -188,7 +189,7 @@ func TestKind_FormerNames(t *testing.T) {
 			assert.Equal(t, []any{"round", "table", int64(2), true}, []any{infos[0].Name, infos[0].StoredAs, infos[0].Machines, infos[0].Registered})
 			for _, q := range []savepoint.Query{{}, {Kind: "round"}, {Kind: "round", ID: "g"}} {
 				page, err := s.DB().Query(ctx, q)
-				if errors.Is(err, savepoint.ErrUnsupported) { // the engine in memory, wrapped to stay
+				if errors.Is(err, savepoint.ErrUnsupported) { // the in-memory engine, wrapped to survive Close
 					continue
 				}
 				require.NoError(t, err)
@@ -226,7 +227,7 @@ func TestKind_FormerNames(t *testing.T) {
 	})
 }
 
-// TestKind_FormerNames_Refused lists former names that cannot be followed without losing sight of
+// TestKind_FormerNames_Refused checks that former names are rejected if using them would hide
 // machines.
 func TestKind_FormerNames_Refused(t *testing.T) {
 	at := somewhere(t)

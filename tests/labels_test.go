@@ -55,7 +55,7 @@ func labelsOf(l *lobby) (labels []string) {
 	return labels
 }
 
-// found returns the ids of the machines with a label, in pages of three.
+// found returns the IDs of the machines with a label, reading pages of three.
 func found[S any](t testing.TB, s *savepoint.Store[S], o savepoint.ListOptions) (ids []string) {
 	for o.Limit = 3; ; o.After = ids[len(ids)-1] {
 		n := len(ids)
@@ -69,14 +69,14 @@ func found[S any](t testing.TB, s *savepoint.Store[S], o savepoint.ListOptions) 
 	}
 }
 
-// TestStore_List_Label compares what a label finds with a look at all states, while games change,
-// after the file was opened again, and in a file whose heads have no labels yet.
+// TestStore_List_Label compares a List by label with a scan of all states: while games change,
+// after reopening, and in a file whose heads have no labels yet.
 func TestStore_List_Label(t *testing.T) {
 	t.Parallel()
 	ctx, path, r := t.Context(), filepath.Join(t.TempDir(), "game.db"), rand.New(rand.NewPCG(1, 2))
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
-	s := lobbies(t, db, nil) // the program of before
+	s := lobbies(t, db, nil) // the previous release
 	change := func(n int) {
 		for range n {
 			id, player := fmt.Sprintf("g%03d", r.IntN(700)), fmt.Sprint("p", r.IntN(20))
@@ -125,8 +125,8 @@ func TestStore_List_Label(t *testing.T) {
 	}
 }
 
-// TestStore_List_Label_Follows checks that labels follow the state through what is not an append: a
-// fork, an undo, a redaction, a deletion, a purge, and a version with other labels.
+// TestStore_List_Label_Follows checks that labels follow the state through changes other than
+// appends: a fork, an undo, a redaction, a deletion, a purge, and a version with different labels.
 func TestStore_List_Label_Follows(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)
@@ -168,8 +168,8 @@ func TestStore_List_Label_Follows(t *testing.T) {
 	assert.Empty(t, find("player:ann"))
 }
 
-// TestStore_List_Label_Queued asks for a label for the first time while a write that adds it is
-// queued: once the write has returned, List finds the machine.
+// TestStore_List_Label_Queued queries a label for the first time while a write that adds it is
+// queued. List must find the machine once the write has returned.
 func TestStore_List_Label_Queued(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f, gate := newFaulty(), make(chan struct{})
@@ -186,9 +186,9 @@ func TestStore_List_Label_Queued(t *testing.T) {
 	})
 }
 
-// TestStore_List_Label_Without checks that labels do not outlive writes of a program that has no
-// Labels, that a List without the deleted machines does not hide them from the next one, and what
-// DB.List says.
+// TestStore_List_Label_Without checks that writes by a release without Labels clear the labels, and
+// that a List that omits deleted machines does not hide them from the next List. It also checks the
+// result of DB.List.
 func TestStore_List_Label_Without(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	for i, labels := range []func(*lobby) []string{labelsOf, nil, labelsOf} {
@@ -222,8 +222,8 @@ func TestStore_List_Label_Without(t *testing.T) {
 	}
 }
 
-// TestKind_Labels_Refused checks what a bad Labels does: it refuses the write that it is asked for,
-// and nothing that leaves the state as it is.
+// TestKind_Labels_Refused checks that a faulty Labels function rejects the write that calls it, but
+// no operation that leaves the state unchanged.
 func TestKind_Labels_Refused(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)

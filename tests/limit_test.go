@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestLimit_SameWords finds each field of the root that is named Limit: its comment says the same
-// for all, and its type is listed here. TestLimit_ZeroIsAll proves what the comments say.
+// TestLimit_SameWords finds every field named Limit in the root package. All must have the same
+// comment, and their types must be listed here. TestLimit_ZeroIsAll tests the documented behavior.
 func TestLimit_SameWords(t *testing.T) {
 	var found []string
 	for _, f := range houseFiles(t) {
@@ -42,8 +42,8 @@ func TestLimit_SameWords(t *testing.T) {
 	assert.Equal(t, []string{"EventRange", "ListOptions", "Query", "SnapshotRange"}, found, "add a new one to TestLimit_ZeroIsAll")
 }
 
-// TestLimit_ZeroIsAll reads more machines, records and snapshots than a page has, with Limit 0: all
-// come, those of a Query in pages.
+// TestLimit_ZeroIsAll reads more than a page of machines, records and snapshots with Limit 0. All
+// are returned, although a Query returns them in pages.
 func TestLimit_ZeroIsAll(t *testing.T) {
 	const n = 250
 	ctx := t.Context()

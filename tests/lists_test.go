@@ -52,7 +52,7 @@ func rooms(t testing.TB, path string, o savepoint.Options, k savepoint.Kind[lobb
 	return db, s
 }
 
-// listed is a machine as a List without a filter has it, with the labels of its state.
+// listed is a machine as an unfiltered List returns it, with the labels of its state.
 type listed struct {
 	savepoint.Head
 	labels []string
@@ -63,7 +63,7 @@ func (l *listed) matches(o *savepoint.ListOptions) bool {
 		(o.Phase == "" || l.Phase == o.Phase) && !l.Updated.Before(o.Since) && (o.Until.IsZero() || !l.Updated.After(o.Until))
 }
 
-// randomList draws what to list. Only machines that are there have labels here.
+// randomList returns random list options. In these tests, only machines that exist have labels.
 func randomList(r *rand.Rand, now time.Time) (o savepoint.ListOptions) {
 	if r.IntN(2) == 0 {
 		o.Phase = []string{"empty", "waiting", "playing", "lost"}[r.IntN(4)]
@@ -83,8 +83,8 @@ func randomList(r *rand.Rand, now time.Time) (o savepoint.ListOptions) {
 	return o
 }
 
-// play does something to a random room, in any of the ways that change a machine. What a strategy
-// does not have is refused.
+// play changes a random room by a random operation. Operations that the strategy does not support
+// are rejected.
 func play(ctx context.Context, r *rand.Rand, s *savepoint.Store[lobby]) {
 	id, other := fmt.Sprintf("g%03d", r.IntN(300)), fmt.Sprintf("g%03d", r.IntN(300))
 	switch r.IntN(24) {
@@ -111,8 +111,8 @@ func play(ctx context.Context, r *rand.Rand, s *savepoint.Store[lobby]) {
 	}
 }
 
-// compareLists compares random lists of db, in pages, with a filter over all heads of s. db may be
-// another one with the same machines, without the kind.
+// compareLists compares random paged lists of db with a filter over all heads of s. db may be a
+// different database with the same machines, in which the kind is not registered.
 func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[lobby], db *savepoint.DB) {
 	t.Helper()
 	ctx := t.Context()
@@ -132,7 +132,7 @@ func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[
 	slices.SortFunc(all, byID)
 	for range long.Pick(8, 25) {
 		o := randomList(r, now)
-		if hidden && o.Until.IsZero() { // without any filter they are in another order
+		if hidden && o.Until.IsZero() { // an unfiltered list has a different order
 			o.Until = now
 		}
 		if db != s.DB() {
@@ -160,8 +160,8 @@ func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[
 }
 
 // TestStore_List compares lists by random combinations of label, phase and time with a filter over
-// all heads: while rooms change in all ways, after a kill, without the kind, and with the file
-// opened for reading.
+// all heads. It does so while rooms change in every way, after a kill, without the kind, and on a
+// read-only database.
 func TestStore_List(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned} {
@@ -194,8 +194,8 @@ func playSome(t *testing.T, r *rand.Rand, c *clock, s *savepoint.Store[lobby]) {
 	}
 }
 
-// TestStore_List_Stores is TestStore_List for machines whose heads are stored in other ways: with
-// hidden ids, with keys of their own, and by two processes.
+// TestStore_List_Stores is TestStore_List for heads that are stored differently: with hidden IDs,
+// with per-machine keys, and by two processes.
 func TestStore_List_Stores(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string]func(t *testing.T, c *clock) (a, b *savepoint.Store[lobby]){
@@ -230,9 +230,9 @@ func TestStore_List_Stores(t *testing.T) {
 	}
 }
 
-// TestStore_List_Damaged: a machine whose head is damaged is in each list, as an error that names
-// it, and the list goes on after it: whether the damage was there when the heads were read, or came
-// later.
+// TestStore_List_Damaged checks that a machine with a corrupt head appears in every list as an
+// error that names it, and that the list continues after it. The corruption may occur before or
+// after the heads are read.
 func TestStore_List_Damaged(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	o := savepoint.Options{NoVerify: true}
@@ -283,8 +283,8 @@ func TestStore_List_Damaged(t *testing.T) {
 	assert.Equal(t, []string{"a", "c"}, found(t, s, savepoint.ListOptions{Label: "open"}))
 }
 
-// TestStore_List_InDoubt: a write of which it is not known whether it is stored is listed as what
-// the engine has.
+// TestStore_List_InDoubt checks that after a write in doubt, List reflects what the engine has
+// stored.
 func TestStore_List_InDoubt(t *testing.T) {
 	f := newFaulty()
 	db, s := rooms(t, "faulty", savepoint.Options{Engine: f}, room(0))
@@ -301,8 +301,9 @@ func TestStore_List_InDoubt(t *testing.T) {
 	assert.Equal(t, []string{"b"}, found(t, s, savepoint.ListOptions{Phase: "playing"}))
 }
 
-// TestStore_List_Older lists machines that an older version has written: by its phase, and by the
-// labels of this one. Labels that fail are in the log once for each machine, with its name.
+// TestStore_List_Older lists machines that an older version wrote. They match by the old version's
+// phase and the current version's labels. A failure of Labels is logged once per machine, with its
+// name.
 func TestStore_List_Older(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, s := rooms(t, path, savepoint.Options{}, room(0))
@@ -347,8 +348,8 @@ func TestStore_List_Older(t *testing.T) {
 	}
 }
 
-// TestStore_List_WhileWriting pages through lists while others write, from the first list on:
-// machines that match all the time are in each of them once.
+// TestStore_List_WhileWriting pages through lists during concurrent writes, starting with the first
+// List. A machine that matches throughout must appear exactly once in each list.
 func TestStore_List_WhileWriting(t *testing.T) {
 	ctx, r := t.Context(), rand.New(rand.NewPCG(long.Seed(t), 1))
 	for range 5 {

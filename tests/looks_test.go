@@ -21,7 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// bothPays is pays of a newer program.
+// bothPays is the event pays in a newer release.
 type bothPays struct{ N int }
 
 func (e bothPays) Apply(c *silverCards, _ savepoint.Meta) error {
@@ -29,7 +29,7 @@ func (e bothPays) Apply(c *silverCards, _ savepoint.Meta) error {
 	return nil
 }
 
-// looks are the ways to look at the machine "a", by the method that does it.
+// looks maps method names to functions that read machine "a" with that method.
 var looks = map[string]func(t *testing.T, s *savepoint.Store[cards]) error{
 	"nothing":    func(*testing.T, *savepoint.Store[cards]) error { return nil },
 	"Store.Load": func(t *testing.T, s *savepoint.Store[cards]) error { return second(s.Load(t.Context(), "a")) },
@@ -146,8 +146,7 @@ var looks = map[string]func(t *testing.T, s *savepoint.Store[cards]) error{
 	},
 }
 
-// notLooks are the other methods: they write because they are asked to, or have nothing to do with
-// machines.
+// notLooks lists the other methods, which either write on purpose or do not involve machines.
 var notLooks = map[string][]string{
 	"Store": {"DB", "Delete", "DeleteSnapshot", "Fork", "Go", "Kind", "Mark", "Purge", "Redact", "Ref", "RunTimers", "Save", "Snapshot", "Unarchive"},
 	"Ref":   {"Append", "Go", "GoUpdate"},
@@ -168,7 +167,7 @@ func drain[T any](all iter.Seq2[T, error]) error {
 	return nil
 }
 
-// first returns the error of the first element, if there is one within a moment.
+// first returns the error of the first element, if one arrives within a short time.
 func first[T any](t *testing.T, all func(context.Context) iter.Seq2[T, error]) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
@@ -180,8 +179,7 @@ func first[T any](t *testing.T, all func(context.Context) iter.Seq2[T, error]) e
 	return nil
 }
 
-// stored returns what an engine has of the machines of cards that a test looks at, and the note of
-// the kind.
+// stored returns the engine's data for the test's cards machines, and the kind's note.
 func stored(t *testing.T, e engine.Engine) (all []string) {
 	t.Helper()
 	note, err := e.Note(t.Context(), "kind/cards")
@@ -199,10 +197,10 @@ func stored(t *testing.T, e engine.Engine) (all []string) {
 	return all
 }
 
-// TestLooks_StoreNothing kills a program that has written games with a field more than the program
-// before it has. That one is started, looks at the games in each way that there is, and is closed:
-// nothing that is stored of them has changed. To remove old records changes what is stored, and no
-// game.
+// TestLooks_StoreNothing kills a release whose games have one more field than in the previous
+// release. It then starts the previous release, reads the games in every way, and closes it. The
+// stored games must be unchanged. Removing old records changes what is stored, but not the state of
+// any game.
 func TestLooks_StoreNothing(t *testing.T) {
 	t.Parallel()
 	for typ, except := range map[reflect.Type][]string{
@@ -239,7 +237,7 @@ func TestLooks_StoreNothing(t *testing.T) {
 						require.NoError(t, err)
 					}
 				}
-				require.NoError(t, process.Close()) // it is killed
+				require.NoError(t, process.Close()) // simulates a kill
 				_ = db.Close()
 				before := stored(t, e)
 
@@ -252,7 +250,7 @@ func TestLooks_StoreNothing(t *testing.T) {
 				}
 				require.NoError(t, db.Close(), at)
 				now := stored(t, e)
-				if shared || name == "DB.Update" { // the first stores the note of the kind in Register, the second plays another game
+				if shared || name == "DB.Update" { // with shared, Register stores the kind's note; DB.Update plays another game
 					before, now = before[1:], now[1:]
 				}
 				if name != "DB.Retain" && name != "Store.Compact" { // these remove records

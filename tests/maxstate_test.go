@@ -19,7 +19,7 @@ import (
 // heap is a state that events make larger and smaller.
 type heap struct{ Text string }
 
-// piled cuts the text to Keep bytes and adds Text to it Times+1 times.
+// piled truncates the text to Keep bytes and appends Text to it Times+1 times.
 type piled struct {
 	Keep, Times int
 	Text        string
@@ -34,9 +34,9 @@ func heapKind(st savepoint.Strategy) savepoint.Kind[heap] {
 	return savepoint.Kind[heap]{Name: "heap", Strategy: st, Events: savepoint.Events[heap]{"piled": piled{}}}
 }
 
-// TestMaxState_Events writes random events that make a state larger and smaller, one by one and
-// several in an Update, under every strategy: an event is refused if and only if the state after it
-// is larger than MaxState, and the state stays as it was.
+// TestMaxState_Events writes random events that grow and shrink a state, singly and several per
+// Update, under every strategy. An event is rejected if and only if the resulting state exceeds
+// MaxState, and a rejection leaves the state unchanged.
 func TestMaxState_Events(t *testing.T) {
 	const limit = 1000
 	size := func(text string) int {
@@ -94,9 +94,9 @@ func TestMaxState_Events(t *testing.T) {
 	}
 }
 
-// TestMaxState_Passed writes events that make a state much larger than they are, so that it passes
-// MaxState unseen, under the strategies that keep events: no later than with the 64th record events
-// are refused. The machine can still be snapshotted, closed, opened, made smaller and deleted.
+// TestMaxState_Passed writes small events that grow a state so much that it exceeds MaxState
+// unnoticed, under the strategies that keep events. Events must be rejected by the 64th record at
+// the latest. The machine can still be snapshotted, closed, reopened, shrunk and deleted.
 func TestMaxState_Passed(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced} {

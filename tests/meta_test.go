@@ -49,9 +49,9 @@ func TestMeta_StoredAndShown(t *testing.T) {
 	}
 }
 
-// TestMeta_Took writes records a few seconds apart, to two machines in turn: every reader that can
-// know the time since the machine's record before returns it, whatever range, order and page it
-// reads, and after a compaction.
+// TestMeta_Took writes records a few seconds apart, alternating between two machines. Every reader
+// that can know the time since a machine's previous record must return it, for any range, order and
+// page, and after a compaction.
 func TestMeta_Took(t *testing.T) {
 	c := newClock()
 	onEachKind(t, savepoint.Options{Now: c.Now}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
@@ -108,8 +108,8 @@ func TestMeta_Took(t *testing.T) {
 	})
 }
 
-// TestMeta_RecordsOfTheLibrary makes each record that the library adds by itself: name and reason
-// tell what happened, in Events, in the feed and to a query.
+// TestMeta_RecordsOfTheLibrary triggers each record that the library adds by itself. Its name and
+// reason must describe what happened, in Events, in the feed and in a query.
 func TestMeta_RecordsOfTheLibrary(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -145,7 +145,8 @@ func TestMeta_RecordsOfTheLibrary(t *testing.T) {
 	})
 }
 
-// TestMeta_OriginFromTheActor derives the origin from the actor's name where no option sets it.
+// TestMeta_OriginFromTheActor checks that the origin is derived from the actor's name unless an
+// option sets it.
 func TestMeta_OriginFromTheActor(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -198,8 +199,8 @@ func (e watched) Apply(c *counter, m savepoint.Meta) error {
 	return nil
 }
 
-// becauses are all verbs that take options of a write, by the name of their method. The reason has
-// to be in the newest record of the machine, or in its newest snapshot.
+// becauses lists, by name, all methods that take write options. The reason must end up in the
+// machine's latest record or latest snapshot.
 var becauses = map[string]func(ctx context.Context, s *savepoint.Store[table], id string, why savepoint.WriteOption) error{
 	"Store.Append": func(ctx context.Context, s *savepoint.Store[table], id string, why savepoint.WriteOption) error {
 		_, err := s.Append(ctx, id, &noted{Text: "x"}, why)
@@ -257,9 +258,9 @@ var becauses = map[string]func(ctx context.Context, s *savepoint.Store[table], i
 	},
 }
 
-// TestMeta_Because passes a reason to each method that takes options of a write, found by
-// reflection, and reads it back from the history; Error has it nowhere. A recovery and a migration
-// have their reason in their own options.
+// TestMeta_Because passes a reason to each method that takes write options, found by reflection,
+// and reads it back from the history. It must never appear in Error. Recoveries and migrations take
+// their reason from their own options.
 func TestMeta_Because(t *testing.T) {
 	for _, typ := range []reflect.Type{reflect.TypeFor[*savepoint.Store[table]](), reflect.TypeFor[*savepoint.DB](), reflect.TypeFor[*savepoint.Machine[table]]()} {
 		for m := range typ.Methods() {
@@ -302,7 +303,7 @@ func TestMeta_Because(t *testing.T) {
 	})
 }
 
-// TestMeta_Because_SnapshotOnly does the same where no records are kept: the reason is that of the
+// TestMeta_Because_SnapshotOnly does the same when no records are kept. The reason is then in the
 // snapshot that the write stores.
 func TestMeta_Because_SnapshotOnly(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
@@ -328,8 +329,8 @@ func TestMeta_Because_SnapshotOnly(t *testing.T) {
 	})
 }
 
-// TestMeta_OfFormat1 reads records that a library of format 1 wrote, which had the reason of a
-// saved state and the report of a recovery in Error: they are shown where new records have them.
+// TestMeta_OfFormat1 reads records in format 1, which kept the reason of a Save and the report of a
+// recovery in Error. They must be returned in the same fields as for new records.
 func TestMeta_OfFormat1(t *testing.T) {
 	eng := memory.New()
 	db := open(t, "old", &savepoint.Options{Engine: eng})
@@ -354,7 +355,7 @@ func TestMeta_OfFormat1(t *testing.T) {
 	assert.Equal(t, "waiting", load(t, s, "g").Value.Phase)
 }
 
-// TestMeta_TooLarge refuses fields of Meta that are too large to be stored.
+// TestMeta_TooLarge checks that Meta fields that are too large to store are rejected.
 func TestMeta_TooLarge(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -367,8 +368,8 @@ func TestMeta_TooLarge(t *testing.T) {
 	assert.EqualValues(t, 2, load(t, s, "g").Seq)
 }
 
-// TestMeta_ApplyAndReplayAgree has an Apply that stores what it sees of Meta: the live state and
-// the replayed one are equal.
+// TestMeta_ApplyAndReplayAgree uses an Apply that copies its Meta into the state. The live and
+// replayed states must be equal.
 func TestMeta_ApplyAndReplayAgree(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))

@@ -20,7 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// asChild in the environment makes the test binary the command itself.
+// asChild is the environment variable that makes the test binary run as the command.
 const asChild = "CRASHLOAD_CHILD"
 
 func TestMain(m *testing.M) {
@@ -34,10 +34,10 @@ func TestMain(m *testing.M) {
 // promises holds what a workload printed.
 type promises struct {
 	acked map[string]uint64
-	begun map[string][]part // by the newest process
+	begun map[string][]part // by the latest process
 }
 
-// read takes the lines of one process.
+// read parses the output of one process.
 func (p *promises) read(out string) (acks int) {
 	if p.acked == nil {
 		p.acked = map[string]uint64{}
@@ -47,7 +47,7 @@ func (p *promises) read(out string) (acks int) {
 		var name string
 		var lo, hi uint64
 		if !strings.HasSuffix(line, "\n") {
-			continue // cut off by the kill
+			continue // truncated by the kill
 		}
 		if n, _ := fmt.Sscanf(line, "BEGIN %s %d %d", &name, &lo, &hi); n == 3 {
 			p.begun[name] = append(p.begun[name], part{name, lo, hi})
@@ -59,8 +59,8 @@ func (p *promises) read(out string) (acks int) {
 	return acks
 }
 
-// broken compares a verifier's output with the promises. The records that it found are
-// promised from then on.
+// broken compares the verifier's output with the promises. The records that the verifier found
+// count as promised from then on.
 func (p *promises) broken(output string) string {
 	have := map[string]uint64{}
 	for line := range strings.Lines(output) {
@@ -117,20 +117,20 @@ func TestPromises_HasTeeth(t *testing.T) {
 	}
 }
 
-// TestKill ends the workload with SIGKILL at random moments, on one growing file, and checks after
-// each death:
+// TestKill kills the workload with SIGKILL at random times, on one growing file. After each kill it
+// checks that:
 //
-//  1. every acknowledged write is there, of every machine and strategy, with every byte, and so is
-//     every snapshot with a tag;
-//  2. a write that was not acknowledged is there as a whole or not at all, with all its machines;
-//  3. nothing is there that was never written;
-//  4. the file opens at once, for reading and for writing, keys are remembered, and every machine
-//     takes new writes, which are there after another opening.
+//   - every acknowledged write and every tagged snapshot is present and intact, for every machine
+//     and strategy;
+//   - an unacknowledged write is either complete, on all its machines, or absent;
+//   - nothing is present that was never written;
+//   - the file opens immediately for reading and for writing, keys are remembered, and every
+//     machine accepts new writes, which survive reopening.
 //
-// In every other life the file is vacuumed again and again.
+// Every other run of the workload vacuums the file repeatedly.
 //
-// It does so twice in the quick sizes and for 150 seconds in full; CRASHLOAD_KILLS is the number of
-// deaths instead of a time.
+// The quick test kills twice, and the full test runs for 150 seconds. CRASHLOAD_KILLS sets a number
+// of kills instead.
 func TestKill(t *testing.T) {
 	least := long.Pick(2, 5)
 	enough := time.Duration(long.N(t, long.Pick(0, 1), 150)) * time.Second
@@ -145,7 +145,7 @@ func TestKill(t *testing.T) {
 	start, acks, rounds := time.Now(), 0, 0
 	for ; rounds < kills || kills == 0 && (rounds < least || time.Since(start) < enough || acks == 0 && rounds < 50); rounds++ {
 		life := time.Duration(20+rnd.Intn(281)) * time.Millisecond
-		if acks == 0 { // on a busy machine a process takes longer to start
+		if acks == 0 { // a process takes longer to start on a busy host
 			life *= time.Duration(1 + rounds)
 		}
 		var out, complaints bytes.Buffer
@@ -163,7 +163,7 @@ func TestKill(t *testing.T) {
 			continue // killed before there was a file
 		}
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(image, file, 0o600)) // what the verifier writes must not help the next life
+		require.NoError(t, os.WriteFile(image, file, 0o600)) // the verifier's writes must not help the next run
 		if broken := p.broken(output(t, image)); broken != "" {
 			kept := filepath.Join(t.ArtifactDir(), dbName)
 			assert.NoError(t, os.WriteFile(kept, file, 0o600))

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// written makes a file with fn and returns its path.
+// written creates a file with fn and returns its path.
 func written(t *testing.T, fn func(w *world)) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), dbName)
@@ -172,7 +172,7 @@ func TestVerify_FlippedByteOfABody(t *testing.T) {
 		if saves("events/0", seq) || big("events/0", seq) {
 			continue
 		}
-		found := false // copies may lie on pages that are free again
+		found := false // there may be stale copies in free pages
 		for at := 0; !found; {
 			i := bytes.Index(file[at:], bodyAt("events/0", seq))
 			if i < 0 {
@@ -207,14 +207,14 @@ func plain(n uint64) string {
 	}
 }
 
-// TestVerify_MissingEvent has each event but the first of a machine once in the
-// place of the one before it, as if that had never been.
+// TestVerify_MissingEvent omits each event of a machine in turn, and moves the later events up as
+// if it had never been written.
 func TestVerify_MissingEvent(t *testing.T) {
 	for missing := uint64(1); missing <= 5; missing++ {
 		path, name := filepath.Join(t.TempDir(), dbName), plain(6)
 		db, err := savepoint.Open(path, nil)
 		require.NoError(t, err)
-		for _, k := range kinds { // the numbers of kinds go by the order in which they come
+		for _, k := range kinds { // kinds are numbered in the order of registration
 			s, err := savepoint.Register(db, savepoint.Kind[game]{Name: k.name, Strategy: k.strategy, Snapshot: k.policy,
 				Events: savepoint.Events[game]{"moved": lawless{}, "painted": &painted{}}, Phase: (*game).phase})
 			require.NoError(t, err)
