@@ -1,4 +1,4 @@
-# Alerts for the metrics of docs/METRICS.md. The limits are the defaults of savepoint's Options.Health.
+# Alerts for the metrics of docs/METRICS.md. The thresholds are the defaults of savepoint's Options.Health.
 groups:
   - name: savepoint
     rules:
@@ -7,8 +7,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Nothing can be written to {{ $labels.database }} any more
-          description: Every write is refused. The log and the health handler say why. Mend the cause, then restart the server; each game continues at its last acknowledged move.
+          summary: The database {{ $labels.database }} no longer accepts writes
+          description: Every write is rejected. The log and the health handler show the reason. Fix the cause, then restart the server; each game continues at its last acknowledged move.
 
       - alert: SavepointUnavailable
         expr: savepoint_unavailable_seconds > 30
@@ -16,7 +16,7 @@ groups:
           severity: critical
         annotations:
           summary: The store of {{ $labels.database }} has not responded for {{ $value | humanizeDuration }}
-          description: Games wait for it, and go on by themselves when it responds. Look at the server of PostgreSQL or etcd, and at the network. To start the game server again does not help.
+          description: Games wait for the store, and resume automatically when it responds. Check the PostgreSQL or etcd server and the network. Restarting the game server does not help.
 
       - alert: SavepointDiskNearlyFull
         expr: savepoint_disk_free_bytes / savepoint_disk_bytes < 0.05
@@ -25,7 +25,7 @@ groups:
           severity: critical
         annotations:
           summary: The disk of {{ $labels.database }} has {{ $value | humanizePercentage }} left
-          description: Writes are refused when the disk is full. Delete other files or enlarge the disk now. What Options.Retention or Store.Compact removes makes room in the file, and DB.Vacuum makes it shorter.
+          description: Writes are rejected when the disk is full. Delete other files or enlarge the disk now. Options.Retention and Store.Compact free space within the file, and DB.Vacuum shrinks it.
 
       - alert: SavepointDiskFullWithinADay
         expr: predict_linear(savepoint_disk_free_bytes[6h], 24 * 3600) < 0
@@ -34,7 +34,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.database }} will be full within a day
-          description: This is the trend of the last six hours. Find out what grows. If it is the database (savepoint_file_bytes), set Options.Retention; otherwise make space on the disk.
+          description: This is the trend of the last six hours. Find out what is growing. If it is the database (savepoint_file_bytes), set Options.Retention; otherwise free space on the disk.
 
       - alert: SavepointQueueNearlyFull
         expr: savepoint_queue_steps > 0.8 * savepoint_queue_limit_steps
@@ -43,7 +43,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} writes to {{ $labels.database }} are waiting for the disk"
-          description: When the queue is full, writes wait for a place or are refused with ErrBusy. Compare the commit latency with the number of writes. If commits are slow, look at the disk; otherwise something writes far more than usual.
+          description: When the queue is full, writes wait for a slot or are rejected with ErrBusy. Compare the commit latency with the number of writes. If commits are slow, check the disk; otherwise something is writing far more than usual.
 
       - alert: SavepointWritesSlow
         expr: |
@@ -53,7 +53,7 @@ groups:
           severity: warning
         annotations:
           summary: One in a hundred writes to {{ $labels.database }} takes {{ $value | humanizeDuration }} or longer
-          description: Players notice it. If commits are slow too, the disk is the cause, or another program that uses it. If they are not, look for slow callbacks of Update and for many writes to one machine.
+          description: Players notice this delay. If commits are slow too, the cause is the disk or another program that uses it. If they are not, look for slow Update callbacks and for many writes to one machine.
 
       - alert: SavepointSnapshotsFail
         expr: |
@@ -64,7 +64,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the snapshots of {{ $labels.database }} failed in the last hour"
-          description: No move is lost, but machines take longer to rebuild. The log has the error of each. Look at the disk first.
+          description: No move is lost, but machines take longer to rebuild. The log shows each error. Check the disk first.
 
       - alert: SavepointRecoveriesFail
         expr: |
@@ -76,7 +76,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the rebuilds and recoveries of {{ $labels.database }} failed in the last hour"
-          description: The log names the machines and the reasons. After a deploy the new program may not understand what is stored. docs/CHANGING.md says how to go back, and how to go on.
+          description: The log names the machines and the reasons. After a deploy, the new release may be unable to read the stored data. docs/CHANGING.md explains how to roll back or fix forward.
 
       - alert: SavepointQuarantine
         expr: savepoint_quarantined_machines > 0
@@ -84,15 +84,15 @@ groups:
           severity: warning
         annotations:
           summary: "Machines of {{ $labels.database }} in quarantine: {{ $value }}"
-          description: Stored bytes of them are damaged, and each call for one returns a QuarantineError; all others work. DB.Quarantined lists them with the reasons. Look at the disk first; then Store.Recover brings a machine back and reports what is lost.
+          description: Their stored data is corrupt, and every call on them returns a QuarantineError; all other machines keep working. DB.Quarantined lists them with the reasons. Check the disk first; then Store.Recover restores a machine and reports what is lost.
 
       - alert: SavepointDamage
         expr: savepoint_damaged_values > 0
         labels:
           severity: critical
         annotations:
-          summary: "Damaged values in the file of {{ $labels.database }}: {{ $value }}"
-          description: The disk has changed stored bytes. Keep the newest backup from before, because the next ones have the damage, too. DB.Damages names the machines; Store.Recover mends one. docs/OPERATIONS.md says what to do with a file that cannot be opened any more.
+          summary: "Corrupt values in the file of {{ $labels.database }}: {{ $value }}"
+          description: The disk has corrupted stored data. Keep the latest backup from before the corruption, because later backups contain it too. DB.Damages lists the machines, and Store.Recover repairs one. docs/OPERATIONS.md explains what to do if the file can no longer be opened.
 
       - alert: SavepointDivergence
         expr: savepoint_diverged_machines_total > 0
@@ -100,10 +100,10 @@ groups:
           severity: warning
         annotations:
           summary: "Machines of {{ $labels.database }} whose replay differs from what is stored: {{ $value }}"
-          description: An Apply is not deterministic, for example because it reads the clock or the order of a map, or it was changed without a migration. The log names the machine and the record; Store.Verify says more. The alert ends with the next start of the program.
+          description: An Apply method is not deterministic, for example because it depends on the clock or on map order, or it was changed without a migration. The log names the machine and the record; Store.Verify gives details. The alert clears when the application restarts.
 
       - alert: SavepointCacheTooSmall
-        # A rate over fewer than 100 uses says nothing. Leave this alert out where Options.Cache.Off is set.
+        # A rate over fewer than 100 accesses is not meaningful. Remove this alert if Options.Cache.Off is set.
         expr: |
           sum without (found) (increase(savepoint_cache_uses_total{found!="nothing"}[15m])) / sum without (found) (increase(savepoint_cache_uses_total[15m])) < 0.8
             and sum without (found) (increase(savepoint_cache_uses_total[15m])) >= 100
@@ -111,8 +111,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Only {{ $value | humanizePercentage }} of the uses of {{ $labels.database }} find the machine in memory
-          description: The others read the file, which takes longer. Raise Options.Cache.Bytes. In the first minutes after a start it is normal.
+          summary: Only {{ $value | humanizePercentage }} of the accesses to {{ $labels.database }} find the machine in memory
+          description: The others read the file, which takes longer. Raise Options.Cache.Bytes. A low hit rate is normal in the first minutes after a start.
 
       - alert: SavepointTimersRejected
         expr: savepoint_timers_stuck_machines > 0
@@ -120,7 +120,7 @@ groups:
           severity: warning
         annotations:
           summary: "Machines of kind {{ $labels.kind }} in {{ $labels.database }} whose timer is rejected: {{ $value }}"
-          description: These games stand still until a player moves. The log and the health handler name a machine and the error. Fix Kind.Timer, or the Check or Apply of its event.
+          description: These games are stalled until a player moves. The log and the health handler name a machine and the error. Fix Kind.Timer, or the Check or Apply of its event.
 
       - alert: SavepointTimersOverdue
         expr: savepoint_timers_overdue_seconds > 60 unless savepoint_timers_stuck_machines > 0
@@ -179,7 +179,7 @@ groups:
           severity: critical
         annotations:
           summary: Another server has taken over the backup of {{ $labels.database }}
-          description: This server refuses all writes. Stop it, and keep its file, which may contain moves that the backup lacks. See "The lease" in docs/BACKUP.md.
+          description: This server rejects all writes. Stop it, and keep its file, which may contain moves that the backup lacks. See "The lease" in docs/BACKUP.md.
 
       - alert: SavepointBackupLeaseUncertain
         expr: savepoint_continuous_backup_lease{state="uncertain"} > 0
@@ -213,5 +213,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The backup of {{ $labels.database }} lacks a full copy
-          description: The latest moves cannot be restored until one is stored. The health handler shows the error if it fails. For a large file on a slow line, raise the duration of this rule.
+          summary: The backup of {{ $labels.database }} lacks a full backup
+          description: The latest moves cannot be restored until one is stored. The health handler shows the error if it fails. For a large file on a slow connection, raise the duration of this rule.

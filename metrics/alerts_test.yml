@@ -1,7 +1,7 @@
 # promtool test rules metrics/alerts_test.yml
 #
-# For each alert a database for which it fires, bad.db, and one that is just within the limit, good.db. ALERTS has what fires of
-# all alerts, so each test also sees that no other one does.
+# Each alert is tested with a database for which it fires, bad.db, and one that is just within the threshold, good.db.
+# ALERTS contains every firing alert, so each test also checks that no other alert fires.
 rule_files:
   - alerts.yml
 evaluation_interval: 1m
@@ -95,7 +95,7 @@ tests:
           - exp_labels: {database: bad.db, severity: warning}
             exp_annotations:
               summary: One in a hundred writes to bad.db takes 175ms or longer
-              description: Players notice it. If commits are slow too, the disk is the cause, or another program that uses it. If they are not, look for slow callbacks of Update and for many writes to one machine.
+              description: Players notice this delay. If commits are slow too, the cause is the disk or another program that uses it. If they are not, look for slow Update callbacks and for many writes to one machine.
 
   - name: 6 % of the snapshots fail, and 4 %; other operations fail in both
     interval: 1m

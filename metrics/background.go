@@ -5,11 +5,11 @@ import "github.com/liap-tui/savepoint/report"
 // feeds adds the metrics for feed readers. Most of them describe projections.
 func (c *collection) feeds(all map[string]report.FeedStats) {
 	add := adder(c, "reader", all)
-	add("savepoint_feed_behind_records", "Records that a reader of the feed has not saved its position after.", Gauge,
+	add("savepoint_feed_behind_records", "Upper bound on the number of records after a feed reader's saved position.", Gauge,
 		func(f report.FeedStats) float64 { return float64(f.Behind) })
-	add("savepoint_projection_lag_seconds", "Time for which a projection has not caught up.", Gauge,
+	add("savepoint_projection_lag_seconds", "How long a projection has been behind.", Gauge,
 		func(f report.FeedStats) float64 { return f.Lag.Seconds() })
-	add("savepoint_projection_stopped", "1 if a projection has ended with an error.", Gauge,
+	add("savepoint_projection_stopped", "1 if a projection has stopped with an error.", Gauge,
 		func(f report.FeedStats) float64 { return oneIf(f.Stopped) })
 	add("savepoint_projection_set_aside_records_total", "Records that a projection has passed to its dead-letter handler.", Counter,
 		func(f report.FeedStats) float64 { return float64(f.SetAside) })
@@ -26,7 +26,7 @@ func (c *collection) timers(all map[string]report.TimerStats) {
 		func(t report.TimerStats) float64 { return float64(t.Fired) })
 	add("savepoint_timers_rejected_total", "Attempts to fire a timer that were rejected.", Counter,
 		func(t report.TimerStats) float64 { return float64(t.Rejected) })
-	add("savepoint_timers_stuck_machines", "Machines whose timer was rejected and waits for a retry.", Gauge,
+	add("savepoint_timers_stuck_machines", "Machines whose timer was rejected and is waiting for a retry.", Gauge,
 		func(t report.TimerStats) float64 { return float64(t.Stuck) })
 	add("savepoint_timers_overdue_seconds", "Time since the oldest timer that has not fired was due.", Gauge,
 		func(t report.TimerStats) float64 { return t.Overdue.Seconds() })

@@ -92,62 +92,62 @@ func Bounds() []time.Duration { return slices.Clone(histogram.Bounds[:]) }
 // Of converts statistics to metrics. It always returns the same metrics in the same order.
 func Of(s *report.Stats) []Metric {
 	c := collection{}
-	c.histograms("savepoint_operation_duration_seconds", "Time of operations that succeeded; of a write until it is durable.", "operation", s.Operations)
+	c.histograms("savepoint_operation_duration_seconds", "Latency of successful operations; for a write, the time until it is durable.", "operation", s.Operations)
 	c.errors(s)
-	c.counter("savepoint_conflicts_total", "Writes refused because of IfSeq.", s.Conflicts)
-	c.counter("savepoint_illegal_transitions_total", "Writes refused because their change of phase is not legal.", s.Illegal)
+	c.counter("savepoint_conflicts_total", "Writes rejected by IfSeq.", s.Conflicts)
+	c.counter("savepoint_illegal_transitions_total", "Writes rejected because of an illegal phase transition.", s.Illegal)
 	c.counter("savepoint_snapshots_total", "Snapshots stored.", s.Snapshots)
-	c.histogram("savepoint_commit_duration_seconds", "Time in which one group of writes became durable.", &s.Commit)
-	c.counter("savepoint_committed_steps_total", "Steps in the groups that were committed.", s.Steps)
-	c.histogram("savepoint_rebuild_duration_seconds", "Time in which a machine was rebuilt from the store.", &s.Rebuild)
-	c.counter("savepoint_rebuild_fallbacks_total", "Rebuilds to which the newest snapshot did not lead.", s.Fallbacks)
+	c.histogram("savepoint_commit_duration_seconds", "Time to commit one group of writes durably.", &s.Commit)
+	c.counter("savepoint_committed_steps_total", "Writes in the groups that were committed.", s.Steps)
+	c.histogram("savepoint_rebuild_duration_seconds", "Time to rebuild a machine from the store.", &s.Rebuild)
+	c.counter("savepoint_rebuild_fallbacks_total", "Rebuilds that could not use the latest snapshot.", s.Fallbacks)
 	c.counter("savepoint_recoveries_total", "Calls of Recover that succeeded.", s.Recoveries)
-	c.counter("savepoint_checked_machines_total", "Machines that RecoverAll has checked, also in the background after a crash.", s.Checked)
+	c.counter("savepoint_checked_machines_total", "Machines that RecoverAll has checked, including in the background after a crash.", s.Checked)
 	c.counter("savepoint_lost_machines_total", "Machines that RecoverAll could not rebuild.", s.Lost)
 
-	c.labeled("savepoint_cache_uses_total", "Uses of machines, by what was in memory.", Counter, "found",
+	c.labeled("savepoint_cache_uses_total", "Cache accesses, by what was in memory.", Counter, "found",
 		of("state", s.Cache.Hits), of("encoded", s.Cache.SecondHits), of("nothing", s.Cache.Misses))
-	c.labeled("savepoint_cache_machines", "Machines in memory, by what there is of them.", Gauge, "found",
+	c.labeled("savepoint_cache_machines", "Cached machines, by the form in which they are cached.", Gauge, "found",
 		of("state", int64(s.Cache.Live)), of("encoded", int64(s.Cache.Encoded)))
 	c.gauge("savepoint_cache_bytes", "Estimated size of the machines in memory.", s.Cache.Bytes)
-	c.counter("savepoint_cache_evictions_total", "Machines that left the memory.", s.Cache.Evicted)
+	c.counter("savepoint_cache_evictions_total", "Machines evicted from the cache.", s.Cache.Evicted)
 	c.gauge("savepoint_queue_steps", "Writes that are queued or being committed.", int64(s.Queue.Steps))
-	c.gauge("savepoint_queue_limit_steps", "Most writes that can be queued: Options.Queue.", int64(s.Queue.Limit))
+	c.gauge("savepoint_queue_limit_steps", "Maximum number of queued writes (Options.Queue).", int64(s.Queue.Limit))
 	c.gauge("savepoint_queue_bytes", "Size of the writes that are queued or being committed.", s.Queue.Bytes)
 
-	c.gauge("savepoint_machines", "Machines in the database, deleted ones included.", s.Machines)
+	c.gauge("savepoint_machines", "Machines in the database, including deleted ones.", s.Machines)
 	c.gauge("savepoint_file_bytes", "Size of the file.", s.FileBytes)
-	c.gauge("savepoint_file_free_bytes", "Free space in the file, which DB.Vacuum gives back.", s.FileFree)
-	c.gauge("savepoint_disk_free_bytes", "Space that the file's disk has left; 0 if it is not known.", s.DiskFree)
-	c.gauge("savepoint_disk_bytes", "Size of the file's disk; 0 if it is not known.", s.DiskBytes)
-	c.add(Metric{Name: "savepoint_unavailable_seconds", Help: "Time for which the store has not responded; 0 while it does.", Type: Gauge, Samples: []Sample{{Value: s.Unavailable.Seconds()}}})
-	c.gauge("savepoint_last_position", "Position of the newest record written since Open.", int64(s.Positions))
+	c.gauge("savepoint_file_free_bytes", "Free space in the file, which DB.Vacuum reclaims.", s.FileFree)
+	c.gauge("savepoint_disk_free_bytes", "Free space on the file's disk; 0 if unknown.", s.DiskFree)
+	c.gauge("savepoint_disk_bytes", "Size of the file's disk; 0 if unknown.", s.DiskBytes)
+	c.add(Metric{Name: "savepoint_unavailable_seconds", Help: "How long the store has been unreachable; 0 while it responds.", Type: Gauge, Samples: []Sample{{Value: s.Unavailable.Seconds()}}})
+	c.gauge("savepoint_last_position", "Position of the latest record written since Open.", int64(s.Positions))
 	c.feeds(s.Feeds)
 	c.timers(s.Timers)
 	backup := int64(0)
 	if !s.Backup.IsZero() {
 		backup = s.Backup.Unix()
 	}
-	c.gauge("savepoint_last_backup_timestamp_seconds", "Moment that the newest backup since Open shows; 0 if there is none.", backup)
-	c.gauge("savepoint_copied_bytes", "Pages that are kept for programs that copy the file.", s.Copies.Bytes)
-	c.counter("savepoint_copies_given_up_total", "Times that pages were not kept until such a program had closed the file.", s.Copies.GivenUp)
+	c.gauge("savepoint_last_backup_timestamp_seconds", "Point in time that the latest backup since Open captures; 0 if there is none.", backup)
+	c.gauge("savepoint_copied_bytes", "Size of the pages that are retained for other programs that are copying the file.", s.Copies.Bytes)
+	c.counter("savepoint_copies_given_up_total", "Copies by other programs whose pages were released before the program closed the file.", s.Copies.GivenUp)
 	c.continuous(&s.Continuous)
 	c.gauge("savepoint_quarantined_machines", "Machines that cannot be rebuilt.", int64(s.Quarantined))
-	c.gauge("savepoint_unusable_machines", "Machines that are whole, and that the program cannot rebuild.", int64(s.Unusable))
+	c.gauge("savepoint_unusable_machines", "Machines whose data is intact, but that the application cannot rebuild.", int64(s.Unusable))
 	c.gauge("savepoint_stale_listed_machines", "Machines whose stored phase or labels are known to be out of date.", int64(s.StaleListed))
-	c.gauge("savepoint_unregistered_kinds", "Kinds that the database has machines of and the program does not register.", int64(len(s.Unregistered)))
-	c.gauge("savepoint_writing_stopped", "1 if nothing can be written any more.", int64(oneIf(s.Stopped != nil)))
+	c.gauge("savepoint_unregistered_kinds", "Kinds that have machines in the database, but that the application has not registered.", int64(len(s.Unregistered)))
+	c.gauge("savepoint_writing_stopped", "1 if the database no longer accepts writes.", int64(oneIf(s.Stopped != nil)))
 
-	c.counter("savepoint_verified_machines_total", "Machines that the verification in the background has replayed.", s.Verification.Machines)
+	c.counter("savepoint_verified_machines_total", "Machines that background verification has replayed.", s.Verification.Machines)
 	c.counter("savepoint_diverged_machines_total", "Machines whose replay differs from what is stored.", s.Verification.Diverged)
-	c.gauge("savepoint_damaged_values", "Damaged values that the last reading of the whole file has found.", s.Scrub.Damaged+s.Scrub.Lost)
-	c.counter("savepoint_mutations_total", "Changes of states by functions that may only read them.", s.Mutations.Count)
+	c.gauge("savepoint_damaged_values", "Corrupt values found by the last scrub of the file.", s.Scrub.Damaged+s.Scrub.Lost)
+	c.counter("savepoint_mutations_total", "States modified by functions that may only read them.", s.Mutations.Count)
 	c.counter("savepoint_retention_records_total", "Records that retention has removed.", s.Retention.Records)
-	c.labeled("savepoint_mirror_snapshots_total", "Snapshots that mirrors have taken, and those that they did not get.", Counter, "result",
+	c.labeled("savepoint_mirror_snapshots_total", "Snapshots for mirrors, by whether they were stored or dropped.", Counter, "result",
 		of("stored", s.Mirrors.Stored), of("dropped", s.Mirrors.Dropped))
-	c.gauge("savepoint_failing_mirrors", "Mirrors that fail now.", int64(s.Mirrors.Failing))
-	c.counter("savepoint_mirror_rebuilds_total", "Rebuilds of machines to which only a mirror led.", s.Mirrors.Rebuilt)
-	c.labeled("savepoint_lost_calls_total", "Log lines and calls of hooks that the program did not get.", Counter, "to",
+	c.gauge("savepoint_failing_mirrors", "Mirrors that are currently failing.", int64(s.Mirrors.Failing))
+	c.counter("savepoint_mirror_rebuilds_total", "Rebuilds that succeeded only with a snapshot from a mirror.", s.Mirrors.Rebuilt)
+	c.labeled("savepoint_lost_calls_total", "Log messages and hook calls that were dropped or failed.", Counter, "to",
 		of("logger", s.Log.Dropped+s.Log.Failed), of("hooks", s.Hooks.Dropped+s.Hooks.Failed))
 	c.add(Metric{Name: "savepoint_uptime_seconds", Help: "Time since Open.", Type: Gauge, Samples: []Sample{{Value: s.Uptime.Seconds()}}})
 	return c
@@ -188,8 +188,8 @@ var operations = []string{"append", "at", "compact", "delete", "flush", "fork", 
 	"unarchive", "update", "view"}
 
 func (c *collection) errors(s *report.Stats) {
-	refused := Metric{Name: "savepoint_refused_operations_total", Help: "Writes that were refused before they were queued.", Type: Counter, Label: "operation"}
-	failed := Metric{Name: "savepoint_failed_operations_total", Help: "Writes that were queued and not stored, and reads that returned an error.", Type: Counter, Label: "operation"}
+	refused := Metric{Name: "savepoint_refused_operations_total", Help: "Writes that were rejected before they were queued.", Type: Counter, Label: "operation"}
+	failed := Metric{Name: "savepoint_failed_operations_total", Help: "Writes that were queued but not stored, and reads that returned an error.", Type: Counter, Label: "operation"}
 	for _, operation := range operations {
 		refused.Samples = append(refused.Samples, of(operation, s.Errors[operation].Refused))
 		failed.Samples = append(failed.Samples, of(operation, s.Errors[operation].Failed))

@@ -27,7 +27,7 @@ func Register(provider metric.MeterProvider, databases ...metrics.Source) (metri
 		}
 		instrument, err := instrumentOf(meter, &m)
 		if err != nil {
-			return nil, fmt.Errorf("make the instrument %s: %w", m.Name, err)
+			return nil, fmt.Errorf("create the instrument %s: %w", m.Name, err)
 		}
 		instruments[m.Name] = instrument
 		all = append(all, instrument)

@@ -35,7 +35,7 @@ func Example() {
 		}
 	}
 	// Output:
-	// # HELP savepoint_writing_stopped 1 if nothing can be written any more.
+	// # HELP savepoint_writing_stopped 1 if the database no longer accepts writes.
 	// # TYPE savepoint_writing_stopped gauge
 	// savepoint_writing_stopped{database=":memory:"} 0
 }
