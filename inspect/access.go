@@ -35,12 +35,12 @@ func guardOf(allow func(*http.Request) bool) func(*http.Request) error {
 	return func(r *http.Request) error {
 		if allow != nil {
 			if !allow(r) {
-				return errors.New("the server's inspect.Options.Allow has refused this request")
+				return errors.New("the server's inspect.Options.Allow rejected this request")
 			}
 			return nil
 		}
 		if err := checkLocal(r); err != nil {
-			return fmt.Errorf("this page shows games to the user who runs the server, on the same machine, but %w; inspect.Options.Allow can let others in", err)
+			return fmt.Errorf("the inspector is only available to the user who runs the server, on the same host, but %w; set inspect.Options.Allow to admit others", err)
 		}
 		return nil
 	}
@@ -60,7 +60,7 @@ func checkLocal(r *http.Request) error {
 	}
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil || !from.Addr().Unmap().IsLoopback() || !isLoopback(r.Host) {
-		return errors.New("the request is not from and to localhost")
+		return errors.New("the request's source or Host header is not localhost")
 	}
 	switch to := r.Context().Value(http.LocalAddrContextKey).(type) {
 	case nil: // The application called the handler directly.

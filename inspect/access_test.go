@@ -27,5 +27,5 @@ func TestHandler_RefusalNamesAllow(t *testing.T) {
 	db, _ := tables(t)
 	w := get(inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return false }}), "")
 	assert.Equal(t, http.StatusForbidden, w.Code)
-	assert.Equal(t, "the server's inspect.Options.Allow has refused this request\n", w.Body.String())
+	assert.Equal(t, "the server's inspect.Options.Allow rejected this request\n", w.Body.String())
 }

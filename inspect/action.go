@@ -87,20 +87,20 @@ func (h *handler) action(w http.ResponseWriter, r *http.Request) error {
 	what, ok := actions[a.Action]
 	switch {
 	case !ok:
-		return wrongf("there is no action %.30q: use one of %s", a.Action, strings.Join(slices.Sorted(maps.Keys(actions)), ", "))
+		return wrongf("unknown action %.30q: use one of %s", a.Action, strings.Join(slices.Sorted(maps.Keys(actions)), ", "))
 	case !a.DryRun && strings.TrimSpace(a.Reason) == "":
-		return wrongf("the reason is missing: say why, for those who read the history")
+		return wrongf("the reason is missing: give one, so that the history explains the action")
 	case len(a.Reason) > mostReasonBytes:
-		return wrongf("the reason has %d bytes: use at most %d", len(a.Reason), mostReasonBytes)
+		return wrongf("the reason is %d bytes long: use at most %d", len(a.Reason), mostReasonBytes)
 	case !what.at && a.At != 0:
-		return wrongf("%s is of the newest state: leave out at", a.Action)
+		return wrongf("%s applies to the latest state: omit the parameter at", a.Action)
 	}
 	if what.machine {
 		if a.head, ok = h.head(ctx, a.Kind, a.ID); !ok {
 			return h.missing(ctx, a.Kind, a.ID)
 		}
 		if a.store, ok = bridge.Of(h.db).Store(a.Kind).(store); !ok {
-			return fmt.Errorf("%w: kind %.60q is not registered: use the page of a program that has its types", savepoint.ErrUnsupported, a.Kind)
+			return fmt.Errorf("%w: kind %.60q is not registered: use the inspector of an application that registers it", savepoint.ErrUnsupported, a.Kind)
 		}
 	}
 	if what.at && (a.At == 0 || a.At > a.head.Seq) {
@@ -132,7 +132,7 @@ func (h *handler) actionOf(w http.ResponseWriter, r *http.Request) (*action, err
 		a.actor, ok = h.actor(r)
 	}
 	if !ok {
-		return nil, refusef(http.StatusForbidden, "you may only look: inspect.Options.Actions says who may act")
+		return nil, refusef(http.StatusForbidden, "you have read-only access: inspect.Options.Actions determines who may run actions")
 	}
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
 		return nil, refusef(http.StatusUnsupportedMediaType, "send the action with Content-Type: application/json")
@@ -140,10 +140,10 @@ func (h *handler) actionOf(w http.ResponseWriter, r *http.Request) (*action, err
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, mostActionBytes))
 	d.DisallowUnknownFields() // a misspelled dry_run must not run the action
 	if err := d.Decode(a); err != nil {
-		return nil, wrongf("the action cannot be read: %w; send a JSON object of at most %d bytes", err, mostActionBytes)
+		return nil, wrongf("cannot decode the action: %w; send a JSON object of at most %d bytes", err, mostActionBytes)
 	}
 	if d.More() {
-		return nil, wrongf("something follows the action: send one at a time")
+		return nil, wrongf("unexpected data after the action: send one action per request")
 	}
 	return a, nil
 }
@@ -170,7 +170,7 @@ func (a *action) snapshot(ctx context.Context) (outcome, error) {
 	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
-		return said("Stores the newest state, now that after move %d, as a snapshot that is not pruned. The game does not change.", a.head.Seq), err
+		return said("Stores the latest state, currently the one after move %d, as a snapshot that is never pruned. The game does not change.", a.head.Seq), err
 	}
 	s, err := a.store.Snapshot(ctx, a.ID, savepoint.Because(reason), savepoint.Tag(snapshotTag))
 	return said("The state after move %d is stored as a snapshot.", s.Seq), err
@@ -189,7 +189,7 @@ func (a *action) keepsRecords(ctx context.Context) bool {
 func (a *action) note(ctx context.Context, id, done string) error {
 	a.ID, a.Reason = id, done+": "+a.Reason
 	if _, err := a.snapshot(context.WithoutCancel(ctx)); err != nil {
-		return fmt.Errorf("the game is %s, but the reason is not stored: %w", done, err)
+		return fmt.Errorf("the game was %s, but the reason could not be stored: %w", done, err)
 	}
 	return nil
 }
@@ -199,11 +199,11 @@ func (a *action) fork(ctx context.Context) (outcome, error) {
 		return outcome{}, wrongf("the new id: %s", plain(err))
 	}
 	if _, taken := a.h.head(ctx, a.Kind, a.NewID); taken {
-		return outcome{}, refusef(http.StatusConflict, "there is a machine %q already: choose another id", a.NewID)
+		return outcome{}, refusef(http.StatusConflict, "machine %q already exists: choose another id", a.NewID)
 	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.At))
-		return said("Makes the machine %q, which begins with the state after move %d. This game does not change.", a.NewID, a.At), err
+		return said("Creates the machine %q, which begins with the state after move %d. This game does not change.", a.NewID, a.At), err
 	}
 	_, err := a.store.Fork(ctx, a.ID, savepoint.AtSeq(a.At), a.NewID, a.options()...)
 	if err == nil && !a.keepsRecords(ctx) {
@@ -218,11 +218,11 @@ func (a *action) revert(ctx context.Context) (outcome, error) {
 		return a.wouldRevert(ctx)
 	}
 	if a.Head == 0 {
-		return outcome{}, wrongf("head is missing: pass that of the dry run, so that no move is taken back unseen")
+		return outcome{}, wrongf("head is missing: pass the head that the dry run returned, so that no unseen move is rolled back")
 	}
 	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), IfSeq: a.Head, Reason: a.Reason, Actor: a.actor})
 	if c, ok := errors.AsType[*savepoint.ConflictError](err); ok {
-		err = refusef(http.StatusConflict, "the game has gone on to move %d, and nothing was changed: look again at what would be taken back", c.Have)
+		err = refusef(http.StatusConflict, "the game has advanced to move %d, so nothing was changed: review again what would be rolled back", c.Have)
 	} else if err == nil && !a.keepsRecords(ctx) {
 		err = a.note(ctx, a.ID, "taken back")
 	}
@@ -238,11 +238,11 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 	moves := fmt.Sprintf("moves %d to %d", a.At+1, a.head.Seq)
 	switch a.head.Seq - a.At {
 	case 0:
-		return outcome{}, wrongf("move %d is the newest one: go to an earlier move first", a.At)
+		return outcome{}, wrongf("move %d is the latest move: go to an earlier move first", a.At)
 	case 1:
 		moves = fmt.Sprint("move ", a.head.Seq)
 	}
-	out := said("Takes back %s: the game goes on from the state after move %d. Nothing is removed from the history.", moves, a.At)
+	out := said("Rolls back %s: the game continues from the state after move %d. Nothing is removed from the history.", moves, a.At)
 	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), DryRun: true})
 	if err != nil {
 		return outcome{}, err
@@ -258,11 +258,11 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 
 func (a *action) mark(ctx context.Context) (outcome, error) {
 	if !a.keepsRecords(ctx) {
-		return outcome{}, fmt.Errorf("%w: this kind keeps no records that could be marked: take a snapshot with your reason", savepoint.ErrUnsupported)
+		return outcome{}, fmt.Errorf("%w: this kind stores no records to mark: take a snapshot with your reason instead", savepoint.ErrUnsupported)
 	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
-		return said("Adds a record which says that move %d led to an error, with your reason as its text. The state does not change.", a.At), err
+		return said("Adds a record that marks move %d as the cause of an error, with your reason as the message. The state does not change.", a.At), err
 	}
 	_, err := a.store.Mark(ctx, a.ID, a.At, errors.New(a.Reason), a.options()...)
 	return said("Move %d is marked.", a.At), err
@@ -270,7 +270,7 @@ func (a *action) mark(ctx context.Context) (outcome, error) {
 
 func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
 	r, err := a.store.Rebuild(ctx, a.ID, savepoint.RebuildOptions{DryRun: a.DryRun, Reason: a.Reason, Actor: a.actor})
-	const would = "Replays the game up to move %d with the rules of the running program, and replaces its snapshots. "
+	const would = "Replays the game up to move %d with the rules of the running application, and replaces its snapshots. "
 	switch {
 	case err != nil:
 	case a.DryRun && len(r.Differences) == 0:
@@ -297,10 +297,10 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 		_, err = os.Stat(dir)
 	}
 	if err != nil {
-		return outcome{}, fmt.Errorf("inspect.Options.BackupDirectory: make the directory, or mount its disk: %w", err)
+		return outcome{}, fmt.Errorf("inspect.Options.BackupDirectory: create the directory, or mount its disk: %w", err)
 	}
 	if a.DryRun {
-		return said("Copies the database, up to %.1f MB, to a new file in %s, with your reason in a text file beside it. Games go on meanwhile.", float64(db.Stats().FileBytes)/1e6, dir), nil
+		return said("Copies the database, up to %.1f MB, to a new file in %s, with your reason in a text file next to it. Games continue during the backup.", float64(db.Stats().FileBytes)/1e6, dir), nil
 	}
 	path := filepath.Join(dir, filepath.Base(db.Path())+time.Now().UTC().Format(".20060102-150405.000")+".backup")
 	note, err := os.OpenFile(path+".txt", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // created first, to reserve the name
@@ -316,7 +316,7 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 		return outcome{}, errors.Join(err, os.Remove(note.Name()))
 	}
 	if r.Damaged > 0 {
-		return said("The backup is %s. It has the %d damaged values of the database as they are.", path, r.Damaged), nil
+		return said("The backup is %s. It contains the database's %d corrupt values unchanged.", path, r.Damaged), nil
 	}
 	return said("The backup is %s.", path), nil
 }

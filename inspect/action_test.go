@@ -103,8 +103,8 @@ func TestAction_Refused(t *testing.T) {
 		assert.Equal(t, http.StatusUnsupportedMediaType, post(h, mark, "Content-Type", form).Code, form)
 	}
 	for fields, want := range map[string]string{
-		`"action":"purge"`: "use one of", `"dryrun":true`: "unknown field", `"at":0`: "from 1 to 4", `"at":5`: "from 1 to 4", `"id":"b"`: "not found", `"at":1}{`: "one at a time",
-		`"action":"snapshot"`: "leave out at", `"action":"revert"`: "head is missing", `"action":"revert","head":3`: "gone on to move 4",
+		`"action":"purge"`: "use one of", `"dryrun":true`: "unknown field", `"at":0`: "from 1 to 4", `"at":5`: "from 1 to 4", `"id":"b"`: "not found", `"at":1}{`: "one action per request",
+		`"action":"snapshot"`: "omit the parameter at", `"action":"revert"`: "head is missing", `"action":"revert","head":3`: "advanced to move 4",
 		`"action":"fork"`: "the new id", `"action":"fork","new_id":"a"`: "choose another id",
 		`"reason":"` + strings.Repeat("x", 1001) + `"`: "at most 1000", `"id":"` + strings.Repeat("x", 1<<15) + `"`: "too large",
 	} {
@@ -121,7 +121,7 @@ func TestAction_Backup(t *testing.T) {
 	bet(t, s, "a", 2)
 	dir := filepath.Join(t.TempDir(), "backups")
 	h := inspect.Handler(s.DB(), inspect.Options{Actions: operator, BackupDirectory: dir})
-	assert.Contains(t, post(h, `"action":"backup","dry_run":true`).Body.String(), "make the directory")
+	assert.Contains(t, post(h, `"action":"backup","dry_run":true`).Body.String(), "create the directory")
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	assert.Contains(t, answer[outcome](t, post(h, `"action":"backup","dry_run":true`)).Text, dir)
 	assert.Empty(t, must(os.ReadDir(dir)))

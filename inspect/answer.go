@@ -92,7 +92,7 @@ func wrongf(format string, args ...any) error { return refusef(http.StatusBadReq
 func seqOf(q url.Values, name string) (uint64, error) {
 	seq, err := strconv.ParseUint(cmp.Or(q.Get(name), "0"), 10, 63)
 	if err != nil {
-		return 0, wrongf("%s is %.30q: use the number of a record", name, q.Get(name))
+		return 0, wrongf("%s is %.30q: use a record number", name, q.Get(name))
 	}
 	return seq, nil
 }

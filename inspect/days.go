@@ -58,7 +58,7 @@ func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 	c := counts{Kind: q.Get("kind"), Days: []counted{}, Events: []counted{}, Paths: []counted{}, Actors: []counted{}}
 	i := slices.IndexFunc(kinds, func(k savepoint.KindInfo) bool { return k.Name == c.Kind || c.Kind == "" && k.Machines+k.Deleted > 0 })
 	if i < 0 && c.Kind != "" {
-		return refusef(http.StatusNotFound, "there is no kind %.60q: the overview lists them", c.Kind)
+		return refusef(http.StatusNotFound, "unknown kind %.60q: the overview lists all kinds", c.Kind)
 	} else if i < 0 {
 		return writeJSON(w, c)
 	}

@@ -89,7 +89,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header()[name] = value
 	}
 	if foreign(r) {
-		http.Error(w, "pages of other sites may link to this one, and load nothing from it", http.StatusForbidden)
+		http.Error(w, "other sites may link to the inspector, but may not load anything from it", http.StatusForbidden)
 		return
 	}
 	if err := h.admit(r); err != nil {
@@ -118,7 +118,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil { // otherwise a filter would be ignored silently
-		writeError(w, wrongf("the address cannot be read: %w; write %% as %%25 and ; as %%3B", err))
+		writeError(w, wrongf("invalid URL query: %w; write %% as %%25 and ; as %%3B", err))
 	} else if err := v.data(w, r); err != nil {
 		writeError(w, err)
 	}

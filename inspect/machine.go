@@ -88,7 +88,7 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		if st.Behind+before.Behind > 0 {
-			return fmt.Errorf("%w: kind %q is not registered, so that only the states which are stored can be compared", savepoint.ErrUnsupported, st.Kind)
+			return fmt.Errorf("%w: kind %q is not registered, so only stored states can be compared", savepoint.ErrUnsupported, st.Kind)
 		}
 		b = strconv.AppendUint(append(b[:len(b)-1], `,"from":`...), before.Seq, 10)
 		b = append(b, `,"differences":[`...)
@@ -229,7 +229,7 @@ func momentOf(text string) (moment, error) {
 	}
 	t, err := timeparse.Past(withPlus(text), time.Now())
 	if err != nil {
-		return moment{}, wrongf("%w; the number of a record is a moment too", err)
+		return moment{}, wrongf("%w; a record number is also accepted", err)
 	}
 	return moment{savepoint.AtTime(t), t}, nil
 }

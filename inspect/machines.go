@@ -71,7 +71,7 @@ func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 	}
 	for _, c := range s.where {
 		if c.op == changed {
-			return wrongf("where: %.40q needs a value, as in Round=3; a text with blanks needs quotes", c.name)
+			return wrongf("where: %.40q needs a value, as in Round=3; put quotes around a string that contains spaces", c.name)
 		}
 	}
 	next, err := s.run()

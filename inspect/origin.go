@@ -13,9 +13,9 @@ func checkOrigin(r *http.Request) error {
 	case err == nil:
 		return nil
 	case r.Header.Get("Sec-Fetch-Site") != "":
-		return refusef(http.StatusForbidden, "other sites cannot act here: %w", err)
+		return refusef(http.StatusForbidden, "cross-site actions are not allowed: %w", err)
 	}
-	return refusef(http.StatusForbidden, "other sites cannot act here: the request comes from %.100q, but its Host header is %.100q. "+
+	return refusef(http.StatusForbidden, "cross-site actions are not allowed: the request comes from %.100q, but its Host header is %.100q. "+
 		"If this server is behind a proxy, make the proxy forward the Host header with its port. For nginx: proxy_set_header Host $http_host;",
 		r.Header.Get("Origin"), r.Host)
 }

@@ -67,7 +67,7 @@ func (all pictures) of(stored *bridge.Stored) (p picture) {
 	defer func() {
 		p.took = time.Since(start)
 		if v := recover(); v != nil {
-			p.err = fmt.Errorf("the function of inspect.PictureOf panicked: %.500s", fmt.Sprint(v))
+			p.err = fmt.Errorf("the function passed to inspect.PictureOf panicked: %.500s", fmt.Sprint(v))
 		}
 	}()
 	state, err := stored.Copy()
@@ -79,7 +79,7 @@ func (all pictures) of(stored *bridge.Stored) (p picture) {
 		return p
 	}
 	if err := checkSVG(svg); err != nil {
-		return picture{err: fmt.Errorf("the function of inspect.PictureOf returned %w", err)}
+		return picture{err: fmt.Errorf("the function passed to inspect.PictureOf returned %w", err)}
 	}
 	return picture{svg: svg}
 }

@@ -59,7 +59,7 @@ func byKind(views []View) map[string]View {
 func (v View) show(st *state, stored *bridge.Stored, name string) (err error) {
 	defer func() {
 		if p := recover(); p != nil && name != "" { // the full state can be shown without the list of viewers
-			err = fmt.Errorf("the view of %.60q panics: %v", name, p)
+			err = fmt.Errorf("the view of %.60q panicked: %v", name, p)
 		}
 	}()
 	var viewers map[string]string

@@ -27,7 +27,7 @@ func queryOf(q url.Values) (out savepoint.Query, err error) {
 	out = savepoint.Query{Kind: q.Get("kind"), ID: q.Get("id"), Name: q.Get("event"), Actor: q.Get("actor"), From: q.Get("from"), To: q.Get("to"),
 		Tag: q.Get("tag"), Correlation: q.Get("correlation")}
 	if out.ID != "" && out.Kind == "" {
-		return out, wrongf("an id needs its kind: choose one")
+		return out, wrongf("filtering by id requires a kind: choose one")
 	}
 	if name := q.Get("origin"); name != "" {
 		for out.Origin = savepoint.OriginAdmin; out.Origin.String() != name; out.Origin-- {
@@ -117,7 +117,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if q.Get("as") != "" {
-		return wrongf("a download has what players do not see: leave out as, or use the address machine")
+		return wrongf("a download contains data that players may not see: omit the parameter as, or use the machine endpoint")
 	}
 	b, damaged, texts := []byte("{"), []any{}, readable.New(h.db)
 	if query.ID != "" {

@@ -14,7 +14,7 @@ import (
 // mostStreams limits the number of open streams.
 const mostStreams = 256
 
-var errStreams = errors.New("too many pages are open")
+var errStreams = errors.New("too many inspector pages are open")
 
 // stream replies with the server-sent events that run sends. It returns an error only if the
 // stream cannot be opened.

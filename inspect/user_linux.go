@@ -22,7 +22,7 @@ func checkUser(from, to netip.AddrPort) error {
 	return nil
 }
 
-var errNoProcess = errors.New("no process on this machine has it open")
+var errNoProcess = errors.New("no process on this host has it open")
 
 // userOf asks the kernel who owns the end from of a connection. The lookup takes constant time.
 func userOf(from, to netip.AddrPort) (uint32, error) {

@@ -171,7 +171,7 @@ func TestViews(t *testing.T) {
 	assert.Regexp(t, `"state":{"value":1152921504606846977}.*"state":{"value":1152921504606846979}`, row)
 	assert.Contains(t, compared, `["value: 1152921504606846977 != 1152921504606846982"]`)
 	assert.NotRegexp(t, "secret|card|Chips", row+compared)
-	assert.Contains(t, shown("machine", "as", "south"), "panics: who?")
+	assert.Contains(t, shown("machine", "as", "south"), "panicked: who?")
 	assert.Contains(t, shown("machine", "as", "west"), "has no view of move 3")
 	assert.Contains(t, shown("machine", "at", "0"), `"Pot":0`)
 	assert.Panics(t, func() { inspect.Handler(db, inspect.Options{Views: []inspect.View{v, v}}) })
@@ -240,9 +240,9 @@ func TestHandler_BadAddresses(t *testing.T) {
 	bet(t, s, "a", 1)
 	h := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }})
 	for address, want := range map[string]string{
-		"records?id=a": "needs its kind", "records?origin=<b>": "use user", "records?n=1001": "1 to 1000", "records?since=noon": "since:", "records?since=1h&until=2h": "swap",
-		"records?next=x": "cursor", "records?actor=%zz": "%25", "download?kind=tables&id=b": "not found", "download?as=north": "leave out", "days?kind=x": "no kind",
-		"machines?where=pot": "needs a value", "find?where==": "no condition", "find?kind=tables&id=%00": "not found", "timeline?around=-1": "number of a record", "quarantine": "not found",
+		"records?id=a": "requires a kind", "records?origin=<b>": "use user", "records?n=1001": "1 to 1000", "records?since=noon": "since:", "records?since=1h&until=2h": "swap",
+		"records?next=x": "cursor", "records?actor=%zz": "%25", "download?kind=tables&id=b": "not found", "download?as=north": "omit the parameter as", "days?kind=x": "unknown kind",
+		"machines?where=pot": "needs a value", "find?where==": "not a condition", "find?kind=tables&id=%00": "not found", "timeline?around=-1": "record number", "quarantine": "not found",
 	} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/"+address, nil))

@@ -46,12 +46,12 @@ var term = regexp.MustCompile(`^("[^"]+"|[^\s,"=!<>~]+)(?:\s*(==?|!=|<=?|>=?|~)\
 // parseWhere parses a search. It returns nil if text has no conditions.
 func parseWhere(text string) (w where, err error) {
 	if len(text) > mostWhereBytes {
-		return nil, wrongf("where has %d bytes: use at most %d", len(text), mostWhereBytes)
+		return nil, wrongf("where is %d bytes long: use at most %d", len(text), mostWhereBytes)
 	}
 	for text = strings.TrimSpace(text); text != ""; {
 		m := term.FindStringSubmatch(text)
 		if m == nil {
-			return nil, wrongf(`where: %.40q is no condition: write Round=3, Score>=10 or Name="Bot 1"`, text)
+			return nil, wrongf(`where: %.40q is not a condition: write Round=3, Score>=10 or Name="Bot 1"`, text)
 		}
 		c := &condition{name: strings.Trim(m[1], `"`), op: m[2], text: m[3] + m[4]}
 		if c.op == "==" || m[4] != "" {
@@ -59,7 +59,7 @@ func parseWhere(text string) (w where, err error) {
 		}
 		if strings.HasPrefix(c.text, `"`) {
 			if c.text, err = strconv.Unquote(c.text); err != nil {
-				return nil, wrongf(`where: %.40s cannot be read: write \ as \\`, m[3])
+				return nil, wrongf(`where: cannot parse %.40s: write \ as \\`, m[3])
 			}
 		}
 		c.path, c.number, c.text = strings.Split(c.name, "."), numberOf(c.text), strings.ToLower(c.text)

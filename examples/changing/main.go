@@ -13,7 +13,7 @@ import (
 
 func main() {
 	all := flag.Bool("all", false, "migrate all games now")
-	back := flag.Bool("back", false, "bring all games back to version 1")
+	back := flag.Bool("back", false, "roll all games back to version 1")
 	flag.Parse()
 	db, err := savepoint.Open("cards.db", nil)
 	must(err)

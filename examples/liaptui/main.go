@@ -69,14 +69,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func parse(args []string, stderr io.Writer) (config, error) {
 	var c config
 	f := flag.NewFlagSet("liaptui", flag.ContinueOnError)
-	f.StringVar(&c.db, "db", "liaptui.db", "the `file` with all games")
-	f.IntVar(&c.tables, "tables", 8, "tables that play at once")
-	f.IntVar(&c.games, "games", 3, "games per table, those already finished in the file included; 0 = until stopped")
-	f.Uint64Var(&c.seed, "seed", 1, "seed of the bots' random choices: equal seeds result in equal games")
+	f.StringVar(&c.db, "db", "liaptui.db", "the database `file`")
+	f.IntVar(&c.tables, "tables", 8, "number of tables that play concurrently")
+	f.IntVar(&c.games, "games", 3, "games per table, including those already finished in the file; 0 = until stopped")
+	f.Uint64Var(&c.seed, "seed", 1, "seed of the bots' random choices: the same seed produces the same games")
 	f.BoolVar(&c.verify, "verify", false, "replay every game in the file and compare it with what is stored, instead of playing")
-	f.StringVar(&c.http, "http", "", "people play, and see each game at each move, in a browser at this `address`, such as localhost:8080, until stopped or until the same command is started again and takes over")
-	f.DurationVar(&c.pace, "pace", 0, "time that the bots think about a move; 0 = as fast as the disk; with -http 300ms unless it is set")
-	f.DurationVar(&c.clock.Turn, "turn", 45*time.Second, "time that a person has for a move, with -http; then a bot makes it")
+	f.StringVar(&c.http, "http", "", "serve the game and the inspector at this `address`, such as localhost:8080, until stopped or until another instance of the same command takes over")
+	f.DurationVar(&c.pace, "pace", 0, "how long the bots think about a move; 0 = as fast as the disk allows; the default with -http is 300ms")
+	f.DurationVar(&c.clock.Turn, "turn", 45*time.Second, "with -http, how long a person has for a move before a bot makes it")
 	f.SetOutput(io.Discard) // run prints the error, once
 	err := f.Parse(args)
 	switch {
@@ -86,7 +86,7 @@ func parse(args []string, stderr io.Writer) (config, error) {
 		f.PrintDefaults()
 	case err != nil:
 	case f.NArg() > 0:
-		err = fmt.Errorf("unexpected argument %q: flags only, see -help", f.Arg(0))
+		err = fmt.Errorf("unexpected argument %q: only flags are accepted; see -help", f.Arg(0))
 	case c.db == "":
 		err = errors.New("-db is empty: name a file")
 	case c.tables < 1 || c.tables > maxTables:
@@ -98,7 +98,7 @@ func parse(args []string, stderr io.Writer) (config, error) {
 	case c.games < 0:
 		err = fmt.Errorf("-games is %d: use 1 or more, or 0 to play until stopped", c.games)
 	case c.http != "" && c.verify:
-		err = errors.New("-http shows games that are played: leave out -verify")
+		err = errors.New("-http cannot be combined with -verify")
 	case c.http != "":
 		paced := false
 		f.Visit(func(set *flag.Flag) { paced = paced || set.Name == "pace" })

@@ -147,7 +147,7 @@ func TestRun_PlaysAndVerifies(t *testing.T) {
 	assert.Contains(t, out, "found 4 games finished\n")
 	assert.Contains(t, out, "\n0 games finished in ", "the games in the file count")
 	out = plays(t, "-db", path, "-tables", "2", "-games", "2", "-seed", "7")
-	assert.Contains(t, out, "found 2 games finished\nleft alone: 2 games of other tables\n")
+	assert.Contains(t, out, "found 2 games finished\nnot resumed: 2 games of other tables\n")
 	assert.Contains(t, out, "\n2 games finished in ")
 	assert.Contains(t, statesIn(t, path), "t0002-g0002")
 }
@@ -192,7 +192,7 @@ func TestRun_Errors(t *testing.T) {
 		code int
 		says []string
 	}{
-		{"file in use", []string{"-db", used}, 1, []string{used, "in use", "name another file with -db"}},
+		{"file in use", []string{"-db", used}, 1, []string{used, "in use", "choose another file with -db"}},
 		{"foreign file", []string{"-db", foreign}, 1, []string{foreign, "not a savepoint store", "-db"}},
 		{"empty file", []string{"-db", empty}, 1, []string{"liaptui: savepoint: " + empty + ": corrupt: the file is empty: if it never held anything, remove it\n$"}},
 		{"empty file to verify", []string{"-db", empty, "-verify"}, 1, []string{"remove it\n$"}},

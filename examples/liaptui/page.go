@@ -32,13 +32,13 @@ func pageAddress(text string) (string, error) {
 		return "", fmt.Errorf("-http is %q: %s", text, use)
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return "", fmt.Errorf("-http is %q, and %q is no port: %s", text, port, use)
+		return "", fmt.Errorf("-http is %q, and %q is not a valid port: %s", text, port, use)
 	}
 	if host == "" {
 		host = "localhost"
 	}
 	if _, err := netip.ParseAddr(host); host != "localhost" && err != nil {
-		return "", fmt.Errorf("-http is %q, and %q is no address of this machine: %s", text, host, use)
+		return "", fmt.Errorf("-http is %q, and %q is not an address of this host: %s", text, host, use)
 	}
 	return net.JoinHostPort(host, port), nil
 }
@@ -47,7 +47,7 @@ func pageAddress(text string) (string, error) {
 func (c *config) listen() (net.Listener, error) {
 	l, err := net.Listen("tcp", c.http)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("another program uses %s: name another port with -http, or 0 for any", c.http)
+		return nil, fmt.Errorf("%s is already in use: choose another port with -http, or 0 for any free port", c.http)
 	}
 	return l, err
 }

@@ -50,7 +50,7 @@ func TestRun_Page(t *testing.T) {
 			go func() { ended <- run(ctx, append(args, "-db", path, "-http", "localhost:0"), &out, &errs) }()
 			printed := regexp.MustCompile(`each game at each move: (http://localhost:\d+/)\n`)
 			if name == "over" {
-				printed = regexp.MustCompile(`all games are played: look at them at (\S+) until you press Ctrl-C\n`)
+				printed = regexp.MustCompile(`all games are finished: view them at (\S+) until you press Ctrl-C\n`)
 			}
 			require.Eventually(t, func() bool { return printed.MatchString(out.String()) }, time.Minute, time.Millisecond, "%s%s", &out, &errs)
 			address := printed.FindStringSubmatch(out.String())[1]
@@ -86,11 +86,11 @@ func TestRun_PageErrors(t *testing.T) {
 		code int
 		says string
 	}{
-		taken.Addr().String(): {1, "liaptui: another program uses " + taken.Addr().String() + ": name another port with -http, or 0 for any\n"},
+		taken.Addr().String(): {1, "liaptui: " + taken.Addr().String() + " is already in use: choose another port with -http, or 0 for any free port\n"},
 		"8080":                {2, "liaptui: -http is \"8080\": use localhost:8080, or 0.0.0.0:8080 to play with others in your network\n"},
-		"localhost:http":      {2, "liaptui: -http is \"localhost:http\", and \"http\" is no port: use localhost:8080, or 0.0.0.0:8080 to play with others in your network\n"},
-		"localhost:99999":     {2, "liaptui: -http is \"localhost:99999\", and \"99999\" is no port: use localhost:8080, or 0.0.0.0:8080 to play with others in your network\n"},
-		"games.example:8080":  {2, "liaptui: -http is \"games.example:8080\", and \"games.example\" is no address of this machine: use localhost:8080, or 0.0.0.0:8080 to play with others in your network\n"},
+		"localhost:http":      {2, "liaptui: -http is \"localhost:http\", and \"http\" is not a valid port: use localhost:8080, or 0.0.0.0:8080 to play with others in your network\n"},
+		"localhost:99999":     {2, "liaptui: -http is \"localhost:99999\", and \"99999\" is not a valid port: use localhost:8080, or 0.0.0.0:8080 to play with others in your network\n"},
+		"games.example:8080":  {2, "liaptui: -http is \"games.example:8080\", and \"games.example\" is not an address of this host: use localhost:8080, or 0.0.0.0:8080 to play with others in your network\n"},
 	} {
 		path := filepath.Join(t.TempDir(), "games.db")
 		code, out, errs := command(t, "-db", path, "-http", address)

@@ -203,7 +203,7 @@ func TestPeople_Seats(t *testing.T) {
 	ann.must("new", map[string]any{"Name": "Ann"})
 	code, text := ann.do("sit", map[string]any{"Name": "Ann again"})
 	assert.Equal(t, http.StatusConflict, code)
-	assert.Equal(t, `"Ann" is you: nobody has two seats`, text)
+	assert.Equal(t, `you are already seated as "Ann": a player cannot have two seats`, text)
 	friends := make([]*visitor, 8)
 	codes := make([]int, len(friends))
 	var all sync.WaitGroup
@@ -235,7 +235,7 @@ func TestPeople_Seats(t *testing.T) {
 			code, text := f.do(what, map[string]any{"Step": m.Step, "Piles": 1, "Name": m.Seats[m.ToMove].Name, "Seat": m.ToMove})
 			assert.Equal(t, http.StatusConflict, code)
 			if sits {
-				assert.Regexp(t, `^[a-z ]+ by Friend \d: it is the move of (Ann|Friend \d)$`, text)
+				assert.Regexp(t, `^[a-z ]+ by Friend \d: it is (Ann|Friend \d)'s turn$`, text)
 			} else {
 				assert.Equal(t, "You have no seat at this table.", text)
 			}
@@ -269,7 +269,7 @@ func TestPeople_TimeUp(t *testing.T) {
 	assert.Equal(t, 1, late)
 	code, text := ann.do("play", map[string]any{"Step": "1.1.declaration.32.0", "Pieces": m.Hand[:1]})
 	assert.Equal(t, http.StatusConflict, code)
-	assert.Equal(t, "The table has changed meanwhile. Look again.", text)
+	assert.Equal(t, "The table has changed in the meantime. Check it and try again.", text)
 }
 
 // A record that changes nothing on the table, such as a mark, does not make a player's move stale.

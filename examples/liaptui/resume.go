@@ -87,9 +87,9 @@ func (f *found) print(w io.Writer) {
 			least.at, gameID(least.number, least.resume), most.at, gameID(most.number, most.resume))
 	}
 	if f.others > 0 {
-		fmt.Fprintf(w, "left alone: %s of other tables\n", count(f.others, "game"))
+		fmt.Fprintf(w, "not resumed: %s of other tables\n", count(f.others, "game"))
 	}
 	for _, d := range f.damaged {
-		fmt.Fprintf(w, "left alone: %s\n", d)
+		fmt.Fprintf(w, "not resumed: %s\n", d)
 	}
 }

@@ -89,8 +89,8 @@ func TestFound_PrintsManyInOneLine(t *testing.T) {
 	f.print(&out)
 	assert.Equal(t, `found 1 game finished
 resumed 20 unfinished games with 2,190 moves: from move 100 (t0016-g0002) to move 119 (t0015-g0002)
-left alone: 2 games of other tables
-left alone: t0001-g0001: head
+not resumed: 2 games of other tables
+not resumed: t0001-g0001: head
 `, out.String())
 }
 

@@ -114,7 +114,7 @@ func (s *server) start(ctx context.Context, store *savepoint.Store[game.Game]) h
 			s.err = err
 			s.quit()
 		} else if ctx.Err() == nil {
-			fmt.Fprintf(s.stdout, "all games are played: look at them at %s until you press Ctrl-C\n", pageURL(s.c))
+			fmt.Fprintf(s.stdout, "all games are finished: view them at %s until you press Ctrl-C\n", pageURL(s.c))
 		}
 	})
 	return h

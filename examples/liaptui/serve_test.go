@@ -75,7 +75,7 @@ func TestServe_TakesOver(t *testing.T) {
 	first.exits("another process has taken over")
 	second.prints("resumed 2 unfinished games")
 	ann.watch(func(m *seen) bool { return m.Seats[m.You].Missed > 0 }) // The turn timer runs.
-	second.prints("all games are played")
+	second.prints("all games are finished")
 	second.stop()
 	second.exits(stopped)
 
@@ -103,7 +103,7 @@ func TestServe_Locked(t *testing.T) {
 			code, out, errs := command(t, "-db", path, "-http", http[1])
 			assert.Equal(t, 1, code)
 			assert.Empty(t, out)
-			assert.Contains(t, errs, "another process uses the file")
+			assert.Contains(t, errs, "another process is using the file")
 			first.stop()
 			first.exits(stopped)
 		})

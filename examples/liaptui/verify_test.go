@@ -60,7 +60,7 @@ func TestVerify_FindsAnotherApply(t *testing.T) {
 	assert.Equal(t, []string{"1", "2"}, m[1:3])
 	assert.NotEqual(t, "0", m[3])
 	assert.Contains(t, errs, path+": the file differs from a replay of its games\n")
-	assert.Contains(t, errs, "an Apply has changed")
+	assert.Contains(t, errs, "an Apply method has changed")
 }
 
 func TestVerify_AsksTheRules(t *testing.T) {
@@ -80,7 +80,7 @@ func TestVerify_AsksTheRules(t *testing.T) {
 	})
 	code, out, _ := command(t, "-db", path, "-verify")
 	assert.Equal(t, 1, code)
-	assert.Regexp(t, `record \d+ \(declared\): the rules refuse the state after it: `, out)
+	assert.Regexp(t, `record \d+ \(declared\): the state after it is invalid: `, out)
 	assert.NotRegexp(t, `, 0 divergences\n$`, out)
 }
 

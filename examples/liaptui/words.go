@@ -36,17 +36,17 @@ func advice(c *config, err error) string {
 		is   error
 		what string
 	}{
-		{errDiverged, "keep a copy of the file, and see the records named above: an Apply has changed, or reads something besides the game and the event"},
-		{savepoint.ErrLocked, "another process uses the file: let it end, or name another file with -db"},
+		{errDiverged, "keep a copy of the file, and check the records listed above: an Apply method has changed, or depends on something other than the game and the event"},
+		{savepoint.ErrLocked, "another process is using the file: wait for it to exit, or choose another file with -db"},
 		{savepoint.ErrForeign, foreign(c)},
-		{savepoint.ErrNewer, "use the newer program that wrote it, or name another file with -db"},
+		{savepoint.ErrNewer, "use the newer version that wrote the file, or choose another file with -db"},
 		{savepoint.ErrCorrupt, damage(c, err)},
 		{savepoint.ErrDiskFull, "free space on the disk, then " + again},
 		{savepoint.ErrStopped, "check the disk and that the file is where it was, then " + again},
 		{savepoint.ErrInDoubt, "check the disk, then " + again},
-		{savepoint.ErrQuarantined, "see what is wrong with the game with -verify; the other tables played on"},
+		{savepoint.ErrQuarantined, "run -verify to see what is wrong with the game; the other tables were not affected"},
 		{fs.ErrNotExist, missing(c)},
-		{fs.ErrPermission, "get permission to read and write it, or name another file with -db"},
+		{fs.ErrPermission, "get permission to read and write it, or choose another file with -db"},
 	} {
 		if errors.Is(err, a.is) {
 			return a.what
@@ -67,21 +67,21 @@ func damage(c *config, err error) string {
 	if c.verify {
 		return "keep a copy of the file, and restore a backup"
 	}
-	return "keep a copy of the file; see what else is damaged with -verify"
+	return "keep a copy of the file; run -verify to see what else is corrupt"
 }
 
 func foreign(c *config) string {
 	if at, err := os.Stat(c.db); err == nil && at.IsDir() {
 		return "" // the error says it
 	}
-	return "name another file with -db: this one is left as it is"
+	return "choose another file with -db: this one was not modified"
 }
 
 func missing(c *config) string {
 	if c.verify {
-		return "there is nothing to verify yet: play first, without -verify, or name another file with -db"
+		return "there is nothing to verify yet: play first, without -verify, or choose another file with -db"
 	}
-	return "make its directory first, or name another file with -db"
+	return "create its directory first, or choose another file with -db"
 }
 
 // count returns a number and its noun, in the plural unless the number is 1.

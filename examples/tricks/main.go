@@ -126,7 +126,7 @@ func see(g *Game, viewer string) Table {
 }
 
 func main() {
-	file, addr := flag.String("db", "tricks.db", "the `file` with all games"), flag.String("http", "localhost:8080", "the `address` to serve")
+	file, addr := flag.String("db", "tricks.db", "the database `file`"), flag.String("http", "localhost:8080", "the `address` to serve")
 	turn := flag.Duration("turn", 30*time.Second, "how long a player may think")
 	flag.Parse()
 	l, address, err := listen(*addr) // first: where it fails, no file is made
@@ -204,7 +204,7 @@ func listen(addr string) (net.Listener, string, error) {
 	}
 	l, err := net.Listen("tcp", addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, "", fmt.Errorf("another program uses %s: name another port with -http, or 0 for any", addr)
+		return nil, "", fmt.Errorf("%s is already in use: choose another port with -http, or 0 for any free port", addr)
 	} else if err != nil {
 		return nil, "", err
 	}

@@ -222,7 +222,7 @@ func TestListen_Errors(t *testing.T) {
 	require.NoError(t, err)
 	defer taken.Close()
 	for addr, says := range map[string]string{
-		taken.Addr().String(): "another program uses " + taken.Addr().String() + ": name another port with -http, or 0 for any",
+		taken.Addr().String(): taken.Addr().String() + " is already in use: choose another port with -http, or 0 for any free port",
 		":":                   `-http is ":": use localhost:8080, or another port`,
 		"8080":                `-http is "8080": use localhost:8080, or another port`,
 	} {

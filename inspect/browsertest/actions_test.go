@@ -109,7 +109,7 @@ func TestPage_OtherSite(t *testing.T) {
 			<input name='{"action":"mark","kind":"liaptui","id":"game","at":1,"reason":"' value='"}'><button>Send</button></form>`, address)
 	})))
 	b.click("button", "Send")
-	b.sees("body", "other sites")
+	b.sees("body", "cross-site actions")
 	assert.EqualValues(t, 5, c.load("game").Seq)
 }
 
@@ -133,12 +133,12 @@ func TestPage_Example(t *testing.T) {
 	b.choose("Seen by", "As seen by a spectator")
 	b.until(hand + `.length === 0`)
 
-	b.preview("Take back", "Takes back")
+	b.preview("Take back", "Rolls back")
 	b.confirm("slip")
 	_, again := next([]*tab{player}, after.Step)
 	assert.Equal(t, before, again)
 	b.isAt(player.seq())
-	b.preview("Fork", "Makes the machine")
+	b.preview("Fork", "Creates the machine")
 	b.confirm("what if")
 	player.move()
 	next([]*tab{player}, again.Step)

@@ -76,7 +76,7 @@ func TestTable_Kill(t *testing.T) {
 	restart := func(meanwhile func()) {
 		kill()
 		for _, b := range m.people {
-			b.sees("#notice", "The server is away")
+			b.sees("#notice", "The server is unreachable")
 		}
 		meanwhile()
 		_, kill = start(t, "liaptui", m.args...)

@@ -176,7 +176,7 @@ func TestNginx_Example(t *testing.T) {
 
 	kill()
 	p.awaitBadGateway("/(watch|look)", "/debug/savepoint/follow")
-	player.sees("#notice", "The server is away")
+	player.sees("#notice", "The server is unreachable")
 	player.move()
 	start(t, "liaptui", args...)
 	next([]*tab{player}, before.Step)

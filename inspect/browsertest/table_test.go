@@ -197,7 +197,7 @@ func TestTable_Keyboard(t *testing.T) {
 	b.shows("#hand", g.Players[0].Hand)
 	b.sees("#status", "begin with any set")
 	b.press("18")
-	b.sees("#do-play:disabled", "That is no set")
+	b.sees("#do-play:disabled", "That is not a set")
 	b.tabTo("#piece-0", "")
 	b.press(" ")
 	b.tabTo("#do-play", "Play a single piece")

@@ -47,13 +47,13 @@ function show() {
 // condition shows the file and its health in the header.
 function condition(o) {
 	put(status, el('span', { class: 'file' }, o.path.split('/').pop()), el('i', { class: 'health ' + o.health.status }), o.health.status);
-	status.title = o.path + '\n' + (o.health.reasons.map(r => r.text).join('\n') || 'nothing to do');
+	status.title = o.path + '\n' + (o.health.reasons.map(r => r.text).join('\n') || 'no problems');
 }
 
 // What is live is grey while nothing comes from the server.
 onSilence((since, why) => {
 	document.body.classList.toggle('silent', !!since);
-	put(notice, since && [el('i', { class: 'health failing' }), why ? 'Nothing new since ' + clock(since) + '. The server says: ' + why : 'The server has not answered since ' + clock(since) + '. This page goes on when it does.']);
+	put(notice, since && [el('i', { class: 'health failing' }), why ? 'No updates since ' + clock(since) + '. The server reports: ' + why : 'The server has not answered since ' + clock(since) + '. This page will resume when it does.']);
 	if (since) return;
 	ask('').then(condition, () => {});
 	shown.back?.();
@@ -70,8 +70,8 @@ document.addEventListener('click', e => {
 });
 
 const keys = [
-	['← →', 'one move back or on'], ['⇧ ← →', 'ten moves'], ['Home End', 'the first move, the newest one'], ['Space', 'play, or stop'],
-	['C', 'compare with this move from here on'], ['+ −', 'zoom the timeline'], ['/', 'find a machine, or moves'], ['A', 'actions, where they are allowed'], ['G', 'the list of machines'], ['?', 'these keys'],
+	['← →', 'one move back or forward'], ['⇧ ← →', 'ten moves'], ['Home End', 'the first or the latest move'], ['Space', 'play, or stop'],
+	['C', 'compare other moves with this one'], ['+ −', 'zoom the timeline'], ['/', 'find a machine, or moves'], ['A', 'actions, where they are allowed'], ['G', 'the list of machines'], ['?', 'these keys'],
 ];
 put(help, el('h2', {}, 'Keys'), el('dl', {}, keys.map(([k, what]) => [el('dt', {}, k.split(' ').map(x => el('kbd', {}, x))), el('dd', {}, what)])),
 	el('button', { onclick: () => help.close() }, 'Close'));

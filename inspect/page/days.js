@@ -25,7 +25,7 @@ export function days(main, query, { name, condition, about, visit }) {
 		put(said, 'Counting …');
 		try {
 			const c = await ask('days', { ...q, all }, signal);
-			put(said, c.partial ? [`Only a part: counting has stopped in machine ${number(c.machines)}.`, el('button', { name: 'all', onclick: () => load(1) }, 'Count all')] : c.days.length ? count(c.machines, 'machine') + ', days in UTC' : 'There is no record.',
+			put(said, c.partial ? [`Partial result: counting stopped at machine ${number(c.machines)}.`, el('button', { name: 'all', onclick: () => load(1) }, 'Count all')] : c.days.length ? count(c.machines, 'machine') + ', days in UTC' : 'There are no records.',
 				c.lost > 0 && el('span', { class: 'bad' }, ` · ${count(c.lost, 'record')} cannot be read`));
 			put(body, c.days.length > 0 && draw(c, filter => address('records', { ...q, ...filter })));
 		} catch (e) {

@@ -161,7 +161,7 @@ export function machine(main, query, { name, about, visit }) {
 
 	// get returns the state after a record. It stays what it is, so it is asked for once, together with those after it: the server rebuilds many in a row
 	// in the time of one. An answer that has become too large ends early.
-	async function get(seq, n) { return (await row(seq, n)) || (await row(seq, 1)) || { seq, problem: 'This state is not kept.' }; }
+	async function get(seq, n) { return (await row(seq, n)) || (await row(seq, 1)) || { seq, problem: 'This state is not stored.' }; }
 
 	function row(seq, n) {
 		if (!states.has(seq)) {
@@ -220,7 +220,7 @@ export function machine(main, query, { name, about, visit }) {
 	function draw(now, old, before) {
 		const scroll = tree.scrollTop;
 		const was = old.problem || now.problem || old.behind || now.behind || before === now.seq ? unknown : old.state || {};
-		put(treeTitle, 'State after move ' + number(now.seq - (now.behind || 0)), now.behind && el('small', {}, 'the newest one that is stored: others need the types of the game'),
+		put(treeTitle, 'State after move ' + number(now.seq - (now.behind || 0)), now.behind && el('small', {}, 'the latest stored state: later ones require the Go types of the game'),
 			base > 0 && el('small', {}, 'compared with move ' + number(before)), absent && el('small', { class: 'bad' }, absent));
 		picture.show(now);
 		put(tree, now.problem ? el('p', { class: 'problem' }, now.problem) : state(now.state || {}, was));
@@ -236,7 +236,7 @@ export function machine(main, query, { name, about, visit }) {
 			game.reasons[now.seq] && el('p', { class: 'note' }, 'Snapshot: ' + game.reasons[now.seq]),
 			!now.problem && el('h3', {}, base > 0 ? 'Different from move ' + number(before) : 'What it changed'),
 			list.length ? changeList(list, 60)
-				: !now.problem && el('p', { class: 'none' }, was === unknown ? 'The state before is not kept.' : 'Nothing.'),
+				: !now.problem && el('p', { class: 'none' }, was === unknown ? 'The previous state is not stored.' : 'Nothing.'),
 			r && el('dl', { class: 'meta' }, meta(r)));
 	}
 
@@ -256,7 +256,7 @@ export function machine(main, query, { name, about, visit }) {
 		if (document.activeElement !== move) move.value = game.seq[at];
 		live.setAttribute('aria-pressed', follow);
 		put(compared, base ? ['Compared with ' + number(base), el('span', {}, '×')] : 'Compare from here');
-		Object.assign(compared, { className: base ? 'on' : '', title: base ? 'Compare with the move before again (C)' : 'Then go to another move (C)' });
+		Object.assign(compared, { className: base ? 'on' : '', title: base ? 'Compare with the previous move again (C)' : 'Then go to another move (C)' });
 		clearTimeout(address_); // browsers limit how often an address may change
 		address_ = setTimeout(() => { if (!ended) history.replaceState(null, '', address('machine', { kind, id, at: follow ? '' : game.seq[at], from: base || '', where: finder.where, as })); }, 200);
 	}

@@ -56,7 +56,7 @@ export function machines(main, query, { name, condition, about }) {
 				put(foot, 'Searching …');
 			}
 			put(foot, next ? el('button', { onclick: () => more() }, 'More') : seen.size ? number(seen.size) + (id.value || phase.value || age.value || q.where ? ' found' : ' machines') : noField(unknown) || 'No machine matches.',
-				unread > 0 && el('small', {}, count(unread, 'machine'), ' left out: the newest state cannot be rebuilt here.'));
+				unread > 0 && el('small', {}, count(unread, 'machine'), ' omitted: the latest state cannot be rebuilt here.'));
 			asking = null;
 		} catch (e) {
 			if (mine.signal.aborted) return;

@@ -25,7 +25,7 @@ export function overview(main, _, { name, condition, about }) {
 		condition(o);
 		readOnly = o.read_only;
 		draw();
-		put(kinds, o.kinds.length ? o.kinds.map(kind) : el('p', { class: 'none' }, 'There is no machine yet.'));
+		put(kinds, o.kinds.length ? o.kinds.map(kind) : el('p', { class: 'none' }, 'There are no machines yet.'));
 		put(health, el('h2', {}, el('i', { class: 'health ' + o.health.status }), { good: 'All is well', degraded: 'Needs a look soon', failing: 'Failing' }[o.health.status]),
 			o.health.reasons.map(r => el('p', {}, r.text)));
 		put(facts, factsOf(o));
@@ -88,7 +88,7 @@ function factsOf(o) {
 		fact('File', bytes(o.space.file), o.space.free > o.space.file / 10 && bytes(o.space.free) + ' of it free'),
 		o.space.disk > 0 && fact('Disk', bytes(o.space.disk_free) + ' free', Math.round((100 * o.space.disk_free) / o.space.disk) + ' % of ' + bytes(o.space.disk)),
 		fact('Backup', b.continuous ? 'continuous' : b.newest ? ago(b.newest) : 'none since the start', b.error || (b.continuous && (b.behind_seconds ? span(b.behind_seconds) + ' behind' : 'up to date')), b.error),
-		fact('Damage', o.scrub.damaged ? count(o.scrub.damaged, 'value') : 'none found', o.scrub.ended ? 'read ' + ago(o.scrub.ended) : 'not read to the end yet', o.scrub.damaged > 0),
+		fact('Damage', o.scrub.damaged ? count(o.scrub.damaged, 'value') : 'none found', o.scrub.ended ? 'read ' + ago(o.scrub.ended) : 'no complete scan yet', o.scrub.damaged > 0),
 		fact('Quarantine', o.quarantined.length ? count(o.quarantined.length, 'machine') : 'empty', null, o.quarantined.length > 0),
 		o.quarantined.slice(0, 50).map((q, i) => el('dd', { class: 'wide' }, el('a', { href: address('machine', { kind: q.kind, id: q.id }) }, q.id), i < 3 && el('small', {}, q.cause))),
 		fact('Running', span(o.uptime_seconds)),

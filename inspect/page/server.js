@@ -45,7 +45,7 @@ export async function post(action) {
 		r = await fetch(address('action'), { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(action) });
 		text = await r.text();
 	} catch {
-		throw new Error('The server did not answer.' + (action.dry_run ? '' : ' It may have done it: look before you try again.'));
+		throw new Error('The server did not answer.' + (action.dry_run ? '' : ' The action may have succeeded: check before you retry.'));
 	}
 	return answer(r, text);
 }

@@ -36,7 +36,7 @@ func (e Dealt) Check(g *Game) error {
 		return err
 	}
 	if g.dealt() {
-		return errors.New("the hands are dealt already: a new deal needs a redeal")
+		return errors.New("the hands are already dealt: dealing again requires a redeal")
 	}
 	var c counts
 	for i, hand := range e.Hands {
@@ -56,10 +56,10 @@ func (e Dealt) Check(g *Game) error {
 		}
 	}
 	if want := g.starter(e.Hands); e.Starter != want {
-		return fmt.Errorf("seat %d as starter: it is seat %d", e.Starter, want)
+		return fmt.Errorf("the starter is given as seat %d, but must be seat %d", e.Starter, want)
 	}
 	if want := g.asking(e.Hands, e.Starter); !slices.Equal(e.Asking, want) {
-		return fmt.Errorf("seats %v may ask for a redeal: it is seats %v", e.Asking, want)
+		return fmt.Errorf("the seats that may ask for a redeal are given as %v, but must be %v", e.Asking, want)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (e RedealDeclined) Check(g *Game) error {
 // Apply asks the next weak hand, or opens the round after the last.
 func (e RedealDeclined) Apply(g *Game) error {
 	if len(g.Asking) == 0 {
-		return errors.New("no weak hand is asked")
+		return errors.New("no player is being offered a redeal")
 	}
 	g.Asking = g.Asking[1:]
 	g.askNext()

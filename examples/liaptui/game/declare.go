@@ -18,7 +18,7 @@ func (e RoundStarted) Check(g *Game) error {
 		return err
 	}
 	if e.Starter != g.Starter {
-		return fmt.Errorf("seat %d as starter: it is seat %d", e.Starter, g.Starter)
+		return fmt.Errorf("the starter is given as seat %d, but must be seat %d", e.Starter, g.Starter)
 	}
 	return nil
 }
@@ -50,11 +50,11 @@ func (e Declared) Check(g *Game) error {
 	}
 	switch total, _ := g.declared(); {
 	case e.Piles < 0 || e.Piles > HandSize:
-		return fmt.Errorf("seat %d declared %d: allowed are %v", e.Seat, e.Piles, allowed)
+		return fmt.Errorf("seat %d declared %d: the allowed values are %v", e.Seat, e.Piles, allowed)
 	case e.Piles == 0 && g.Players[e.Seat].Zeros >= MaxZeros:
-		return fmt.Errorf("seat %d declared 0 after %d rounds of 0 in a row: allowed are %v", e.Seat, g.Players[e.Seat].Zeros, allowed)
+		return fmt.Errorf("seat %d declared 0 after %d rounds of 0 in a row: the allowed values are %v", e.Seat, g.Players[e.Seat].Zeros, allowed)
 	default:
-		return fmt.Errorf("seat %d declared %d after %d: the total must not be %d; allowed are %v",
+		return fmt.Errorf("seat %d declared %d after %d: the total must not be %d; the allowed values are %v",
 			e.Seat, e.Piles, total, HandSize, allowed)
 	}
 }

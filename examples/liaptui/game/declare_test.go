@@ -39,13 +39,13 @@ func TestDeclared_TotalMustNotBeEight(t *testing.T) {
 func TestDeclared_OrderAndRange(t *testing.T) {
 	g := declaring(t)
 	require.Equal(t, 0, g.ToMove)
-	refused(t, g, Declared{1, 2}, "it is the move of seat 0")
+	refused(t, g, Declared{1, 2}, "it is seat 0's turn")
 	refused(t, g, Declared{9, 2}, "seat 9 does not exist")
-	refused(t, g, Declared{0, 9}, "seat 0 declared 9: allowed are [0 1 2 3 4 5 6 7 8]")
-	refused(t, g, Declared{0, -1}, "seat 0 declared -1: allowed are")
-	refused(t, g, Played{0, []Piece{RedGeneral}}, "belongs into phase turn")
+	refused(t, g, Declared{0, 9}, "seat 0 declared 9: the allowed values are [0 1 2 3 4 5 6 7 8]")
+	refused(t, g, Declared{0, -1}, "seat 0 declared -1: the allowed values are")
+	refused(t, g, Played{0, []Piece{RedGeneral}}, "requires phase turn")
 	declare(t, g, 3, 0)
-	refused(t, g, Declared{0, 1}, "it is the move of seat 2")
+	refused(t, g, Declared{0, 1}, "it is seat 2's turn")
 	assert.Nil(t, g.Allowed(NoSeat))
 	assert.Nil(t, g.Allowed(Seats))
 }

@@ -124,7 +124,7 @@ func checkSeat(seat int) error {
 // checkPhase refuses an event that is not for the phase the game is in.
 func (g *Game) checkPhase(what, phase string) error {
 	if g.Phase != phase {
-		return fmt.Errorf("%s belongs into phase %s: the game is in %s", what, phase, g.Phase)
+		return fmt.Errorf("%s requires phase %s, but the game is in phase %s", what, phase, g.Phase)
 	}
 	return nil
 }
@@ -138,10 +138,10 @@ func (g *Game) checkMove(what, phase string, seat int) error {
 		return err
 	}
 	if g.ToMove == NoSeat {
-		return fmt.Errorf("%s by seat %d: it is not a player's move now", what, seat)
+		return fmt.Errorf("%s by seat %d: no player can move now", what, seat)
 	}
 	if g.ToMove != seat {
-		return fmt.Errorf("%s by seat %d: it is the move of seat %d", what, seat, g.ToMove)
+		return fmt.Errorf("%s by seat %d: it is seat %d's turn", what, seat, g.ToMove)
 	}
 	return nil
 }

@@ -25,19 +25,19 @@ func (e Joined) Check(g *Game) error {
 		return err
 	}
 	if e.Name == "" || len(e.Name) > MaxName {
-		return fmt.Errorf("a name of %d bytes: 1 to %d are allowed", len(e.Name), MaxName)
+		return fmt.Errorf("the name is %d bytes long: it must be 1 to %d", len(e.Name), MaxName)
 	}
 	if by := g.Players[e.Seat].Name; by != "" {
 		return fmt.Errorf("seat %d is taken by %q", e.Seat, by)
 	}
 	for i := range g.Players {
 		if g.Players[i].Name == e.Name {
-			return fmt.Errorf("%q is at this table already: take another name", e.Name)
+			return fmt.Errorf("%q is already at this table: choose another name", e.Name)
 		}
 	}
 	for _, p := range g.People {
 		if p.Key == e.Key {
-			return fmt.Errorf("%q is you: nobody has two seats", g.Players[p.Seat].Name)
+			return fmt.Errorf("you are already seated as %q: a player cannot have two seats", g.Players[p.Seat].Name)
 		}
 	}
 	return nil
@@ -64,7 +64,7 @@ func (e Started) Check(g *Game) error {
 		return err
 	}
 	if g.FreeSeat() != NoSeat {
-		return errors.New("seats are free: the game starts when all four are taken")
+		return errors.New("some seats are still free: the game starts when all four are taken")
 	}
 	return nil
 }

@@ -34,10 +34,10 @@ func (e RoundScored) Check(g *Game) error {
 	}
 	want := g.roundScored()
 	if e.Points != want.Points {
-		return fmt.Errorf("the round has points %v: it is %v", e.Points, want.Points)
+		return fmt.Errorf("the round's points are given as %v, but must be %v", e.Points, want.Points)
 	}
 	if !slices.Equal(e.Winners, want.Winners) {
-		return fmt.Errorf("seats %v win: it is seats %v", e.Winners, want.Winners)
+		return fmt.Errorf("the winners are given as seats %v, but must be seats %v", e.Winners, want.Winners)
 	}
 	return nil
 }

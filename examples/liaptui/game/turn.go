@@ -65,7 +65,7 @@ func (e TurnScored) Check(g *Game) error {
 		return err
 	}
 	if want := g.turnScored(); e != want {
-		return fmt.Errorf("seat %d takes %d piles: it is seat %d that takes %d", e.Winner, e.Piles, want.Winner, want.Piles)
+		return fmt.Errorf("seat %d is given %d piles, but seat %d must take %d", e.Winner, e.Piles, want.Winner, want.Piles)
 	}
 	return nil
 }

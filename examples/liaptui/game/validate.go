@@ -41,7 +41,7 @@ func (g *Game) validNumbers() error {
 		}
 	}
 	if g.Round < 0 || g.Round > MaxRounds || (g.Round == 0) != (g.Phase == Waiting) {
-		return fmt.Errorf("round %d: 1 to %d after the start", g.Round, MaxRounds)
+		return fmt.Errorf("round %d is not between 1 and %d", g.Round, MaxRounds)
 	}
 	if g.Multiplier < 1 || g.Multiplier > 1+MaxRedeals || (g.Multiplier > 1) != (g.Redealer != NoSeat) {
 		return fmt.Errorf("multiplier %d with redealer %d", g.Multiplier, g.Redealer)
@@ -50,7 +50,7 @@ func (g *Game) validNumbers() error {
 		return fmt.Errorf("seat %d starts after a redeal for seat %d", g.Starter, g.Redealer)
 	}
 	if open := g.Phase == Waiting || g.Phase == Preparation && g.Round == 1 && !g.dealt() && g.Redealer == NoSeat; (g.Starter == NoSeat) != open {
-		return fmt.Errorf("seat %d as starter", g.Starter)
+		return fmt.Errorf("seat %d cannot be the starter", g.Starter)
 	}
 	if led := g.leading(); (g.Turn > 0) != led || (g.Leader != NoSeat) != led || g.Turn > HandSize {
 		return fmt.Errorf("turn %d with leader %d", g.Turn, g.Leader)
@@ -77,7 +77,7 @@ func (g *Game) validNames() error {
 	}
 	for _, p := range g.People {
 		if !inRange(p.Seat) || g.Players[p.Seat].Name == "" || g.Person(p.Seat).Key != p.Key {
-			return fmt.Errorf("people sit on seats %v", g.People)
+			return fmt.Errorf("invalid list of human seats %v", g.People)
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ func (g *Game) validPieces() error {
 	}
 	if g.Phase == Waiting || g.Phase == Preparation && held == 0 {
 		if held+taken+table != 0 {
-			return errors.New("pieces are out before the deal")
+			return errors.New("pieces are in play before the deal")
 		}
 		return nil
 	}
@@ -143,7 +143,7 @@ func (g *Game) validTable(piles int) error {
 			return fmt.Errorf("play %d is by seat %d, not %d", i+1, play.Seat, seat)
 		}
 		if i == 0 && Recognise(play.Pieces).Type == Invalid {
-			return fmt.Errorf("seat %d led with no set", seat)
+			return fmt.Errorf("seat %d led with pieces that are not a set", seat)
 		}
 		if len(play.Pieces) != len(g.Plays[0].Pieces) {
 			return fmt.Errorf("seat %d played %d pieces, the leader %d", seat, len(play.Pieces), len(g.Plays[0].Pieces))
@@ -166,7 +166,7 @@ func (g *Game) validDeclarations() error {
 		!g.leading() && g.Phase != Declaration && n != 0:
 		return fmt.Errorf("%d declarations", n)
 	case n == Seats && total == HandSize:
-		return fmt.Errorf("the declarations make %d", total)
+		return fmt.Errorf("the declarations add up to %d", total)
 	}
 	for i := range g.Players {
 		p := &g.Players[i]
@@ -179,7 +179,7 @@ func (g *Game) validDeclarations() error {
 	}
 	for i := range n {
 		if seat := (g.Starter + i) % Seats; g.Players[seat].Declared == Undeclared {
-			return fmt.Errorf("seat %d was passed over in the declaration", seat)
+			return fmt.Errorf("seat %d was skipped in the declaration", seat)
 		}
 	}
 	return nil
@@ -209,7 +209,7 @@ func (g *Game) validScores() error {
 	if g.Phase == GameOver {
 		want = winners(scores, g.Round)
 	} else if slices.Max(scores[:]) >= GoalScore {
-		return fmt.Errorf("the game goes on with scores %v", scores)
+		return fmt.Errorf("the game continues with scores %v", scores)
 	}
 	if !slices.Equal(g.Winners, want) || g.Phase == GameOver && len(want) == 0 {
 		return fmt.Errorf("seats %v win with scores %v", g.Winners, scores)
@@ -223,11 +223,11 @@ func (g *Game) validMove() error {
 	case Preparation:
 		if g.dealt() {
 			if len(g.Asking) == 0 {
-				return errors.New("hands are dealt, and nobody is asked")
+				return errors.New("the hands are dealt, but no player is offered a redeal")
 			}
 			want = g.Asking[0]
 		} else if len(g.Asking) > 0 {
-			return errors.New("weak hands are asked before the deal")
+			return errors.New("a redeal is offered before the deal")
 		}
 	case Declaration:
 		_, n := g.declared()
@@ -236,11 +236,11 @@ func (g *Game) validMove() error {
 		want = (g.Leader + len(g.Plays)) % Seats
 	}
 	if g.Phase != Preparation && len(g.Asking) > 0 {
-		return fmt.Errorf("seats %v are asked for a redeal", g.Asking)
+		return fmt.Errorf("seats %v are offered a redeal", g.Asking)
 	}
 	for i, seat := range g.Asking {
 		if !inRange(seat) || slices.Contains(g.Asking[:i], seat) || !Weak(g.Players[seat].Hand) {
-			return fmt.Errorf("seats %v are asked for a redeal", g.Asking)
+			return fmt.Errorf("seats %v are offered a redeal", g.Asking)
 		}
 	}
 	if g.ToMove != want {

@@ -21,13 +21,13 @@ func TestGame_Validate_FindsDamage(t *testing.T) {
 		{Turn, "round 21", func(g *Game) { g.Round = MaxRounds + 1 }},
 		{Turn, "multiplier 2", func(g *Game) { g.Multiplier = 2 }},
 		{Turn, "after a redeal", func(g *Game) { g.Multiplier, g.Redealer = 2, next(g.Starter) }},
-		{Turn, "as starter", func(g *Game) { g.Starter = NoSeat }},
+		{Turn, "cannot be the starter", func(g *Game) { g.Starter = NoSeat }},
 		{Turn, "turn 0", func(g *Game) { g.Turn = 0 }},
 		{Declaration, "with leader 1", func(g *Game) { g.Leader = 1 }},
 		{Turn, "seat 2 is free", func(g *Game) { g.Players[2].Name = "" }},
 		{Turn, "are both", func(g *Game) { g.Players[2].Name = g.Players[1].Name }},
-		{Turn, "people sit on seats [{1 a 0} {1 b 0}]", func(g *Game) { g.People = []Person{{1, "a", 0}, {1, "b", 0}} }},
-		{Turn, "people sit on seats [{4 a 0}]", func(g *Game) { g.People = []Person{{4, "a", 0}} }},
+		{Turn, "invalid list of human seats [{1 a 0} {1 b 0}]", func(g *Game) { g.People = []Person{{1, "a", 0}, {1, "b", 0}} }},
+		{Turn, "invalid list of human seats [{4 a 0}]", func(g *Game) { g.People = []Person{{4, "a", 0}} }},
 		{Turn, "not a piece", func(g *Game) { g.Players[2].Hand[0] = Hidden }},
 		{Turn, "the game has", func(g *Game) { g.Players[2].Hand[7]++ }},
 		{Turn, "the game has", func(g *Game) { g.Players[2].Hand = g.Players[2].Hand[1:] }},
@@ -36,21 +36,21 @@ func TestGame_Validate_FindsDamage(t *testing.T) {
 			g.Players[1].Hand = append(g.Players[1].Hand, g.Players[2].Hand[0])
 			g.Players[2].Hand = g.Players[2].Hand[1:]
 		}},
-		{Preparation, "out before the deal", func(g *Game) { g.Players[0].Taken, g.Players[0].Piles = Pieces()[:4], 1 }},
+		{Preparation, "in play before the deal", func(g *Game) { g.Players[0].Taken, g.Players[0].Piles = Pieces()[:4], 1 }},
 		{TurnResults, "3 plays", func(g *Game) {
 			g.Players[g.Plays[3].Seat].Hand = append(g.Players[g.Plays[3].Seat].Hand, g.Plays[3].Pieces...)
 			g.Plays = g.Plays[:3]
 		}},
 		{TurnResults, "is by seat", func(g *Game) { g.Plays[1], g.Plays[2] = g.Plays[2], g.Plays[1] }},
 		{Turn, "declarations", func(g *Game) { g.Players[0].Declared = Undeclared }},
-		{Turn, "make 8", func(g *Game) {
+		{Turn, "add up to 8", func(g *Game) {
 			for i := range g.Players {
 				g.Players[i].Declared, g.Players[i].Zeros = 2, 0
 			}
 		}},
 		{Turn, "declared 9", func(g *Game) { g.Players[0].Declared = 9 }},
 		{Turn, "zeros in a row", func(g *Game) { g.Players[0].Declared, g.Players[0].Zeros = 1, 1 }},
-		{Declaration, "passed over", func(g *Game) { g.Players[next(g.Starter)].Declared = 2 }},
+		{Declaration, "was skipped", func(g *Game) { g.Players[next(g.Starter)].Declared = 2 }},
 		{Scoring, "has score 1", func(g *Game) { g.Players[0].Score++ }},
 		{Scoring, "of 0 rounds", func(g *Game) { g.Players[0].Points = []int{0} }},
 		{GameOver, "in the last round", func(g *Game) {
@@ -60,7 +60,7 @@ func TestGame_Validate_FindsDamage(t *testing.T) {
 		}},
 		{GameOver, "win with scores", func(g *Game) { g.Winners = append(g.Winners, g.Winners...) }},
 		{Turn, "win with scores", func(g *Game) { g.Winners = []int{1} }},
-		{Preparation, "goes on with scores", func(g *Game) {
+		{Preparation, "continues with scores", func(g *Game) {
 			g.Round, g.Starter = 2, 1
 			for i := range g.Players {
 				g.Players[i].Points, g.Players[i].Score = []int{50}, 50
@@ -68,8 +68,8 @@ func TestGame_Validate_FindsDamage(t *testing.T) {
 		}},
 		{Turn, "is to move, not", func(g *Game) { g.ToMove = next(g.ToMove) }},
 		{Scoring, "is to move, not", func(g *Game) { g.ToMove = 0 }},
-		{Turn, "are asked", func(g *Game) { g.Asking = []int{0} }},
-		{Preparation, "asked before the deal", func(g *Game) { g.Asking = []int{0} }},
+		{Turn, "are offered a redeal", func(g *Game) { g.Asking = []int{0} }},
+		{Preparation, "offered before the deal", func(g *Game) { g.Asking = []int{0} }},
 	} {
 		g := New()
 		finish(t, &g, seed(4), c.phase)

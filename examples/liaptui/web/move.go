@@ -29,7 +29,7 @@ func (h *handler) post(do func(ctx context.Context, me string, q *request) error
 	return func(w http.ResponseWriter, r *http.Request) {
 		var q request
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&q); err != nil {
-			http.Error(w, "That is no move: "+err.Error(), http.StatusBadRequest)
+			http.Error(w, "That is not a valid move: "+err.Error(), http.StatusBadRequest)
 			return
 		}
 		if err := do(r.Context(), keyOf(w, r), &q); err != nil {
@@ -119,7 +119,7 @@ func (h *handler) move(ctx context.Context, me string, q *request, event func(se
 	}
 	_, err = h.games.Update(ctx, q.ID, func(m *savepoint.Machine[game.Game]) error {
 		if stepOf(m.State()) != q.Step {
-			return refused("The table has changed meanwhile. Look again.")
+			return refused("The table has changed in the meantime. Check it and try again.")
 		}
 		return m.Append(stored.Event(event(table.You)))
 	}, savepoint.By(table.Seats[table.You].Name), savepoint.MustExist(), savepoint.Key(hash(me+q.Step+q.Nonce)))

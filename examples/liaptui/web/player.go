@@ -52,7 +52,7 @@ func checkName(name string) (string, error) {
 	case !strings.ContainsFunc(name, func(r rune) bool { return unicode.IsPrint(r) && r != ' ' }):
 		return "", refused("Type a name first.")
 	case len(name) > game.MaxName || strings.ContainsFunc(name, unicode.IsControl):
-		return "", refused("Take a shorter name, of letters.")
+		return "", refused("Choose a shorter name, without special characters.")
 	}
 	return name, nil
 }

@@ -8,7 +8,7 @@ import (
 // crossOrigin rejects a request from another site. Over plain HTTP the page's own requests look the
 // same if a proxy replaces their Host header, so the message includes the fix.
 func crossOrigin(w http.ResponseWriter, r *http.Request) {
-	http.Error(w, fmt.Sprintf("Pages of other sites cannot play: the request comes from %.100q, but its Host header is %.100q. "+
+	http.Error(w, fmt.Sprintf("Cross-site requests are not allowed: the request comes from %.100q, but its Host header is %.100q. "+
 		"If this server is behind a proxy, make the proxy forward the Host header with its port. For nginx: proxy_set_header Host $http_host;",
 		r.Header.Get("Origin"), r.Host), http.StatusForbidden)
 }

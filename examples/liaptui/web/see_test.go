@@ -71,7 +71,7 @@ func TestFail_Validate(t *testing.T) {
 	require.ErrorIs(t, why, game.ErrInvalid)
 	w := httptest.NewRecorder()
 	new(handler).fail(w, httptest.NewRequest(http.MethodPost, "/play", nil), "t", &savepoint.RefusedError{Why: why})
-	assert.Equal(t, "That did not work. The server's log says why.\n", w.Body.String())
+	assert.Equal(t, "That did not work. See the server's log for the reason.\n", w.Body.String())
 }
 
 // restarted returns a database whose server made its last move at down, and started again at up.

@@ -66,7 +66,7 @@ func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
 	mux.HandleFunc("POST /redeal", h.post(h.redeal))
 	mux.HandleFunc("POST /declare", h.post(h.declare))
 	mux.HandleFunc("POST /play", h.post(h.play))
-	protection := http.NewCrossOriginProtection() // Pages of other sites cannot play.
+	protection := http.NewCrossOriginProtection() // Cross-site requests are not allowed.
 	protection.SetDenyHandler(http.HandlerFunc(crossOrigin))
 	own := protection.Handler(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -102,7 +102,7 @@ func (h *handler) fail(w http.ResponseWriter, r *http.Request, table string, err
 		http.Error(w, "The server is about to stop.", http.StatusServiceUnavailable)
 	default:
 		log.Print("liaptui: ", err)
-		http.Error(w, "That did not work. The server's log says why.", http.StatusInternalServerError)
+		http.Error(w, "That did not work. See the server's log for the reason.", http.StatusInternalServerError)
 	}
 }
 

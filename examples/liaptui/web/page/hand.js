@@ -75,7 +75,7 @@ function plan(t, pieces) {
 	}
 	if (!pieces.length) return ['Choose a set', false];
 	const set = t.Sets.find(s => String([...s.Pieces].sort()) === String([...pieces].sort()));
-	return set ? ['Play ' + setName(set.Set), true] : ['That is no set', false];
+	return set ? ['Play ' + setName(set.Set), true] : ['That is not a set', false];
 }
 
 async function move(what, how) {

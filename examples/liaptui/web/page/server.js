@@ -12,7 +12,7 @@ export const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostnam
 function away(is) {
 	if (notice.hidden === !is) return;
 	notice.hidden = !is;
-	put(notice, is && 'The server is away. Trying again …');
+	put(notice, is && 'The server is unreachable. Retrying …');
 	document.body.classList.toggle('away', is);
 }
 
