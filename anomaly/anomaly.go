@@ -42,7 +42,7 @@ func (o *Options) validate() error {
 	if o.Interval >= 0 && o.Window >= 0 && o.Window <= maxWindow && o.Machines >= 0 {
 		return nil
 	}
-	return fmt.Errorf("anomaly: Options.Interval is %v, Window %d, Machines %d: none may be below zero, and the window is %d at most", o.Interval, o.Window, o.Machines, maxWindow)
+	return fmt.Errorf("anomaly: Options.Interval is %v, Window %d, Machines %d: none may be negative, and Window may be at most %d", o.Interval, o.Window, o.Machines, maxWindow)
 }
 
 func (o Options) withDefaults() Options {

@@ -47,7 +47,7 @@ type Transition struct {
 // Check rejects the transition if From is set and the machine is in a different phase.
 func (t Transition) Check(d *savepoint.Doc, _ savepoint.Meta) error {
 	if have := phase(d); t.From != "" && t.From != have {
-		return conceal.Error{Err: fmt.Errorf("transition %q is from phase %q, the machine is in %q", t.Action, t.From, have)}
+		return conceal.Error{Err: fmt.Errorf("transition %q starts from phase %q, but the machine is in phase %q", t.Action, t.From, have)}
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func TestKind_NormalisesAndMerges(t *testing.T) {
 			assert.Equal(t, savepoint.Doc{"phase": "turn", "i": int64(1), "u": int64(2), "f": 0.5, "s": "x", "b": true, "at": at,
 				"hands": map[int64]any{1: []any{"7H"}, 2: nil}, "deep": map[string]any{"a": int64(1), "b": int64(3)}}, st.Value)
 			_, err = s.Append(ctx, "r", document.Transition{Action: "deal", From: "waiting", To: "turn"})
-			require.ErrorContains(t, err, `from phase "waiting", the machine is in "turn"`)
+			require.ErrorContains(t, err, `from phase "waiting", but the machine is in phase "turn"`)
 			var no *savepoint.RefusedError
 			require.ErrorAs(t, err, &no)
 			assert.EqualError(t, no.Why, "that is not possible now", "a view may hide the phase")

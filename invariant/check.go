@@ -99,9 +99,9 @@ func (c *checker) lacking(t *term, object map[string]any) string {
 }
 
 func (c *checker) advice() string {
-	text := ": after a change of the kind, edit the rules or learn them again"
+	text := ": if the kind has changed, edit the rules or learn them again"
 	if c.version != "" {
-		text += " (they are of version " + c.version + ")"
+		text += " (they are for version " + c.version + ")"
 	}
 	return text
 }
@@ -186,7 +186,7 @@ func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 		return nil, err
 	}
 	if c.kind != k.Name {
-		return nil, fmt.Errorf("invariant: the rules are of kind %q, not of %q", c.kind, k.Name)
+		return nil, fmt.Errorf("invariant: the rules are for kind %q, not %q", c.kind, k.Name)
 	}
 	var fresh S
 	if k.New != nil {
@@ -231,7 +231,7 @@ func (c *checker) fits(first map[string]any, isStruct bool, v savepoint.Version)
 	f := new(frame).set(c.terms, first, cell{})
 	for _, t := range c.required {
 		if object := f.column(t).lacks; object != nil && isStruct {
-			errs = append(errs, fmt.Errorf(`invariant: the rules name %s, not as "optional", but %s`, t, c.lacking(t, object)))
+			errs = append(errs, fmt.Errorf(`invariant: the rules use %s and do not list it as "optional", but %s`, t, c.lacking(t, object)))
 		}
 	}
 	if v == (savepoint.Version{}) {

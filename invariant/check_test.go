@@ -88,7 +88,7 @@ func TestParse_Mangled(t *testing.T) {
 func TestParse_Refuses(t *testing.T) {
 	rule := func(s string) string { return string(must(json.Marshal(written("k", "`a` is 1", s)))) }
 	for file, want := range map[string]string{
-		"":                            "not a file of rules",
+		"":                            "not a rules file",
 		"null":                        `no "kind"`,
 		"{\n\"kind\": 3}":             "line 2",
 		"{\"kind\": \"k\"}\n\n{}":     "line 3",
@@ -149,7 +149,7 @@ func TestCheck_OtherVersion(t *testing.T) {
 	_, err = invariant.Validator(rules, tableKind())
 	assert.ErrorContains(t, err, "the kind has version 1.0.0")
 	_, err = invariant.Validator(written("chess"), tableKind())
-	assert.ErrorContains(t, err, `of kind "chess"`)
+	assert.ErrorContains(t, err, `for kind "chess"`)
 }
 
 // A missing scale is reported as a missing field, not as a wrong sum.

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-var errNoTypes = fmt.Errorf("%w: not every state is stored: register the kind, whose functions rebuild them", savepoint.ErrUnsupported)
+var errNoTypes = fmt.Errorf("%w: not every state is stored: register the kind, so that they can be rebuilt", savepoint.ErrUnsupported)
 
 // state is a state in the history of a machine.
 type state struct {

@@ -116,7 +116,7 @@ func (l *learner) notef(format string, args ...any) {
 }
 
 func (l *learner) tooFew(ctx context.Context, n int) error {
-	err := fmt.Errorf("%w: %d, and it takes %d to tell rules from chance; some hundreds are better", ErrTooFew, n, minMachines)
+	err := fmt.Errorf("%w: found %d, but at least %d are needed to tell rules from coincidences; several hundred are better", ErrTooFew, n, minMachines)
 	if len(l.unread) > 0 {
 		return fmt.Errorf("%w; %s", err, l.whyUnread(ctx))
 	}
@@ -151,7 +151,7 @@ func (l *learner) list(ctx context.Context, o savepoint.ListOptions) error {
 	if draw(); n < minMachines {
 		return l.tooFew(ctx, n)
 	} else if n > maxMachines {
-		l.notef("%d of %d machines were drawn by lot", maxMachines, n)
+		l.notef("%d of %d machines were sampled at random", maxMachines, n)
 	}
 	l.half = (len(l.machines) + 1) / 2
 	return nil
@@ -217,7 +217,7 @@ func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
 	}
 	s := discover(states, drawn.actors)
 	if l.terms = s.terms; len(s.leftOut) > 0 {
-		l.notef("the states have more than %d paths: %d are left out, such as %.80q", maxPaths, len(s.leftOut), s.leftOut[0])
+		l.notef("the states have more than %d paths: %d are omitted, such as %.80q", maxPaths, len(s.leftOut), s.leftOut[0])
 	}
 	p := propose(s, states)
 	if p.full {

@@ -32,7 +32,7 @@ func TestLearn_Refuses(t *testing.T) {
 	bets(t, tables, 3)
 	_, err := invariant.Learn(t.Context(), db, "table", all)
 	assert.ErrorIs(t, err, invariant.ErrTooFew)
-	assert.ErrorContains(t, err, "too few machines: 3, and it takes 10")
+	assert.ErrorContains(t, err, "too few machines: found 3, but at least 10")
 	_, err = invariant.Learn(t.Context(), db, "tabel", all)
 	assert.ErrorContains(t, err, `no kind "tabel", only ["table"]`)
 
@@ -167,7 +167,7 @@ func TestLearn_ManyFields(t *testing.T) {
 		}
 		must(docs.Save(t.Context(), fmt.Sprint(id), doc))
 	}
-	assert.Equal(t, []string{`the states have more than 400 paths: 10 are left out, such as "f400"`}, learn(t, db, "doc").Notes)
+	assert.Equal(t, []string{`the states have more than 400 paths: 10 are omitted, such as "f400"`}, learn(t, db, "doc").Notes)
 }
 
 // anyValue has the shape that the seed says, and values from r.

@@ -48,7 +48,7 @@ const maxFile = 4 << 20
 // Parse parses a rules file of at most 4 MiB. Unknown keys and invalid sentences are errors.
 func Parse(file []byte) (*Rules, error) {
 	if len(file) > maxFile {
-		return nil, fmt.Errorf("invariant: a file of rules has %d MiB at most", maxFile>>20)
+		return nil, fmt.Errorf("invariant: a rules file may be at most %d MiB", maxFile>>20)
 	}
 	file, err := textfile.UTF8(file)
 	if err == nil {
@@ -64,7 +64,7 @@ func Parse(file []byte) (*Rules, error) {
 		err = dec.Decode(r)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("invariant: %snot a file of rules: %w", lineOf(file, err), err)
+		return nil, fmt.Errorf("invariant: %snot a rules file: %w", lineOf(file, err), err)
 	}
 	if _, err := r.compile(); err != nil {
 		return nil, err

@@ -114,11 +114,11 @@ func (w *Watcher) forget(id string) {
 // the latest 1,000 states of each of up to 10,000 machines, and skips the rest.
 func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
 	if w.running.Swap(true) {
-		return errors.New("invariant: the watcher runs already")
+		return errors.New("invariant: the watcher is already running")
 	}
 	defer w.running.Store(false)
 	if _, err := kindInfo(ctx, db, w.rules.kind); errors.Is(err, savepoint.ErrNotFound) {
-		w.log.Error("invariants are not watched", "error", err) // callers often ignore a goroutine's result
+		w.log.Error("cannot watch invariants", "error", err) // callers often ignore a goroutine's result
 		return fmt.Errorf("invariant: watch: %w", err)
 	}
 	p := pacer{since: time.Now()}
@@ -133,7 +133,7 @@ func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
 		} else if err := w.compare(ctx, db, id, r, &p); errors.Is(err, savepoint.ErrClosed) {
 			return err
 		} else if err != nil && ctx.Err() == nil && !errors.Is(err, savepoint.ErrNotFound) {
-			w.log.Warn("states were not compared with their invariants", "kind", w.rules.kind, "id", id, "error", err)
+			w.log.Warn("some states were not checked against the invariants", "kind", w.rules.kind, "id", id, "error", err)
 		}
 	}
 	return context.Cause(ctx)
@@ -253,9 +253,9 @@ func (w *Watcher) health() []report.HealthReason {
 	if len(ids) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("%s %q at %d breaks the rule that %s: recover it to a point before, or correct the rule", last.Kind, last.ID, last.Seq, last.Rule)
+	text := fmt.Sprintf("%s %q at %d breaks the rule that %s: recover it to an earlier point, or correct the rule", last.Kind, last.ID, last.Seq, last.Rule)
 	if len(ids) > 1 {
-		text += fmt.Sprintf("; the log has all %d machines that break rules", len(ids))
+		text += fmt.Sprintf("; the log lists all %d machines that break rules", len(ids))
 	}
 	return []report.HealthReason{{Status: report.Degraded, What: "invariant", Text: text}}
 }

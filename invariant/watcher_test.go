@@ -34,7 +34,7 @@ func TestWatcher(t *testing.T) {
 		play(t, tables, "a", Bet{5})
 		settle()
 		assert.Equal(t, report.Good, db.Health().Status)
-		assert.ErrorContains(t, w.Run(t.Context(), db), "runs already")
+		assert.ErrorContains(t, w.Run(t.Context(), db), "already running")
 
 		play(t, tables, "a", Bet{-1}, Bet{500}, Bet{1})
 		settle()

@@ -138,11 +138,11 @@ func (k Kind[T]) compile() (*gameType[T], error) {
 		if like := g.codec.FieldLike(name); like != "" {
 			problems = append(problems, fmt.Sprintf("Skip lists %q: write %q", name, like))
 		} else {
-			problems = append(problems, fmt.Sprintf(`Skip lists %q, which is not a field that the game leads to: write it as "Type.field", or move it to Without if the field was removed`, name))
+			problems = append(problems, fmt.Sprintf(`Skip lists %q, which is not a field reachable from the game: write it as "Type.field", or move it to Without if the field was removed`, name))
 		}
 	}
 	if k.Phase == nil && (k.Legal != nil || len(k.Final) > 0) {
-		problems = append(problems, "Legal or Final lists phases, and Phase is nil: set it")
+		problems = append(problems, "Legal or Final lists phases, but Phase is nil: set it")
 	}
 	if len(problems) > 0 {
 		slices.Sort(problems)
@@ -227,7 +227,7 @@ func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte) erro
 	}
 	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
 	if from != to && !slices.Contains(g.Legal[from], to) {
-		return conceal.Error{Err: fmt.Errorf("%w: the save leads from phase %q to %q, which Legal does not list", savepoint.ErrIllegal, from, to)}
+		return conceal.Error{Err: fmt.Errorf("%w: the save changes the phase from %q to %q, which Legal does not allow", savepoint.ErrIllegal, from, to)}
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestLegal_Why(t *testing.T) {
 	save(t, s, "m", m)
 	m.phase = "over"
 	_, err := s.Save(t.Context(), "m", m)
-	require.ErrorContains(t, err, `from phase "lobby" to "over"`)
+	require.ErrorContains(t, err, `the phase from "lobby" to "over"`)
 	var no *savepoint.RefusedError
 	require.ErrorAs(t, err, &no)
 	assert.EqualError(t, no.Why, "that is not possible now")

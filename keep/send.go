@@ -49,7 +49,7 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 	defer o.mu.Unlock()
 	if len(o.waiting) >= maxWaiting {
 		if o.overflow++; o.overflow == 1 {
-			s.logError("too many messages wait for a save, so further ones are discarded", id, nil)
+			s.logError("too many messages are waiting for a save, so further ones are discarded", id, nil)
 		}
 		return
 	}
@@ -217,7 +217,7 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 			s.logError("a game cannot be saved, so its messages are discarded: restart the server", id, err)
 			t.outbox.discard()
 		default:
-			s.logError("a game cannot be saved, so its messages wait", id, err)
+			s.logError("a game cannot be saved, so its messages are delayed", id, err)
 			select {
 			case <-time.After(pause):
 				pause = min(2*pause, lastRetry)

@@ -147,7 +147,7 @@ func TestSend_AfterAFailedSave(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []int{1, 2}, s.seen(lock))
 		require.NoError(t, s.store.Machines().DB().Close()) // It waits for the log.
-		assert.Contains(t, s.log.String(), "its messages wait")
+		assert.Contains(t, s.log.String(), "its messages are delayed")
 		assert.Contains(t, s.log.String(), "its messages are discarded: restart the server")
 	})
 }

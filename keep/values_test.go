@@ -241,7 +241,7 @@ func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
 	}
 	db := open(t, savepoint.Memory, nil)
 	assert.Equal(t, []string{
-		`Skip lists "game.tokn", which is not a field that the game leads to: write it as "Type.field", or move it to Without if the field was removed`,
+		`Skip lists "game.tokn", which is not a field reachable from the game: write it as "Type.field", or move it to Without if the field was removed`,
 		`game.byConn is a map with a connection as its key, so its values cannot be restored: list "game.byConn" in Kind.Skip and refill it in Kind.Attach, or use a different key`,
 		`game.err has the interface type error, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list "game.err" in Kind.Skip`,
 		`game.out is a tabwriter.Writer, whose unexported fields belong to another module; if they are plain data, list "text/tabwriter" in Kind.Packages; to omit the field, list "game.out" in Kind.Skip`,

@@ -107,7 +107,7 @@ func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error 
 }
 
 func (r *run) call(ctx context.Context, records []savepoint.AnyRecord) (err error) {
-	defer guard("the function of project.Run", &err)
+	defer guard("the handler of project.Run", &err)
 	return r.fn(ctx, records)
 }
 

@@ -71,7 +71,7 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 		return fmt.Errorf("play: %w", err)
 	}
 	if m := db.Stats().Mutations; m.Count > 0 {
-		return fmt.Errorf("%s changed a state that it may only read: only Apply may", m.Function)
+		return fmt.Errorf("%s changed a state that it may only read: only Apply may change it", m.Function)
 	}
 	missing := maps.Clone(k.Events)
 	for rec, err := range s.Events(ctx, id, savepoint.EventRange{}) {
@@ -101,7 +101,7 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 			return errors.New(rep.String())
 		}
 		if !rep.OK() {
-			return fmt.Errorf("a replay results in another state than the stored one: %s", rep.Divergences[0])
+			return fmt.Errorf("the replayed state differs from the stored one: %s", rep.Divergences[0])
 		}
 	}
 	return nil
@@ -141,7 +141,7 @@ func askTimer[S any](ctx context.Context, s *savepoint.Store[S], timer func(*sav
 	timer(&st)
 	after, err := codec.Normalize(st.Value)
 	if err == nil && !codec.Equal(before, after) && !codec.SameValues(kept.Value, st.Value) {
-		err = errors.New("Kind.Timer changed a state that it may only read: only Apply may")
+		err = errors.New("Kind.Timer changed a state that it may only read: only Apply may change it")
 	}
 	return err
 }
@@ -169,7 +169,7 @@ func roundTrip(ev any) error {
 		return err
 	}
 	if !codec.Equal(was, is) && !codec.SameValues(reflect.Indirect(reflect.ValueOf(ev)).Interface(), reflect.ValueOf(again).Elem().Interface()) {
-		return fmt.Errorf("it differs after encoding and decoding it: %v", codec.Diff(was, is, 5))
+		return fmt.Errorf("it differs after an encoding round trip: %v", codec.Diff(was, is, 5))
 	}
 	return nil
 }

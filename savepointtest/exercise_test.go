@@ -94,11 +94,11 @@ func TestExercise(t *testing.T) {
 		want string
 	}{
 		{"good", acts("seats", "", "", "", ""), ""},
-		{"a clock", acts("", "clock", "", ""), "results in another state"},
-		{"chance", acts("", "random"), "results in another state"},
-		{"the order of a map", acts(append([]string{"seats"}, slices.Repeat([]string{"order"}, 20)...)...), "results in another state"},
+		{"a clock", acts("", "clock", "", ""), "replayed state differs"},
+		{"chance", acts("", "random"), "replayed state differs"},
+		{"the order of a map", acts(append([]string{"seats"}, slices.Repeat([]string{"order"}, 20)...)...), "replayed state differs"},
 		{"a Check that changes", acts("", "check"), "Check of event act changed a state"},
-		{"a pointer kept from View", keep, "results in another state"},
+		{"a pointer kept from View", keep, "replayed state differs"},
 		{"an error", func(context.Context, *savepoint.Store[board], string) error { return errors.New("lost") }, "play: lost"},
 		{"nothing played", acts(), "not found"},
 	} {
@@ -125,7 +125,7 @@ func TestExercise(t *testing.T) {
 			_, err := s.Append(ctx, id, half{1})
 			return errors.Join(err, acts("")(ctx, s, id))
 		})
-	}), "differs after encoding")
+	}), "differs after an encoding round trip")
 }
 
 func TestReplay(t *testing.T) {

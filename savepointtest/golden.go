@@ -63,7 +63,7 @@ func Golden[S any](t testing.TB, k savepoint.Kind[S], samples ...savepoint.Event
 		}
 	}
 	if !slices.Contains(files, name) {
-		t.Errorf("savepointtest: golden %q: there is no %s: run the test with %s=1 and keep the file", k.Name, name, UpdateVariable)
+		t.Errorf("savepointtest: golden %q: %s does not exist: run the test with %s=1 and commit the file", k.Name, name, UpdateVariable)
 	}
 	for _, file := range files {
 		old, err := readGolden(file)
@@ -73,7 +73,7 @@ func Golden[S any](t testing.TB, k savepoint.Kind[S], samples ...savepoint.Event
 		}
 		lost := survives(k, old)
 		for _, p := range lost {
-			t.Errorf("savepointtest: golden %q: what version %s stored does not survive: %s (%s)", k.Name, old.Version, p, file)
+			t.Errorf("savepointtest: golden %q: data stored by version %s is not preserved: %s (%s)", k.Name, old.Version, p, file)
 		}
 		if file != name || len(lost) > 0 {
 			continue
@@ -169,7 +169,7 @@ func sample[S any](k savepoint.Kind[S], given []savepoint.Event[S]) (*golden, er
 			}
 		}
 		if g.Events[name], err = encoded(v); err != nil {
-			return nil, fmt.Errorf("event %q: %w: give one as a sample", name, err)
+			return nil, fmt.Errorf("event %q: %w: pass a sample of it", name, err)
 		}
 	}
 	return g, nil
@@ -233,7 +233,7 @@ func (g *golden) differs(now *golden) (problems []string) {
 			return
 		}
 		if !codec.Equal(a, b) {
-			problems = append(problems, fmt.Sprintf("%s has another form: %s", what, strings.Join(codec.Diff(a, b, 5), ", ")))
+			problems = append(problems, fmt.Sprintf("%s has a different schema: %s", what, strings.Join(codec.Diff(a, b, 5), ", ")))
 		}
 	}
 	note("the state", g.State, now.State)

@@ -118,11 +118,11 @@ func TestGolden_ChangesThatOldDataCannotSurvive(t *testing.T) {
 		k := handKind()
 		k.Events = events
 		assert.Contains(t, errorsOf(t, golden(k)), what)
-		assert.Contains(t, errorsOf(t, golden(k)), "does not survive")
+		assert.Contains(t, errorsOf(t, golden(k)), "is not preserved")
 		k.Version = savepoint.V(1, 1, 0) // raising the version does not help
-		assert.Contains(t, errorsOf(t, golden(k)), "does not survive")
+		assert.Contains(t, errorsOf(t, golden(k)), "is not preserved")
 		t.Setenv(savepointtest.UpdateVariable, "1") // nor does writing the file of the new version
-		assert.Contains(t, errorsOf(t, golden(k)), "does not survive")
+		assert.Contains(t, errorsOf(t, golden(k)), "is not preserved")
 	}
 }
 
@@ -153,16 +153,16 @@ func TestGolden_States(t *testing.T) {
 		delete(d, "Rounds")
 		return d, nil
 	}}}
-	assert.Contains(t, errorsOf(t, golden(now)), "there is no")
+	assert.Contains(t, errorsOf(t, golden(now)), "does not exist")
 	t.Setenv(savepointtest.UpdateVariable, "1")
 	assert.Empty(t, errorsOf(t, golden(now)))
 	t.Setenv(savepointtest.UpdateVariable, "")
 	assert.Empty(t, errorsOf(t, golden(now)))
 	now.Migrations[0].Up = func(savepoint.Doc) (savepoint.Doc, error) { panic("oh") }
-	assert.Contains(t, errorsOf(t, golden(now)), "version 1.0.0 stored does not survive")
+	assert.Contains(t, errorsOf(t, golden(now)), "version 1.0.0 is not preserved")
 	now.Migrations = nil
-	assert.Contains(t, errorsOf(t, golden(now)), "does not survive")
-	assert.Contains(t, errorsOf(t, golden(old)), "version 2.0.0 stored does not survive", "the file is newer")
+	assert.Contains(t, errorsOf(t, golden(now)), "is not preserved")
+	assert.Contains(t, errorsOf(t, golden(old)), "version 2.0.0 is not preserved", "the file is newer")
 }
 
 func TestGolden_ChangesThatSurvive(t *testing.T) {
@@ -170,9 +170,9 @@ func TestGolden_ChangesThatSurvive(t *testing.T) {
 	k := handKind()
 	k.Events["dealt"] = dealt4{}
 	text := errorsOf(t, golden(k))
-	assert.Contains(t, text, `event "dealt" has another form: Round`)
+	assert.Contains(t, text, `event "dealt" has a different schema: Round`)
 	assert.Contains(t, text, "raise Kind.Version above 1.0.0")
-	assert.NotContains(t, text, "does not survive")
+	assert.NotContains(t, text, "is not preserved")
 	k = handKind()
 	k.Events["passed"] = played2{}
 	assert.Contains(t, errorsOf(t, golden(k)), `event "passed" is new`)
@@ -203,6 +203,6 @@ func TestGolden_Samples(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv(savepointtest.UpdateVariable, "1")
 	k := savepoint.Kind[score]{Name: "picky", Events: savepoint.Events[score]{"chosen": chosen{}}}
-	assert.Contains(t, errorsOf(t, golden(k)), "give one as a sample")
+	assert.Contains(t, errorsOf(t, golden(k)), "pass a sample of it")
 	assert.Empty(t, errorsOf(t, golden[score](k, chosen{picky{"hearts"}})))
 }
