@@ -24,7 +24,7 @@ import (
 // mirrors sends the latest snapshot of each machine to Options.Mirrors. It is nil if the database
 // has no mirrors, and the methods that the database then calls do nothing on a nil receiver.
 type mirrors struct {
-	all     []*mirrorqueue.Outbox
+	all     []*mirrorqueue.Queue
 	claim   *ownership.Claim
 	seal    func(machine string, snapshot []byte) []byte // encrypts a snapshot as it is passed to the engine
 	rebuilt atomic.Int64                                 // machines that could only be rebuilt from a mirror
@@ -82,7 +82,7 @@ func (x *mirrors) sources() (all []source) {
 
 // mirrorSource makes a mirror a source for rebuilds.
 type mirrorSource struct {
-	*mirrorqueue.Outbox
+	*mirrorqueue.Queue
 	of *mirrors
 }
 
@@ -196,7 +196,7 @@ func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
 // stillOwed returns the keys of the purged machines that a mirror may still have. x.mu is held.
 func (x *mirrors) stillOwed() []string {
 	return slices.DeleteFunc(slices.Clone(x.owed), func(key string) bool {
-		return !slices.ContainsFunc(x.all, func(o *mirrorqueue.Outbox) bool { return o.Has(x.name(key)) })
+		return !slices.ContainsFunc(x.all, func(o *mirrorqueue.Queue) bool { return o.Has(x.name(key)) })
 	})
 }
 

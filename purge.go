@@ -207,7 +207,7 @@ func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory
 // mirrored is a snapshot that a mirror holds under a name from before the database got its current
 // tag.
 type mirrored struct {
-	in       *mirrorqueue.Outbox
+	in       *mirrorqueue.Queue
 	name     string
 	snapshot record.Snapshot // zero if it cannot be read
 }

@@ -25,7 +25,7 @@ import (
 
 const (
 	mostActionBytes  = 16 << 10
-	mostReasonBytes  = 1000
+	maxReasonBytes   = 1000
 	shownDifferences = 10
 	snapshotTag      = "inspect" // protects a snapshot, and so its reason, from pruning
 )
@@ -90,8 +90,8 @@ func (h *handler) action(w http.ResponseWriter, r *http.Request) error {
 		return wrongf("unknown action %.30q: use one of %s", a.Action, strings.Join(slices.Sorted(maps.Keys(actions)), ", "))
 	case !a.DryRun && strings.TrimSpace(a.Reason) == "":
 		return wrongf("the reason is missing: give one, so that the history explains the action")
-	case len(a.Reason) > mostReasonBytes:
-		return wrongf("the reason is %d bytes long: use at most %d", len(a.Reason), mostReasonBytes)
+	case len(a.Reason) > maxReasonBytes:
+		return wrongf("the reason is %d bytes long: use at most %d", len(a.Reason), maxReasonBytes)
 	case !what.at && a.At != 0:
 		return wrongf("%s applies to the latest state: omit the parameter at", a.Action)
 	}

@@ -41,7 +41,7 @@ type Options struct {
 // page is open. Handler panics if Options.Views contains two views of one kind, or two pictures of
 // one type.
 func Handler(db *savepoint.DB, opts Options) http.Handler {
-	h := &handler{db: db, admit: guardOf(opts.Allow), actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, mostStreams)}
+	h := &handler{db: db, admit: guardOf(opts.Allow), actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, maxStreams)}
 	// All views are names in one directory, so neither the handler nor a proxy in front of it needs
 	// to know where it is mounted.
 	h.views = map[string]address{
@@ -73,7 +73,7 @@ type handler struct {
 	views    map[string]address
 	streams  chan struct{} // a semaphore that limits open streams
 	phases   phaseOrders
-	newest   newestHeads
+	newest   latestHeads
 }
 
 // An address is one endpoint of the inspector.

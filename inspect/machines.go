@@ -142,8 +142,8 @@ func (s *search) run() (next string, err error) {
 	return s.fromHeads(heads), err
 }
 
-// newestHeads caches the heads of all machines, most recently written first.
-type newestHeads struct {
+// latestHeads caches the heads of all machines, most recently written first.
+type latestHeads struct {
 	mu  sync.Mutex
 	all []listed
 }
@@ -155,7 +155,7 @@ type listed struct {
 }
 
 // heads returns all heads, or nil if there are too many. The result is at most a second old.
-func (n *newestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, error) {
+func (n *latestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.all != nil {
@@ -187,7 +187,7 @@ func (n *newestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, er
 	return all, nil
 }
 
-func (n *newestHeads) forget() {
+func (n *latestHeads) forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.all = nil

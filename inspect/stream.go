@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/sse"
 )
 
-// mostStreams limits the number of open streams.
-const mostStreams = 256
+// maxStreams limits the number of open streams.
+const maxStreams = 256
 
 var errStreams = errors.New("too many inspector pages are open")
 

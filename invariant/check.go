@@ -130,7 +130,7 @@ func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOpt
 				return
 			}
 		}
-		if now := newestVersion(info); c.version != "" && c.version != now && len(run.unseen) > 0 {
+		if now := latestVersion(info); c.version != "" && c.version != now && len(run.unseen) > 0 {
 			yield(Violation{}, fmt.Errorf("invariant: no state of version %s has %s%s", now, list(run.unseen, "or", (*term).String), c.advice()))
 		}
 	}

@@ -150,7 +150,7 @@ func kindInfo(ctx context.Context, db *savepoint.DB, kind string) (savepoint.Kin
 	return savepoint.KindInfo{}, fmt.Errorf("%w: there is no kind %.60q, only %q", savepoint.ErrNotFound, kind, names)
 }
 
-func newestVersion(k savepoint.KindInfo) string {
+func latestVersion(k savepoint.KindInfo) string {
 	var newest savepoint.Version
 	for v, machines := range k.Versions {
 		if machines > 0 && v.Compare(newest) > 0 {

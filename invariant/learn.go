@@ -74,7 +74,7 @@ func (l *learner) run(ctx context.Context, o savepoint.ListOptions) error {
 	if err != nil {
 		return err
 	}
-	l.rules.Version = newestVersion(info)
+	l.rules.Version = latestVersion(info)
 	if err := l.list(ctx, o); err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	spansAtOnce = 64
-	spanWindow  = 4096 // positions; etcd counts every key in a range, however few it returns
+	spanBatch  = 64
+	spanWindow = 4096 // positions; etcd counts every key in a range, however few it returns
 )
 
 // Inherit adopts the history of another store, so that the positions of the records copied from it
@@ -118,7 +118,7 @@ func (s *store) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 func (s *store) spansAfter(ctx context.Context, after uint64) (spans []*span, upTo uint64, more bool, err error) {
 	for width := uint64(spanWindow); ; width *= 16 {
 		to := min(after+width, engine.MaxSeq)
-		r, err := s.read(ctx, s.between(of(spanKey, after+1), of(spanKey, to+1), clientv3.WithLimit(spansAtOnce)), clientv3.OpGet(s.at(stateKey)))
+		r, err := s.read(ctx, s.between(of(spanKey, after+1), of(spanKey, to+1), clientv3.WithLimit(spanBatch)), clientv3.OpGet(s.at(stateKey)))
 		if err != nil {
 			return nil, 0, false, err
 		}
@@ -127,7 +127,7 @@ func (s *store) spansAfter(ctx context.Context, after uint64) (spans []*span, up
 		}
 		spans = decodeSpans(r.Responses[0])
 		switch n := len(spans); {
-		case n < spansAtOnce && upTo <= to:
+		case n < spanBatch && upTo <= to:
 			return spans, upTo, false, nil
 		case n > 0:
 			return spans, spans[n-1].last, true, nil
@@ -384,7 +384,7 @@ type window struct{ low, high, width uint64 }
 // range that it has read.
 func (s *store) spansBelow(ctx context.Context, w *window) ([]*span, error) {
 	for w.high > w.low {
-		w.width = max(w.width, spansAtOnce)
+		w.width = max(w.width, spanBatch)
 		from := w.low
 		if w.high-w.low > w.width {
 			from = w.high - w.width
@@ -405,9 +405,9 @@ func (s *store) spansBelow(ctx context.Context, w *window) ([]*span, error) {
 		case n == 0:
 			w.width *= 8
 			continue
-		case n < spansAtOnce/4:
+		case n < spanBatch/4:
 			w.width *= 2
-		case n > spansAtOnce*2:
+		case n > spanBatch*2:
 			w.width /= 2
 		}
 		return spans, nil

@@ -14,7 +14,7 @@ type head struct {
 	snapshots []uint64     // the snapshots' seqs, ascending
 	floor     uint64       // all events up to this seq have been removed
 	changes   uint64       // the number of writes that removed or replaced something
-	mended    bool         // rebuilt by mend, so it has no token and is not counted
+	repaired  bool         // rebuilt by repair, so it has no token and is not counted
 }
 
 func (h *head) encode(machine string) string {

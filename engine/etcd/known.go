@@ -121,7 +121,7 @@ func (s *store) look(ctx context.Context, machines []string) error {
 			if err := s.learn(ctx, some, r.Responses); err != nil {
 				return err
 			}
-			if err := s.mendKnown(ctx, some); err != nil {
+			if err := s.repairKnown(ctx, some); err != nil {
 				return err
 			}
 			missing = missing[len(some):]

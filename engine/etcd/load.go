@@ -40,7 +40,7 @@ func (s *store) Load(ctx context.Context, machine string, want engine.LoadRange,
 	}
 	damage := l.head.Err
 	if damage != nil {
-		if l.head, err = s.mend(within, l.head); err != nil {
+		if l.head, err = s.repair(within, l.head); err != nil {
 			return engine.Head{}, err
 		}
 	}
@@ -117,7 +117,7 @@ func (l *loading) deliver(ctx context.Context, it engine.Item) error {
 	return nil
 }
 
-const snapshotsAtOnce = 8
+const snapshotBatch = 8
 
 // items delivers the requested items. The first events are fetched in the same request as the last
 // snapshots.
@@ -130,7 +130,7 @@ func (l *loading) items(ctx context.Context) error {
 	events := l.want.Events && l.want.After < l.want.To
 	var first *page
 	for len(seqs) > 0 {
-		some := seqs[:min(snapshotsAtOnce, len(seqs))]
+		some := seqs[:min(snapshotBatch, len(seqs))]
 		if seqs = seqs[len(some):]; events && len(seqs) == 0 && !l.want.Newest {
 			first = l.firstPage()
 		}
@@ -357,7 +357,7 @@ func (s *store) Heads(ctx context.Context, machines []string, fn func(machine st
 	return nil
 }
 
-const headsAtOnce = 512
+const headBatch = 512
 
 // Scan implements engine.Engine.
 func (s *store) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
@@ -374,7 +374,7 @@ func (s *store) Scan(ctx context.Context, prefix, after string, limit int, fn fu
 		if from >= to {
 			return nil
 		}
-		most := headsAtOnce
+		most := headBatch
 		if limit > 0 {
 			most = min(most, limit)
 		}

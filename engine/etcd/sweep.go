@@ -123,7 +123,7 @@ func (s *store) useful(runs []run, lost, found map[uint64]bool) (some []run) {
 	for _, r := range slices.Backward(runs) {
 		h, _ := s.known.heads.get(r.machine)
 		switch {
-		case h != nil && (h.Err != nil || h.mended): // The head is unreliable, so keep all of the machine's runs.
+		case h != nil && (h.Err != nil || h.repaired): // The head is unreliable, so keep all of the machine's runs.
 		case h == nil || h.Number != r.number:
 			continue
 		case r.seq <= h.floor:

@@ -118,7 +118,7 @@ func (t *txn) refuse(step *engine.Step) error {
 		var have engine.Head
 		if h := t.head(w.Machine); h != nil {
 			have = h.Head
-			if h.mended {
+			if h.repaired {
 				have.Token = w.Was
 			}
 		}
@@ -181,7 +181,7 @@ func (t *txn) write(w *engine.Write, cut *cut) uint64 {
 		t.changes[w.Machine] = c
 		t.order = append(t.order, w.Machine)
 	}
-	if old != nil && old.mended {
+	if old != nil && old.repaired {
 		t.next.recount = true
 	} else if old != nil {
 		t.count(old.counted, -1)

@@ -10,9 +10,9 @@ import (
 // detects a value that is stored under the wrong key.
 
 var (
-	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errSum     = errors.New("checksum mismatch")
-	errForm    = errors.New("malformed value")
+	castagnoli  = crc32.MakeTable(crc32.Castagnoli)
+	errChecksum = errors.New("checksum mismatch")
+	errForm     = errors.New("malformed value")
 )
 
 // seal returns body with its checksum appended. It may overwrite the spare capacity of body.
@@ -24,7 +24,7 @@ func seal(key string, body []byte) string {
 func unseal(key string, value []byte) ([]byte, error) {
 	n := len(value) - 4
 	if n < 0 || binary.BigEndian.Uint32(value[n:]) != checksum(key, value[:n]) {
-		return nil, errSum
+		return nil, errChecksum
 	}
 	return value[:n:n], nil
 }

@@ -125,7 +125,7 @@ func (w *writer) examine(ctx context.Context, c *pgx.Conn, steps []engine.Step) 
 	}
 	for key, h := range heads {
 		if h.damaged {
-			if h, err = w.mend(ctx, c, key); err != nil {
+			if h, err = w.repair(ctx, c, key); err != nil {
 				return 0, nil, err
 			}
 			heads[key] = h
@@ -134,9 +134,9 @@ func (w *writer) examine(ctx context.Context, c *pgx.Conn, steps []engine.Step) 
 	return given, heads, nil
 }
 
-// mend resets the seq and position of a corrupt head from the machine's stored events and
+// repair resets the seq and position of a corrupt head from the machine's stored events and
 // snapshots, so that a recovery or a purge can replace the head.
-func (w *writer) mend(ctx context.Context, c *pgx.Conn, machine string) (h head, err error) {
+func (w *writer) repair(ctx context.Context, c *pgx.Conn, machine string) (h head, err error) {
 	var seq, pos int64
 	err = c.QueryRow(ctx, w.shard.sql(`UPDATE @.machines m SET
 			seq = GREATEST(1, (SELECT max(seq) FROM @.events WHERE number = m.number), (SELECT max(seq) FROM @.snapshots WHERE number = m.number)),

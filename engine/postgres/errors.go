@@ -30,9 +30,9 @@ const (
 	codeProtocol  = "08P01" // also used by pgbouncer
 )
 
-// away lists the SQLSTATEs, and classes of them, with which a server closes or rejects connections
-// temporarily.
-var away = []string{"08", "57P01", "57P02", "57P03", "57P05"}
+// unreachableCodes lists the SQLSTATEs, and classes of them, with which a server closes or rejects
+// connections temporarily.
+var unreachableCodes = []string{"08", "57P01", "57P02", "57P03", "57P05"}
 
 // codeOf returns the SQLSTATE of a server error, or "" for any other error.
 func codeOf(err error) string {
@@ -72,7 +72,7 @@ func (s *shard) explain(err error) error {
 	case errors.Is(err, engine.ErrUnavailable):
 	case code == codeProtocol:
 		err = fmt.Errorf("%w: %s: %w", engine.ErrUnavailable, s.needs(), err)
-	case slices.ContainsFunc(away, is), isConnect && !is("3D"): // Class 3D is a wrong database name.
+	case slices.ContainsFunc(unreachableCodes, is), isConnect && !is("3D"): // Class 3D is a wrong database name.
 		err = fmt.Errorf("%w: %w", engine.ErrUnavailable, err)
 	}
 	return fmt.Errorf("shard %q: %w", s.name, err)

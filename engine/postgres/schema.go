@@ -22,30 +22,30 @@ BEGIN
 	RAISE EXCEPTION USING ERRCODE = code, MESSAGE = 'savepoint: ' || why;
 END $$;
 
--- Each transaction that writes updates this row first, and so they run one after the other.
+-- Every writing transaction updates this row first, which serializes them.
 CREATE TABLE @.state (
 	one      boolean PRIMARY KEY DEFAULT true CHECK (one),
 	format   integer NOT NULL,
 	pos      bigint NOT NULL DEFAULT 0 CHECK (pos BETWEEN 0 AND 4611686018427387903), -- the last position assigned
 	number   bigint NOT NULL DEFAULT 0,             -- the last machine number assigned
 	writes   bigint NOT NULL DEFAULT 0,             -- transactions that have written
-	listened timestamptz NOT NULL DEFAULT 'epoch',  -- until then somebody wants to be notified
+	listened timestamptz NOT NULL DEFAULT 'epoch',  -- a listener needs notifications until this time
 	owner    uuid,                                  -- the node that may write, NULL = all nodes
-	addr     text NOT NULL DEFAULT '',              -- of the owner, for OwnerOf
-	lease    bigint NOT NULL DEFAULT 0,             -- of the owner, in microseconds
+	addr     text NOT NULL DEFAULT '',              -- the owner's address, for OwnerOf
+	lease    bigint NOT NULL DEFAULT 0,             -- the duration of the owner's lease, in microseconds
 	until    timestamptz NOT NULL DEFAULT 'epoch',  -- end of the lease
-	renewals bigint NOT NULL DEFAULT 0,             -- of the lease, those by writing not counted
+	renewals bigint NOT NULL DEFAULT 0,             -- renewals of the lease, except those made by writing
 	epoch    bigint NOT NULL DEFAULT 0              -- increases with each owner, and with each new connection of an owner
 ) WITH (fillfactor = 10);
 INSERT INTO @.state (format) VALUES (0);
 
--- One row for each engine that is open for writing. It shows whether a transaction whose answer was lost is stored, for
--- an owner after it has lost the shard.
+-- One row for each engine that is open for writing. It shows whether a transaction whose reply was lost has committed,
+-- even to an owner that has since lost the shard.
 CREATE TABLE @.nodes (
 	node       uuid PRIMARY KEY,
-	epoch      bigint NOT NULL DEFAULT 1,   -- number of its newest connection
+	epoch      bigint NOT NULL DEFAULT 1,   -- number of its latest connection
 	writes     bigint NOT NULL DEFAULT 0,   -- its transactions that have written, or state.writes for an owner
-	last_pos   bigint NOT NULL DEFAULT 0,   -- state.pos after the newest one
+	last_pos   bigint NOT NULL DEFAULT 0,   -- state.pos after the latest of them
 	seen       timestamptz NOT NULL DEFAULT now()
 ) WITH (fillfactor = 20);
 
@@ -53,7 +53,7 @@ CREATE TABLE @.eras (
 	n     bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
 	id    bigint NOT NULL,
 	after bigint NOT NULL,
-	place text NOT NULL    -- of the schema: a copy of it has another one
+	place text NOT NULL    -- the schema's location, which differs in a copy
 );
 
 CREATE TABLE @.machines (
@@ -98,7 +98,7 @@ CREATE TABLE @.events (
 );
 CREATE INDEX ON @.events (pos);
 
--- The places of events that were removed, a row for each removal; seq and pos are those of the last one.
+-- The positions of removed events, with one row per removal; seq and pos belong to its last event.
 CREATE TABLE @.trimmed (
 	number    bigint NOT NULL,
 	seq       bigint NOT NULL,

@@ -55,7 +55,7 @@ type receipt struct {
 const (
 	firstWait = 5 * time.Millisecond // between attempts; doubles each time
 	maxWait   = time.Second
-	patience  = 20 * time.Second // timeout of a transaction, plus one second per MiB
+	txTimeout = 20 * time.Second // timeout of a transaction, plus one second per MiB
 )
 
 func newWriter(s *shard, o *Options) *writer {
@@ -158,7 +158,7 @@ func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (r
 		}
 		*sent = false
 	}
-	within, cancel := context.WithTimeout(ctx, patience+time.Duration(size>>20)*time.Second)
+	within, cancel := context.WithTimeout(ctx, txTimeout+time.Duration(size>>20)*time.Second)
 	defer cancel()
 	began := time.Now()
 	r, err := try(within, w.conn)
@@ -195,7 +195,7 @@ func application(node [16]byte) string { return fmt.Sprintf("savepoint %x", node
 // connect replaces the connection. If a transaction was sent without a response, it reports whether
 // that transaction was committed.
 func (w *writer) connect(ctx context.Context, sent bool) (stored bool, r receipt, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, txTimeout)
 	defer cancel()
 	c, err := w.dial(ctx, false)
 	if err != nil {

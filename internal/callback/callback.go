@@ -24,8 +24,8 @@ import (
 // ErrNested is returned by a nested call that would wait for its own callback.
 var ErrNested = errors.New("savepoint: nested call")
 
-// patience is how long a call waits before it checks whether it is nested.
-const patience = 10 * time.Millisecond
+// nestedCheckDelay is how long a call waits before it checks whether it is nested.
+const nestedCheckDelay = 10 * time.Millisecond
 
 // numbers tracks which database numbers are in use.
 var numbers struct {
@@ -136,10 +136,10 @@ func (m *Marks) Check() error { return findNested(stack(), m.number, 0) }
 // Await interrupts it and checks the stack. Inside a callback it then returns ErrNested; otherwise
 // it calls wait again.
 func (m *Marks) Await(ctx context.Context, wait func(context.Context) error) error {
-	short, cancel := context.WithTimeoutCause(ctx, patience, errImpatient)
+	short, cancel := context.WithTimeoutCause(ctx, nestedCheckDelay, errCheckNested)
 	err := wait(short)
 	cancel()
-	if !errors.Is(err, errImpatient) {
+	if !errors.Is(err, errCheckNested) {
 		return err
 	}
 	if err := m.Check(); err != nil {
@@ -148,7 +148,7 @@ func (m *Marks) Await(ctx context.Context, wait func(context.Context) error) err
 	return wait(ctx)
 }
 
-var errImpatient = errors.New("waited long enough to check for a nested call")
+var errCheckNested = errors.New("waited long enough to check for a nested call")
 
 // stack returns the names of the functions on the stack of the calling goroutine,
 // the innermost first.

@@ -37,7 +37,7 @@ type turn struct {
 	timer *time.Timer
 }
 
-func newTurn() any { return &turn{make(chan struct{}, 1), time.NewTimer(patience)} }
+func newTurn() any { return &turn{make(chan struct{}, 1), time.NewTimer(nestedCheckDelay)} }
 
 // Acquire takes the lock. It fails with:
 //
@@ -88,20 +88,20 @@ func (l *Lock) await(ctx context.Context, t *turn, m *Marks, who *Waiter) error 
 		defer end()
 		ctx = bounded
 	}
-	t.timer.Reset(patience)
+	t.timer.Reset(nestedCheckDelay)
 	defer t.timer.Stop()
-	impatient := t.timer.C
+	checkNested := t.timer.C
 	for {
 		select {
 		case <-t.came:
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-impatient:
+		case <-checkNested:
 			if err := findNested(stack(), m.number, who.own); err != nil {
 				return err
 			}
-			impatient = nil
+			checkNested = nil
 		}
 	}
 }

@@ -46,14 +46,14 @@ var (
 
 // waits synchronizes the waiters of one database that wait while holding locks.
 type waits struct {
-	mu     sync.Mutex
-	newest atomic.Uint64 // number of the youngest waiter
+	mu       sync.Mutex
+	youngest atomic.Uint64 // number of the youngest waiter
 }
 
 // NewWaiter returns a waiter that may hold several locks, for a call that runs one
 // callback and takes the locks in it. It is younger than all others.
 func (m *Marks) NewWaiter() *Waiter {
-	return &Waiter{own: 1, number: m.waits.newest.Add(1), limits: map[*Lock]time.Duration{}}
+	return &Waiter{own: 1, number: m.waits.youngest.Add(1), limits: map[*Lock]time.Duration{}}
 }
 
 // Hold records that w holds l, until Drop is called. w keeps l while it waits for other locks.

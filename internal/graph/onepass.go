@@ -7,8 +7,8 @@ import "slices"
 // all others are taken to be unshared. The pass checks these assumptions as it goes. If one is
 // wrong, or anything fails, it gives up, and Encode starts again with a scan.
 
-// giveUp is the panic that ends the pass.
-type giveUp struct{}
+// abandoned is the panic that ends the pass.
+type abandoned struct{}
 
 // maxMisses is after how many failed passes in a row they are tried only once in so many encodings.
 const maxMisses = 4
@@ -53,7 +53,7 @@ func (e *encoder) occupy(k nodeKey) {
 		end = k.end()
 	}
 	if e.occupied.mark(k.start, end) || k.plan.games != "" && k.len == pointerNode {
-		panic(giveUp{})
+		panic(abandoned{})
 	}
 }
 
@@ -65,7 +65,7 @@ func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, targ
 		}
 	}
 	if depth >= detachDepth || k.isResource() || e.place.local && e.place.field.link { // It needs an ID.
-		panic(giveUp{})
+		panic(abandoned{})
 	}
 	if p.op != opSyncMap { // That one is part of its container.
 		e.occupy(k)
@@ -90,7 +90,7 @@ func (e *encoder) rememberedReference(b []byte, p *plan, a address, n *node, tar
 		n.within.shared = true
 		return e.appendInnerRef(b, n)
 	case n != e.root && n.known == nil:
-		panic(giveUp{})
+		panic(abandoned{})
 	case n.visited || !n.known.detached && !n.known.home.is(e.place):
 		n.shared = true
 		return e.appendRef(b, n.id)
@@ -102,7 +102,7 @@ func (e *encoder) rememberedReference(b []byte, p *plan, a address, n *node, tar
 		return e.appendRef(b, n.id)
 	}
 	if depth >= detachDepth {
-		panic(giveUp{})
+		panic(abandoned{})
 	}
 	home := e.enterNode(n.start)
 	b = e.body(b, n, n.id, depth)

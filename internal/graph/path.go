@@ -47,7 +47,7 @@ func (s step) String() string {
 // fail ends the encoding with an error about the value at a.
 func (e *encoder) fail(a address, err error) {
 	if e.assuming { // Only a scan finds the path.
-		panic(giveUp{})
+		panic(abandoned{})
 	}
 	panic(&Error{e.pathTo(a), err})
 }

@@ -172,7 +172,7 @@ func (e *encoder) appendPointerOrder(b []byte, p *plan, a address, assignIDs boo
 	}
 	if owner.id == 0 && owner != e.root {
 		if e.assuming {
-			panic(giveUp{})
+			panic(abandoned{})
 		}
 		return e.appendOrder(append(b, 2), p.elem, target, false, false)
 	}

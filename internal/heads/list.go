@@ -154,8 +154,8 @@ type place struct {
 	prefix string
 }
 
-// atOnce is the number of pieces that a search reads before it releases the lock.
-const atOnce = 128
+// batchPieces is the number of pieces that a search reads before it releases the lock.
+const batchPieces = 128
 
 // search appends matching IDs to ids until there are n. If it stops early and there may be more, it
 // returns where to resume.
@@ -164,7 +164,7 @@ func (l *list) search(f *filter, ids []string, from place, n int) (_ []string, n
 	if found && from.after {
 		i++
 	}
-	for end := min(at+atOnce, len(l.pieces)); at < end; at, i = at+1, 0 {
+	for end := min(at+batchPieces, len(l.pieces)); at < end; at, i = at+1, 0 {
 		p := &l.pieces[at]
 		if i == 0 && !strings.HasPrefix(p.ids[0], from.prefix) {
 			return ids, from, false

@@ -33,7 +33,7 @@ type Judge struct {
 
 	mu     sync.Mutex
 	last   sample // the baseline: the last sample that is at least minWindow old
-	newest sample
+	latest sample
 	sizes  []size // file sizes over the last day, oldest first
 }
 
@@ -68,7 +68,7 @@ func New(limits report.HealthLimits, now time.Time) *Judge {
 	limits.DiskFree = cmp.Or(limits.DiskFree, 0.05)
 	limits.Queue = cmp.Or(limits.Queue, 0.8)
 	opened := sample{now, &Counts{}}
-	return &Judge{limits: limits, last: opened, newest: opened}
+	return &Judge{limits: limits, last: opened, latest: opened}
 }
 
 // Health evaluates the current counts, comparing them with those from an earlier call.
@@ -99,8 +99,8 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 
 // before records a sample and returns the baseline to compare it with.
 func (j *Judge) before(s sample) sample {
-	if s.at.Sub(j.newest.at) >= minWindow {
-		j.last, j.newest = j.newest, s
+	if s.at.Sub(j.latest.at) >= minWindow {
+		j.last, j.latest = j.latest, s
 	}
 	return j.last
 }
@@ -175,15 +175,15 @@ func (v *verdict) disk() {
 		return
 	}
 	free := float64(v.now.DiskFree) / float64(v.now.DiskBytes)
-	says := fmt.Sprintf("the disk has %d MB free (%.1f%%)", v.now.DiskFree>>20, 100*free)
+	summary := fmt.Sprintf("the disk has %d MB free (%.1f%%)", v.now.DiskFree>>20, 100*free)
 	if v.DiskFull > 0 {
-		says += fmt.Sprintf(" and will be full in %v at the file's current growth rate", v.DiskFull.Round(time.Minute))
+		summary += fmt.Sprintf(" and will be full in %v at the file's current growth rate", v.DiskFull.Round(time.Minute))
 	}
 	switch {
 	case free < v.limits.DiskFree/5:
-		v.add(report.Failing, "disk", "%s: free up space now", says)
+		v.add(report.Failing, "disk", "%s: free up space now", summary)
 	case free < v.limits.DiskFree, v.DiskFull > 0 && v.DiskFull < soon:
-		v.add(report.Degraded, "disk", "%s: free up space, or set a RetentionPolicy", says)
+		v.add(report.Degraded, "disk", "%s: free up space, or set a RetentionPolicy", summary)
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package mirrorqueue delivers values asynchronously to a store that may be slow, fail, block or panic.
-// Callers wait for the store only if they choose to.
+// Package mirrorqueue delivers values asynchronously to a store that may be slow, fail, block or
+// panic. Callers wait for the store only if they choose to.
 package mirrorqueue
 
 import (
@@ -45,10 +45,10 @@ type Counts struct {
 	Err     error // why the store is currently failing, or nil
 }
 
-// Outbox queues puts and removals for one store. A goroutine, which runs only while there is work,
+// Queue queues puts and removals for one store. A goroutine, which runs only while there is work,
 // delivers them one at a time. A new value replaces a queued value of the same name, so the store
-// may never see the older one. An Outbox is safe for concurrent use.
-type Outbox struct {
+// may never see the older one. A Queue is safe for concurrent use.
+type Queue struct {
 	store  Store
 	failed func(err error) // called when the store starts failing
 	ctx    context.Context // parent of every call's context; canceled by End
@@ -78,15 +78,15 @@ type item struct {
 
 // New returns an outbox for a store. failed is called on the outbox's goroutine when the store
 // starts failing.
-func New(s Store, failed func(err error)) *Outbox {
-	o := &Outbox{store: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
+func New(s Store, failed func(err error)) *Queue {
+	o := &Queue{store: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
 	o.ctx, o.end = context.WithCancel(context.Background())
 	return o
 }
 
 // Put queues a value for delivery. The caller must not modify value afterwards. If the queue is
 // full, the oldest values are dropped.
-func (o *Outbox) Put(name string, value []byte) {
+func (o *Queue) Put(name string, value []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	it := item{name: name, value: value}
@@ -101,7 +101,7 @@ func (o *Outbox) Put(name string, value []byte) {
 }
 
 // Remove queues the removal of a name's value. The only possible error is ErrFull.
-func (o *Outbox) Remove(name string) error {
+func (o *Queue) Remove(name string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if old := o.byName[name]; old != nil {
@@ -116,7 +116,7 @@ func (o *Outbox) Remove(name string) error {
 
 // add queues an item for a name that has none, and starts the goroutine if necessary. o.mu must be
 // held, as for take and withoutValue.
-func (o *Outbox) add(it *item) {
+func (o *Queue) add(it *item) {
 	if it.value != nil {
 		o.byName[it.name] = o.values.PushBack(it)
 		o.bytes += int64(len(it.value))
@@ -130,7 +130,7 @@ func (o *Outbox) add(it *item) {
 }
 
 // take removes an item from the queue.
-func (o *Outbox) take(el *list.Element) *item {
+func (o *Queue) take(el *list.Element) *item {
 	it := el.Value.(*item)
 	if it.value != nil {
 		o.values.Remove(el)
@@ -143,14 +143,14 @@ func (o *Outbox) take(el *list.Element) *item {
 }
 
 // withoutValue requeues the removal, if any, of an item whose value is being dropped.
-func (o *Outbox) withoutValue(it *item) {
+func (o *Queue) withoutValue(it *item) {
 	if it.remove {
 		o.add(&item{name: it.name, remove: true})
 	}
 }
 
 // run delivers items until the queue is empty.
-func (o *Outbox) run() {
+func (o *Queue) run() {
 	pause := firstPause
 	for {
 		it := o.next()
@@ -175,7 +175,7 @@ func (o *Outbox) run() {
 
 // next dequeues the next item to deliver, removals first. If it returns nil, the goroutine must
 // exit.
-func (o *Outbox) next() *item {
+func (o *Queue) next() *item {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	el := o.removals.Front()
@@ -191,7 +191,7 @@ func (o *Outbox) next() *item {
 }
 
 // deliver performs an item's removal and put.
-func (o *Outbox) deliver(it *item) error {
+func (o *Queue) deliver(it *item) error {
 	if it.remove {
 		if err := o.call("Delete", func(ctx context.Context) error { return o.store.Delete(ctx, it.name) }); err != nil {
 			return err
@@ -205,7 +205,7 @@ func (o *Outbox) deliver(it *item) error {
 
 // call calls the store and waits until it returns, even after the timeout, so that a later call
 // cannot overtake it.
-func (o *Outbox) call(method string, fn func(ctx context.Context) error) error {
+func (o *Queue) call(method string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(o.ctx, callTime)
 	defer cancel()
 	return <-async.Call(method, func() error { return fn(ctx) })
@@ -213,7 +213,7 @@ func (o *Outbox) call(method string, fn func(ctx context.Context) error) error {
 
 // finish records the result of a delivery. A failed item is requeued, unless there is a newer item
 // with the same name or its value has used up its attempts.
-func (o *Outbox) finish(it *item, err error) {
+func (o *Queue) finish(it *item, err error) {
 	o.mu.Lock()
 	begins := err != nil && o.counts.Err == nil
 	o.counts.Err, o.current, o.since = err, nil, time.Time{}
@@ -244,8 +244,8 @@ func (o *Outbox) finish(it *item, err error) {
 
 // Get returns the latest value of a name, from the queue or else from the store. If there is none,
 // the error matches fs.ErrNotExist. Get waits at most 5 seconds for the store.
-func (o *Outbox) Get(ctx context.Context, name string) ([]byte, error) {
-	if it := o.newest(name); it != nil {
+func (o *Queue) Get(ctx context.Context, name string) ([]byte, error) {
+	if it := o.latestItem(name); it != nil {
 		if it.value == nil {
 			return nil, fs.ErrNotExist
 		}
@@ -281,8 +281,8 @@ func (o *Outbox) Get(ctx context.Context, name string) ([]byte, error) {
 	return nil, err
 }
 
-// newest returns the undelivered item for a name, or nil.
-func (o *Outbox) newest(name string) *item {
+// latestItem returns the undelivered item for a name, or nil.
+func (o *Queue) latestItem(name string) *item {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if el := o.byName[name]; el != nil {
@@ -295,13 +295,13 @@ func (o *Outbox) newest(name string) *item {
 }
 
 // Has reports whether a put or removal is pending for a name.
-func (o *Outbox) Has(name string) bool { return o.newest(name) != nil }
+func (o *Queue) Has(name string) bool { return o.latestItem(name) != nil }
 
 // Await waits until nothing is pending for a name, and reports whether it got that far. It returns
 // false when ctx is done, and immediately if the store is failing.
-func (o *Outbox) Await(ctx context.Context, name string) bool {
+func (o *Queue) Await(ctx context.Context, name string) bool {
 	for {
-		if o.newest(name) == nil {
+		if o.latestItem(name) == nil {
 			return true
 		}
 		o.mu.Lock()
@@ -320,7 +320,7 @@ func (o *Outbox) Await(ctx context.Context, name string) bool {
 
 // Flush waits until everything is delivered, and returns the number of items left. It gives up when
 // ctx is done, when the store is failing, or when no call succeeds for a second.
-func (o *Outbox) Flush(ctx context.Context) (left int) {
+func (o *Queue) Flush(ctx context.Context) (left int) {
 	for {
 		o.mu.Lock()
 		left, changed, failing := o.left(), o.changed, o.counts.Err != nil
@@ -341,7 +341,7 @@ func (o *Outbox) Flush(ctx context.Context) (left int) {
 	}
 }
 
-func (o *Outbox) left() int {
+func (o *Queue) left() int {
 	n := o.values.Len() + o.removals.Len()
 	if o.current != nil {
 		n++
@@ -350,10 +350,10 @@ func (o *Outbox) left() int {
 }
 
 // End cancels the calls to the store and drops the queued items.
-func (o *Outbox) End() { o.end() }
+func (o *Queue) End() { o.end() }
 
 // Counts returns the current statistics.
-func (o *Outbox) Counts() Counts {
+func (o *Queue) Counts() Counts {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c := o.counts

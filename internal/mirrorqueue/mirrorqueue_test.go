@@ -64,10 +64,10 @@ func (s *store) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-// TestOutbox_Random puts and removes values while the store randomly fails, panics, calls
+// TestQueue_Random puts and removes values while the store randomly fails, panics, calls
 // runtime.Goexit or is slow. In the end the store must contain the latest value for each name. Get
 // always returns the latest value, unless the store fails.
-func TestOutbox_Random(t *testing.T) {
+func TestQueue_Random(t *testing.T) {
 	for seed := range long.Seeds(t, 20) {
 		synctest.Test(t, func(t *testing.T) {
 			r, inStore := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
@@ -126,10 +126,10 @@ func TestOutbox_Random(t *testing.T) {
 	}
 }
 
-// TestOutbox_Bounded blocks the store, and checks that a new value replaces the queued one with the
+// TestQueue_Bounded blocks the store, and checks that a new value replaces the queued one with the
 // same name, that at most mostBytes are queued, and that the oldest values are dropped. A removal
 // is carried out even if the value that followed it was dropped.
-func TestOutbox_Bounded(t *testing.T) {
+func TestQueue_Bounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, gate := newStore(), make(chan struct{})
 		s.before = func(string, string) error { <-gate; return nil }
@@ -162,9 +162,9 @@ func TestOutbox_Bounded(t *testing.T) {
 	})
 }
 
-// TestOutbox_Blocked checks that no caller waits indefinitely for a store that hangs, and that the
+// TestQueue_Blocked checks that no caller waits indefinitely for a store that hangs, and that the
 // number of abandoned calls to the store is bounded.
-func TestOutbox_Blocked(t *testing.T) {
+func TestQueue_Blocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, gate := newStore(), make(chan struct{})
 		s.before = func(string, string) error { <-gate; return nil }
@@ -194,9 +194,9 @@ func TestOutbox_Blocked(t *testing.T) {
 	})
 }
 
-// TestOutbox_Refused checks that a value that the store rejects is dropped after a few attempts,
+// TestQueue_Refused checks that a value that the store rejects is dropped after a few attempts,
 // and that the other values are stored.
-func TestOutbox_Refused(t *testing.T) {
+func TestQueue_Refused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()
 		s.before = func(_, name string) error {

@@ -155,7 +155,7 @@ func (h *Head) Parse(b []byte, owner string) error {
 // b. PeekPhase does not verify the checksum; ok is false if b does not start like a head.
 func PeekPhase(b []byte) (phase []byte, deleted, ok bool) {
 	r := wire.Reader{B: b}
-	if shape := r.Byte(); shape == 0 || shape > newestHeadShape {
+	if shape := r.Byte(); shape == 0 || shape > latestHeadShape {
 		return nil, false, false
 	}
 	status := r.Byte()
@@ -242,6 +242,6 @@ const (
 	headShape    = 2
 )
 
-// newestHeadShape is the highest shape whose status, version and phase are where
+// latestHeadShape is the highest shape whose status, version and phase are where
 // PeekPhase expects them.
-const newestHeadShape = encryptedShape
+const latestHeadShape = encryptedShape

@@ -96,7 +96,7 @@ func (w *world) same(what string, where, want, got any) {
 
 // eventually waits until check returns nil.
 func (w *world) eventually(what string, check func() error) {
-	deadline := time.Now().Add(w.env.patience)
+	deadline := time.Now().Add(w.env.waitLimit)
 	for pause := 100 * time.Microsecond; ; pause = min(2*pause, 5*time.Millisecond) {
 		err := check()
 		if err == nil {

@@ -72,7 +72,7 @@ func runChild(path string, e *Engine) {
 	if err = errors.Join(err, json.Unmarshal(b, &a)); err != nil {
 		panic(err)
 	}
-	w := newWorld(environment{engine: e, patience: a.Patience}, a.World)
+	w := newWorld(environment{engine: e, waitLimit: a.Patience}, a.World)
 	w.Location.Doomed = true
 	if w.notes, err = os.Create(path + ".notes"); err != nil {
 		panic(err)
@@ -121,7 +121,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	w.close()
 	loseDisk := w.sometimes("losedisk", 3)
 	possible, atomic := w.readNotes(w.spawn(assignment{
-		World: w.handover, Patience: w.env.patience, Ops: ops, LoseDisk: loseDisk,
+		World: w.handover, Patience: w.env.waitLimit, Ops: ops, LoseDisk: loseDisk,
 		Fatal: len(ops) - 1 - w.rng.IntN(4), Delay: time.Duration(w.rng.IntN(1500)) * time.Microsecond,
 	}))
 	w.log("kill -9")
@@ -174,7 +174,7 @@ func (w *world) spawn(a assignment) []byte {
 	w.must("write the assignment", errors.Join(err, os.WriteFile(path, b, 0o600)))
 	self, err := os.Executable()
 	w.must("find the test binary", err)
-	limited, cancel := context.WithTimeout(ctx, 3*w.env.patience)
+	limited, cancel := context.WithTimeout(ctx, 3*w.env.waitLimit)
 	defer cancel()
 	cmd := exec.CommandContext(limited, self, "-test.run=^"+regexp.QuoteMeta(w.env.test)+"$")
 	cmd.Env = append(os.Environ(), childVariable+"="+path)

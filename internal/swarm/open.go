@@ -18,9 +18,9 @@ import (
 
 // These are parts of the warnings that a run provokes on purpose.
 const (
-	warnSameDisk = "stores its changes in the same" // the backup is next to the file
-	warnUnclean  = "not closed"                     // after a kill
-	warnSetBack  = "backup contains newer records"  // after a restore
+	warnSameDisk   = "stores its changes in the same" // the backup is next to the file
+	warnUnclean    = "not closed"                     // after a kill
+	warnRolledBack = "backup contains newer records"  // after a restore
 
 	warnNotNormalized = "that is not normalized" // after the move "stamp"
 	warnSlowWalk      = "normalizing the state"  // on a busy host
@@ -55,7 +55,7 @@ func (w *world) options(warnings ...string) *sp.Options {
 		warnings = append(warnings, urlWarnings...)
 	}
 	if w.Restored {
-		warnings = append(warnings, warnSetBack)
+		warnings = append(warnings, warnRolledBack)
 	}
 	o.Logger = slog.New(warningHandler{w, warnings})
 	return o

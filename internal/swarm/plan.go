@@ -66,7 +66,7 @@ func (p plan) play(env environment) outcome {
 		done <- f
 	}()
 	o := outcome{plan: p}
-	o.failure = w.await(done, 4*env.patience+time.Duration(len(p.ops))*100*time.Millisecond)
+	o.failure = w.await(done, 4*env.waitLimit+time.Duration(len(p.ops))*100*time.Millisecond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o.trace, o.used, o.ops = slices.Clone(w.trace), maps.Clone(w.used), int(w.ops.Load())

@@ -98,7 +98,7 @@ func (w *world) checkQueries() {
 	if len(all) == 0 || !w.on("feed") {
 		return
 	}
-	limited, cancel := context.WithTimeout(ctx, w.env.patience)
+	limited, cancel := context.WithTimeout(ctx, w.env.waitLimit)
 	defer cancel()
 	var fed []sp.AnyRecord
 	for r, err := range w.db.Feed(limited, 0) {

@@ -65,7 +65,7 @@ func Run(t *testing.T, c Config) {
 		runChild(path, c.Engine)
 	}
 	s := &swarm{
-		env:     environment{test: t.Name(), engine: c.Engine, patience: 30 * time.Second},
+		env:     environment{test: t.Name(), engine: c.Engine, waitLimit: 30 * time.Second},
 		with:    featureList(t, *withFlag),
 		without: featureList(t, *withoutFlag),
 		groups:  map[string]*group{},
@@ -121,10 +121,10 @@ func flagIsSet(name string) (set bool) {
 
 // An environment is what all runs of a test have in common.
 type environment struct {
-	test     string // the name of the test, for the child process
-	engine   *Engine
-	address  string
-	patience time.Duration // how long to wait for something that happens in the background
+	test      string // the name of the test, for the child process
+	engine    *Engine
+	address   string
+	waitLimit time.Duration // how long to wait for something that happens in the background
 }
 
 // A swarm runs seeds and collects their results.
@@ -189,7 +189,7 @@ func (s *swarm) add(o outcome) bool {
 // reportFailures shrinks and prints one run of each group.
 func (s *swarm) reportFailures(t *testing.T) {
 	env := s.env
-	env.patience = 2 * time.Second
+	env.waitLimit = 2 * time.Second
 	var shrinking sync.WaitGroup
 	slots := make(chan struct{}, max(1, *parallelFlag))
 	for _, g := range s.groups {

@@ -8,10 +8,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// mend builds a replacement for a corrupt head, at the latest event or snapshot that can be found.
+// repair builds a replacement for a corrupt head, at the latest event or snapshot that can be found.
 // Finding them requires the machine's number.
-func (s *store) mend(ctx context.Context, damaged *head) (*head, error) {
-	h := &head{Head: engine.Head{Number: damaged.Number}, mended: true}
+func (s *store) repair(ctx context.Context, damaged *head) (*head, error) {
+	h := &head{Head: engine.Head{Number: damaged.Number}, repaired: true}
 	if h.Number == 0 {
 		return h, nil
 	}
@@ -39,16 +39,16 @@ func (s *store) mend(ctx context.Context, damaged *head) (*head, error) {
 	return h, nil
 }
 
-// mendKnown repairs any corrupt cached heads of the given machines, so that a recovery can replace
+// repairKnown repairs any corrupt cached heads of the given machines, so that a recovery can replace
 // them.
-func (s *store) mendKnown(ctx context.Context, machines []string) error {
+func (s *store) repairKnown(ctx context.Context, machines []string) error {
 	for _, machine := range machines {
 		if h, _ := s.known.heads.get(machine); h != nil && h.Err != nil {
-			mended, err := s.mend(ctx, h)
+			repaired, err := s.repair(ctx, h)
 			if err != nil {
 				return err
 			}
-			s.known.heads.put(machine, mended)
+			s.known.heads.put(machine, repaired)
 		}
 	}
 	return nil
@@ -59,7 +59,7 @@ func (s *store) recount(ctx context.Context) error {
 	for try := 0; s.known.state.recount && try < 5; try++ { // Concurrent writers may keep interfering.
 		var all tallies
 		for from, more := s.at(headKey), true; more; {
-			r, err := s.read(ctx, clientv3.OpGet(from, clientv3.WithRange(s.at(after(headKey))), clientv3.WithLimit(headsAtOnce)))
+			r, err := s.read(ctx, clientv3.OpGet(from, clientv3.WithRange(s.at(after(headKey))), clientv3.WithLimit(headBatch)))
 			if err != nil {
 				return err
 			}
@@ -74,7 +74,7 @@ func (s *store) recount(ctx context.Context) error {
 					all[i][h.counted]++
 				}
 			}
-			more = len(kvs) == headsAtOnce
+			more = len(kvs) == headBatch
 		}
 		t := s.begun()
 		t.next.recount = false

@@ -31,7 +31,7 @@ type notifier struct {
 const (
 	maxNotification = 7900 // bytes; PostgreSQL requires fewer than 8,000
 	anyMachine      = "*"
-	maxNews         = 2000 // keys; beyond that, anyMachine is sent instead
+	maxNotifiedKeys = 2000 // keys; beyond that, anyMachine is sent instead
 )
 
 func newNotifier(r *reader) *notifier {
@@ -59,7 +59,7 @@ func (n *notifier) take(node [16]byte) (payloads []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	from := fmt.Sprintf("%x", node)
-	if len(n.keys) > maxNews {
+	if len(n.keys) > maxNotifiedKeys {
 		clear(n.keys)
 		return []string{from + "," + anyMachine}
 	}
