@@ -22,16 +22,16 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// logEngine is a small engine: a file to which every step is appended, and everything that is in
-// the file in memory. It has the methods of engine.Engine and none of the other interfaces.
+// logEngine is a minimal engine. It appends every step to a file, and keeps the file's entire
+// content in memory. It implements engine.Engine and none of the optional interfaces.
 type logEngine struct {
 	mu       sync.RWMutex
 	file     *os.File
-	failed   error // after it nothing is known of the end of the file
+	failed   error // once set, the state of the end of the file is unknown
 	machines map[string]*stored
 	notes    map[string][]byte
-	number   uint64 // the last machine number given
-	pos      uint64 // the last position given
+	number   uint64 // the last machine number assigned
+	pos      uint64 // the last position assigned
 }
 
 // stored is a machine. Its slices and their bytes are replaced, never changed.
@@ -47,11 +47,11 @@ type entry struct {
 	Steps []engine.Step
 	Note  string
 	Value []byte // nil removes the note
-	Empty bool   // gob makes no difference between nil and a length of 0
+	Empty bool   // gob does not distinguish nil from an empty slice
 }
 
-// openLog opens the file, or creates it. What a crash has left of an entry at the end is cut off:
-// no call has returned that it is stored.
+// openLog opens or creates the file. It truncates a partial entry that a crash left at the end,
+// which is safe because that entry was never acknowledged.
 func openLog(path string) (*logEngine, error) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -106,13 +106,12 @@ func (e *logEngine) append(en *entry) error {
 	return err
 }
 
-// usable returns why nothing can be done with the engine, or nil.
+// usable returns the reason why the engine cannot be used, or nil.
 func (e *logEngine) usable(ctx context.Context) error { return cmp.Or(ctx.Err(), e.failed) }
 
-// Commit judges the steps one after the other, each on what those before it leave, and makes all
-// that it accepts durable at once. After an error of the file the group is in doubt: the error does
-// not match ErrNothingStored, so that savepoint does not write again before the file is opened
-// again.
+// Commit validates the steps in order, each against the state that the previous ones leave, and
+// makes all accepted steps durable together. After a file error the group is in doubt. The error
+// then does not match ErrNothingStored, so savepoint stops writing until the file is reopened.
 func (e *logEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -170,8 +169,8 @@ func (e *logEngine) apply(en *entry) {
 	}
 }
 
-// write stores an accepted write and returns the position of its last record. A Load may still read
-// the machine as it was, so that is replaced and not changed.
+// write stores an accepted write and returns the position of its last record. A concurrent Load may
+// still be reading the old machine, so write replaces it instead of modifying it.
 func (e *logEngine) write(w *engine.Write) uint64 {
 	if w.Purge {
 		delete(e.machines, w.Machine)
@@ -221,7 +220,7 @@ func (m *stored) changeEvents(w *engine.Write) {
 	}
 }
 
-// keep copies the bytes: a step's are the caller's again after Commit.
+// keep copies the bytes, because the caller may reuse a step's buffers after Commit.
 func keep(ev engine.StoredEvent) engine.StoredEvent {
 	ev.Bytes = bytes.Clone(ev.Bytes)
 	return ev
@@ -243,7 +242,7 @@ func (e *logEngine) Load(ctx context.Context, machine string, want engine.LoadRa
 		}
 	}
 	head := m.head
-	head.Bytes = bytes.Clone(head.Bytes) // they are the caller's
+	head.Bytes = bytes.Clone(head.Bytes) // the caller owns the result
 	return head, nil
 }
 
@@ -274,7 +273,7 @@ func (m *stored) items(want engine.LoadRange) []engine.Item {
 	return items
 }
 
-// Scan notes the keys under the lock and calls fn without it.
+// Scan collects the keys under the lock and calls fn without it.
 func (e *logEngine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	e.mu.RLock()
 	machines, err := maps.Clone(e.machines), e.usable(ctx)
@@ -309,7 +308,7 @@ func (e *logEngine) SetNote(ctx context.Context, name string, value []byte) erro
 	return err
 }
 
-// SwapNote differs from SetNote in the condition.
+// SwapNote is like SetNote, but stores the value only if the current value is old.
 func (e *logEngine) SwapNote(ctx context.Context, name string, old, value []byte) (swapped bool, err error) {
 	return e.setNote(ctx, name, value, func(have []byte) bool { return (have == nil) == (old == nil) && bytes.Equal(have, old) })
 }
@@ -345,7 +344,7 @@ func (e *logEngine) Counts(ctx context.Context) ([]engine.Count, error) {
 	return all, e.usable(ctx)
 }
 
-// Limits says that steps can have several machines, and any size.
+// Limits reports that a step can span several machines and have any size.
 func (e *logEngine) Limits() engine.Limits { return engine.Limits{AtomicAcross: true} }
 
 // Size returns the length of the file.
@@ -379,15 +378,15 @@ type moved struct{ To string }
 
 func (m moved) Apply(g *chess, _ savepoint.Meta) error { g.Moves = append(g.Moves, m.To); return nil }
 
-// An engine of your own is passed to savepoint.Open. This one stores everything in one file, to
-// which steps are appended. Its test runs the conformance suite, see TestExample_Conformance.
+// This example passes a custom engine to savepoint.Open. The engine appends all steps to a single
+// file. TestExample_Conformance runs the conformance suite on it.
 func Example() {
 	dir, err := os.MkdirTemp("", "engine")
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	for _, move := range []string{"e4", "e5"} { // the program runs twice
+	for _, move := range []string{"e4", "e5"} { // simulate two runs of the application
 		e, err := openLog(filepath.Join(dir, "games.log"))
 		if err != nil {
 			log.Fatal(err)

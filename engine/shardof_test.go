@@ -27,6 +27,6 @@ func TestShardOf(t *testing.T) {
 	}
 	require.InDelta(t, n/11, moved, n/100)
 	require.Equal(t, 0, engine.ShardOf("liap", "x", 1))
-	// The results are those of every version.
+	// These results must be the same in every version.
 	require.Equal(t, []int{59, 51, 19}, []int{engine.ShardOf("liap", "a", 64), engine.ShardOf("liap", "b", 64), engine.ShardOf("whist", "a", 64)})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestExample_Conformance: the engine that the documentation shows keeps the contract.
+// TestExample_Conformance checks that the example engine satisfies the contract.
 func TestExample_Conformance(t *testing.T) {
 	open := func(t *testing.T, path string) engine.Engine {
 		e, err := openLog(path)
@@ -21,7 +21,7 @@ func TestExample_Conformance(t *testing.T) {
 	enginetest.Run(t, enginetest.Config{
 		Only: long.Pick([]string{"History", "Reopen"}, nil),
 		Open: func(t *testing.T) engine.Engine { return open(t, filepath.Join(t.TempDir(), "steps.log")) },
-		Reopen: func(t *testing.T, e engine.Engine) engine.Engine { // e ends as the process would
+		Reopen: func(t *testing.T, e engine.Engine) engine.Engine { // abandon e, as a process exit would
 			return open(t, e.(*logEngine).file.Name())
 		},
 	})

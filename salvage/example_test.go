@@ -18,7 +18,8 @@ type Paid struct{ Gold int }
 
 func (e Paid) Apply(p *Purse, _ savepoint.Meta) error { p.Gold += e.Gold; return nil }
 
-// A file has lost its first two pages, without which no program can open it.
+// This example salvages a file that has lost its first two pages, without which it cannot be
+// opened.
 func ExampleFile() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "salvage")

@@ -11,9 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// BenchmarkAppend is the processor time of an event in groups of 64 steps through the
-// journal, to 10,000 machines, checkpoints included. With TMPDIR in memory the disk
-// has no part in it.
+// BenchmarkAppend measures the CPU time per event, including checkpoints. It commits groups of 64
+// steps to 10,000 machines through the journal. Put TMPDIR in memory to exclude the disk.
 func BenchmarkAppend(b *testing.B) {
 	const machines, group = 10_000, 64
 	e, err := Open(filepath.Join(b.TempDir(), "game.db"), nil)
@@ -50,7 +49,7 @@ func BenchmarkAppend(b *testing.B) {
 			}
 		}
 	}
-	for range 300 { // until the journal has its size
+	for range 300 { // let the journal grow to its final size
 		commit()
 	}
 	b.ReportAllocs()

@@ -19,15 +19,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// follower keeps what an engine has committed since a copy was made, over several openings of the
-// file.
+// follower collects the changes that an engine has committed since a copy was made, across reopens
+// of the file.
 type follower struct {
 	t       testing.TB
 	origin  engine.Origin
 	changes []engine.Change // after the copy
-	lost    bool            // the changes of this opening do not follow those before
-	skip    uint64          // how many changes of this opening are in changes already
-	before  int             // how many changes are of earlier openings
+	lost    bool            // the changes since the last Open do not continue the earlier ones
+	skip    uint64          // how many changes since the last Open are already in changes
+	before  int             // how many changes precede the last Open
 }
 
 func (f *follower) Opened(o engine.Origin) {
@@ -79,8 +79,9 @@ func applied(t *testing.T, copied string, changes iter.Seq2[engine.Change, error
 }
 
 // TestApply_Equivalence runs random histories with purges, trims, restored events, notes and groups
-// that are larger than the journal, closes and kills the file, and loses the last changes of a
-// killed process. A copy to which the changes were applied delivers what the file delivers.
+// that are larger than the journal. It closes and kills the engine, and loses the last changes of a
+// killed process. After the changes are applied to a copy, the copy must return the same data as
+// the file.
 func TestApply_Equivalence(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, 2, 60)) {
@@ -139,7 +140,7 @@ func applyHistory(t *testing.T, rng *rand.Rand, rounds int) {
 				linked++
 			}
 		case 3:
-			_, err := e.Vacuum(ctx, 0) // the changes go on where they were
+			_, err := e.Vacuum(ctx, 0) // the change stream continues across a vacuum
 			require.NoError(t, err)
 		case 2:
 			require.NoError(t, e.SetNote(ctx, fmt.Sprint("n", rng.IntN(3)), []byte{byte(rng.Uint32())}))
@@ -160,7 +161,7 @@ func applyHistory(t *testing.T, rng *rand.Rand, rounds int) {
 	require.NoError(t, e.Close())
 }
 
-// restoreTrimmed trims a machine at times, and stores the events again.
+// restoreTrimmed occasionally trims a machine and then restores the events.
 func restoreTrimmed(t *testing.T, rng *rand.Rand, e *Engine, seqs map[string]uint64) {
 	for machine, seq := range seqs {
 		if rng.IntN(20) > 0 {
@@ -205,7 +206,8 @@ func requireSame(t *testing.T, rng *rand.Rand, e, r *Engine) {
 	require.Equal(t, ca, cb)
 }
 
-// TestApply_Until ends inside of a group, at the step with the last position that is wanted.
+// TestApply_Until checks that applying can stop inside a group, at the step that contains the
+// requested position.
 func TestApply_Until(t *testing.T) {
 	f := &follower{t: t}
 	e, err := openWith(filepath.Join(t.TempDir(), "game.db"), config{journalBytes: 1 << 20, subscriber: f})
@@ -253,8 +255,8 @@ func TestApply_UntilPurge(t *testing.T) {
 	}
 }
 
-// TestApply_Refused: changes that do not follow the copy, damaged ones and those of a newer program
-// are errors.
+// TestApply_Refused checks that changes are rejected if they do not continue the copy, are corrupt,
+// or come from a newer version.
 func TestApply_Refused(t *testing.T) {
 	t.Parallel()
 	f := &follower{t: t}

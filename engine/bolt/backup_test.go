@@ -23,9 +23,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// transfers writes to pairs of machines until ctx ends: each step adds one record to both machines
-// of a pair, so that a copy of one moment has the same seq of both. acked are the seqs that were
-// acknowledged.
+// transfers writes to pairs of machines until ctx is done. Each step adds one record to both
+// machines of a pair, so they have the same seq in a consistent copy. acked holds the acknowledged
+// seqs.
 type transfers struct {
 	e     *Engine
 	acked [8]atomic.Uint64
@@ -58,9 +58,9 @@ func (w *transfers) run(ctx context.Context, t *testing.T) {
 	}
 }
 
-// TestBackup_UnderLoad makes backups while steps of two machines each are committed. Every backup
-// opens, has everything that was acknowledged before it began, and shows both machines of each pair
-// at the same moment.
+// TestBackup_UnderLoad takes backups while two-machine steps are committed. Every backup must open,
+// contain everything that was acknowledged before it began, and show both machines of each pair at
+// the same point in time.
 func TestBackup_UnderLoad(t *testing.T) {
 	t.Parallel()
 	for name, o := range map[string]config{
@@ -134,8 +134,8 @@ func requireBackup(t *testing.T, path string, rep engine.BackupReport) (seqs [8]
 	return seqs
 }
 
-// TestBackup_Target: a backup replaces an older one of the same file, and nothing else. What is
-// there stays as it is after an error.
+// TestBackup_Target checks that a backup replaces only an older backup of the same file, and that
+// the destination is unchanged after an error.
 func TestBackup_Target(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "game.db")
@@ -166,7 +166,7 @@ func TestBackup_Target(t *testing.T) {
 	} {
 		require.ErrorContains(t, back(to), says)
 	}
-	used, err := openWith(target, config{}) // somebody has gone on with the backup
+	used, err := openWith(target, config{}) // the backup is now used as a database
 	require.NoError(t, err)
 	commitBolt(t, used, engine.Write{Machine: "b", Seq: 1, Events: []engine.Event{{Bytes: []byte("theirs")}}})
 	require.NoError(t, used.Close())
@@ -184,9 +184,9 @@ func TestBackup_Target(t *testing.T) {
 	assert.Len(t, entries, 5)
 }
 
-// TestBackup_Faults lets each opening, write, sync, rename and allocation of a backup fail in turn,
-// once or from then on. The backup that was there before stays, nothing else does, and writing goes
-// on.
+// TestBackup_Faults makes each open, write, sync, rename and allocation of a backup fail in turn,
+// once or permanently. The previous backup must survive, no other file may remain, and writes must
+// continue.
 func TestBackup_Faults(t *testing.T) {
 	for _, forever := range []bool{false, true} {
 		dir := t.TempDir()
@@ -250,8 +250,8 @@ func TestBackup_Faults(t *testing.T) {
 	}
 }
 
-// TestBackup_Killed kills a process that makes one backup after the other while it writes. What is
-// at the path is always a whole backup.
+// TestBackup_Killed kills a process that takes backups repeatedly while it writes. The destination
+// must always be an intact backup.
 func TestBackup_Killed(t *testing.T) {
 	if dir := os.Getenv("SAVEPOINT_BACKUPS"); dir != "" {
 		e, err := openWith(filepath.Join(dir, "game.db"), config{journalBytes: 256 << 10, lockTimeout: time.Minute})
@@ -290,8 +290,8 @@ func TestBackup_Killed(t *testing.T) {
 	}
 }
 
-// TestBackup_NotClosed: what is served from memory, because a file that was not closed is open for
-// reading only, is not left out in silence.
+// TestBackup_NotClosed opens a file that was not closed in read-only mode, so its journal is served
+// from memory. A backup must not silently omit those records.
 func TestBackup_NotClosed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e, err := openWith(path, config{journalBytes: 1 << 20})

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// baseOf returns a pinned snapshot, long enough for several pieces if size is.
+// baseOf returns a pinned snapshot, which takes several pieces if size is large enough.
 func baseOf(machine string, seq uint64, size int) engine.Snapshot {
 	s := record.Snapshot{Kind: "k", ID: machine, Seq: seq, Pinned: true}
 	for i := range size {
@@ -24,9 +24,9 @@ func baseOf(machine string, seq uint64, size int) engine.Snapshot {
 	return engine.Snapshot{Seq: seq, Bytes: s.Append(nil, machine)}
 }
 
-// TestBases: a base that is damaged, lost, or under a changed key, is read from its copy, whichever
-// byte or piece it is, and is whole again after the next write of its machine. Opening for writing
-// puts a changed key right by itself.
+// TestBases checks that a base snapshot is read from its copy if any byte or piece of it is
+// corrupt, missing or under a changed key, and that the machine's next write repairs it. A changed
+// key is repaired as soon as the file is opened for writing.
 func TestBases(t *testing.T) {
 	for name, o := range map[string]config{"direct": {dictionaryDue: 1}, "journal": {journalBytes: 1 << 20}} {
 		for _, size := range []int{10, 3000} {
@@ -60,7 +60,7 @@ func TestBases(t *testing.T) {
 				}
 				remove := func(b *bbolt.Bucket, k, _ []byte) { require.NoError(t, b.Delete(k)) }
 				for _, c := range []struct {
-					what, log string // what opening for writing, or the first reading, says once
+					what, log string // log is logged once, by a read-write Open or the first read
 					in        func(testing.TB, string, func(*bbolt.Tx) error)
 					change    func(b *bbolt.Bucket, k, v []byte)
 				}{

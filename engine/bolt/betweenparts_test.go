@@ -37,7 +37,7 @@ func betweenParts(t *testing.T, keys *format.Keyring, stored, later []engine.Wri
 	return copies[len(copies)-2]
 }
 
-// damageJournal damages each group in the journal of a closed file.
+// damageJournal corrupts each group in the journal of a closed file.
 func damageJournal(t *testing.T, path string) {
 	found := journalIn(t, path)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -60,8 +60,9 @@ func libraryWrite(id string, seq uint64) engine.Write {
 		Events: []engine.Event{{Bytes: env.Append(nil)}}, Snapshots: []engine.Snapshot{{Seq: seq, Bytes: s.Append(nil, key)}}}
 }
 
-// TestSalvage_BetweenParts_Positions: when the journal is lost too, salvage makes heads of the
-// snapshots that parts have stored. The positions of the events in the file are not given again.
+// TestSalvage_BetweenParts_Positions checks that, if the journal is also lost, salvage builds heads
+// from the snapshots that a partial checkpoint stored. The positions of the events in the file are
+// not reassigned.
 func TestSalvage_BetweenParts_Positions(t *testing.T) {
 	path := betweenParts(t, nil, []engine.Write{libraryWrite("a", 1), libraryWrite("b", 1)}, []engine.Write{libraryWrite("a", 2), libraryWrite("b", 2)})
 	damageJournal(t, path)
@@ -83,8 +84,8 @@ func positionsAfter(t *testing.T, e *Engine) map[uint64]string {
 	return got
 }
 
-// TestSalvage_BetweenParts_StatesOnly: a machine without events is at the newest snapshot that a
-// part has stored, and the report names the machine.
+// TestSalvage_BetweenParts_StatesOnly checks that a machine without events ends up at the latest
+// snapshot that a partial checkpoint stored, and that the report lists the machine.
 func TestSalvage_BetweenParts_StatesOnly(t *testing.T) {
 	write := func(id string, seq uint64) engine.Write {
 		w := libraryWrite(id, seq)
@@ -106,8 +107,8 @@ func TestSalvage_BetweenParts_StatesOnly(t *testing.T) {
 	assert.True(t, rep.Damaged[0].Head && rep.Damaged[0].Newest)
 }
 
-// TestSalvage_BetweenParts_Encrypted: without the keys nobody can take the events out of a block
-// whose heads only the journal has.
+// TestSalvage_BetweenParts_Encrypted checks that salvage needs the keys to remove events from a
+// block when their heads are only in the journal.
 func TestSalvage_BetweenParts_Encrypted(t *testing.T) {
 	secrets := testSecrets{1}
 	path := betweenParts(t, format.NewKeyring(secrets), []engine.Write{libraryWrite("a", 1), libraryWrite("b", 1)}, []engine.Write{libraryWrite("a", 2), libraryWrite("b", 2), libraryWrite("a", 3)})
@@ -120,8 +121,8 @@ func TestSalvage_BetweenParts_Encrypted(t *testing.T) {
 	require.Len(t, positionsAfter(t, openAt(t, to, config{keys: format.NewKeyring(secrets)})), 6)
 }
 
-// TestSalvage_BetweenParts_OlderKey: a key that was given up, because Rekey says that nothing needs
-// it, is not asked for, though free pages still have values that need it.
+// TestSalvage_BetweenParts_OlderKey checks that salvage does not request a key that was retired
+// after Rekey, even though free pages still contain values encrypted with it.
 func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	const machines = 300
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
@@ -138,7 +139,7 @@ func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	use, err := e.Rekey(t.Context())
 	require.NoError(t, err)
 	require.Len(t, use, 1, "key 1 is not needed any more")
-	killBolt(e) // Close would give back the free pages of so small a file
+	killBolt(e) // Close would release the free pages of such a small file
 
 	o.keys = format.NewKeyring(testSecrets{2})
 	e = openAt(t, path, o)
@@ -155,8 +156,8 @@ func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	require.Len(t, positionsAfter(t, openAt(t, to, config{keys: format.NewKeyring(testSecrets{2})})), machines+4)
 }
 
-// TestCheckpointParts_NewMachines: a file whose process ended between two parts has machines that
-// its counters do not count yet. They are not damaged.
+// TestCheckpointParts_NewMachines checks that, if the process ended between two parts of a
+// checkpoint, machines that the counters do not include yet are not reported as corrupt.
 func TestCheckpointParts_NewMachines(t *testing.T) {
 	path := betweenParts(t, nil, nil, []engine.Write{writeOf("a", 0, 1), writeOf("b", 0, 1)})
 	for _, o := range []config{{readOnly: true}, {adoptCopy: true, readOnly: true}, {journalBytes: journalConfigs["Small"].journalBytes, resumeBytes: 1}} {
@@ -172,8 +173,8 @@ func TestCheckpointParts_NewMachines(t *testing.T) {
 	}
 }
 
-// TestSalvage_BetweenParts_Twice: salvage takes the events that parts have stored once, though the
-// journal has them too.
+// TestSalvage_BetweenParts_Twice checks that salvage does not duplicate events that are in both a
+// partial checkpoint and the journal.
 func TestSalvage_BetweenParts_Twice(t *testing.T) {
 	path := betweenParts(t, nil, []engine.Write{writeOf("a", 0, 2), writeOf("b", 0, 2)}, []engine.Write{writeOf("a", 2, 2), writeOf("b", 2, 2)})
 	to := filepath.Join(t.TempDir(), "new.db")

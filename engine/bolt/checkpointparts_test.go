@@ -15,9 +15,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// TestCheckpointParts: what a crash leaves between two parts of a checkpoint.
-//  1. Reading shows everything that was committed, and nothing twice.
-//  2. A file that has lost a record of which a part has the events is refused.
+// TestCheckpointParts checks the file that a crash leaves between two parts of a checkpoint.
+//   - Reads return everything that was committed, and nothing twice.
+//   - The file is rejected if it has lost a journal record whose events a part has stored.
 func TestCheckpointParts(t *testing.T) {
 	const machines = 5
 	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
@@ -54,9 +54,9 @@ func TestCheckpointParts(t *testing.T) {
 	require.Zero(t, journalIn(t, copies[machines]).ahead)
 }
 
-// TestCheckpointParts_Snapshots: when a checkpoint has ended between two of its parts, later writes
-// drop and replace snapshots that are in the buckets already, of new machines and of older ones.
-// Nothing of them stays in the file.
+// TestCheckpointParts_Snapshots interrupts a checkpoint between two parts. Later writes drop and
+// replace snapshots that are already in the buckets, for both new and older machines. Nothing of
+// those snapshots may remain in the file.
 func TestCheckpointParts_Snapshots(t *testing.T) {
 	const machines = 4
 	rng := rand.New(rand.NewPCG(1, 2))

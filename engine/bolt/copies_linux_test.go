@@ -18,9 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// copySlowly copies the file of e from front to back, and calls between 40 times. No transaction is
-// committed from the moment at which it opens the file until it has read the meta pages: on a busy
-// machine many could be, where each group of steps is one.
+// copySlowly copies e's file from front to back, and calls between 40 times. It blocks commits from
+// when it opens the file until it has read the meta pages. Otherwise a busy host could commit many
+// transactions in that time, when each group is a transaction.
 func copySlowly(t *testing.T, e *Engine, to string, between func()) {
 	t.Helper()
 	var in *os.File
@@ -51,9 +51,9 @@ func copySlowly(t *testing.T, e *Engine, to string, between func()) {
 	}
 }
 
-// TestCopyHold copies files while they are written to: until the copy has ended the journal was
-// written several times, all machines have changed, and many transactions were committed. Each copy
-// is whole, with a journal that is tiny, that grows, and without one.
+// TestCopyHold copies files while they are being written. During each copy the journal wraps
+// several times, all machines change, and many transactions commit. Each copy must be intact, with
+// a tiny journal, a growing journal, or none.
 func TestCopyHold(t *testing.T) {
 	t.Parallel()
 	for name, o := range map[string]config{
@@ -105,7 +105,7 @@ func TestCopyHold(t *testing.T) {
 	}
 }
 
-// lastCommit returns the id of the newest transaction.
+// lastCommit returns the ID of the latest transaction.
 func (h *handle) lastCommit(t *testing.T) uint64 {
 	tx, err := h.begin(false)
 	require.NoError(t, err)
@@ -113,8 +113,8 @@ func (h *handle) lastCommit(t *testing.T) uint64 {
 	return tx.id()
 }
 
-// TestCopyHold_Caps: a file that stays open does not grow without end, and is not kept from being
-// closed. What is given up is counted.
+// TestCopyHold_Caps checks that a file that another program keeps open does not grow without bound
+// and can still be closed. Abandoned holds are counted.
 func TestCopyHold_Caps(t *testing.T) {
 	for name, o := range map[string]config{
 		"bytes": {journalBytes: 64 << 10, hold: holdLimits{bytes: 16 << 10}},
@@ -139,8 +139,8 @@ func TestCopyHold_Caps(t *testing.T) {
 	}
 }
 
-// TestCopyHold_JournalReplaced: a tree that begins to be kept while the file gets a new journal
-// keeps the records of that one, whether the hold learns of the journal or of the tree first.
+// TestCopyHold_JournalReplaced starts retaining a tree while the file gets a new journal. The new
+// journal's records must be retained, whether the hold sees the journal or the tree first.
 func TestCopyHold_JournalReplaced(t *testing.T) {
 	for _, treeFirst := range []bool{false, true} {
 		path := filepath.Join(t.TempDir(), "game.db")
@@ -174,8 +174,8 @@ func TestCopyHold_JournalReplaced(t *testing.T) {
 	}
 }
 
-// TestCopyHold_Remap: before bbolt maps the file again, which waits for all read transactions, the
-// pages are given up.
+// TestCopyHold_Remap checks that retained pages are released before bbolt remaps the file, because
+// a remap waits for all read transactions.
 func TestCopyHold_Remap(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e, err := openWith(path, config{journalBytes: 64 << 10})
@@ -191,9 +191,9 @@ func TestCopyHold_Remap(t *testing.T) {
 	require.NoError(t, e.Close())
 }
 
-// TestPause: what is at the path while a file is paused is an exact copy that opens without
-// AdoptCopy, and has everything that was committed. Writers wait, also for a function that panics,
-// and a ctx that ends ends the waiting.
+// TestPause checks that a copy of a paused file is exact, opens without AdoptCopy, and contains
+// everything that was committed. Writers wait during the pause, even if the function panics, and
+// canceling ctx ends the wait.
 func TestPause(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e, err := openWith(path, config{journalBytes: 1 << 20})
@@ -236,8 +236,8 @@ func TestPause(t *testing.T) {
 	require.ErrorIs(t, e.Pause(t.Context(), func() error { return nil }), engine.ErrClosed)
 }
 
-// TestCopyHold_EventsLost: more programs open and close the file than the system keeps events for,
-// while the engine cannot take them.
+// TestCopyHold_EventsLost overflows the kernel's queue of open and close events while the engine
+// cannot read them.
 func TestCopyHold_EventsLost(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "game.db"), config{})
 	limit, err := os.ReadFile("/proc/sys/fs/inotify/max_queued_events")
@@ -261,8 +261,9 @@ func TestCopyHold_EventsLost(t *testing.T) {
 	})
 }
 
-// TestCopyHold_PagesAreUsedAgain: while a tree is kept the file grows by what differs from it, and
-// not with each transaction. Run it after each update of bbolt: see noteGrowth.
+// TestCopyHold_PagesAreUsedAgain checks that, while a tree is retained, the file grows only by the
+// pages that differ from it, not with each transaction. Run it after each bbolt upgrade; see
+// noteGrowth.
 func TestCopyHold_PagesAreUsedAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e := openAt(t, path, config{})

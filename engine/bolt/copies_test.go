@@ -16,14 +16,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// writtenFile is a file as it was after each change, and what was acknowledged then.
+// writtenFile records a file's content after each change, and what had been acknowledged by then.
 type writtenFile struct {
 	files [][]byte
 	acked [][8]uint64 // seq of both machines of each pair
 }
 
-// recordFile records a file whose small journal is filled and checkpointed again and again, and
-// which is opened again in the middle.
+// recordFile records a file whose small journal is repeatedly filled and checkpointed, and which is
+// reopened halfway.
 func recordFile(t *testing.T, rng *rand.Rand) *writtenFile {
 	var r writtenFile
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -55,9 +55,9 @@ func recordFile(t *testing.T, rng *rand.Rand) *writtenFile {
 	return &r
 }
 
-// copied returns a copy that began at moment first. Its pages are of moments that do not descend
-// or, if it is not in order, of any later ones. Between two moments a part of the pages is new, and
-// the meta pages come last, as bbolt writes them.
+// copied returns a copy that began at the recorded state first. If inOrder is set, successive pages
+// come from the same or a later state; otherwise from any later state. Between two states only some
+// of the pages are new, and the meta pages come last, as bbolt writes them.
 func (r *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []byte) {
 	at, upTo, pause := first, 0, 1+rng.IntN(100)
 	last := min(len(r.files)-1, first+rng.IntN(30))
@@ -83,9 +83,9 @@ func (r *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []by
 	}
 }
 
-// TestAdoptCopy_Rebuilt makes copies out of what a file was at each moment, none of which was kept
-// for the copy. Each one is refused, or shows one moment; not an earlier one than that at which the
-// copy began, unless it says so.
+// TestAdoptCopy_Rebuilt assembles copies from the recorded states of a file, with no pages retained
+// for the copy. Each copy must be rejected or show a single point in time. That point must not
+// precede the start of the copy, unless the copy reports it.
 func TestAdoptCopy_Rebuilt(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -107,11 +107,11 @@ func TestAdoptCopy_Rebuilt(t *testing.T) {
 	assert.Positive(t, results["refused"])
 }
 
-// TestOpen_CopyForOriginal: a file that was killed has all that was acknowledged. A copy that
-// begins with the pages of one moment and ends with those of a later one, perhaps after a restart,
-// is refused if it lacks what was acknowledged at the first one. Both hold where the copy is taken
-// for the original, as one that was written over it is, and where that is not known, as with a mark
-// of an older version.
+// TestOpen_CopyForOriginal checks that a killed process's file contains everything that was
+// acknowledged. A copy that begins with pages from one point in time and ends with pages from a
+// later one, perhaps after a restart, is rejected if it lacks what was acknowledged at the first.
+// Both hold if the copy is mistaken for the original, as when it was written over it, and if its
+// identity is unknown, as with an older version's mark.
 func TestOpen_CopyForOriginal(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(long.Seed(t), 2))
@@ -161,7 +161,7 @@ func TestOpen_CopyForOriginal(t *testing.T) {
 	require.Positive(t, results["refused"])
 }
 
-// judgeRebuilt opens a copy and compares it with all moments.
+// judgeRebuilt opens a copy and compares it with all recorded states.
 func judgeRebuilt(t *testing.T, r *writtenFile, path string, first int, adopt bool) string {
 	e, err := openWith(path, config{adoptCopy: adopt, readOnly: true})
 	if err != nil {
@@ -169,7 +169,7 @@ func judgeRebuilt(t *testing.T, r *writtenFile, path string, first int, adopt bo
 		return "refused"
 	}
 	defer func() { require.NoError(t, e.Close()) }()
-	if len(e.report.Content.Differs) > 0 { // opened for reading only, it says so
+	if len(e.report.Content.Differs) > 0 { // a read-only Open reports the difference
 		return "refused"
 	}
 	var have [8]uint64

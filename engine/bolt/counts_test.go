@@ -45,8 +45,8 @@ func countedSample(t *testing.T, o config) (path string, want map[uint64]int64) 
 	return path, want
 }
 
-// TestCounts_SurviveACrash: the counts are those of the heads, in the
-// buckets and in the journal.
+// TestCounts_SurviveACrash checks that the counts match the heads in both the buckets and the
+// journal.
 func TestCounts_SurviveACrash(t *testing.T) {
 	for name, o := range map[string]config{"direct": {}, "small journal": journalConfigs["Small"], "journal": {journalBytes: 1 << 20}} {
 		t.Run(name, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestCounts_CountedAgain(t *testing.T) {
 	}
 }
 
-// TestCounts_DamagedHead: a damaged head that is written again is counted again.
+// TestCounts_DamagedHead checks that a corrupt head is counted again once it is rewritten.
 func TestCounts_DamagedHead(t *testing.T) {
 	for name, o := range map[string]config{"direct": {}, "journal": journalConfigs["Small"]} {
 		t.Run(name, func(t *testing.T) {
@@ -123,9 +123,9 @@ func TestCounts_DamagedHead(t *testing.T) {
 	}
 }
 
-// TestCounts_Phases: whatever phases a program has, and however many, the counts of a
-// version are bounded, their sum is right, and a phase that has a count of its own has
-// the right one.
+// TestCounts_Phases checks that, however many phases an application uses, the number of counts per
+// version is bounded, their total is correct, and each phase that has its own count has the correct
+// one.
 func TestCounts_Phases(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -112,7 +112,7 @@ func requireStopped(t *testing.T, e *Engine) {
 	require.ErrorIs(t, commitSteps(e, stepOf(writeOf("other", 0, 1))), engine.ErrStopped)
 }
 
-// requireRejected checks that Open finds the heads different from their sum.
+// requireRejected checks that Open finds that the heads differ from their checksum.
 func requireRejected(t *testing.T, path string, c config) {
 	t.Helper()
 	_, err := openWith(path, c)
@@ -346,8 +346,8 @@ func TestDeferred_ScrubRequestsFullCheck(t *testing.T) {
 	}
 }
 
-// A scrub that restarts interrupt, with writes in between, compares every bucket with its sum and
-// does not read any of it twice.
+// A scrub that is interrupted by restarts, with writes in between, compares every bucket with its
+// checksum and reads nothing twice.
 func TestScrub_ComparesAcrossRestarts(t *testing.T) {
 	const machines = 1500
 	for mode, c := range deferredModes {
@@ -409,8 +409,8 @@ func TestDeferred_CorruptLeaf(t *testing.T) {
 	}
 }
 
-// An older release does not keep the partial sum up to date. The scrub then starts over with the
-// heads, and finds no false difference.
+// An older release does not update the partial checksum. The scrub then starts over with the heads,
+// and reports no false difference.
 func TestScrub_ProgressAfterOlderWriter(t *testing.T) {
 	c := deferred(0)
 	path := crowdedFile(t, 1500, c)

@@ -87,9 +87,9 @@ func TestFault_DiskFull(t *testing.T) {
 	checkBolt(t, path)
 }
 
-// TestReserve_FullDisk fills a small disk with a file and with the files of others, to
-// the last byte. Deletes, checkpoints, closing and opening have the space they need, and
-// free so much that the next writes fit once others have freed some too.
+// TestReserve_FullDisk fills a small disk to the last byte, with the database and unrelated files.
+// Deletes, checkpoints, Close and Open must have the space they need, and free enough for the next
+// writes to fit once some unrelated files are removed too.
 func TestReserve_FullDisk(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 2 << 20}, "growing": {journalBytes: 256 << 10, journalMaxBytes: 4 << 20}} {
 		t.Run(mode, func(t *testing.T) {
@@ -151,8 +151,8 @@ func TestReserve_FullDisk(t *testing.T) {
 	}
 }
 
-// TestReserve_LargeGroup: on a full disk, one group purges many machines. All of the pages that
-// this changes do not fit beside what they replace.
+// TestReserve_LargeGroup purges many machines in one group on a full disk. The changed pages do not
+// all fit in addition to the pages that they replace.
 func TestReserve_LargeGroup(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 512 << 10}} {
 		t.Run(mode, func(t *testing.T) {
@@ -175,7 +175,7 @@ func TestReserve_LargeGroup(t *testing.T) {
 					continue
 				}
 				full++
-				if e.journal != nil { // it takes what the reserve had for it
+				if e.journal != nil { // the checkpoint uses the space reserved for it
 					require.NoError(t, makeCheckpoint(e, nil))
 				}
 			}
@@ -209,7 +209,7 @@ func TestReserve_LargeGroup(t *testing.T) {
 	}
 }
 
-// fill makes a file that takes what is left of its disk.
+// fill creates a file that takes the remaining disk space.
 func fill(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.Create(path)
@@ -222,8 +222,8 @@ func fill(t *testing.T, path string) {
 	require.NoError(t, f.Close())
 }
 
-// TestJournal_PiecesOnSmallDisk: on a disk without space for all pieces of a larger journal the
-// file stays as it was: it takes as many writes as if no larger journal had been asked for.
+// TestJournal_PiecesOnSmallDisk checks that the file is unchanged if the disk has no space for all
+// pieces of a larger journal. It accepts as many writes as if no larger journal had been requested.
 func TestJournal_PiecesOnSmallDisk(t *testing.T) {
 	for size := 1376; size <= 1424; size += 8 { // the first piece fits, and leaves next to nothing
 		t.Run(fmt.Sprint(size), func(t *testing.T) {

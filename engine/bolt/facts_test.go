@@ -14,12 +14,12 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// facts are what a file says, one entry for each head, event, snapshot, note and record
-// of the feed and of a query.
+// facts describes a file's content, with one entry for each head, event, snapshot and note, and for
+// each record of the feed and of a query.
 type facts map[string]string
 
-// factsOf reads everything that an engine has, in every way, and returns what it
-// reported as damaged.
+// factsOf reads all of an engine's data through every read method. It also returns the corruption
+// that was reported.
 func factsOf(e *Engine, notes ...string) (f facts, reported []error) {
 	ctx := context.Background()
 	f = facts{}
@@ -69,7 +69,7 @@ func factsOf(e *Engine, notes ...string) (f facts, reported []error) {
 	return f, reported
 }
 
-// lacks returns the facts that have does not have, or has otherwise.
+// lacks returns the facts that are missing or different in have.
 func (f facts) lacks(have facts) (wrong []string) {
 	for what, is := range f {
 		if have[what] != is {
@@ -79,7 +79,7 @@ func (f facts) lacks(have facts) (wrong []string) {
 	return wrong
 }
 
-// differs returns what f and have do not say alike.
+// differs returns the facts on which f and have disagree.
 func (f facts) differs(have facts) (what []string) {
 	for k, v := range f {
 		if other, there := have[k]; !there || other != v {
@@ -94,7 +94,7 @@ func (f facts) differs(have facts) (what []string) {
 	return what
 }
 
-// openReported returns what the report of an opening says about damage.
+// openReported returns the corruption that an OpenReport lists.
 func openReported(r engine.OpenReport) (reported []error) {
 	if r.MetaDamaged {
 		reported = append(reported, errors.New("a meta page is damaged"))
@@ -111,8 +111,8 @@ func openReported(r engine.OpenReport) (reported []error) {
 	return reported
 }
 
-// featuresFile makes a file with all that a file can hold, and returns what it says. The
-// names of its notes are n0 to n2.
+// featuresFile creates a file that uses every feature, and returns its facts. Its notes are named
+// n0 to n2.
 func featuresFile(t testing.TB, o config) (path string, want facts) {
 	t.Helper()
 	o.dictionaryDue = 8
@@ -143,9 +143,8 @@ func featuresFile(t testing.TB, o config) (path string, want facts) {
 
 var featureNotes = []string{"n0", "n1", "n2"}
 
-// useDamaged opens a file that may be damaged, reads everything, appends to all
-// machines and reads again. want is what the file should say. It returns what is wrong
-// although nothing was reported.
+// useDamaged opens a possibly corrupt file, reads everything, appends to all machines and reads
+// again. It returns the differences from want that occurred without any reported error.
 func useDamaged(t testing.TB, path string, o config, want facts) (silent []string) {
 	t.Helper()
 	e, err := openWith(path, o)

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestFileName_BindMount: a bind mount leads to the removed file for as long as it
-// exists, as in a container that has one file of its host.
+// TestFileName_BindMount covers a bind mount, which keeps pointing to a removed file, as in a
+// container that mounts a single file from its host.
 func TestFileName_BindMount(t *testing.T) {
 	top := movableFile(t)
 	mounted := top + "/mounted.db"
@@ -31,8 +31,8 @@ func TestFileName_BindMount(t *testing.T) {
 	require.ErrorContains(t, e.Close(), "was removed")
 }
 
-// TestFileName_Unseen: while the path cannot be looked at, the file counts as found
-// unless it has no name at all.
+// TestFileName_Unseen checks that, while stat fails on the path, the file is assumed to be in place
+// unless it has no links at all.
 func TestFileName_Unseen(t *testing.T) {
 	top := movableFile(t)
 	var log bytes.Buffer
@@ -62,7 +62,7 @@ func TestSpaceOf(t *testing.T) {
 	require.EqualValues(t, 40<<10, free)
 }
 
-// TestAddresses: when few addresses are left, maps are small; see initialMmap.
+// TestAddresses checks that mappings are small when address space is limited; see initialMmap.
 func TestAddresses(t *testing.T) {
 	require.True(t, addresses(1<<30))
 	require.False(t, addresses(math.MaxInt/2))

@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestNewestPage_Overwritten: whatever another program puts into an open file, nothing is
-// acknowledged after it, and what it has put there stays as it is.
+// TestNewestPage_Overwritten checks that nothing is acknowledged after another program overwrites
+// an open file, and that the other program's data is left unchanged.
 func TestNewestPage_Overwritten(t *testing.T) {
 	for name, content := range map[string]func(older, now []byte) []byte{
 		"an older copy": func(older, _ []byte) []byte { return older },
@@ -43,7 +43,7 @@ func TestNewestPage_Overwritten(t *testing.T) {
 					require.NoError(t, err)
 					put := content(older, now)
 					if e.journal != nil {
-						e.journal.checkpointing.Lock() // what a checkpoint writes meanwhile cannot be taken back
+						e.journal.checkpointing.Lock() // a concurrent checkpoint's writes could not be undone
 					}
 					require.NoError(t, os.WriteFile(path, put, 0o600)) // the same file, as cp does it
 					if e.journal != nil {
@@ -65,8 +65,8 @@ func TestNewestPage_Overwritten(t *testing.T) {
 	}
 }
 
-// TestNewestPage_OverwrittenReads: what another program has put into an open file is not served as
-// what is in the database, whether a write was refused before or not.
+// TestNewestPage_OverwrittenReads checks that data that another program wrote into an open file is
+// not served, whether or not a write was rejected first.
 func TestNewestPage_OverwrittenReads(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		for _, idle := range []bool{false, true} {
@@ -77,7 +77,7 @@ func TestNewestPage_OverwrittenReads(t *testing.T) {
 				e, err := openWith(path, o)
 				require.NoError(t, err)
 				require.NoError(t, commitSteps(e, stepOf(writeOf("new", 0, 1))))
-				_, err = e.Vacuum(t.Context(), 0) // from now on the journal has nothing
+				_, err = e.Vacuum(t.Context(), 0) // this empties the journal
 				require.NoError(t, err)
 				require.NoError(t, os.WriteFile(path, older, 0o600))
 				if !idle {
@@ -96,8 +96,8 @@ func TestNewestPage_OverwrittenReads(t *testing.T) {
 	}
 }
 
-// TestNewestPage_OverwrittenMeanwhile: another program writes over the file while a checkpoint
-// may be running. Close says so.
+// TestNewestPage_OverwrittenMeanwhile overwrites the file while a checkpoint may be running. Close
+// must report it.
 func TestNewestPage_OverwrittenMeanwhile(t *testing.T) {
 	t.Parallel()
 	for range long.Pick(10, 50) {
@@ -114,7 +114,7 @@ func TestNewestPage_OverwrittenMeanwhile(t *testing.T) {
 	}
 }
 
-// TestNewestPage_CutOff: a file that has lost pages at its end takes no more writes.
+// TestNewestPage_CutOff checks that a truncated file accepts no more writes.
 func TestNewestPage_CutOff(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		for _, idle := range []bool{false, true} {
@@ -132,9 +132,9 @@ func TestNewestPage_CutOff(t *testing.T) {
 	}
 }
 
-// TestNewestPage_GoneAtBegin: another program truncates the file in the moment in which a read
-// transaction begins, and fills it again. bbolt panics then, with its locks held. Transactions that
-// were under way end, later calls return the reason, and Close returns.
+// TestNewestPage_GoneAtBegin truncates the file just as a read transaction begins, and then refills
+// it. bbolt panics with its locks held. Running transactions must end, later calls must return the
+// cause, and Close must return.
 func TestNewestPage_GoneAtBegin(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		t.Run(mode, func(t *testing.T) {
@@ -264,8 +264,8 @@ func movableFile(t *testing.T) string {
 	return top
 }
 
-// TestFileName_Lost: nothing is acknowledged into a file that the next Open would not
-// find. If the file is still somewhere, all that was acknowledged is in it.
+// TestFileName_Lost checks that no write is acknowledged to a file that the next Open would not
+// find. If the file still exists, it contains everything that was acknowledged.
 func TestFileName_Lost(t *testing.T) {
 	writes := []func(e *Engine) error{
 		func(e *Engine) error { return commitSteps(e, stepOf(writeOf("a", 9, 1))) },
@@ -312,7 +312,7 @@ func TestFileName_Lost(t *testing.T) {
 	}
 }
 
-// TestFileName_LostBeforeClose: Close says it where no write did.
+// TestFileName_LostBeforeClose checks that Close reports the loss if no write did.
 func TestFileName_LostBeforeClose(t *testing.T) {
 	for name, c := range fileMoves {
 		for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 1 << 20}} {
@@ -330,7 +330,7 @@ func TestFileName_LostBeforeClose(t *testing.T) {
 	}
 }
 
-// TestFileName_Stays: what leaves the path leading to the file stops nothing.
+// TestFileName_Stays checks that writing continues as long as the path still resolves to the file.
 func TestFileName_Stays(t *testing.T) {
 	for name, c := range map[string]struct {
 		path   string

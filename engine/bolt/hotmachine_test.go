@@ -39,7 +39,7 @@ func TestHotMachine_Ranges(t *testing.T) {
 	}
 }
 
-// hotMachine is one machine, beside others, with what loads must return of it.
+// hotMachine is one machine among others, with the results that loads must return for it.
 type hotMachine struct {
 	t      *testing.T
 	rng    *rand.Rand
@@ -103,7 +103,7 @@ func (m *hotMachine) snapshots(w *engine.Write) {
 	}
 }
 
-// change makes a write that is not in the journal: the log starts later, gets records back or ends.
+// change makes a write that bypasses the journal: a trim, a restore or a purge.
 func (m *hotMachine) change() {
 	w := writeOf("hot", m.seq, 0)
 	switch m.rng.IntN(3) {
@@ -176,9 +176,9 @@ func (m *hotMachine) wanted(r engine.LoadRange) (items []engine.Item) {
 	return items
 }
 
-// TestLoad_CheckpointMeanwhile: the groups that a load reads stay in memory until it ends, also
-// when a checkpoint has stored them and later groups need memory. Else the load returns theirs, or
-// the process ends.
+// TestLoad_CheckpointMeanwhile checks that the groups that a load reads stay in memory until it
+// ends, even if a checkpoint has stored them and later groups need memory. Otherwise the load would
+// return the later groups' data, or the process would crash.
 func TestLoad_CheckpointMeanwhile(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Usual"])
 	const events = 200
@@ -209,7 +209,8 @@ func TestLoad_CheckpointMeanwhile(t *testing.T) {
 	}
 }
 
-// TestWriteList_Steps: any of 100,000 writes of a machine is found by a look at a few of them.
+// TestWriteList_Steps checks that any of a machine's 100,000 writes is found by visiting only a few
+// of them.
 func TestWriteList_Steps(t *testing.T) {
 	const writes = 100_000
 	var l writeList
@@ -238,7 +239,7 @@ func TestWriteList_Steps(t *testing.T) {
 	require.EqualValues(t, noWrite, at)
 }
 
-// BenchmarkHotMachine reads a machine of which the journal has 60,000 writes.
+// BenchmarkHotMachine reads a machine that has 60,000 writes in the journal.
 func BenchmarkHotMachine(b *testing.B) {
 	const writes = 60_000
 	e := openAt(b, filepath.Join(b.TempDir(), "game.db"), config{journalBytes: 64 << 20})

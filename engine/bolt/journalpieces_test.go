@@ -74,9 +74,9 @@ func TestPieces(t *testing.T) {
 	require.Zero(t, n)
 }
 
-// TestJournal_GrowsInPieces: a journal grows with a transaction for each piece. A process that is
-// killed after any of them, or after the exchange, has lost nothing, and the next one goes on with
-// the journal that was in use.
+// TestJournal_GrowsInPieces checks that a journal grows with one transaction per piece. A kill
+// after any of them, or after the swap, loses nothing, and the next process continues with the
+// journal that was in use.
 func TestJournal_GrowsInPieces(t *testing.T) {
 	o := journalConfigs["Pieces"]
 	want, path, killed := "", filepath.Join(t.TempDir(), "test.db"), map[string]string{}
@@ -98,7 +98,7 @@ func TestJournal_GrowsInPieces(t *testing.T) {
 		return err
 	}
 	e := openAt(t, path, o)
-	e.journal.checkpointer.stop() // a group that has no place makes the journal larger then
+	e.journal.checkpointer.stop() // the journal now grows only when a group does not fit
 	seq := uint64(0)
 	for ; journalSize(e) < o.journalMaxBytes; seq++ {
 		require.Less(t, seq, uint64(1000), "it does not grow")
@@ -145,7 +145,7 @@ func TestJournal_PiecesAtOpening(t *testing.T) {
 	for full := 1; ; full++ {
 		seen.reset(0, full)
 		e, err := openWith(path, large)
-		if errors.Is(err, engine.ErrDiskFull) { // the first transaction says that the file is open
+		if errors.Is(err, engine.ErrDiskFull) { // the first transaction marks the file as open
 			require.Equal(t, 1, full)
 			continue
 		}
@@ -200,8 +200,8 @@ func TestJournal_MissingPiece(t *testing.T) {
 	}
 }
 
-// TestJournal_OtherThanGrown: a journal that is being made larger, and is replaced meanwhile for a
-// group that has no place in it, gets no further pieces.
+// TestJournal_OtherThanGrown checks that a growing journal gets no more pieces once it has been
+// replaced because a group did not fit.
 func TestJournal_OtherThanGrown(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Pieces"])
 	busy(t, e, 0, 2)

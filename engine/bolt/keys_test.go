@@ -51,7 +51,7 @@ func keyed(t testing.TB, journal int64, ids ...uint32) config {
 	return config{journalBytes: journal, dictionaryDue: 8, keys: testKeys(t, ids...)}
 }
 
-// copyOf copies a file that may be open, while nobody writes to it.
+// copyOf copies a file that may be open but is not being written.
 func copyOf(t testing.TB, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -61,8 +61,8 @@ func copyOf(t testing.TB, path string) string {
 	return to
 }
 
-// TestKeys_NothingReadable searches the whole file, as it is in use and after a backup and Close,
-// for what was stored. Without keys the same search finds it.
+// TestKeys_NothingReadable searches the entire file for the stored plaintext, while it is in use
+// and after a backup and Close. Without keys the same search finds it.
 func TestKeys_NothingReadable(t *testing.T) {
 	secret := []string{"Marguerite", "ace-of-spades", "card-played", "phase-bidding", "reader-at-7"}
 	for name, o := range map[string]config{"plain": {}, "keys": {keys: testKeys(t, 1)}} {
@@ -134,9 +134,8 @@ type sameID struct{ testSecrets }
 func (s sameID) Current() (encryption.Key, error)   { return s.Key(1) }
 func (s sameID) Key(uint32) (encryption.Key, error) { return encryption.NewKey(1, make([]byte, 32)) }
 
-// TestKeys_Rotation takes a file that is not encrypted to key 1, and then to key 2, while it is
-// written to. At each step everything is there, and after a Rekey the older key is not needed any
-// more.
+// TestKeys_Rotation moves an unencrypted file to key 1, and then to key 2, while it is written to.
+// All data is readable at each step, and after a Rekey the older key is no longer needed.
 func TestKeys_Rotation(t *testing.T) {
 	path, want := featuresFile(t, config{journalBytes: 64 << 10})
 	for id := range uint32(2) {
@@ -248,8 +247,8 @@ func TestKeys_Journal(t *testing.T) {
 	require.EqualValues(t, 3, h.Seq)
 }
 
-// TestKeys_OneMissing: where a value is encrypted with a key that the source does not have, the
-// writes that need the value are refused, and the others of the same group are stored.
+// TestKeys_OneMissing checks that, if the key source lacks the key of a value, the writes that need
+// the value are rejected and the rest of the group is stored.
 func TestKeys_OneMissing(t *testing.T) {
 	for _, journal := range []int64{0, 1 << 20} {
 		path := filepath.Join(t.TempDir(), "test.db")

@@ -40,8 +40,8 @@ func TestLedger_RefusesNewerHead(t *testing.T) {
 	}
 }
 
-// TestLedger_RefusedStepChangesNothing: a step that is refused because of one of its
-// writes leaves the counters and the heads of all its machines as they were.
+// TestLedger_RefusedStepChangesNothing checks that a step that is rejected because of one of its
+// writes leaves the counters and the heads of all its machines unchanged.
 func TestLedger_RefusedStepChangesNothing(t *testing.T) {
 	o := config{}.withDefaults()
 	l := ledger{opt: &o}

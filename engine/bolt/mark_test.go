@@ -20,14 +20,14 @@ import (
 )
 
 // TestHistory_Eras opens a file many times, mostly without a write, and sometimes after its last
-// positions were lost. Each position stays in the era that gave it, and no number of openings
-// without a write displaces one.
+// positions were lost. Each position stays in the era that assigned it, and no number of opens
+// without a write displaces an era.
 func TestHistory_Eras(t *testing.T) {
 	seed := long.Seed(t)
-	for _, writes := range long.Pick([]int{10}, []int{0, 1, 10, 100}) { // of 100 openings
+	for _, writes := range long.Pick([]int{10}, []int{0, 1, 10, 100}) { // per 100 opens
 		rng := rand.New(rand.NewPCG(seed, uint64(writes)))
 		e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
-		var gave []uint64 // the id of the era that gave each position
+		var gave []uint64 // the ID of the era that assigned each position
 		var latest engine.Era
 		open := func(tx *txn) (eras []engine.Era, err error) {
 			if eras, err = beginEra(tx, uint64(len(gave))); err == nil {
@@ -86,9 +86,9 @@ func TestHistory_Eras(t *testing.T) {
 	}
 }
 
-// TestMark_Original: only the file that was closed is opened without a check of all pages. A new
-// file in its place, which may have its number, is checked, and so is one whose mark does not say
-// when the file was made, as those of the first released version.
+// TestMark_Original checks that only the file that was closed is opened without a check of all
+// pages. A new file in its place, which may have the same inode number, is checked. So is a file
+// whose mark lacks the creation time, as in the first released version.
 func TestMark_Original(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db")
 	whole := func() bool {

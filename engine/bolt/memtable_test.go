@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestMemtable_Copies: what a reader has from the memtable stays as it is after a checkpoint has
-// returned the memory of the groups. Without copies the process ends here.
+// TestMemtable_Copies checks that data read from the memtable stays valid after a checkpoint has
+// released the groups' memory. If it were not copied, the process would crash here.
 func TestMemtable_Copies(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Small"])
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 3, 0))))

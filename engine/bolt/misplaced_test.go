@@ -20,21 +20,21 @@ import (
 
 const recordedPage = 4096
 
-// recordedRun is a run of an engine: the file and what it said after each transaction.
+// recordedRun records the file and its facts after each transaction of an engine.
 type recordedRun struct {
 	files  [][]byte
 	facts  []facts
-	writes [][]int // the pages that each transaction wrote, the meta pages left out
+	writes [][]int // the pages that each transaction wrote, except meta pages
 
 	journal bool
 }
 
-// notHeld keeps nothing for programs that copy a file. A test that reads the file after each
-// transaction is such a program, and which pages are used again would depend on its speed.
+// notHeld disables retaining pages for programs that copy the file. A test that reads the file
+// after each transaction counts as such a program, so page reuse would depend on its speed.
 var notHeld = holdLimits{time: -1}
 
-// recordRun records a run of random commits: files of different ages, in which pages were
-// freed and used again. In which places the pages of a commit are is not the same in another run.
+// recordRun records a run of random commits: files of different ages, in which pages were freed and
+// reused. The page locations differ from run to run.
 func recordRun(t *testing.T, seed uint64, commits int) *recordedRun {
 	t.Helper()
 	e, err := openWith(t.TempDir()+"/test.db", config{dictionaryDue: 8, hold: notHeld})
@@ -132,9 +132,8 @@ func put(file []byte, id int, page []byte, numbered bool) {
 	}
 }
 
-// misplaced are the ways in which sound pages get to the wrong place or stay too old.
-// Each returns a file that looks like the one after commit n, and the first commit whose
-// state it may show.
+// misplaced lists ways in which valid pages end up in the wrong place or are stale. Each returns a
+// file that looks like the one after commit n, and the first commit whose state it may show.
 var misplaced = map[string]func(r *recordedRun, rng *rand.Rand, n int) (file []byte, from int){
 	"lost write": func(r *recordedRun, rng *rand.Rand, n int) ([]byte, int) {
 		file := bytes.Clone(r.files[n])
@@ -200,8 +199,8 @@ var misplaced = map[string]func(r *recordedRun, rng *rand.Rand, n int) (file []b
 
 func pick(rng *rand.Rand, of []int) int { return of[rng.IntN(len(of))] }
 
-// TestMisplaced_Pages makes files in which all pages are sound, and some of them in the
-// wrong place or too old. Each is refused, or reports it, or says what the file said.
+// TestMisplaced_Pages creates files in which all pages are valid, but some are misplaced or stale.
+// Each file must be rejected, report the problem, or return the original data.
 func TestMisplaced_Pages(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -230,15 +229,14 @@ func TestMisplaced_Pages(t *testing.T) {
 	}
 	t.Logf("%d files; told: %v; right: %v", files, told, right)
 	require.NotEmpty(t, told)
-	if files >= 2000 { // of some kinds few files are bad
+	if files >= 2000 { // some variants rarely produce a bad file
 		for _, kind := range kinds {
 			require.Positive(t, told[kind], kind)
 		}
 	}
 }
 
-// kept writes a file that is wrong to where it stays after the test: another run may not make it
-// again.
+// kept saves a failing file where it outlives the test, because another run may not reproduce it.
 func kept(t *testing.T, file []byte) string {
 	f, err := os.CreateTemp("", "misplaced-*.db")
 	require.NoError(t, err)
@@ -247,9 +245,9 @@ func kept(t *testing.T, file []byte) string {
 	return f.Name()
 }
 
-// TestMisplaced_Copies makes copies of files to which small transactions are written meanwhile. The
-// latest root page of such a copy can be missing while an older one is whole. Each copy is refused,
-// or reports it, or has everything that was acknowledged when it began.
+// TestMisplaced_Copies copies files while small transactions are written to them. In such a copy
+// the latest root page can be missing while an older one is intact. Each copy must be rejected,
+// report the problem, or contain everything that was acknowledged when it began.
 func TestMisplaced_Copies(t *testing.T) {
 	t.Parallel()
 	path := t.TempDir() + "/copy.db"
@@ -280,8 +278,8 @@ func TestMisplaced_Copies(t *testing.T) {
 	require.Positive(t, told[inAnyOrder])
 }
 
-// says reports whether a file says what a run had in one of the commits from and to; false means
-// that it is refused or reports damage. Anything else fails the test.
+// says reports whether a file has the content of one of the run's commits between from and to. It
+// returns false if the file is rejected or reports corruption. Any other outcome fails the test.
 func says(t *testing.T, path string, o config, run *recordedRun, from, to int) bool {
 	t.Helper()
 	e, err := openWith(path, o)
@@ -300,9 +298,8 @@ func says(t *testing.T, path string, o config, run *recordedRun, from, to int) b
 	return true
 }
 
-// had reports whether f is what the file said after one of these commits. Notes are not in the
-// journal. So those in a copy of a file that has one are of one of these commits, too, but it need
-// not be the same one.
+// had reports whether f matches the file after one of these commits. Notes bypass the journal, so
+// in a copy of a file with a journal they may match a different one of these commits.
 func (r *recordedRun) had(f facts, from, to int) bool {
 	var records, notes bool
 	for _, at := range r.facts[from : to+1] {
@@ -321,10 +318,9 @@ func (r *recordedRun) had(f facts, from, to int) bool {
 	return r.journal && records && notes
 }
 
-// TestMisplaced_EndedBeforeTheMetaPage makes the files that a process leaves which ends after it
-// has written pages of a transaction, all or some, and before the meta page: they overwrite those
-// of the transaction before the newest. Each file opens with what the newest one has stored, and
-// nothing is reported.
+// TestMisplaced_EndedBeforeTheMetaPage simulates a process that dies after writing some or all
+// pages of a transaction, but before the meta page. Those pages overwrite pages of the transaction
+// before the latest. Each file must open with the latest transaction's data and report nothing.
 func TestMisplaced_EndedBeforeTheMetaPage(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()

@@ -39,7 +39,7 @@ func compatFile(t *testing.T, name string) string {
 
 var compatFiles sync.Map // what compatFile has unpacked, by name
 
-// storedFormat returns the format that a closed file says it has.
+// storedFormat returns the format number stored in a closed file.
 func storedFormat(t *testing.T, path string) (number uint32) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
@@ -53,10 +53,10 @@ func storedFormat(t *testing.T, path string) (number uint32) {
 	return number
 }
 
-// TestMoveUp: a file of format 1, closed or killed, has the same contents when it is read as it is,
-// after it has moved to the present format, and when it is opened again. Opening for reading leaves
-// it as it is. A commit that fails, before it is done or after, leaves a file of the one format or
-// of the other.
+// TestMoveUp checks that a file of format 1, closed or killed, has the same content before the
+// upgrade to the current format, after it, and when reopened. A read-only Open leaves it unchanged.
+// A commit that fails, before or after it takes effect, leaves a valid file in one of the two
+// formats.
 func TestMoveUp(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"format-1", "format-1-killed"} {

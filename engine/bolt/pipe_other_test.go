@@ -4,7 +4,7 @@ package bolt
 
 import "testing"
 
-// makePipe skips the test, for this system has no files that are pipes.
+// makePipe skips the test, because this system has no named pipes in the file system.
 func makePipe(t *testing.T, _ string) {
 	t.Skip("not on this system: a file that is a pipe")
 }

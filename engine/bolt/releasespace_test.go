@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClose_SmallJournal: a small file whose journal has grown is closed with a journal of the
-// first size, and ends after what it holds. In a file that is much larger than its journal the
-// journal stays.
+// TestClose_SmallJournal checks that Close shrinks the grown journal of a small file to its initial
+// size, and truncates the file after its data. The journal is kept if the file is much larger than
+// it.
 func TestClose_SmallJournal(t *testing.T) {
 	large := config{journalBytes: 8 << 20, journalMaxBytes: 8 << 20}
 	o := config{journalBytes: 64 << 10, journalMaxBytes: 8 << 20}
@@ -25,7 +25,7 @@ func TestClose_SmallJournal(t *testing.T) {
 			require.NoError(t, makeCheckpoint(e, nil))
 		}
 	}
-	killBolt(e) // the larger journal is that of the file, and the options start with a smaller one
+	killBolt(e) // the file keeps the larger journal, although the options start with a smaller one
 	e, err = openWith(path, o)
 	require.NoError(t, err)
 	require.EqualValues(t, 8<<20, e.journal.place.size())

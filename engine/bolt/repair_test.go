@@ -18,7 +18,7 @@ import (
 type storedBit struct {
 	bucket string // "" if the key is the name of a bucket
 	key    string
-	at     int64 // of the byte in the file
+	at     int64 // offset of the byte in the file
 	bit    byte
 }
 
@@ -56,8 +56,8 @@ func keyBits(t testing.TB, path string) (bits []storedBit) {
 	return bits
 }
 
-// TestKeys_EachBit changes a bit of a key in a closed file, opens the file, reads
-// everything, appends, and reads again: what is not right is reported.
+// TestKeys_EachBit flips a bit of a key in a closed file, opens the file, reads everything,
+// appends, and reads again. Anything incorrect must be reported.
 func TestKeys_EachBit(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
@@ -82,8 +82,8 @@ func TestKeys_EachBit(t *testing.T) {
 	}
 }
 
-// TestKeys_Mended: opening for writing returns what is under a key with a changed bit:
-// the value is sound, and says where it belongs.
+// TestKeys_Mended checks that opening for writing recovers a value whose key has a flipped bit. The
+// value is intact, and its header identifies the correct key.
 func TestKeys_Mended(t *testing.T) {
 	path, want := featuresFile(t, config{})
 	raw, err := os.ReadFile(path)
@@ -94,7 +94,7 @@ func TestKeys_Mended(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	bad, repairedKeys := t.TempDir()+"/bad.db", 0
-	for i := 0; i < long.N(t, 30, 3000) || repairedKeys == 0 && i < 3000; i++ { // the file differs between runs, and few of its bits can be mended
+	for i := 0; i < long.N(t, 30, 3000) || repairedKeys == 0 && i < 3000; i++ { // the file differs between runs, and few of its bits can be repaired
 		b := bits[rng.IntN(len(bits))]
 		changed := bytes.Clone(raw)
 		changed[b.at] ^= b.bit

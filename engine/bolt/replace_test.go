@@ -39,9 +39,10 @@ func begins(all, with []uint64) bool {
 	return len(with) <= len(all) && assert.ObjectsAreEqual(append([]uint64{}, with...), append([]uint64{}, all[:len(with)]...))
 }
 
-// TestBackup_LosesNothing writes to a file, sets it back to earlier states, and backs it up into
-// one path, at random. Every record that a backup had is there after the next one: in it, or in the
-// one that was kept. What has nothing of its own is replaced, as each night.
+// TestBackup_LosesNothing randomly writes to a file, rolls it back to earlier states, and backs it
+// up to one path. Every record of a backup must survive the next backup, either in the new one or
+// in the one that was kept. A backup with no unique records is simply replaced, as in a nightly
+// job.
 func TestBackup_LosesNothing(t *testing.T) {
 	rng, dir := rand.New(rand.NewPCG(long.Seed(t), 0)), t.TempDir()
 	path, target := filepath.Join(dir, "game.db"), filepath.Join(dir, "backup.db")

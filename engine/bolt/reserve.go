@@ -129,8 +129,8 @@ func (r *reserve) wants(u unstored) (end, size int64) {
 	return r.end + tailReserve + list + max(0, max(size, copied)+2*u.bytes+u.born*bytesOfMachine-r.free), size
 }
 
-// releaseSpace truncates the file to the reserve needed for u, which is all the data not stored yet.
-// The caller must exclude commits and transactions.
+// releaseSpace truncates the file to the reserve needed for u, which is all the data not stored
+// yet. The caller must exclude commits and transactions.
 func (r *reserve) releaseSpace(u unstored) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -210,9 +210,9 @@ func shrinkJournal(e *Engine) {
 	}
 }
 
-// releaseSpace truncates the file after its last used page, first moving pages from the end into free
-// pages. The pages of a closed file are durable and are not overwritten, so an error leaves the
-// file intact, only longer. The caller holds Engine.open for writing, and afterwards uses bbolt
+// releaseSpace truncates the file after its last used page, first moving pages from the end into
+// free pages. The pages of a closed file are durable and are not overwritten, so an error leaves
+// the file intact, only longer. The caller holds Engine.open for writing, and afterwards uses bbolt
 // only to close it.
 func releaseSpace(e *Engine) {
 	if err := cutOff(e); err != nil {

@@ -27,8 +27,8 @@ func removing(m string, seq uint64) map[string]engine.Step {
 		"purge": stepOf(engine.Write{Machine: m, Expect: seq, Purge: true})}
 }
 
-// TestReserve_Lacking: while the disk has no space for the reserve, steps that add
-// something are refused, and those that remove something are stored.
+// TestReserve_Lacking checks that, while the disk has no space for the reserve, steps that add data
+// are rejected and steps that remove data are stored.
 func TestReserve_Lacking(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		t.Run(mode, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestReserve_Lacking(t *testing.T) {
 	}
 }
 
-// TestReserve_NotSupported: a file system that does not allocate ahead refuses nothing.
+// TestReserve_NotSupported checks that no write is rejected on a file system without preallocation.
 func TestReserve_NotSupported(t *testing.T) {
 	calls := 0
 	o := config{seams: seams{allocate: func(*os.File, int64, int64) error { calls++; return syscall.EOPNOTSUPP }}}
@@ -72,8 +72,8 @@ func TestReserve_NotSupported(t *testing.T) {
 	require.Equal(t, 1, calls)
 }
 
-// TestReserve_AsksOnce: the space that the disk has for the file already is not asked for again,
-// because that costs time for each of its pages, and not each group asks.
+// TestReserve_AsksOnce checks that space that is already allocated is not requested again, because
+// that costs time for each page, and that not every group requests space.
 func TestReserve_AsksOnce(t *testing.T) {
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 1 << 20}} {
 		t.Run(mode, func(t *testing.T) {
@@ -139,7 +139,7 @@ func (d *smallDisk) fill(t *testing.T, machines, size int) (added int) {
 			d.seqs[m]++
 			bytes += len(w.Events[0].Bytes)
 		}
-		if out := d.commit(t, steps); out[0].Err != nil { // then all of them are refused
+		if out := d.commit(t, steps); out[0].Err != nil { // all steps of the group are rejected together
 			require.ErrorIs(t, out[0].Err, engine.ErrDiskFull)
 			d.seqs = before
 			return added
@@ -165,12 +165,12 @@ func (d *smallDisk) purge(t *testing.T) {
 	}
 }
 
-// TestReserve_OnlyDeletesFree fills a disk on which nothing but deletes frees space, deletes half
-// of the machines, at random, and fills it again, several times.
-//  1. Deletes and checkpoints always fit.
-//  2. An eighth of what the disk took first, or more, is written again, also after the file was
-//     opened again. It is so much with events of a few bytes too, of which each page has dozens:
-//     pages that lose half of them are joined.
+// TestReserve_OnlyDeletesFree repeatedly fills a disk on which only deletes free space, deletes a
+// random half of the machines, and fills it again.
+//   - Deletes and checkpoints always fit.
+//   - At least an eighth of the original amount can be written again, even after a reopen. This
+//     also holds for tiny events, dozens to a page, because pages that lose half of them are
+//     merged.
 func TestReserve_OnlyDeletesFree(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, 1, 200)) {
@@ -197,8 +197,8 @@ func TestReserve_OnlyDeletesFree(t *testing.T) {
 	}
 }
 
-// TestReserve_GiveBack: a file that returns what it has reserved keeps what a checkpoint of the
-// groups takes that are only in the journal.
+// TestReserve_GiveBack checks that a file that releases its reserve keeps enough space to
+// checkpoint the groups that are only in the journal.
 func TestReserve_GiveBack(t *testing.T) {
 	full := false
 	o := config{journalBytes: 8 << 20, seams: seams{allocate: func(f *os.File, from, to int64) error {

@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// rested lets an engine be idle so many times, and reports whether another file has its path then.
+// rested runs an engine's idle handling the given number of times, and reports whether its file was
+// replaced.
 func rested(t *testing.T, e *Engine, times int) (replaced bool) {
 	t.Helper()
 	before, err := os.Stat(e.path)
@@ -29,8 +30,8 @@ func rested(t *testing.T, e *Engine, times int) (replaced bool) {
 	return replaced
 }
 
-// roomy returns an engine whose journal is most of its file, and that is idle only when the test
-// says so.
+// roomy returns an engine whose journal takes most of its file, and whose idle handling runs only
+// when the test triggers it.
 func roomy(t *testing.T) *Engine {
 	e, _ := small(t, 300)
 	t.Cleanup(func() { require.NoError(t, e.Close()) })
@@ -53,7 +54,7 @@ func TestRest_Shortens(t *testing.T) {
 	require.False(t, rested(t, e, 2), "it is short enough")
 }
 
-// TestRest_KeepsTheFile: a vacuum that nobody has asked for loses nothing that only the old file
+// TestRest_KeepsTheFile checks that an automatic vacuum never loses anything that only the old file
 // has.
 func TestRest_KeepsTheFile(t *testing.T) {
 	e := roomy(t)

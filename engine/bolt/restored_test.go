@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestMarkRestored checks that only the first opening for writing reports the mark.
+// TestMarkRestored checks that only the first read-write Open reports the mark.
 func TestMarkRestored(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestJournal_Resumed: an opening that continues the journal of a killed process has all of it at
-// once, in memory, and takes new steps. A second crash before the first checkpoint has ended loses
-// nothing: for a writer, a reader and a copy. The journal is not continued twice, because it has
-// two salts at most.
+// TestJournal_Resumed checks that an Open that resumes a killed process's journal serves all of it
+// immediately from memory, and accepts new steps. A second crash before the first checkpoint
+// completes loses nothing, for a writer, a reader or a copy. The journal is not resumed twice,
+// because it has at most two salts.
 func TestJournal_Resumed(t *testing.T) {
 	path, want := killedFile(t, journalConfigs["Small"], 20)
 	before := journalIn(t, path)
@@ -73,8 +73,7 @@ func TestJournal_Resumed(t *testing.T) {
 	require.Equal(t, want, holds(t, e))
 }
 
-// TestJournal_ResumedAgain: a process that ends again and again during the first checkpoint loses
-// nothing.
+// TestJournal_ResumedAgain checks that repeated crashes during the first checkpoint lose nothing.
 func TestJournal_ResumedAgain(t *testing.T) {
 	path, want := killedFile(t, journalConfigs["Small"], 17)
 	o := journalConfigs["Small"]

@@ -71,7 +71,7 @@ func TestSalvage_Encrypted(t *testing.T) {
 	}
 }
 
-// TestSalvage_Refuses: nothing is changed where the salvage cannot be made.
+// TestSalvage_Refuses checks that nothing is changed if the salvage cannot be performed.
 func TestSalvage_Refuses(t *testing.T) {
 	path, dir := sampleFile(t), t.TempDir()
 	there := filepath.Join(dir, "there.db")
@@ -96,7 +96,8 @@ func TestSalvage_Refuses(t *testing.T) {
 	assert.Len(t, left, 1, "no temporary file stays")
 }
 
-// TestSalvage_Progress: the work is told to grow up to the whole, which is known from the start.
+// TestSalvage_Progress checks that the reported progress grows to the total, which is known from
+// the start.
 func TestSalvage_Progress(t *testing.T) {
 	const size = 3 << 20
 	path := sampleFile(t)
@@ -112,8 +113,8 @@ func TestSalvage_Progress(t *testing.T) {
 	assert.Equal(t, int64(2*size), seen[len(seen)-1])
 }
 
-// TestSalvage_Killed copies what lies beside the new file at each step, as a killed process would
-// leave it. The next salvage into the directory removes it, whatever name its file has.
+// TestSalvage_Killed copies the temporary files at each step, as a killed process would leave them.
+// The next salvage into the directory must remove them, whatever the name of its destination.
 func TestSalvage_Killed(t *testing.T) {
 	path, dir, steps := sampleFile(t), t.TempDir(), 0
 	killed := filepath.Join(t.TempDir(), "killed")

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestScan_Merges: a scan delivers each machine once, in the order of the keys
-// and with its newest head, also where rounds end within the file or the memtable.
+// TestScan_Merges checks that a scan delivers each machine once, in key order and with its latest
+// head, even if rounds end within the file or the memtable.
 func TestScan_Merges(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
@@ -73,9 +73,9 @@ func TestScan_Merges(t *testing.T) {
 	}
 }
 
-// TestScan_CheckpointBetween: what a checkpoint stores between the moment when a
-// round copies its refs and its transaction is read as the transaction has it, and a
-// machine that was purged then is left out (R10).
+// TestScan_CheckpointBetween runs a checkpoint after a round copies its refs and before its
+// transaction begins. The checkpointed data is read from the transaction, and a machine that was
+// purged in between is omitted (R10).
 func TestScan_CheckpointBetween(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "scan.db"), config{journalBytes: 1 << 20})
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 1)), stepOf(writeOf("b", 0, 1)), stepOf(writeOf("c", 0, 1))))
@@ -99,9 +99,9 @@ func TestScan_CheckpointBetween(t *testing.T) {
 	require.Equal(t, len(got), n)
 }
 
-// TestScan_PurgedBetween: a machine that is purged after the scan has listed the
-// machines of the memtable is left out, and does not count: the round does not go on
-// in the file past the machines whose newest writes it has copied.
+// TestScan_PurgedBetween purges a machine after the scan has listed the memtable's machines. It is
+// omitted and not counted: the round does not continue in the file past the machines whose latest
+// writes it has copied.
 func TestScan_PurgedBetween(t *testing.T) {
 	const machines = scanBatch + 100
 	e := openAt(t, filepath.Join(t.TempDir(), "scan.db"), config{journalBytes: 16 << 20})

@@ -26,8 +26,8 @@ func scrubbedFile(t *testing.T, c config) (*Engine, string) {
 	return openAt(t, path, c), path
 }
 
-// damageAt changes the byte at a distance from each copy of a text in the file, until the test
-// ends. from returns where the byte is.
+// damageAt corrupts one byte for each occurrence of text in the file, until the test ends. from
+// maps the offset of an occurrence to the offset of the byte.
 func damageAt(t *testing.T, path string, text []byte, from func(at int64) int64) (n int) {
 	t.Helper()
 	b, err := os.ReadFile(path)
@@ -63,8 +63,8 @@ func firstBlock(t *testing.T, e *Engine, machine string) (text []byte) {
 	return text
 }
 
-// TestScrub_Finds reads a file while it is written: a sound one has nothing to report, and a
-// damaged value is reported with its machine.
+// TestScrub_Finds scrubs a file while it is written. An intact file yields no findings, and a
+// corrupt value is reported with its machine.
 func TestScrub_Finds(t *testing.T) {
 	for _, c := range []config{{}, {journalBytes: 1 << 20, journalMaxBytes: 1 << 20}} {
 		e, path := scrubbedFile(t, c)
@@ -108,7 +108,8 @@ func TestScrub_Finds(t *testing.T) {
 	}
 }
 
-// TestScrub_GoesOn: a pass that ended early goes on from its last place, and reads each value once.
+// TestScrub_GoesOn checks that an interrupted pass resumes where it stopped, and reads each value
+// once.
 func TestScrub_GoesOn(t *testing.T) {
 	e, _ := scrubbedFile(t, config{})
 	want, err := e.Check(t.Context())
@@ -133,7 +134,7 @@ func TestScrub_GoesOn(t *testing.T) {
 	assert.Equal(t, want.Entries, entries)
 }
 
-// TestScrub_Page: a page that is damaged is reported, and those after it are read.
+// TestScrub_Page checks that a corrupt page is reported, and that the pages after it are read.
 func TestScrub_Page(t *testing.T) {
 	e, path := scrubbedFile(t, config{})
 	sound, err := e.Check(t.Context())
@@ -149,11 +150,11 @@ func TestScrub_Page(t *testing.T) {
 	assert.Greater(t, rep.Entries, sound.Entries/2, "the others were read")
 }
 
-// TestScrub_Unreadable: a page that the disk cannot return is reported with its number. All others
-// are read, also those after it, and the file goes on to be written.
+// TestScrub_Unreadable checks that an unreadable page is reported with its number. All other pages
+// are read, including later ones, and the file remains writable.
 func TestScrub_Unreadable(t *testing.T) {
 	for _, c := range []config{{}, {journalBytes: 1 << 20}} {
-		bad := map[int64]bool{} // places of pages
+		bad := map[int64]bool{} // page offsets
 		c.seams.readPage = func(r io.ReaderAt, b []byte, at int64) (int, error) {
 			for page := at / 4096 * 4096; page < at+int64(len(b)); page += 4096 {
 				if bad[page] {

@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// small returns a new file with so many machines of one small event, and a journal that has grown.
+// small returns a new file with a grown journal and the given number of machines, each with one
+// small event.
 func small(t *testing.T, machines int) (e *Engine, path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "test.db")
@@ -33,7 +34,7 @@ func small(t *testing.T, machines int) (e *Engine, path string) {
 	return e, path
 }
 
-// usageOf returns what the file has, and checks that it adds up to its length.
+// usageOf returns the file's space usage, and checks that it adds up to the file's length.
 func usageOf(t *testing.T, e *Engine) (u engine.Usage, values, pages int64) {
 	t.Helper()
 	u, err := e.Buckets(t.Context())
@@ -49,12 +50,13 @@ func usageOf(t *testing.T, e *Engine) (u engine.Usage, values, pages int64) {
 	return u, values, pages
 }
 
-// TestSpace_SmallMachines: a file with many small machines is not much longer than what it holds.
-//  1. While groups are only in the journal, the file reserves what a checkpoint of them takes, and
-//     not what the journal has.
-//  2. A checkpoint fills the pages of new machines.
-//  3. A file that rests returns what it has reserved.
-//  4. A closed file has a small journal, and ends after what it uses.
+// TestSpace_SmallMachines checks that a file with many small machines is not much larger than its
+// data.
+//   - While groups are only in the journal, the file reserves the space needed to checkpoint them,
+//     not the size of the journal.
+//   - A checkpoint fills the pages of new machines.
+//   - An idle file releases its reserve.
+//   - A closed file has a small journal, and ends after its last used page.
 func TestSpace_SmallMachines(t *testing.T) {
 	const machines = 10_000
 	e, path := small(t, machines)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// After a handover the heads are still compared with their sum, without waiting for a scrub.
+// After a handover the heads are still compared with their checksum, without waiting for a scrub.
 func TestOpenReleased_ComparesHeadsInTheBackground(t *testing.T) {
 	c := config{seams: asLarge.seams}
 	path := crowdedFile(t, 500, c)

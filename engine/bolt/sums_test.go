@@ -46,9 +46,9 @@ func grownFile(t *testing.T) (before, after []byte) {
 	return before, after
 }
 
-// TestContent_StalePages puts older pages, and pages of other places, into a file: each is a sound
-// page, as after a lost or misdirected write, or in a copy made under load. Whatever the file holds
-// then, it is refused for writing, or the report says that it differs, or it reads as it was.
+// TestContent_StalePages puts stale and misplaced pages into a file. Each is a valid page, as after
+// a lost or misdirected write, or in a copy made under load. The file must then be rejected for
+// writing, be reported as different, or return the original data.
 func TestContent_StalePages(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
@@ -83,7 +83,7 @@ func TestContent_StalePages(t *testing.T) {
 		if e, err := openWith(path, config{acceptLostPages: true}); err == nil {
 			require.NoError(t, e.Close())
 			again := reportOf(t, path, config{}).Content
-			require.Empty(t, again.Differs, "%s: accepted once", what) // a value of which a part is older stays damaged
+			require.Empty(t, again.Differs, "%s: accepted once", what) // a partly stale value stays corrupt
 		}
 	}
 	pages := rng.Perm(min(len(before), len(after))/page - 2)
@@ -98,15 +98,15 @@ func TestContent_StalePages(t *testing.T) {
 		other := (2 + rng.IntN(len(after)/page-2)) * page
 		b := bytes.Clone(after)
 		copy(b[at:at+page], after[other:other+page])
-		binary.NativeEndian.PutUint64(b[at:], uint64(id)) // else the page says that it belongs elsewhere
+		binary.NativeEndian.PutUint64(b[at:], uint64(id)) // otherwise the page's header reveals that it is misplaced
 		try(fmt.Sprintf("page %d holds page %d", id, other/page), b)
 	}
 	t.Log(told, "told,", harmless, "harmless")
-	require.Positive(t, told) // few on a slow machine, where more of the pages are free ones
+	require.Positive(t, told) // few on a slow host, where more of the pages are free
 }
 
-// TestContent_OneDamagedValue: the damage of one value, or of one key, is that of a machine, and no
-// reason to refuse the file, whichever bit it is.
+// TestContent_OneDamagedValue checks that a flipped bit anywhere in one value or key affects only
+// its machine, and does not make Open reject the file.
 func TestContent_OneDamagedValue(t *testing.T) {
 	sample := sampleFile(t)
 	raw, err := os.ReadFile(sample)
@@ -142,8 +142,8 @@ func TestContent_OneDamagedValue(t *testing.T) {
 	}
 }
 
-// TestContent_CheckWhileWriting: what is written between the rounds of a check is no difference,
-// and a difference is found whatever is written.
+// TestContent_CheckWhileWriting checks that writes between the rounds of a check are not reported
+// as differences, and do not hide real ones.
 func TestContent_CheckWhileWriting(t *testing.T) {
 	for name, o := range map[string]config{"direct": {readBytes: 2000}, "journal": {readBytes: 2000, journalBytes: 64 << 10, journalSegment: 8 << 10}} {
 		t.Run(name, func(t *testing.T) {
@@ -205,11 +205,11 @@ func TestContent_CheckWhileWriting(t *testing.T) {
 	require.ErrorContains(t, err, "bucket events has")
 }
 
-// partlyChecked opens a file as a large one, which is not checked as a whole.
+// partlyChecked opens a file as if it were large, without a full check.
 var partlyChecked = config{fullCheckBytes: 1}
 
-// machinesLost are ways to lose machines, or writes to them, of which no value and no page
-// shows a sign.
+// machinesLost lists ways to lose machines, or writes to them, that leave no trace in any value or
+// page.
 var machinesLost = map[string]func(tx *bbolt.Tx) error{
 	"missing": func(tx *bbolt.Tx) error { return tx.Bucket(bucketMachines).Delete([]byte("m07")) },
 	"older": func(tx *bbolt.Tx) error {
@@ -241,7 +241,7 @@ func machinesFile(t testing.TB) string {
 	return e.path
 }
 
-// TestMachinesCheck_AtOpening: a large file with few machines is refused if one of them
+// TestMachinesCheck_AtOpening checks that a large file with few machines is rejected if one of them
 // is lost.
 func TestMachinesCheck_AtOpening(t *testing.T) {
 	for name, lose := range machinesLost {
@@ -263,7 +263,7 @@ func TestMachinesCheck_AtOpening(t *testing.T) {
 	}
 }
 
-// TestMachinesCheck_DamagedPage: a page that leads back to the one above it would end the
+// TestMachinesCheck_DamagedPage uses a page that points back to its parent, which would crash the
 // process if bbolt read it.
 func TestMachinesCheck_DamagedPage(t *testing.T) {
 	path := t.TempDir() + "/test.db"

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// walked is what bbolt itself finds in a file: another way to the numbers of Buckets.
+// walked computes the usage with bbolt itself, as an independent check of Buckets.
 func walked(t *testing.T, path string) (u engine.Usage) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: true})
@@ -153,7 +153,8 @@ func bucketNamed(t *testing.T, u engine.Usage, name string) engine.Bucket {
 	return engine.Bucket{}
 }
 
-// What is in the journal only is said apart, after a crash and in a file opened for reading too.
+// Data that is only in the journal is reported separately, including after a crash and in read-only
+// mode.
 func TestBuckets_Journal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db")
 	e, err := openWith(path, config{journalBytes: 8 << 20})
@@ -189,9 +190,8 @@ func TestBuckets_Journal(t *testing.T) {
 	assert.EqualValues(t, 1, u.Journal.Records)
 }
 
-// 1. Writes go on while Buckets reads, and the other way round.
-// 2. Each read transaction is short: it reads no more than readBytes of pages.
-// 3. What was there before and stays there is counted.
+// Writes and Buckets do not block each other. Each read transaction reads at most readBytes of
+// pages. Data that exists throughout the call is counted.
 func TestBuckets_WhileWriting(t *testing.T) {
 	transactions := 0
 	var mu sync.Mutex
@@ -265,7 +265,7 @@ func TestBuckets_Ends(t *testing.T) {
 	assert.Equal(t, 10, rounds, "at once")
 }
 
-// Damage is an error, never a panic or an endless loop.
+// Corruption causes an error, never a panic or an endless loop.
 func TestBuckets_Damage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db")
 	e, err := openWith(path, config{noCompression: true})

@@ -23,7 +23,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// grown returns an engine whose file has more free space than data: of many machines that were
+// grown returns an engine whose file has more free space than data, because many machines were
 // purged.
 func grown(t *testing.T, path string, o config) *Engine {
 	t.Helper()
@@ -43,9 +43,8 @@ func grown(t *testing.T, path string, o config) *Engine {
 	return e
 }
 
-// TestVacuum_UnderLoad makes vacuums while steps of two machines each are committed, and while a
-// Load waits in its callback. The file gets shorter, nothing is lost, and the Load goes on in the
-// new file.
+// TestVacuum_UnderLoad vacuums while two-machine steps are committed, and while a Load waits in its
+// callback. The file shrinks, nothing is lost, and the Load continues in the new file.
 func TestVacuum_UnderLoad(t *testing.T) {
 	t.Parallel()
 	for name, o := range map[string]config{
@@ -121,10 +120,9 @@ func names(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// TestVacuum_Faults lets each call of a seam fail in turn: each opening, commit, sync, allocation
-// and rename. Until the rename the old file stays in use, takes further writes, and nothing is left
-// beside it. If the directory cannot be synced afterwards, writing ends, and the new file has
-// everything.
+// TestVacuum_Faults makes each open, commit, sync, allocation and rename fail in turn. Before the
+// rename, the old file stays in use and accepts writes, and no temporary file remains. If the
+// directory cannot be synced afterwards, writing stops, and the new file contains everything.
 func TestVacuum_Faults(t *testing.T) {
 	for name, o := range map[string]config{"journal": {journalBytes: 64 << 10}, "without journal": {}} {
 		t.Run(name, func(t *testing.T) {
@@ -198,8 +196,9 @@ func TestVacuum_Faults(t *testing.T) {
 	}
 }
 
-// TestVacuum_Path: the file at the end of a symbolic link is replaced, with its permissions, and
-// the link stays. What the path leads to by then is never replaced if it is not the file.
+// TestVacuum_Path checks that the target of a symbolic link is replaced, with its permissions, and
+// that the link stays. If the path resolves to a different file by then, that file is never
+// replaced.
 func TestVacuum_Path(t *testing.T) {
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link.db")
 	path := filepath.Join(dir, "game.db")
@@ -242,8 +241,8 @@ func TestVacuum_Path(t *testing.T) {
 	require.Equal(t, "somebody else's", string(b))
 }
 
-// TestVacuum_PathTaken: somebody puts another file at the path while writers wait already, right
-// before the new file would get its name. It is not replaced.
+// TestVacuum_PathTaken puts another file at the path just before the rename, when writers are
+// already waiting. That file must not be replaced.
 func TestVacuum_PathTaken(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "game.db")
@@ -268,7 +267,8 @@ func TestVacuum_PathTaken(t *testing.T) {
 	require.ErrorIs(t, e.Close(), engine.ErrStopped)
 }
 
-// TestVacuum_Refused: a file that is open for reading, and one that is closed, also meanwhile.
+// TestVacuum_Refused checks that a vacuum fails on a read-only file, and on one that is closed
+// before or during the vacuum.
 func TestVacuum_Refused(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "game.db")
@@ -292,8 +292,8 @@ func TestVacuum_Refused(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrReadOnly)
 }
 
-// TestVacuum_Damaged: a damaged value is copied as it is, and reading it still reports it. A file
-// that lacks entries is refused: the new one would hide that.
+// TestVacuum_Damaged checks that a corrupt value is copied unchanged, and is still reported when
+// read. A file that lacks entries is rejected, because the new file would hide the loss.
 func TestVacuum_Damaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e := grown(t, path, config{journalBytes: 64 << 10})
@@ -325,8 +325,8 @@ func TestVacuum_Damaged(t *testing.T) {
 	require.NoError(t, e.Close())
 }
 
-// TestClose_GivesBack: a closed file ends with its last page in use, also if a write of that fails.
-// On a disk that is nearly full it stays as it is.
+// TestClose_GivesBack checks that a closed file ends at its last used page, even if a write fails
+// while it is shortened. On a nearly full disk it is left unchanged.
 func TestClose_GivesBack(t *testing.T) {
 	for name, fails := range map[string]int{"all writes": 0, "fails at the list": 1, "fails at a meta page": 2, "fails at the other": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -360,8 +360,8 @@ func TestClose_GivesBack(t *testing.T) {
 	}
 }
 
-// TestClose_PacksForATime: if the pages after free ones cannot be moved in time, the file stays as
-// long as it is, and whole.
+// TestClose_PacksForATime checks that the file keeps its length and stays intact if the pages that
+// follow free ones cannot be moved in time.
 func TestClose_PacksForATime(t *testing.T) {
 	for _, limit := range []time.Duration{0, 1} {
 		path := filepath.Join(t.TempDir(), "game.db")
@@ -384,7 +384,7 @@ func TestClose_PacksForATime(t *testing.T) {
 	}
 }
 
-// changeLog notes what a subscriber is told.
+// changeLog records what a subscriber receives.
 type changeLog struct {
 	opened int
 	lsns   []uint64
@@ -393,8 +393,8 @@ type changeLog struct {
 func (l *changeLog) Opened(engine.Origin)      { l.opened++ }
 func (l *changeLog) Committed(c engine.Change) { l.lsns = append(l.lsns, c.LSN) }
 
-// TestVacuum_EncryptedAndSubscribed: an encrypted file stays so, and to a subscriber a vacuum is no
-// change: its LSNs go on without a hole, also after a crash.
+// TestVacuum_EncryptedAndSubscribed checks that an encrypted file stays encrypted, and that a
+// vacuum is invisible to a subscriber: the LSNs continue without a gap, even after a crash.
 func TestVacuum_EncryptedAndSubscribed(t *testing.T) {
 	path, log := filepath.Join(t.TempDir(), "game.db"), &changeLog{}
 	o := keyed(t, 0, 1)

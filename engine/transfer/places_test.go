@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPieces: machines come and go at random, and two copies, with more writes between them, have
-// those that are left in the places of the source.
+// TestPieces creates and purges machines at random. After each of two copies, with more writes in
+// between, the remaining machines have the same positions as in the source.
 func TestPieces(t *testing.T) {
 	for seed := range uint64(500) {
 		rng := rand.New(rand.NewPCG(seed, 1))

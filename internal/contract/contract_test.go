@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// all is a checked engine with the abilities of the one in memory.
+// all is a checked engine with all the optional interfaces of the memory engine.
 type all struct {
 	engine.Engine
 	engine.Feeder
@@ -23,7 +23,7 @@ type all struct {
 	engine.HeadReader
 }
 
-// TestChecked_Honest: nothing is wrong with an engine that passes the suite.
+// TestChecked_Honest checks that no violation is reported for an engine that passes the suite.
 func TestChecked_Honest(t *testing.T) {
 	enginetest.Run(t, enginetest.Config{Only: long.Pick([]string{"History", "Feed_", "Heads", "Query_"}, nil), Open: func(*testing.T) engine.Engine {
 		e := contract.New(memory.New())

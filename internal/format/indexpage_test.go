@@ -85,7 +85,7 @@ func TestIndexPage_Longest(t *testing.T) {
 	require.Equal(t, entries, got)
 }
 
-// TestIndexPage_Refuses: bytes that contradict themselves are refused.
+// TestIndexPage_Refuses checks that inconsistent input is rejected.
 func TestIndexPage_Refuses(t *testing.T) {
 	var builder PageBuilder
 	two := builder.Append(nil, 5, []IndexEntry{{Pos: 5, Number: 1, Seq: 1}, {Pos: 6, Number: 1, Seq: 2}})
@@ -119,8 +119,8 @@ func TestTermHashes_AreStored(t *testing.T) {
 	require.Zero(t, HashActor(nil))
 }
 
-// FuzzIndexPage: no input makes more entries than it has bytes, and the entries
-// that are read are read again after they were written.
+// FuzzIndexPage checks that no input yields more entries than it has bytes, and that parsed entries
+// survive a round trip.
 func FuzzIndexPage(f *testing.F) {
 	r := rand.New(rand.NewPCG(5, 5))
 	var builder PageBuilder

@@ -39,8 +39,8 @@ func TestPack_RoundTrip(t *testing.T) {
 	require.Empty(t, b)
 }
 
-// TestPack_Refuses: a damaged group, or one that claims more bytes than allowed, is
-// an error, and nothing is allocated for the claim.
+// TestPack_Refuses checks that a corrupt group, or one that claims more bytes than allowed, is an
+// error, and that the claimed size is not allocated.
 func TestPack_Refuses(t *testing.T) {
 	group := bytes.Repeat([]byte("a group of this length "), 1000)
 	packed := PackGroup(nil, group)

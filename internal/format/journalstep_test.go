@@ -35,7 +35,8 @@ func sameStepWrite(t *testing.T, want, have StepWrite) {
 	require.Equal(t, len(want.Events), len(have.Events))
 }
 
-// TestAppendHead: only the lists are left out, and what is not a write stays as it is.
+// TestAppendHead checks that only the lists are omitted, and that input that is not a write is
+// unchanged.
 func TestAppendHead(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 2000 {
@@ -91,7 +92,7 @@ func TestStep_Cut(t *testing.T) {
 		for n := range len(b) {
 			_, _, err := CutWrite(b[:n])
 			require.Error(t, err)
-			if n >= 4 && n < len(b)-1 { // without its fields it is one of format 1
+			if n >= 4 && n < len(b)-1 { // without its fields it is a valid write of format 1
 				require.Error(t, new(StepWrite).Parse(b[4:n]))
 			}
 		}

@@ -43,7 +43,7 @@ func keyringOf(t testing.TB, keys ...encryption.Key) *Keyring {
 	return k
 }
 
-// sealedValues returns the values of a payload, encrypted and cut.
+// sealedValues returns the values of a payload, encrypted and split into pieces.
 func sealedValues(s *Sealer, h Header, payload []byte) (values [][]byte) {
 	encoded, codec, _ := Encode(nil, payload)
 	h.Codec, h.Raw = codec, uint32(len(payload))
@@ -105,9 +105,9 @@ func TestKeyring_RoundTrip(t *testing.T) {
 	}
 }
 
-// TestKeyring_Bound changes each byte of an encrypted value and corrects its checksum, as somebody
-// would who wants to change a value without the key. Only what says how the payload is cut and
-// checked is not covered.
+// TestKeyring_Bound changes each byte of an encrypted value and corrects its checksum, as an
+// attacker without the key would. Only the fields that describe how the payload is split and
+// checksummed are not authenticated.
 func TestKeyring_Bound(t *testing.T) {
 	keys := keyringOf(t, secretOf(t, 1, 1))
 	v := sealedValues(keys.Sealer(), Header{Type: TypeBlock, Kind: 1, Number: 2, Seq: 3, Schema: 4}, []byte("payload"))[0]

@@ -62,7 +62,7 @@ func TestPageSummary_Longest(t *testing.T) {
 	require.Equal(t, []uint16{0, math.MaxUint16}, []uint16{got.Actors[0], got.Actors[MaxPageEntries-1]})
 }
 
-// TestPageSummary_Refuses: bytes that contradict themselves are refused.
+// TestPageSummary_Refuses checks that inconsistent input is rejected.
 func TestPageSummary_Refuses(t *testing.T) {
 	begin := []byte{pageShapeOld, 0, 0}
 	with := func(terms uint64, rest ...byte) []byte {

@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// TestReader_Short cuts a value at each byte: whoever reads it gets zero from there on, and Bad.
+// TestReader_Short truncates a value at each byte. Reads past that point return zero and set Bad.
 func TestReader_Short(t *testing.T) {
 	b := []byte{0xac, 2, 1, 0, 0, 0, 0, 0, 0, 0, 5, 3, 'a', 'b', 'c', 2, 1, 'x', 0}
 	for n := range len(b) + 1 {

@@ -9,9 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkAppend is one group after another, each written and synced before the
-// next, on a real file in the directory for temporary files. Everything is checkpointed at
-// once: it measures the ring alone.
+// BenchmarkAppend writes and syncs one group at a time to a real file in the temporary directory.
+// Each group is checkpointed immediately, so only the ring is measured.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{200, 2000, 20000, 200000} {
 		b.Run(strconv.Itoa(size), func(b *testing.B) {
@@ -38,7 +37,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// memory is a file without a disk: what the ring itself costs.
+// memory is an in-memory file, for measuring the cost of the ring itself.
 type memory []byte
 
 func (m memory) ReadAt(p []byte, off int64) (int, error)  { return copy(p, m[off:]), nil }

@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// moment is a ring as it was after a change, and what its file said about it.
+// moment is the state of a ring after a change, with the metadata that its file had then.
 type moment struct {
 	file         []byte
 	checkpointed uint64
@@ -19,9 +19,9 @@ type moment struct {
 	acked        uint64
 }
 
-// ringHistory returns the moments of a ring that is filled, checkpointed, bypassed, opened again
-// after a kill, replaced by another one in the same place, and given up for pages of something
-// else.
+// ringHistory returns the successive states of a ring that is filled, checkpointed, bypassed,
+// reopened after a kill, replaced by a new ring in the same place, and freed so that its pages hold
+// other data.
 func ringHistory(t *testing.T, seed uint64) (w *world, all []moment) {
 	w = newWorld(t, seed, true)
 	note := func() {
@@ -57,8 +57,8 @@ func ringHistory(t *testing.T, seed uint64) (w *world, all []moment) {
 	return w, all
 }
 
-// copyOf copies a file whose meta page is that of one moment, and each later block of that moment
-// or a later one. If it is not in order, each block is of any moment from the first one on.
+// copyOf returns a copy whose meta page comes from one state, and each following block from that
+// state or a later one. Unless inOrder is set, each block comes from any state since the first.
 func copyOf(rng *rand.Rand, all []moment, inOrder bool) (file []byte, first, meta int) {
 	first = rng.IntN(len(all))
 	at, pause := first, 1+rng.IntN(12)
@@ -78,9 +78,9 @@ func copyOf(rng *rand.Rand, all []moment, inOrder bool) (file []byte, first, met
 	return file, first, meta
 }
 
-// TestScanCopy: a copy has records from the checkpointed one on, without a hole and as they were
-// written, and it says that it is complete only if it has all that were there when it began. Scan,
-// which does not know that it is one, refuses nearly all others.
+// TestScanCopy checks that a copy yields the records after the checkpointed one, unchanged and
+// without gaps. It is reported as complete only if it has all records that existed when copying
+// began. Scan, which does not know that the file is a copy, rejects nearly all incomplete ones.
 func TestScanCopy(t *testing.T) {
 	complete, holes, unsure := map[bool]int{}, 0, 0
 	taken, refused, silent, rounds := 0, 0, 0, long.N(t, 25, 3000)
@@ -127,8 +127,8 @@ func TestScanCopy(t *testing.T) {
 	assert.Positive(t, unsure)
 }
 
-// TestKeep: what is kept is not written over, with or without a checkpoint, and a copy of it is
-// complete however long it takes.
+// TestKeep checks that retained segments are not overwritten, with or without a checkpoint, so a
+// copy is complete however long it takes.
 func TestKeep(t *testing.T) {
 	w := newWorld(t, 3, true)
 	for range 6 {
@@ -161,8 +161,8 @@ func TestKeep(t *testing.T) {
 	require.NoError(t, w.append("again"))
 }
 
-// TestScanCopy_TakenOver: a ring that began with records of another one is not complete without
-// them, although the places after its last one were never used.
+// TestScanCopy_TakenOver checks that a ring that started with another ring's records is not
+// complete without them, even though the blocks after its last record were never used.
 func TestScanCopy_TakenOver(t *testing.T) {
 	w := written(t, 3, 0)
 	salt := w.salt

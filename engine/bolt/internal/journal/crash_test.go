@@ -26,9 +26,9 @@ func (w *world) step() error {
 	return w.append(s)
 }
 
-// tears calls fn with pictures of a power cut inside the write c: up to each
-// sector, from each sector on, the sector or block between turned to garbage, and
-// random sets.
+// tears calls fn with the disk images that a power failure during the write c can leave: written up
+// to each sector, written from each sector on, with garbage in the sector or block at the boundary,
+// and with random sets of sectors.
 func (w *world) tears(c change, fn func(img []byte)) {
 	img := slices.Clone(w.disk.plate)
 	old := slices.Clone(img[c.off : c.off+int64(len(c.b))])
@@ -62,12 +62,12 @@ func (w *world) tears(c change, fn func(img []byte)) {
 	}
 }
 
-// TestCrash_Pictures: in every picture of a power cut inside a write
-//  1. everything acknowledged is there, in order, byte for byte;
-//  2. of the group in flight everything is there or nothing;
-//  3. no picture counts as damaged.
+// TestCrash_Pictures checks every disk image of a power failure during a write:
+//   - everything acknowledged is present, in order, byte for byte;
+//   - the group in flight is either complete or absent;
+//   - no image is reported as corrupt.
 //
-// Some pictures are recovered and written on, up to the next power cut.
+// Some images are recovered and written to until the next power failure.
 func TestCrash_Pictures(t *testing.T) {
 	pictures, intact, torn, second := 0, 0, 0, 0
 	rounds := long.N(t, long.Pick(2, 4), 600)

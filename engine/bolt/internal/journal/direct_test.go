@@ -26,9 +26,9 @@ func (p badPlate) ReadAt(b []byte, at int64) (int, error) {
 
 func (badPlate) Close() error { return nil }
 
-// TestScatteredReader_BadBlock: a block that the disk cannot return is an error that matches EIO,
-// with whatever error the system reports it, and all others are still read from the disk and not
-// from the page cache.
+// TestScatteredReader_BadBlock checks that an unreadable block yields an error that matches EIO,
+// whichever error the system reports, and that all other blocks are still read from the disk and
+// not from the page cache.
 func TestScatteredReader_BadBlock(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(path, bytes.Repeat([]byte{'c'}, 16*Align), 0o600)) // as the page cache has it

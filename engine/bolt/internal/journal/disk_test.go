@@ -18,9 +18,9 @@ const sector = 512
 
 var errDisk = errors.New("the disk says no")
 
-// disk is a file with a page cache over a plate that forgets. What was written
-// and synced is on the plate; the rest may be, sector by sector, in any picture.
-// After a failed sync the pages count as clean: no later sync saves them.
+// disk simulates a file with a page cache over a platter. Data that was written and synced is on
+// the platter; after a power failure, any sector of the rest may or may not be. After a failed sync
+// the pages count as clean, so no later sync saves them.
 type disk struct {
 	t     testing.TB
 	dsync bool
@@ -110,7 +110,7 @@ func (d *disk) flush() error {
 	defer d.mu.Unlock()
 	for _, c := range d.dirty {
 		copy(d.plate[c.off:], c.b)
-		for _, u := range d.unsure { // certain now, there
+		for _, u := range d.unsure { // this range is now durable
 			from, to := max(c.off, u.off), min(c.off+int64(len(c.b)), u.off+int64(len(u.b)))
 			if from < to {
 				copy(u.b[from-u.off:to-u.off], c.b[from-c.off:])
@@ -121,8 +121,8 @@ func (d *disk) flush() error {
 	return nil
 }
 
-// picture is a plate after a power cut: of what is not certain each sector may be
-// there.
+// picture returns the platter after a power failure, with a random subset of the sectors that were
+// not durable.
 func (d *disk) picture(rng *rand.Rand) []byte {
 	img := slices.Clone(d.plate)
 	for _, c := range slices.Concat(d.unsure, d.dirty) {
@@ -141,8 +141,8 @@ func (d *disk) after(img []byte) *disk {
 	return &disk{t: d.t, dsync: d.dsync, area: d.area, cache: slices.Clone(img), plate: slices.Clone(img)}
 }
 
-// world is a disk with a ring, the transactional store beside it, and what the
-// caller was told.
+// world is a disk with a ring, the accompanying transactional store, and what was acknowledged to
+// the caller.
 type world struct {
 	t    testing.TB
 	rng  *rand.Rand
@@ -162,7 +162,7 @@ type world struct {
 	j      *Journal
 	g      Group
 
-	resumed int // times
+	resumed int // how often the ring was resumed
 }
 
 const (
@@ -290,8 +290,8 @@ func (w *world) free(n int) bool {
 	return true
 }
 
-// check scans an image and compares with what was promised: everything
-// acknowledged, in order, and beyond that at most the one group in flight, whole.
+// check scans an image and verifies that it contains everything acknowledged, in order, and beyond
+// that at most the complete group in flight.
 func (w *world) check(img io.ReaderAt, acked uint64) (*Scanned, map[uint64]string, error) {
 	s, err := Scan(img, w.r, w.id, w.salt, w.checkpointed)
 	if err != nil {
@@ -315,8 +315,8 @@ func (w *world) check(img io.ReaderAt, acked uint64) (*Scanned, map[uint64]strin
 	return s, have, nil
 }
 
-// recover is R1 on the disk d: replay, checkpoint and new salt in one transaction, open. Or the
-// ring continues.
+// recover performs R1 on the disk d: it replays, stores the checkpoint and a new salt in one
+// transaction, and opens the ring. Alternatively it resumes the ring.
 func (w *world) recover(d *disk) {
 	s, have, err := w.check(d, w.acked)
 	require.NoError(w.t, err)
@@ -332,8 +332,8 @@ func (w *world) recover(d *disk) {
 	w.open()
 }
 
-// resume continues the ring. A power cut during that leaves what was acknowledged, and the newest
-// record or not.
+// resume continues the ring. A power failure during that preserves what was acknowledged, with or
+// without the latest record.
 func (w *world) resume(d *disk, s *Scanned) {
 	w.salt, w.disk, w.live = s.NextSalt(), d, nil
 	d.during = func(change) {

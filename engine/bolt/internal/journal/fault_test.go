@@ -11,9 +11,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestFault_EachWriteAndSync: the nth write or sync fails, once and for ever.
-//  1. That append and all later ones return the same error, and nothing is written any more.
-//  2. What was acknowledged before is in every picture; the one in doubt whole or not.
+// TestFault_EachWriteAndSync makes the nth write or sync fail, once or permanently.
+//   - That append and all later ones return the same error, and nothing more is written.
+//   - Every disk image contains what was acknowledged, and the group in doubt is complete or
+//     absent.
 func TestFault_EachWriteAndSync(t *testing.T) {
 	every := 1
 	if long.Quick() {

@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// sparseHead and sparseBlock are how much of the head and of each block a
-// fuzzed input has: enough for the headers and some payload. An image of whole
-// blocks would be too large to search.
+// sparseHead and sparseBlock are how much of the head and of each block a fuzzed input contains:
+// enough for the headers and some payload. An image of full blocks would be too large to search.
 const (
 	sparseHead  = HeadSize
 	sparseBlock = headerSize + 8
@@ -31,7 +30,7 @@ func thick(sparse []byte) []byte {
 	return img
 }
 
-// thin is what thick makes an image of.
+// thin is the inverse of thick.
 func thin(img []byte) []byte {
 	b := slices.Clone(img[:sparseHead])
 	for at := Align; at+sparseBlock <= len(img); at += Align {
@@ -64,9 +63,9 @@ func repairChecksums(data []byte, id ID, salt Salt) {
 	}
 }
 
-// FuzzScan: any bytes result in records or an error; never a panic, never more memory
-// than twice the ring. How the input is taken: as it is, as a sparse image, or
-// as one with right checksums.
+// FuzzScan checks that any input yields records or an error, without a panic and using at most
+// twice the ring's size in memory. The input is used as is, as a sparse image, or as a sparse image
+// with corrected checksums.
 func FuzzScan(f *testing.F) {
 	id, salt := ID{1, 2, 3}, Salt{Own: [8]byte{1, 2, 3}}
 	r := Range{Offset: 0, Length: 9 * Align}

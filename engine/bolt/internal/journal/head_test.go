@@ -60,7 +60,7 @@ func (a at) ReadAt(p []byte, off int64) (int, error) {
 	return bytes.NewReader(a.b).ReadAt(p, off-a.off)
 }
 
-// TestHead_Bytes holds the format still.
+// TestHead_Bytes guards against changes to the format.
 func TestHead_Bytes(t *testing.T) {
 	h := Head{Format: formatRing, ID: ID{0: 1, 15: 2}, Length: 0x100000, Start: 4057, Segment: 0x10000, Segments: 15}
 	assert.Equal(t, "737670"+"72696e670a"+"00000002"+"0000000f"+"0000000000000fd9"+"0000000000100000"+

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAppend_TooLarge: a segment minus the header is the most.
+// TestAppend_TooLarge checks that the largest group is a segment minus the header.
 func TestAppend_TooLarge(t *testing.T) {
 	w := newWorld(t, 1, true)
 	big := string(make([]byte, payloadOf(testSegment)))
@@ -204,8 +204,8 @@ func ringFile(t testing.TB, dir string, size, segment int64) (Range, *Handle) {
 	return r, handle
 }
 
-// TestHandle: a real file, written, read back by another descriptor, and refused
-// when the name leads to another file.
+// TestHandle writes a real file and reads it back through another descriptor. Opening fails if the
+// name refers to a different file.
 func TestHandle(t *testing.T) {
 	dir := t.TempDir()
 	r, f := ringFile(t, dir, 1<<20, 1<<16)
@@ -291,7 +291,7 @@ func TestHandle_Direct(t *testing.T) {
 	require.Zero(t, n)
 }
 
-// TestHandle_Sync: without O_DSYNC a sync is one.
+// TestHandle_Sync checks that Sync really syncs when O_DSYNC is not used.
 func TestHandle_Sync(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "f"))
 	require.NoError(t, err)

@@ -19,8 +19,8 @@ func sealPlain(r *ring, b []byte, lsn uint64, at int64) {
 	binary.BigEndian.PutUint32(b[20:], crc32.Update(seed, castagnoli, b[:20]))
 }
 
-// TestPlain: the records of a ring of an older file are read, its end and its damage are found, and
-// nothing is written to it.
+// TestPlain checks that a ring in the older format can be read, that its end and any corruption are
+// detected, and that it is never written to.
 func TestPlain(t *testing.T) {
 	id, salt := ID{7}, NewSalt()
 	r := Range{Length: 20 * Align}

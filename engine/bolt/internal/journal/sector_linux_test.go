@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkSectors compares ways to make a record durable in a file that is
-// really written: padded to Align or packed, O_DSYNC or a sync call or O_DIRECT. They take
-// turns, a few writes each, so that a busy disk is the same for all; the ratio
-// to the first is what to read, appends/s are of the median write.
+// BenchmarkSectors compares ways to make a record durable in a fully written file: padded to Align
+// or packed, and with O_DSYNC, a sync call or O_DIRECT. The variants take turns, a few writes each,
+// so that a busy disk affects all alike. Compare the ratios to the first variant; appends/s is
+// based on the median write.
 func BenchmarkSectors(b *testing.B) {
 	const size = 16 << 20
 	ways := []struct {

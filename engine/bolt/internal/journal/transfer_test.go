@@ -8,9 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTransfer: it leaves the same bytes in the file as one Append after the other, and ends at the
-// same group when the ring is full. So it does in two parts, of which the second one begins where
-// the first has ended.
+// TestTransfer checks that a transfer writes the same bytes as a sequence of Appends, and stops at
+// the same group when the ring is full. The same holds for a transfer in two consecutive parts.
 func TestTransfer(t *testing.T) {
 	full := 0
 	for seed := range long.Seeds(t, 100) {

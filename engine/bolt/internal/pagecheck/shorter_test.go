@@ -17,9 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestShorter cuts off the free pages at the end of files. After each of its writes, also after one
-// of which only a half is there, the file is whole and has the same content. At the end bbolt uses
-// it, and finds nothing wrong.
+// TestShorter truncates the free pages at the end of files. After each write, even a half-completed
+// one, the file must be intact and have the same content. Finally bbolt must be able to use it
+// without finding errors.
 func TestShorter(t *testing.T) {
 	fill := func(name string, from, n, size int) func(tx *bolt.Tx) error {
 		return func(tx *bolt.Tx) error {
@@ -136,7 +136,7 @@ func TestPacked_LongValue(t *testing.T) {
 	require.Nil(t, pagecheck.NewPacked(c, shorter, 1<<30, func(pagecheck.Part) error { t.Error("it is known before anything is moved"); return nil }))
 }
 
-// cuts writes the parts of s, and uses the file then.
+// cuts applies the writes of s, and then uses the file.
 func cuts(t *testing.T, b []byte, s *pagecheck.Shorter) {
 	before, now := content(t, b), bytes.Clone(b)
 	for i, part := range slices.Concat(s.Tree, []pagecheck.Part{s.List, s.Metas[0], s.Metas[1]}) {
@@ -172,7 +172,7 @@ func cuts(t *testing.T, b []byte, s *pagecheck.Shorter) {
 	require.NoError(t, db.Close())
 }
 
-// content checks a file and returns a hash of what it has.
+// content checks a file and returns a hash of its content.
 func content(t *testing.T, b []byte) uint64 {
 	t.Helper()
 	h := fnv.New64a()

@@ -80,7 +80,7 @@ func TestMeasure_FromAnyKey(t *testing.T) {
 	assert.Greater(t, whole.Pages, int64(200))
 }
 
-// Parts of any size add up to the whole, and each is as short as it was to be.
+// Parts of any size add up to the total, and each stays within its limit.
 func TestMeasure_Parts(t *testing.T) {
 	f, root, _, _ := usageFile(t)
 	var whole Usage

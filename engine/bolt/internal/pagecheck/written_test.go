@@ -16,9 +16,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestWritten compares a file page by page before and after random transactions, some of them
-// beside a reader: each page that is in use and has changed was reported as written, and pages that
-// no transaction has written were not.
+// TestWritten compares a file page by page before and after random transactions, some with a
+// concurrent reader. Each changed page that is in use must be reported as written, and pages that
+// no transaction wrote must not be.
 func TestWritten(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db")
 	db, err := bolt.Open(path, 0o600, &bolt.Options{PageSize: 1024, NoSync: true, NoGrowSync: true, InitialMmapSize: 1 << 26, FreelistType: bolt.FreelistMapType})
