@@ -88,7 +88,7 @@ func TestNewestPage_OverwrittenReads(t *testing.T) {
 				_, noted := e.Note(t.Context(), "none")
 				for _, err := range []error{loaded, scanned, noted} {
 					require.ErrorIs(t, err, engine.ErrStopped)
-					require.ErrorContains(t, err, "another program has written over "+path)
+					require.ErrorContains(t, err, "another program has overwritten "+path)
 				}
 				require.ErrorIs(t, e.Close(), engine.ErrStopped)
 			})
