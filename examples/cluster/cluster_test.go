@@ -25,7 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// childEnv makes the test binary the command.
+// childEnv makes the test binary run as the cluster command.
 const childEnv = "CLUSTER_CHILD"
 
 func TestMain(m *testing.M) {
@@ -36,12 +36,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// lease is short, so that the test is.
+// lease is short to keep the test fast.
 const lease = 2 * time.Second
 
-// TestCluster_Kill lets many players play on two servers, and kills first one of them, then the
-// other. The server that is left continues all games. In the end the games have exactly the moves
-// that were acknowledged, each once.
+// TestCluster_Kill runs many players on two servers, and kills first one server, then the other.
+// The remaining server takes over all games. In the end, the games must contain exactly the
+// acknowledged moves, each once.
 func TestCluster_Kill(t *testing.T) {
 	url := database(t)
 	db, err := pgxpool.New(t.Context(), url)
@@ -77,7 +77,7 @@ func TestCluster_Kill(t *testing.T) {
 	t.Logf("%d players; the longest wait for a move was %v, with a lease of %v", len(crowd.players), crowd.longest, lease)
 }
 
-// start starts a server in a process of its own.
+// start starts a server in its own process.
 func start(t *testing.T, url string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "server", "-db", url, "-addr", "127.0.0.1:0", "-lease", lease.String())
@@ -91,8 +91,8 @@ func start(t *testing.T, url string) *exec.Cmd {
 	return cmd
 }
 
-// awaitOwners waits until each of the servers owns an equal part of the shards; with 0 servers,
-// until nobody owns any.
+// awaitOwners waits until each server owns an equal share of the shards or, if servers is 0, until
+// no shard has an owner.
 func awaitOwners(t *testing.T, db *pgxpool.Pool, servers int) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -113,7 +113,7 @@ func awaitOwners(t *testing.T, db *pgxpool.Pool, servers int) {
 	}, time.Minute, 20*time.Millisecond)
 }
 
-// players are all that play, and what was acknowledged to them.
+// players contains all players, and the moves that were acknowledged to them.
 type players struct {
 	players []*player
 	stop    context.CancelFunc
@@ -125,7 +125,7 @@ type players struct {
 	longest time.Duration
 }
 
-// enter lets n players play until leave.
+// enter starts n players, who play until leave is called.
 func enter(t *testing.T, gateway string, n int) *players {
 	ctx, stop := context.WithCancel(t.Context())
 	all := &players{stop: stop, made: map[string][]Move{}, moves: map[string]int{}}
@@ -162,7 +162,7 @@ func (all *players) awaitMoves(t *testing.T, n int) {
 	}, time.Minute, 20*time.Millisecond)
 }
 
-// record is a move of a player as it is stored.
+// record is a player's move in its stored form.
 type record struct {
 	seq   uint64
 	event savepoint.Event[game.Game]
@@ -200,7 +200,7 @@ func (all *players) verify(t *testing.T, url, shard string) {
 			}
 		}
 		for _, p := range all.players {
-			if p.game == head.ID && p.move != nil && len(have) > len(want) { // stored, but the player left before the answer
+			if p.game == head.ID && p.move != nil && len(have) > len(want) { // stored, but the player left before the response
 				want = append(want, recordOf(t, *p.move))
 			}
 		}

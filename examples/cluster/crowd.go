@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// crowd counts what many players do.
+// crowd collects statistics about the players' moves.
 type crowd struct {
 	mu      sync.Mutex
 	moves   int
-	active  map[int]bool // the players that have made a move since the last line
+	active  map[int]bool // the players that have moved since the last status line
 	longest time.Duration
 }
 
-// play lets players play until ctx ends, and prints a line each second.
+// play runs the players until ctx is canceled, and prints a status line every second.
 func play(ctx context.Context, gateway string, players int, think time.Duration) error {
 	c := crowd{active: map[int]bool{}}
 	errs := make([]error, players)
@@ -46,7 +46,7 @@ func (c *crowd) count(player int, took time.Duration) {
 	c.longest = max(c.longest, took)
 }
 
-// line says what has happened since the last line.
+// line returns a status line that covers the time since the previous one.
 func (c *crowd) line(players int) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,28 +15,29 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// fleet is this server's part in sharing the shards. Each server shows in a table that it is alive,
-// and takes shards without an owner, up to its fair share. If the table is wrong for a moment, no
-// game is harmed: the lease of a shard alone decides which server owns it.
+// fleet manages this server's share of the shards. Each server writes a heartbeat to a table, and
+// takes unowned shards up to its fair share. It is harmless if the table is briefly out of date,
+// because only the lease determines which server owns a shard.
 type fleet struct {
 	db    *pgxpool.Pool
 	url   string
-	addr  string // of this server
+	addr  string // this server's address
 	lease time.Duration
 
 	mu    sync.Mutex
 	mine  map[int]*shard
-	tasks sync.WaitGroup // one for each shard, from its opening until it is closed
+	tasks sync.WaitGroup // one per shard, from before it is opened until it is closed
 }
 
-// silence is after which time a server counts as gone. One that is alive is seen, and renews its
-// leases, more often. postgres.Open watches a shard for a third of the lease before it takes it
-// from an owner, and that has to end with the lease.
+// silence returns how long a server can be silent before it is presumed dead. A live server writes
+// its heartbeat and renews its leases more often than that. The time must be short, because
+// postgres.Open watches an owned shard for a third of the lease before it takes over, and that
+// should be finished when the lease expires.
 func (f *fleet) silence() time.Duration { return f.lease / 4 }
 
-// run takes part until ctx ends, and then releases all shards.
+// run keeps the shards balanced until ctx is canceled, and then releases all of them.
 func (f *fleet) run(ctx context.Context) error {
-	// The lock is for servers that start at the same moment.
+	// The lock serializes servers that start at the same time.
 	const table = `SELECT pg_advisory_xact_lock(7000); CREATE TABLE IF NOT EXISTS servers (addr text PRIMARY KEY, seen timestamptz NOT NULL)`
 	if _, err := f.db.Exec(ctx, table); err != nil {
 		return err
@@ -61,8 +62,8 @@ func (f *fleet) run(ctx context.Context) error {
 	return err
 }
 
-// look shows the others that this server is alive. It returns how many shards each living server
-// should have, and which shards are free.
+// look writes this server's heartbeat. It returns how many shards each live server should own, and
+// which shards are free.
 func (f *fleet) look(ctx context.Context) (share int, free []int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.lease)
 	defer cancel()
@@ -82,11 +83,12 @@ func (f *fleet) look(ctx context.Context) (share int, free []int, err error) {
 	return (shards + others) / (1 + others), free, err
 }
 
-// balance releases what this server has beyond its share, or takes free shards up to it.
+// balance releases the shards that exceed this server's share, or takes free shards until it has
+// its share.
 func (f *fleet) balance(ctx context.Context, share int, free []int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, waits := range []bool{true, false} { // for a shard, or serves it
+	for _, waits := range []bool{true, false} { // release shards that are not open yet first
 		for n, s := range f.mine {
 			if len(f.mine) > share && waits == (s.games == nil) {
 				log.Printf("gives %s back", schema(n))
@@ -102,8 +104,8 @@ func (f *fleet) balance(ctx context.Context, share int, free []int) {
 	}
 }
 
-// take owns a shard in the background, until ctx ends, balance releases it or another server has
-// taken it.
+// take acquires and serves a shard in the background, until ctx is canceled, balance releases the
+// shard, or another server takes it over.
 func (f *fleet) take(ctx context.Context, n int) {
 	s := new(shard)
 	s.ctx, s.end = context.WithCancel(ctx)
@@ -115,7 +117,7 @@ func (f *fleet) take(ctx context.Context, n int) {
 			defer f.mu.Unlock()
 			s.games = games
 		})
-		if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, savepoint.ErrLocked) { // another server was faster
+		if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, savepoint.ErrLocked) { // ErrLocked: another server was faster
 			log.Printf("%s: %v", schema(n), err)
 		}
 		s.end()
@@ -127,7 +129,7 @@ func (f *fleet) take(ctx context.Context, n int) {
 	})
 }
 
-// open returns a shard that this server owns, or nil.
+// open returns shard n if this server owns it, or nil.
 func (f *fleet) open(n int) *shard {
 	f.mu.Lock()
 	defer f.mu.Unlock()

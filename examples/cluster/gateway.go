@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// route runs the gateway until ctx ends.
+// route runs the gateway until ctx is canceled.
 func route(ctx context.Context, database, addr string) error {
 	db, err := pgxpool.New(ctx, database)
 	if err != nil {
@@ -29,23 +29,23 @@ func route(ctx context.Context, database, addr string) error {
 	return nil
 }
 
-// gateway passes each connection on to the server that owns the game. While no server owns it, the
-// player waits.
+// gateway forwards each connection to the server that owns the game. While the game has no owner,
+// the player waits.
 func gateway(db *pgxpool.Pool) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /games/{id}", &httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme = "http"
-			p.Out.Host = p.In.Host // which the server compares with the origin that browsers send
+			p.Out.Host = p.In.Host // the server compares it with the browser's Origin header
 		},
 		Transport:    &owners{db: db, Transport: http.Transport{DialContext: (&net.Dialer{Timeout: time.Second}).DialContext}},
-		ErrorHandler: func(http.ResponseWriter, *http.Request, error) {}, // the player has gone
+		ErrorHandler: func(http.ResponseWriter, *http.Request, error) {}, // the player has disconnected
 	})
 	return mux
 }
 
-// owners sends each request to the server that owns the game. It asks the database at most once in
-// each retry, however many players wait.
+// owners sends each request to the server that owns the game. It queries the database at most once
+// per shard and retry interval, however many players are waiting.
 type owners struct {
 	db *pgxpool.Pool
 	http.Transport
@@ -59,8 +59,8 @@ type owners struct {
 
 const retry = 20 * time.Millisecond
 
-// RoundTrip implements http.RoundTripper. It tries again until a server has the game, or the player
-// has gone.
+// RoundTrip implements http.RoundTripper. It retries until a server accepts the game or the player
+// disconnects.
 func (o *owners) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, shard := r.Context(), shardOf(path.Base(r.URL.Path))
 	for ; ctx.Err() == nil; sleep(ctx, retry) {
@@ -79,7 +79,7 @@ func (o *owners) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, ctx.Err()
 }
 
-// of returns the address of the server that owns a shard, "" if none does.
+// of returns the address of the server that owns a shard, or "" if there is none.
 func (o *owners) of(ctx context.Context, shard int) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()

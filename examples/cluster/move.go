@@ -6,26 +6,27 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// seat is that of the player. Bots have the other three.
+// seat is the player's seat. Bots occupy the other three.
 const seat = 0
 
-// Move is what a player sends. It is made at most once, however often it is sent: after it the game
-// is not at Seq any more.
+// Move is the message that a player sends. It is applied at most once, however often it is sent,
+// because afterwards the game is no longer at Seq.
 type Move struct {
-	Seq    uint64       // of the View on which the player has decided
-	Name   string       // of the event
-	Piles  int          `json:",omitempty"` // of "declared"
-	Pieces []game.Piece `json:",omitempty"` // of "played"
+	Seq    uint64       // the Seq of the View that the move is based on
+	Name   string       // the name of the event
+	Piles  int          `json:",omitempty"` // for "declared"
+	Pieces []game.Piece `json:",omitempty"` // for "played"
 }
 
-// View is what the server sends, first and after each Move.
+// View is the message that the server sends when a player connects, and after each Move.
 type View struct {
-	Seq     uint64    // of the newest record of the game: all until it are stored
-	Game    game.Game // without the pieces in the hands of the others
+	Seq     uint64    // the game's latest seq; all records up to it are durable
+	Game    game.Game // without the other players' hands
 	Refused string    `json:",omitempty"` // why the rules forbid the Move
 }
 
-// event returns the move as the game has it. The server sets the seat, so nobody moves for others.
+// event converts the move to a game event. The server sets the seat, so that a player cannot move
+// for someone else.
 func (m Move) event() (game.Event, error) {
 	switch m.Name {
 	case "redeal_asked":
@@ -40,7 +41,7 @@ func (m Move) event() (game.Event, error) {
 	return nil, fmt.Errorf("%q is not a move that a player can make", m.Name)
 }
 
-// moveOf returns the Move that makes the event in the game at seq.
+// moveOf returns the Move for event e in a game that is at seq.
 func moveOf(seq uint64, e game.Event) Move {
 	m := Move{Seq: seq, Name: game.Name(e)}
 	switch e := e.(type) {

@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// player is a client. It plays one game after the other through the gateway, and connects again
-// whenever a connection ends.
+// player is a client. It plays one game after another through the gateway, and reconnects whenever
+// its connection is lost.
 type player struct {
 	gateway string // host and port
 	name    string
@@ -22,17 +22,17 @@ type player struct {
 
 	random *rand.Rand
 	game   string
-	seq    uint64    // of the newest View
-	move   *Move     // the newest one, while it is not acknowledged
-	since  time.Time // when it was sent first
+	seq    uint64    // the Seq of the latest View
+	move   *Move     // the latest move, until it is acknowledged
+	since  time.Time // when move was first sent
 }
 
 const (
-	patience  = 10 * time.Second       // for an answer; then the server counts as gone
-	reconnect = 100 * time.Millisecond // between attempts
+	patience  = 10 * time.Second       // response timeout, after which the server is presumed dead
+	reconnect = 100 * time.Millisecond // pause between connection attempts
 )
 
-// play plays until ctx ends. It returns an error if a server has lost a move, or refuses one.
+// play plays until ctx is canceled. It returns an error if a server loses or rejects a move.
 func (p *player) play(ctx context.Context) error {
 	p.random = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	for number := 1; ctx.Err() == nil; number++ {
@@ -50,7 +50,7 @@ func (p *player) play(ctx context.Context) error {
 	return nil
 }
 
-// connect plays a game until it is over or the connection ends.
+// connect plays a game until it is over or the connection is lost.
 func (p *player) connect(ctx context.Context) (over bool, err error) {
 	dial, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -72,7 +72,7 @@ func (p *player) connect(ctx context.Context) (over bool, err error) {
 			m := moveOf(v.Seq, game.Bot(&v.Game, seat, p.random))
 			p.move, p.since = &m, time.Now()
 		}
-		if wsjson.Write(ctx, conn, p.move) != nil { // a move that was sent on an earlier connection is sent again
+		if wsjson.Write(ctx, conn, p.move) != nil { // this also resends an unacknowledged move after a reconnect
 			return false, nil
 		}
 	}
@@ -93,7 +93,7 @@ func (p *player) see(v View) error {
 	return nil
 }
 
-// receive waits for a View. ok is false if the connection has ended.
+// receive waits for a View. ok is false if the connection is lost.
 func receive(ctx context.Context, conn *websocket.Conn) (v View, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// database starts a PostgreSQL for one test and returns its URL. It skips the test where PostgreSQL
-// is not installed.
+// database starts a PostgreSQL server for one test and returns its URL. It skips the test if
+// PostgreSQL is not installed.
 func database(t *testing.T) string {
 	t.Helper()
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
@@ -32,7 +32,7 @@ func database(t *testing.T) string {
 	run := func(program string, args ...string) {
 		t.Helper()
 		cmd := exec.Command(filepath.Join(bin, program), args...)
-		if os.Getuid() == 0 { // as whom the server refuses to run
+		if os.Getuid() == 0 { // the server does not run as root
 			cmd = exec.Command("runuser", append([]string{"-u", "postgres", "--", cmd.Path}, args...)...)
 		}
 		cmd.Dir = dir
@@ -62,7 +62,7 @@ func database(t *testing.T) string {
 	return fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres?sslmode=disable", port)
 }
 
-// memory returns a directory where syncs cost nothing, or "".
+// memory returns a directory in which syncs are free, or "" if there is none.
 func memory() string {
 	if _, err := os.Stat("/dev/shm"); err != nil {
 		return ""

@@ -32,9 +32,9 @@ func (r room) enter(ctx context.Context) error {
 	return err
 }
 
-// move makes a move of the player, and all moves that follow until it is the player's turn again.
-// Either all of them are stored or none. A move that was made before changes nothing. refused is
-// why the rules forbid the move, if they do.
+// move applies the player's move, and all moves that follow until it is the player's turn again.
+// They are stored atomically. Repeating a move has no effect. If the rules forbid the move, refused
+// is the reason.
 func (r room) move(ctx context.Context, move Move) (refused, err error) {
 	_, err = r.game.Update(ctx, func(m *machine) error {
 		e, err := move.event()
@@ -67,7 +67,7 @@ func goOn(m *machine) error {
 	return nil
 }
 
-// view returns the game as the player may see it. What it shows is stored.
+// view returns the game as the player may see it. Everything that it shows is durable.
 func (r room) view(ctx context.Context) (v View, err error) {
 	err = r.game.View(ctx, func(s *savepoint.State[game.Game]) error {
 		v = View{Seq: s.Seq, Game: s.Value.Seen(seat)}

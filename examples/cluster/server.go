@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// serve runs a server until ctx ends. Then it releases its shards, so that the other servers have
-// them at once.
+// serve runs a server until ctx is canceled. It then releases its shards, so that the other servers
+// can take them over immediately.
 func serve(ctx context.Context, url, addr string, lease time.Duration) error {
 	db, err := pgxpool.New(ctx, url)
 	if err != nil {
@@ -34,8 +34,8 @@ func serve(ctx context.Context, url, addr string, lease time.Duration) error {
 	return f.run(ctx)
 }
 
-// connect serves the player of a game, until the connection ends or the server does not own the
-// game any more.
+// connect serves the player of a game, until the connection is closed or this server no longer owns
+// the game.
 func (f *fleet) connect(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
 	s := f.open(shardOf(id))
@@ -45,7 +45,7 @@ func (f *fleet) connect(w http.ResponseWriter, r *http.Request) {
 	}
 	conn, err := websocket.Accept(w, r, nil)
 	if err != nil {
-		return // Accept has answered
+		return // Accept has already written the response
 	}
 	defer conn.CloseNow()
 	if err := talk(s.ctx, conn, room{s.games.Ref(id), id}); err != nil && s.ctx.Err() == nil {
@@ -53,8 +53,8 @@ func (f *fleet) connect(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// talk sends the game, and again after each move that it receives, until the connection ends. After
-// an error the player connects again, perhaps to another server.
+// talk sends the state of the game, and sends it again after each move that it receives, until the
+// connection is closed. After an error the player reconnects, possibly to a different server.
 func talk(ctx context.Context, conn *websocket.Conn, r room) error {
 	if err := r.enter(ctx); err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// shards is the number of databases that the games are spread over. One server at a time owns each
-// of them. A change of the number would need games to be moved, so a fleet starts with more shards
-// than it will have servers.
+// shards is the number of databases that the games are spread over. Each is owned by one server at
+// a time. Changing the number would require moving games, so a fleet starts with more shards than
+// it will ever have servers.
 const shards = 4
 
 // shardOf returns the shard of a game.
@@ -23,16 +23,16 @@ func shardOf(id string) int { return engine.ShardOf("liaptui", id, shards) }
 // schema returns the name of a shard in PostgreSQL.
 func schema(shard int) string { return fmt.Sprintf("games_%d", shard) }
 
-// shard is one that this server owns, or waits for.
+// shard is a shard that this server owns or is waiting for.
 type shard struct {
 	games *savepoint.Store[game.Game] // nil while the server waits for it
-	ctx   context.Context             // ends when the server releases the shard, or has lost it
+	ctx   context.Context             // canceled when the server releases or loses the shard
 	end   context.CancelFunc
 }
 
-// own opens the shard when its last owner is gone, calls opened, and closes the shard when s ends.
-// s ends too when another server has taken the shard, because this one did not renew its lease in
-// time.
+// own waits until the previous owner is gone, opens the shard, and calls opened. It closes the
+// shard when s.ctx is canceled. It cancels s.ctx itself if another server takes over the shard
+// because this one did not renew its lease in time.
 func (s *shard) own(url string, o postgres.Options, opened func(*savepoint.Store[game.Game])) error {
 	e, err := postgres.Open(s.ctx, url, o)
 	if err != nil {
