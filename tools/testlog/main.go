@@ -1,10 +1,10 @@
-// Command testlog reads the output of go test -json on its standard input and prints what go test prints
-// without -v: the closing line of each package, and everything that a failed test wrote. After that it
-// prints one line for each reason for which tests were skipped:
+// Command testlog reads the output of go test -json from standard input, and prints what go test
+// prints without -v: the summary line of each package, and all output of failed tests. It then
+// prints one line for each reason why tests were skipped:
 //
 //	not done: root only: mounting a small disk (1 test: example.org/pkg TestDiskFull)
 //
-// It ends with status 1 when a package failed or when the input is not what go test -json writes.
+// It exits with status 1 if a package failed or if the input is not the output of go test -json.
 package main
 
 import (
@@ -27,25 +27,25 @@ func main() {
 	}
 }
 
-// event is what go test -json writes, a line each: see go doc test2json.
+// event is one line of the output of go test -json; see go doc test2json.
 type event struct {
 	Action, Package, ImportPath, Test, Output string
 }
 
-// test is the name of a test in its package; the package itself has the name "".
+// test identifies a test by package and name. The name "" stands for the package itself.
 type test struct{ pkg, name string }
 
-// log is what the tests wrote that have not ended well, and the tests that were skipped.
+// log collects the output of tests that have not passed, and the tests that were skipped.
 type log struct {
 	w       io.Writer
-	order   map[string][]test // of each package, as they started
+	order   map[string][]test // by package, in the order in which they started
 	written map[test][]string
 	skipped map[string][]test // by reason
 	ended   int
 	failed  bool
 }
 
-// run prints what r holds to w, and reports whether something failed.
+// run reads events from r, prints the summary to w, and reports whether anything failed.
 func run(r io.Reader, w io.Writer) (failed bool) {
 	l := &log{w: w, order: map[string][]test{}, written: map[test][]string{}, skipped: map[string][]test{}}
 	in := bufio.NewReader(r)
@@ -75,7 +75,7 @@ func run(r io.Reader, w io.Writer) (failed bool) {
 func (l *log) line(line string) {
 	var e event
 	if json.Unmarshal([]byte(line), &e) != nil || e.Action == "" {
-		fmt.Fprint(l.w, line) // of the go command itself
+		fmt.Fprint(l.w, line) // output of the go command itself
 		return
 	}
 	t := test{e.Package, e.Test}
@@ -105,7 +105,7 @@ func (l *log) line(line string) {
 	case e.Action == "fail" && e.Test == "":
 		l.ended++
 		l.failed = true
-		for _, t := range l.order[t.pkg] { // failed, or cut off by a panic or the time limit
+		for _, t := range l.order[t.pkg] { // failed, or interrupted by a panic or the timeout
 			fmt.Fprint(l.w, strings.Join(l.written[t], ""))
 			delete(l.written, t)
 		}
