@@ -37,7 +37,7 @@ func BenchmarkDeploy(b *testing.B) {
 		b.Run(string(how), func(b *testing.B) { measure(b, how, s, path, logs) })
 	}
 	if b.Failed() {
-		text, _ := os.ReadFile(logs.Name()) // It is only a help for debugging.
+		text, _ := os.ReadFile(logs.Name()) // The log is only a debugging aid.
 		b.Logf("the servers' log ends with:\n%s", text[max(0, len(text)-4096):])
 	}
 }

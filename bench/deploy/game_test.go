@@ -21,7 +21,7 @@ const (
 // A game is a trick-taking game that lasts for a number of rounds.
 type game struct {
 	Players []string
-	Rounds  int // that are left, including the current one
+	Rounds  int // remaining, including the current one
 	Hands   [seats][]int
 	Leader  int
 	Trick   []int

@@ -35,7 +35,8 @@ var (
 // retryPause is how long a player waits after a failed request.
 const retryPause = 250 * time.Millisecond
 
-// A load is the players. Requests arrive by the clock, whether or not earlier ones were answered.
+// A load simulates the players. Requests arrive on a fixed schedule, whether or not earlier ones
+// were answered.
 type load struct {
 	size
 	url     string

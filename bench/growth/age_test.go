@@ -53,7 +53,7 @@ func serve(tb testing.TB, path string, o savepoint.Options, k savepoint.Kind[car
 		return timer(s)
 	}
 	games := openGames(tb, path, o, k)
-	go games.RunTimers(ctx) // Close ends it.
+	go games.RunTimers(ctx) // Close stops it.
 	lobby := listGames(tb, games, savepoint.ListOptions{Phase: "playing"})
 	require.Greater(tb, len(lobby), inPlay)
 	require.Contains(tb, lobby, forgotten)
@@ -129,7 +129,7 @@ func BenchmarkBackgroundWork(b *testing.B) {
 	eachAge(b, "background", func(b *testing.B, path string, _ int) cost {
 		o := savepoint.Options{ScrubEvery: -1, Retention: savepoint.RetentionPolicy{MaxRecords: 10_000}}
 		games := openGames(b, path, o, cardKind())
-		_, err := games.DB().Retain(context.Background()) // The policy is not new to a year-old server.
+		_, err := games.DB().Retain(context.Background()) // A year-old server has already applied its retention policy.
 		require.NoError(b, err)
 		require.NoError(b, games.DB().Close())
 

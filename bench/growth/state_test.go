@@ -125,7 +125,7 @@ func BenchmarkStateAt(b *testing.B) {
 						runtime.GC()
 						return costOf(b, func() { s.at("large", seq-1) }).cpu
 					}
-					if cpu := measure(); cpu > worst { // A maximum collects noise, so it is confirmed.
+					if cpu := measure(); cpu > worst { // A maximum is sensitive to noise, so measure it again.
 						worst = max(worst, min(cpu, measure()))
 					}
 				}

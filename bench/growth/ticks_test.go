@@ -48,9 +48,9 @@ const (
 	roomWatchers = 4
 )
 
-// BenchmarkTicks runs 200 rooms of 30 KB at 20 ticks a second in real time, and reports the CPU
-// cores that this takes. The run is long enough to include snapshots and a checkpoint. If the
-// machine cannot keep up, the figure is the CPU time per 20 ticks.
+// BenchmarkTicks runs 200 rooms of 30 KB at 20 ticks per second in real time, and reports how many
+// CPU cores this takes. The run is long enough to include snapshots and a checkpoint. If the host
+// cannot keep up, the figure is the CPU time per 20 ticks.
 func BenchmarkTicks(b *testing.B) {
 	for _, watchers := range []int{0, roomWatchers} {
 		for _, normalized := range []bool{true, false} {

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// Games and operations of the load that the author of the original library specified.
+// The size of the load that the author of the original library specified.
 const (
 	AuthorGames   = 5000
 	authorWorkers = 256 // goroutines
@@ -25,8 +25,8 @@ const (
 // Operation is one of the calls that a game server makes.
 type Operation int
 
-// Operations, in the order of reports. Refused is a write that has lost to another one of the same
-// moment.
+// Operations, in the order in which they are reported. Refused is a write that lost to a concurrent
+// one.
 const (
 	Save Operation = iota
 	Fetch
@@ -43,8 +43,8 @@ func (o Operation) String() string {
 	return [...]string{"save", "load", "snapshot", "recovery", "refused save"}[o]
 }
 
-// Shapes holds the shapes of the load by name. A shape returns the rate at a moment
-// of the run as a part of the full rate; the moment is a part of the duration.
+// Shapes holds the shapes of the load by name. A shape maps the elapsed fraction of the run to the
+// rate at that time, as a multiple of the base rate.
 var Shapes = map[string]func(part float64) float64{
 	"steady": func(float64) float64 { return 1 },
 	"burst": func(part float64) float64 { // 30 % of the time at three times the rate
@@ -60,23 +60,25 @@ var Shapes = map[string]func(part float64) float64{
 type Authored struct {
 	Wanted, Done int64
 	Latencies    [operations]Latencies
-	StateBytes   int64 // of a state, encoded
-	LogBytes     int64 // of the events of a game when the load began, encoded
+	StateBytes   int64 // the encoded size of a state
+	LogBytes     int64 // the encoded size of a game's events when the load began
 
-	// Disk has the times of a synced write of 4 KiB, 100 a second, into a file of its own, also
-	// counted from when they were due: what the machine takes for any program at the same time.
+	// Disk holds the latencies of synced 4 KiB writes to a separate file, 100 per second, also
+	// measured from when they were due. It shows the latency that any application would have seen
+	// on this host at the time.
 	Disk Latencies
-	// Others is the part of all processors that other processes have used meanwhile; 0 where the
+	// Others is the fraction of all CPUs that other processes used during the run, or 0 if the
 	// system does not report it.
 	Others float64
 }
 
-// Author runs the load against the typed API with default options: games with states of 2 to 5 KB
-// and 20 to 50 KB of events, two operations a second each. Operations are started by the clock,
-// whether or not earlier ones have ended, and a latency counts from the time at which the operation
-// was due: 65 % writes, 33.9 % loads, 1 % explicit snapshots, 0.1 % recoveries from the file. One
-// write in ten is two at the same moment by two goroutines, after the same state: one of them is
-// refused.
+// Author runs the load against the typed API with default options. Each game has a state of 2 to 5
+// KB and 20 to 50 KB of events, and gets two operations per second: 65 % writes, 33.9 % loads, 1 %
+// explicit snapshots and 0.1 % rebuilds from the file.
+//
+// Operations start on a fixed schedule, whether or not earlier ones have finished, and latency is
+// measured from the time at which an operation was due. One write in ten is a race between two
+// goroutines that start from the same state, so one of them is rejected.
 func Author(dir string, games int, shape string, duration time.Duration) (r Authored, err error) {
 	rate := Shapes[shape]
 	if rate == nil {
@@ -170,7 +172,7 @@ func (a *authorLoad) fill(r *Authored) error {
 	return err
 }
 
-// probe measures what a synced write takes while the load runs.
+// probe measures the latency of synced writes while the load runs.
 func (a *authorLoad) probe(path string, l *Latencies) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -192,8 +194,8 @@ func (a *authorLoad) probe(path string, l *Latencies) error {
 	return nil
 }
 
-// authorWorker is one goroutine of the load. It has games of its own: those whose number has its
-// remainder.
+// authorWorker is one goroutine of the load. It owns the games whose number, modulo the number of
+// workers, equals own.
 type authorWorker struct {
 	*authorLoad
 	own    int
@@ -250,8 +252,8 @@ func (h *authorWorker) one(due time.Time) (Operation, error) {
 	}
 }
 
-// contest makes two moves after the same state at the same moment. It returns when the one that was
-// accepted is durable.
+// contest makes two concurrent moves from the same state. It returns when the accepted one is
+// durable.
 func (h *authorWorker) contest(id string, seq uint64, due time.Time) error {
 	var errs [2]error
 	var took [2]time.Duration

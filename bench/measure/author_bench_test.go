@@ -5,14 +5,13 @@ import (
 	"time"
 )
 
-// BenchmarkAuthor runs the author's load in each shape and fails if the p99 of an operation misses
-// the author's target by more than the machine's own noise: the p99 that a synced write of 4 KiB
-// into another file has in the same seconds. Where other processes use more than a tenth of the
-// processors the targets say nothing of savepoint, and the figures are only reported. TMPDIR must
-// be on a disk.
+// BenchmarkAuthor runs the author's load in each shape. It fails if the p99 of an operation misses
+// the author's target by more than the host's own noise, which is the p99 of synced 4 KiB writes to
+// another file during the same run. If other processes use more than a tenth of the CPUs, a miss
+// would say nothing about savepoint, so the results are only reported. TMPDIR must be on a disk.
 func BenchmarkAuthor(b *testing.B) {
 	games, duration := AuthorGames, 10*time.Second
-	if testing.Short() { // it is only to be seen that it runs
+	if testing.Short() { // only checks that the benchmark runs
 		games, duration = 200, time.Second
 	}
 	for _, shape := range []string{"steady", "burst", "wave"} {

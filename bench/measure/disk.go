@@ -53,15 +53,15 @@ func Allocated(dir string) (bytes int64) {
 	return bytes
 }
 
-// Probe measures whether the disk is calm, because other processes may use it too.
+// Probe measures whether the disk is idle, because other processes may be using it too.
 type Probe struct {
 	file *os.File
 	best time.Duration
 	Wait time.Duration // the longest wait before each cell; 0 = no wait
-	Busy int           // cells that started although the disk was not calm
+	Busy int           // cells that started although the disk was busy
 }
 
-// NewProbe makes a small file in dir to sync.
+// NewProbe creates a small file in dir for the probe's synced writes.
 func NewProbe(dir string) (*Probe, error) {
 	f, err := os.Create(filepath.Join(dir, "probe"))
 	if err != nil {
@@ -91,8 +91,8 @@ func (p *Probe) once() time.Duration {
 	return time.Duration(Median(took))
 }
 
-// Calm waits until a synced write takes at most 1.5 times as long as the quickest so
-// far, but not longer than Wait, and reports whether the disk is calm.
+// Calm waits until a synced write takes at most 1.5 times as long as the fastest so far, and
+// reports whether that happened within p.Wait.
 func (p *Probe) Calm() bool {
 	for end := time.Now().Add(p.Wait); ; {
 		took := p.once()

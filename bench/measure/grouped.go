@@ -12,12 +12,12 @@ import (
 
 // Grouped is the result of Groups.
 type Grouped struct {
-	Rate   float64 // events a second
-	Memory int64   // the largest increase of the process's own memory, without pages of files, until the store was closed
+	Rate   float64 // events per second
+	Memory int64   // the peak increase of the process's anonymous memory, up to the close
 }
 
-// Groups appends events of random machines in groups of a size, one after the other, as a committer
-// does for many writers.
+// Groups appends events to random machines in consecutive groups of the given size, as the
+// committer does for many writers.
 func Groups(p peer.Peer, dir string, load *workload.Load, machines, size, events int) (g Grouped, err error) {
 	watchPeak() // returns unused memory to the system
 	before, memory := status("RssAnon:"), watchAnon()

@@ -13,16 +13,16 @@ import (
 
 // Grown holds the cost of operations in a store of a given size.
 type Grown struct {
-	Alone     float64       // durable appends per second of one writer
-	Many      float64       // of 64
-	Load      time.Duration // of one machine with all its events, for each event; 0 if the store cannot load one machine
+	Alone     float64       // durable appends per second with one writer
+	Many      float64       // the same with 64 writers
+	Load      time.Duration // time per event to load an entire machine; 0 if the store cannot load a single machine
 	Open      time.Duration // after a clean close
-	FileBytes float64       // for each event
+	FileBytes float64       // bytes per event
 	File      int64         // bytes
-	Idle      int64         // bytes of memory, without mapped pages, that the open store takes when nobody uses it
+	Idle      int64         // bytes of anonymous memory that the open store uses while idle
 }
 
-// Grow fills a store with the given number of events of each machine and measures it.
+// Grow fills a store with the given number of events per machine and measures it.
 func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d time.Duration) (g Grown, err error) {
 	s, err := p.Open(dir, load)
 	if err != nil {
@@ -70,10 +70,10 @@ func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d 
 	return g, err
 }
 
-// settles is how long a store that was opened gets for what it does in the background.
+// settles is how long a newly opened store is given to finish its background work.
 const settles = 5 * time.Second
 
-// idle returns how much memory a store takes that is open and not used.
+// idle returns how much memory a store uses while it is open and idle.
 func idle(p peer.Peer, dir string, load *workload.Load) (bytes int64, err error) {
 	debug.FreeOSMemory()
 	before := status("RssAnon:")
@@ -86,8 +86,8 @@ func idle(p peer.Peer, dir string, load *workload.Load) (bytes int64, err error)
 	return max(status("RssAnon:")-before, 0), s.Close()
 }
 
-// loadEach loads machines, one after the other, for the duration d, and returns the mean time of a
-// load.
+// loadEach loads random machines sequentially for the duration d, and returns the mean time per
+// event.
 func loadEach(s peer.Store, machines int, d time.Duration) (time.Duration, error) {
 	r, ok := peer.CanRead(s)
 	if !ok {

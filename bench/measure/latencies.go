@@ -18,7 +18,8 @@ func (l *Latencies) Add(d time.Duration) {
 	l.buckets[bucket(uint64(max(d, 0)))]++
 }
 
-// bucket returns the bucket of n, which has the highest set bit of n and the five bits below it.
+// bucket returns the bucket of n, which is determined by the highest set bit of n and the five bits
+// below it.
 func bucket(n uint64) int {
 	if n < 64 {
 		return int(n)
@@ -46,7 +47,7 @@ func (l *Latencies) Merge(o *Latencies) {
 // Count returns the number of durations.
 func (l *Latencies) Count() int64 { return l.count }
 
-// Quantile returns the duration that the part q of all durations, 0 to 1, does not exceed.
+// Quantile returns the q-quantile of the durations, for q from 0 to 1.
 func (l *Latencies) Quantile(q float64) time.Duration {
 	rest := int64(q*float64(l.count) + 0.5)
 	for b, n := range l.buckets {

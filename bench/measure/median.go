@@ -15,16 +15,16 @@ func Median(values []float64) float64 {
 	return (v[(n-1)/2] + v[n/2]) / 2
 }
 
-// Interval holds the true median with at least 95 % where there are enough
-// values (six): it lies between two of them, by the binomial distribution.
-// With fewer values it is their range.
+// Interval returns a confidence interval of at least 95 % for the median. Its bounds are two of the
+// values, chosen by the binomial distribution. That takes at least six values; with fewer, it
+// returns their range.
 func Interval(values []float64) (low, high float64) {
 	if len(values) == 0 {
 		return math.NaN(), math.NaN()
 	}
 	v := slices.Sorted(slices.Values(values))
 	n := len(v)
-	// k values may be left out at each end while P(X <= k) is at most 2.5 %.
+	// k values can be omitted at each end as long as P(X <= k) is at most 2.5 %.
 	k, below, p := 0, 0.0, math.Pow(0.5, float64(n))
 	for choose := 1.0; ; k++ {
 		below += choose * p

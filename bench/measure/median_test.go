@@ -14,7 +14,8 @@ func TestInterval(t *testing.T) {
 		}
 		return v
 	}
-	// By number of values: how many may be left out at each end, from tables of the sign test.
+	// This maps the number of values to how many can be omitted at each end, according to tables
+	// for the sign test.
 	for n, k := range map[int]int{1: 0, 5: 0, 7: 0, 8: 0, 9: 1, 11: 1, 12: 2, 15: 3, 20: 5} {
 		low, high := Interval(one(n))
 		require.Equal(t, [2]float64{float64(1 + k), float64(n - k)}, [2]float64{low, high}, "%d values", n)

@@ -13,15 +13,15 @@ type peak struct{ before int64 }
 
 // watchPeak returns unused memory to the system and starts a new measurement.
 func watchPeak() peak {
-	runtime.GC() // what a sync.Pool lies in, such as the store before, outlasts two collections
+	runtime.GC() // an object that contains a sync.Pool, such as the previous store, survives two collections
 	runtime.GC()
 	debug.FreeOSMemory()
 	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // resets VmHWM
 	return peak{status("VmRSS:")}
 }
 
-// bytes returns the largest increase since watchPeak, mapped pages of files
-// included; 0 if the system does not report it.
+// bytes returns the largest increase since watchPeak, including mapped file pages, or 0 if the
+// system does not report it.
 func (p peak) bytes() int64 { return max(status("VmHWM:")-p.before, 0) }
 
 func status(name string) int64 {

@@ -19,15 +19,15 @@ type Opened struct {
 	FileBytes    int64
 }
 
-// Opening is one opening. Check and Replayed are reported by the store.
+// Opening is the result of opening a store once. Check and Replayed are reported by the store.
 type Opening struct {
 	Time     time.Duration // without Check
 	Check    time.Duration // the check of the file's structure
-	Replayed int64         // bytes of a journal
+	Replayed int64         // journal bytes replayed
 }
 
-// Open fills a store, and measures opening it after a clean close, and opening a
-// copy that equals what a killed process leaves. The files are in the page cache.
+// Open fills a store, and measures how long it takes to open after a clean close, and from a copy
+// that equals what a killed process leaves behind. The files are in the page cache.
 func Open(p peer.Peer, dir string, load *workload.Load, machines, events int) (r Opened, err error) {
 	at, copyAt := filepath.Join(dir, "full"), filepath.Join(dir, "copy")
 	for _, d := range []string{at, copyAt} {
@@ -43,7 +43,7 @@ func Open(p peer.Peer, dir string, load *workload.Load, machines, events int) (r
 	if err := Fill(s, load, 0, machines, 1, uint64(events/machines)); err != nil {
 		return r, fmt.Errorf("%s: fill: %w", p.Name, err)
 	}
-	// Nothing is being written, so the copy equals the files as the system has them.
+	// Nothing is being written, so the copy equals the files as the operating system sees them.
 	if err := copyDir(copyAt, at); err != nil {
 		return r, err
 	}
@@ -58,9 +58,9 @@ func Open(p peer.Peer, dir string, load *workload.Load, machines, events int) (r
 	return r, err
 }
 
-// FullJournal opens a copy of a file of savepoint's engine whose journal holds about
-// the given number of bytes that are not in the buckets yet. The journal is made more
-// than twice that size, because a checkpoint starts when half of it is in use.
+// FullJournal measures opening a copy of a savepoint file whose journal holds about the given
+// number of bytes that have not been checkpointed. The journal is more than twice that size,
+// because a checkpoint starts when half of it is in use.
 func FullJournal(dir string, load *workload.Load, machines, events int, bytes int64) (r Opening, err error) {
 	at := filepath.Join(dir, "journal")
 	if err := os.Mkdir(at, 0o700); err != nil {
@@ -71,7 +71,7 @@ func FullJournal(dir string, load *workload.Load, machines, events int, bytes in
 	if err := use(at, -1, func(s peer.Store) error { return Fill(s, load, 0, machines, 1, each) }); err != nil {
 		return r, err
 	}
-	// What a round of appends to all machines leaves in the journal.
+	// Measure how much one append to every machine adds to the journal.
 	try := filepath.Join(dir, "try")
 	var round int64
 	size := 2*bytes + bytes/4
@@ -165,7 +165,7 @@ func copyFile(to, from string) error {
 		return err
 	}
 	_, err = io.Copy(out, in)
-	if err == nil { // otherwise the store's first sync has to write the copy too
+	if err == nil { // otherwise the store's first sync would have to flush the copy too
 		err = out.Sync()
 	}
 	return errors.Join(err, out.Close())

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// usedByOthers returns the processor time that all other processes have used since the system has
-// started, 0 where it is not known.
+// usedByOthers returns the CPU time that all other processes have used since boot, or 0 if it is
+// unknown.
 func usedByOthers() time.Duration {
 	system, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -19,14 +19,14 @@ func usedByOthers() time.Duration {
 	return ticks(strings.Fields(line), 1, 2, 3, 6, 7, 8) - processorTime()
 }
 
-// processorTime returns the processor time that this process has used, in steps of 10 ms, 0 where
-// it is not known.
+// processorTime returns the CPU time that this process has used, with a resolution of 10 ms, or 0
+// if it is unknown.
 func processorTime() time.Duration {
 	own, err := os.ReadFile("/proc/self/stat")
 	if err != nil {
 		return 0
 	}
-	_, rest, _ := strings.Cut(string(own), ") ") // a name may have blanks
+	_, rest, _ := strings.Cut(string(own), ") ") // the process name may contain spaces
 	return ticks(strings.Fields(rest), 11, 12)   // utime and stime are fields 14 and 15, state is field 3
 }
 

@@ -19,10 +19,10 @@ type Reading struct {
 	Machines int
 	Events   int
 	Loads    int
-	Cold     bool // the store was opened again, and its files are not in memory
+	Cold     bool // reopen the store first, with its files evicted from the page cache
 }
 
-// ErrNoReading means that a store cannot find one machine's events without reading all.
+// ErrNoReading means that a store cannot find one machine's events without reading all events.
 var ErrNoReading = errors.New("cannot read a single machine")
 
 // Read fills a store and returns its loads per second.
@@ -44,7 +44,8 @@ func Read(p peer.Peer, dir string, load *workload.Load, o Reading) (rate float64
 		return 0, fmt.Errorf("%s: fill: %w", p.Name, err)
 	}
 	if o.Cold {
-		// Twice: the first opening moves to its place what only a log held.
+		// Reopen twice, because the first open moves data from the write-ahead log to its final
+		// location.
 		for range 2 {
 			if err := s.Close(); err != nil {
 				return 0, err
@@ -74,7 +75,7 @@ func Read(p peer.Peer, dir string, load *workload.Load, o Reading) (rate float64
 	return float64(o.Loads) / time.Since(start).Seconds(), nil
 }
 
-// forget asks the system to drop the files below dir from its memory.
+// forget asks the operating system to evict the files below dir from the page cache.
 func forget(dir string) error {
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Recorder keeps the last seconds of the runtime's trace when an append is slow. The trace shows
-// who held it: the committer in a call of the system (the disk), waiting for the checkpointer or a
-// new journal, the collector, or goroutines that could run and had no processor.
+// Recorder saves the last seconds of the runtime trace when an append is slow. The trace shows the
+// cause: the committer was in a system call (the disk) or was waiting for the checkpointer or a new
+// journal, the garbage collector was running, or runnable goroutines had no CPU.
 type Recorder struct {
 	prefix string
 	flight *trace.FlightRecorder
@@ -21,7 +21,7 @@ type Recorder struct {
 
 	mu     sync.Mutex
 	last   time.Time
-	traces map[string][]byte // by path: to write them at once would keep the disk busy
+	traces map[string][]byte // by path; writing them immediately would keep the disk busy
 	err    error
 }
 
@@ -34,8 +34,8 @@ func NewRecorder(prefix string) (*Recorder, error) {
 	return r, r.flight.Start()
 }
 
-// Keep keeps a trace, and does not wait for it. One pause holds up many appends, so calls within
-// the next second do nothing.
+// Keep saves a trace in the background. One pause delays many appends, so further calls within the
+// next second do nothing.
 func (r *Recorder) Keep(took time.Duration) {
 	if !r.mu.TryLock() {
 		return
@@ -53,7 +53,7 @@ func (r *Recorder) Keep(took time.Duration) {
 	})
 }
 
-// Close ends the tracing, and writes the traces that were kept.
+// Close stops tracing, and writes the saved traces to their files.
 func (r *Recorder) Close() error {
 	r.kept.Wait()
 	r.flight.Stop()

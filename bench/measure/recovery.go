@@ -21,8 +21,8 @@ import (
 type Recovered struct {
 	Ours  time.Duration // from the file: find, check, decompress, decode, apply
 	Plain time.Duration // a loop that decompresses, decodes and applies the same bytes in memory
-	View  time.Duration // a View of the live machine
-	Load  time.Duration // a Load of the live machine, which copies its state
+	View  time.Duration // a View of the cached machine
+	Load  time.Duration // a Load of the cached machine, which copies its state
 }
 
 const (
@@ -131,13 +131,12 @@ func each(duration time.Duration, fn func() error) (time.Duration, error) {
 	return time.Since(start) / time.Duration(n), nil
 }
 
-// plain is the program that Recovered compares with. It has the bytes of one machine
-// in memory and does not check them: the state in one compressed piece, the events in
-// another.
+// plain is the baseline for Recovered. It holds the bytes of one machine in memory and does not
+// verify them. The state is one compressed block, and the events are another.
 type plain struct {
 	kind          savepoint.Kind[game.Game]
 	state, events []byte // compressed
-	lengths       []int  // of the events
+	lengths       []int  // the length of each event
 }
 
 func newPlain(state *game.Game, events []savepoint.Event[game.Game], metas []savepoint.Meta) (*plain, error) {
@@ -153,7 +152,7 @@ func newPlain(state *game.Game, events []savepoint.Event[game.Game], metas []sav
 		if err != nil {
 			return nil, err
 		}
-		m := metas[i] // the record's own bytes
+		m := metas[i] // for the record's envelope
 		e := record.Envelope{Time: m.Time.UnixMicro(), Version: 1 << 32, Name: m.Name, From: m.From, To: m.To,
 			Actor: m.Actor, Origin: uint8(m.Origin), Payload: b}
 		from := len(all)

@@ -13,14 +13,13 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// Rated is a load with a fixed rate: appends start by the clock, whether or not earlier ones have
-// ended.
+// Rated is a fixed-rate load: appends start on schedule, whether or not earlier ones have finished.
 type Rated struct {
 	Machines int
-	Writers  int // goroutines, each with machines of its own
-	Rate     int // appends a second, of all writers
+	Writers  int // goroutines, each with its own machines
+	Rate     int // appends per second, for all writers together
 	Duration time.Duration
-	Slow     func(took time.Duration) // is called after each append that took longer than SlowAppend; may be nil
+	Slow     func(took time.Duration) // called after each append that took longer than SlowAppend; may be nil
 }
 
 // SlowAppend is a pause that a player notices.
@@ -29,14 +28,14 @@ const SlowAppend = 50 * time.Millisecond
 // Tail is the result of one run of a Rated load.
 type Tail struct {
 	Latency *hdrhistogram.Histogram // in microseconds, from the time at which an append was due until it was durable
-	Memory  int64                   // the largest size of the process's own memory, without pages of files
+	Memory  int64                   // the peak size of the process's anonymous memory
 }
 
 // longest is the largest latency that a Tail can hold, in microseconds.
 const longest = 60 * 1e6
 
-// Tails runs the load on a new store in dir, as often as runs says, each time with the file that
-// the run before has left.
+// Tails runs the load the given number of times on a new store in dir. Each run continues with the
+// file that the previous one left.
 func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tails []Tail, err error) {
 	s, err := p.Open(dir, load)
 	if err != nil {
@@ -54,7 +53,7 @@ func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tai
 	return tails, nil
 }
 
-// tail runs the load once. seqs has the newest seq of each machine.
+// tail runs the load once. seqs holds the latest seq of each machine.
 func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, error) {
 	t := Tail{Latency: hdrhistogram.New(1, longest, 3)}
 	var mu sync.Mutex
@@ -76,7 +75,7 @@ func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, erro
 	return t, errors.Join(errs...)
 }
 
-// rated is one writer. Its machines are those whose number has its remainder.
+// rated runs writer w. It owns the machines whose number, modulo the number of writers, equals w.
 func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, start time.Time) (*hdrhistogram.Histogram, error) {
 	h := hdrhistogram.New(1, longest, 3)
 	random := rand.New(rand.NewPCG(uint64(w), 13))
@@ -106,7 +105,8 @@ func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, sta
 	return h, nil
 }
 
-// anonWatch finds the largest size of the process's own memory.
+// anonWatch tracks the peak size of the process's anonymous memory, which excludes file-backed
+// pages.
 type anonWatch struct {
 	quit, ended chan struct{}
 	most        int64
@@ -128,7 +128,7 @@ func watchAnon() *anonWatch {
 	return a
 }
 
-// end ends the measurement and returns its result.
+// end stops the measurement and returns its result.
 func (a *anonWatch) end() int64 {
 	close(a.quit)
 	<-a.ended

@@ -9,12 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Written syncs the file system and returns how many bytes all processes have
-// written so far to the device that holds dir. On a calm machine the difference of
-// two calls is what was written in between, the file system's own journal
-// included. (The counters of one process, /proc/self/io, count whole folios of the
-// page cache of which only a few bytes were changed.) ok is false if the number is
-// not known.
+// Written syncs the file system, and returns how many bytes all processes have written so far to
+// the device that holds dir. On an otherwise idle host, the difference between two calls is what
+// was written in between, including the file system's own journal. (The per-process counters in
+// /proc/self/io count entire page cache folios, even if only a few bytes changed.) ok is false if
+// the number is unknown.
 func Written(dir string) (bytes int64, ok bool) {
 	f, err := os.Open(dir)
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// badgerStore is badger with a transaction of event and head for each append;
-// badger groups them by itself. Heads are compared in memory, so badger need not
-// detect conflicts. Settings: SyncWrites on, DetectConflicts and metrics off, no
-// compression of tables (it would only cost time here); otherwise the defaults.
+// badgerStore is badger with one transaction per append, which writes the event and the head;
+// badger groups the commits itself. Heads are compared in memory, so badger need not detect
+// conflicts. Settings: SyncWrites on, DetectConflicts and metrics off, no table compression (it
+// would only cost time here); otherwise the defaults.
 type badgerStore struct {
 	db    *badger.DB
 	heads heads

@@ -10,10 +10,10 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// boltStore is bbolt used directly: an Update for each append, which compares the
-// head, and stores the event and the new head. Settings: the file mapped for
-// 1 GiB at once, so that it need not be mapped again while it grows; the freelist
-// as a map, which is the faster type. Both syncs of bbolt are on.
+// boltStore is bbolt used directly. Each append is an Update that compares the head, and stores the
+// event and the new head. Settings: an initial mapping of 1 GiB, so that the file need not be
+// remapped as it grows, and the map freelist, which is the faster type. Both of bbolt's syncs are
+// on.
 type boltStore struct{ db *bbolt.DB }
 
 var (

@@ -9,9 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt"
 )
 
-// engineStore is savepoint's engine for files. savepoint's committer passes encoded
-// bytes to it. The machine's head is its seq, as for the peers; the engine compares
-// and stores it. Settings: the defaults.
+// engineStore is savepoint's file engine, which receives encoded bytes from savepoint's committer.
+// As with the peers, a machine's head is just its seq, which the engine compares and stores. It
+// uses the default settings.
 type engineStore struct {
 	engine engine.Engine
 
@@ -33,7 +33,7 @@ func OpenEngine(dir string, journal int64) (Store, error) {
 	return &engineStore{engine: e}, nil
 }
 
-// Reporter is a store that reports what its opening did.
+// Reporter is a store that reports what it did when it was opened.
 type Reporter interface{ OpenReport() engine.OpenReport }
 
 // OpenReport returns the report of the engine.

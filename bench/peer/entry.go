@@ -33,8 +33,8 @@ func readEntry(b []byte) (machine string, seq uint64, err error) {
 	return machine, seq, nil
 }
 
-// replay reads a log from its first entry to its last: without an index that is
-// the only way to find the seq of each machine.
+// replay reads a log from its first entry to its last. Without an index, that is the only way to
+// find the seq of each machine.
 func (h *heads) replay(first, last uint64, read func(index uint64) ([]byte, error)) (n int64, err error) {
 	if last == 0 {
 		return 0, nil

@@ -10,9 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/queue"
 )
 
-// groupStore groups the appends of many goroutines with savepoint's own committer
-// and passes them to the store in batches. So stores for one writer can take part,
-// and it shows how fast a store is with savepoint's group commit.
+// groupStore groups the appends of many goroutines with savepoint's own committer, and passes them
+// to the store in batches. This lets single-writer stores take part, and shows how fast a store is
+// with savepoint's group commit.
 type groupStore struct {
 	Store
 	queue *queue.Queue[*call]
@@ -114,8 +114,8 @@ func CanRead(s Store) (Reader, bool) { r, ok := inner(s).(Reader); return r, ok 
 // CanCount returns s as a Counter, if it can count its events.
 func CanCount(s Store) (Counter, bool) { c, ok := inner(s).(Counter); return c, ok }
 
-// singleStore makes each append a batch of its own: a store used directly, without
-// grouping. Batches run one at a time.
+// singleStore uses a store directly, without grouping: each append is its own batch. Batches run
+// one at a time.
 type singleStore struct {
 	Store
 	mu sync.Mutex

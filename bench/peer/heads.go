@@ -5,11 +5,11 @@ import (
 	"sync"
 )
 
-// heads keeps the seq of each machine in memory, so that the store is not read
-// before each append. A careful user of a store that does not check the seq does
-// the same. It is divided into shards, so that machines seldom wait for each other.
+// heads caches the seq of each machine, so that the store need not be read before each append. A
+// careful user of a store that does not check the seq would do the same. The map is sharded to
+// reduce lock contention.
 type heads struct {
-	find  func(machine string) (uint64, error) // of a machine not in memory
+	find  func(machine string) (uint64, error) // looks up a machine that is not cached
 	parts [256]struct {
 		sync.Mutex
 		seqs map[string]uint64
@@ -18,8 +18,8 @@ type heads struct {
 
 var headSeed = maphash.MakeSeed()
 
-// next calls do under the lock of the machine if it is at a.Seq-1; if do
-// succeeds, the machine is at a.Seq from then on.
+// next calls do under the machine's lock if the machine is at a.Seq-1. If do succeeds, the machine
+// advances to a.Seq.
 func (h *heads) next(a *Append, do func() error) error {
 	p := &h.parts[maphash.String(headSeed, a.Machine)%uint64(len(h.parts))]
 	p.Lock()

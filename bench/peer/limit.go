@@ -7,10 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// limitStore is not a store, but the limit that no store can exceed here: a file
-// whose blocks are allocated and written in advance, and for each group one synced
-// write. Nothing is ever read, and writing continues at the start of the file when
-// the end is reached.
+// limitStore is not a real store, but an upper bound on what any store can achieve here. It makes
+// one synced write per group, to a file whose blocks were allocated and written in advance. Nothing
+// is ever read, and writing wraps around at the end of the file.
 type limitStore struct {
 	file    *os.File
 	at      int64
@@ -35,7 +34,7 @@ func openLimit(dir string, _ *workload.Load) (Store, error) {
 	return &limitStore{file: f}, nil
 }
 
-// preallocate makes a file of the given size and writes zeros to all of it.
+// preallocate creates a file of the given size and fills it with zeros.
 func preallocate(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {

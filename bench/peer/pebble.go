@@ -8,12 +8,12 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// pebbleStore is pebble with its own group commit: each append is a batch of
-// event and head, applied with Sync. Applying and waiting are separate, as in
-// CockroachDB, so that the order of a machine's events is fixed without a wait for
-// the disk. Heads are compared in memory. Settings: the newest format, a
-// memtable of 64 MiB (the default of 4 MiB costs flushes), a cache of 128 MiB,
-// up to 2 compactions at once; otherwise the defaults, with the WAL on and recycled.
+// pebbleStore is pebble with its own group commit. Each append is a batch that contains the event
+// and the head, applied with Sync. Applying and waiting are separate, as in CockroachDB, so that a
+// machine's events are ordered without waiting for the disk. Heads are compared in memory.
+// Settings: the latest format, a 64 MiB memtable (the default of 4 MiB causes extra flushes), a 128
+// MiB cache, and up to 2 concurrent compactions; otherwise the defaults, with the WAL on and
+// recycled.
 type pebbleStore struct {
 	pebbleDB
 	heads heads

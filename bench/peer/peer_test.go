@@ -8,8 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// Each peer appends, refuses what is out of order, and after it is opened again
-// holds what it acknowledged.
+// Each peer stores appends, rejects those that are out of order, and still holds everything that it
+// acknowledged after it is reopened.
 func TestPeers(t *testing.T) {
 	const machines, events = 7, 12
 	load, err := workload.New("games", machines, events, "")

@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// openRaftBolt opens hashicorp/raft-boltdb: the log in bbolt, a transaction for
-// a batch. Settings: as Consul's, with the freelist in a map; syncs on.
+// openRaftBolt opens hashicorp/raft-boltdb, which stores the log in bbolt with one transaction per
+// batch. Settings: the same as Consul's, with the map freelist and syncs on.
 func openRaftBolt(dir string, _ *workload.Load) (Store, error) {
 	log, err := raftboltdb.New(raftboltdb.Options{
 		Path:        filepath.Join(dir, "raft.db"),

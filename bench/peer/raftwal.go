@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// openRaftWAL opens hashicorp/raft-wal: preallocated segments, one sync for a
-// batch. Settings: the defaults (segments of 64 MiB), silent.
+// openRaftWAL opens hashicorp/raft-wal, which uses preallocated segments and one sync per batch.
+// Settings: the defaults (64 MiB segments), with logging off.
 func openRaftWAL(dir string, _ *workload.Load) (Store, error) {
 	meta := &metadb.BoltMetaDB{}
 	log, err := raftwal.Open(dir, raftwal.WithLogger(hclog.NewNullLogger()), raftwal.WithMetaStore(meta))
@@ -22,7 +22,7 @@ func openRaftWAL(dir string, _ *workload.Load) (Store, error) {
 	return s, s.start()
 }
 
-// raftWAL closes its list of segments too, which a WAL leaves open.
+// raftWAL also closes the segment metadata store, which WAL.Close leaves open.
 type raftWAL struct {
 	*raftwal.WAL
 	meta *metadb.BoltMetaDB

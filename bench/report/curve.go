@@ -14,8 +14,8 @@ type Line struct {
 }
 
 // Curves returns an SVG of latencies by quantile. Both scales are logarithmic: each step to the
-// right has a tenth of the appends of the step before it, the slowest ones. count is how many
-// appends there are.
+// right covers the slowest tenth of the appends in the previous step. count is the total number of
+// appends.
 func Curves(title string, count int64, lines []Line) string {
 	const left, right, top, width, height = 60, 190, 56, 860, 340
 	nines := max(1, math.Log10(float64(max(count, 10))))

@@ -64,7 +64,7 @@ func (s *Sheet) String() string {
 	return b.String()
 }
 
-// Number formats a number with about three digits, NaN as a dash.
+// Number formats a number with about three significant digits, and NaN as a dash.
 func Number(v float64) string {
 	switch {
 	case math.IsNaN(v) || math.IsInf(v, 0):

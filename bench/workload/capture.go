@@ -74,7 +74,7 @@ func captured[S any](name string, kind savepoint.Kind[S], lists [][]savepoint.Ev
 	return l, nil
 }
 
-// failed returns the error of an Ack that has resolved already, or nil.
+// failed returns the error of an Ack that has already resolved, or nil.
 func failed(a *savepoint.Ack) error {
 	select {
 	case <-a.Done():

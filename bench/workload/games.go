@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// The events of the example game in the form that savepoint requires: one type for
-// each event of the game, as an application has them.
+// These are the events of the example game in the form that savepoint requires: one type per event,
+// as in a real application.
 type (
 	joined         game.Joined
 	started        game.Started
@@ -50,8 +50,8 @@ func (e played) Apply(g *game.Game, _ meta) error         { return game.Played(e
 func (e turnScored) Apply(g *game.Game, _ meta) error     { return game.TurnScored(e).Apply(g) }
 func (e roundScored) Apply(g *game.Game, _ meta) error    { return game.RoundScored(e).Apply(g) }
 
-// GameKind returns the kind of the generated games. It has no Validate: the cost of
-// the game's own rules is not the store's.
+// GameKind returns the kind of the generated games. It has no Validate, so that the cost of the
+// game's own rules is not attributed to the store.
 func GameKind() savepoint.Kind[game.Game] {
 	return savepoint.Kind[game.Game]{
 		Name: "game",
@@ -66,8 +66,8 @@ func GameKind() savepoint.Kind[game.Game] {
 	}
 }
 
-// Play plays a game to its end, or for the given number of events. Equal seeds
-// result in equal games.
+// Play plays a game to its end, or for the given number of events. The same seed produces the same
+// game.
 func Play(seed uint64, events int) ([]savepoint.Event[game.Game], error) {
 	g := game.New()
 	r := rand.New(rand.NewPCG(seed, 1))

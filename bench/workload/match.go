@@ -7,8 +7,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Match is a game of the sizes that the author of the original library states: a state of 2 to 5 KB
-// encoded, and 20 to 50 KB of events when MatchMoves moves were made.
+// Match is a game with the sizes that the author of the original library specifies: an encoded
+// state of 2 to 5 KB, and 20 to 50 KB of events after MatchMoves moves.
 type Match struct {
 	Seats  [4]Seat
 	Latest []string // the last moves
@@ -30,7 +30,7 @@ type Move struct {
 	Text string
 }
 
-// Check refuses a move of nobody.
+// Check rejects a move from a seat that does not exist.
 func (m Move) Check(*Match, savepoint.Meta) error {
 	if m.Seat < 0 || m.Seat > 3 {
 		return errors.New("no such seat")
@@ -56,10 +56,10 @@ func MatchKind() savepoint.Kind[Match] {
 	return savepoint.Kind[Match]{Name: "match", Events: savepoint.Events[Match]{"move": Move{}}}
 }
 
-// MatchMoves is the number of moves that a Match has made when the load begins.
+// MatchMoves returns the number of moves in a Match when the load begins.
 func MatchMoves(game int) int { return 70 + game%60 }
 
-// NewMove returns a random move of 200 to 500 bytes, of words as in the messages of a game.
+// NewMove returns a random move of 200 to 500 bytes, made of words like those in a game's messages.
 func NewMove(random *rand.Rand) Move {
 	words := [...]string{"general", "advisor", "elephant", "chariot", "horse", "cannon", "soldier", "red", "black", "plays", "declares", "takes", "pile", "round", "turn", "wins"}
 	text := make([]byte, 0, 520)

@@ -11,9 +11,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// RecordedPath returns the path of the file of recorded games: SAVEPOINT_RECORDED,
-// otherwise data/liap-events.jsonl in the directory shared beside a checkout. They are not
-// part of this repository.
+// RecordedPath returns the path of the file of recorded games: the value of SAVEPOINT_RECORDED if
+// it is set, and otherwise shared/data/liap-events.jsonl next to the checkout. The recordings are
+// not part of this repository.
 func RecordedPath() string {
 	if path := os.Getenv("SAVEPOINT_RECORDED"); path != "" {
 		return path
@@ -46,7 +46,7 @@ type Line struct {
 	Player  *string         `json:"player_id"`
 	Time    float64         `json:"timestamp"`
 
-	Bytes int `json:"-"` // of the whole line
+	Bytes int `json:"-"` // the length of the entire line
 }
 
 // document returns the payload, nil if the line has none.
@@ -83,9 +83,8 @@ func EachLine(path string, fn func(l *Line) error) error {
 	return nil
 }
 
-// recorded makes a load in which each machine has a run of consecutive recorded
-// events; with more machines than recorded events, several machines have the same
-// run.
+// recorded builds a load in which each machine has a run of consecutive recorded events. If there
+// are more machines than recorded events, several machines have the same run.
 func recorded(machines, events int, path string) (*Load, error) {
 	rooms := map[string][]savepoint.Event[tally]{}
 	var order []string
@@ -114,7 +113,7 @@ func recorded(machines, events int, path string) (*Load, error) {
 	if len(all) == 0 {
 		return nil, fmt.Errorf("recorded games: %s is empty", path)
 	}
-	// A run starts at any event, so that machines differ.
+	// A run can start at any event, so that machines differ.
 	lists := make([][]savepoint.Event[tally], min(machines, len(all)))
 	for i := range lists {
 		from := i * len(all) / len(lists)

@@ -7,8 +7,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Room is the state of a recorded game as a program would declare it, with a field
-// for each name in the documents of its server.
+// Room is the state of a recorded game as an application would declare it, with a field for each
+// key in the documents of the game's server.
 type Room struct {
 	Phase   string
 	Reason  string
@@ -18,7 +18,8 @@ type Room struct {
 	Players map[string]Player
 }
 
-// Table is what a phase of a Room has; the fields of the others are left out.
+// Table holds the data of a Room's current phase. Fields that belong to other phases are omitted
+// when it is encoded.
 type Table struct {
 	TurnPlays               map[string]Laid  `json:",omitempty" msgpack:",omitempty"`
 	PileCounts              map[string]int   `json:",omitempty" msgpack:",omitempty"`

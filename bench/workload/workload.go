@@ -1,5 +1,5 @@
-// Package workload makes the content that the benchmarks store: events of generated
-// games, events of recorded games, and bytes that do not compress.
+// Package workload generates the content that the benchmarks store: events of generated games,
+// events of recorded games, and incompressible bytes.
 package workload
 
 import (
@@ -17,8 +17,8 @@ type Payload struct {
 	Terms engine.Terms
 }
 
-// Load is the content of one run: a list of events for each of its machines.
-// Machines have different lists. It does not change, and may be read by several goroutines.
+// Load is the content of one run: a different list of events for each machine. It is immutable, and
+// safe for concurrent use.
 type Load struct {
 	Name     string
 	payloads [][]Payload
@@ -27,14 +27,14 @@ type Load struct {
 	rules    Rules
 }
 
-// Machines returns how many machines have lists of their own.
+// Machines returns how many machines have their own list.
 func (l *Load) Machines() int { return len(l.payloads) }
 
 // Average returns the mean length of an event in bytes, uncompressed.
 func (l *Load) Average() float64 { return l.average }
 
-// At returns the payload of a machine's record seq (1, 2, ...). After the end of the
-// machine's list it starts again at the first event: to an engine the bytes are opaque.
+// At returns the payload of a machine's record seq (1, 2, ...). At the end of the machine's list it
+// wraps around, which is harmless because the bytes are opaque to an engine.
 func (l *Load) At(machine int, seq uint64) Payload {
 	list := l.payloads[machine%len(l.payloads)]
 	return list[int((seq-1)%uint64(len(list)))]
@@ -43,25 +43,24 @@ func (l *Load) At(machine int, seq uint64) Payload {
 // Typed returns the load for the typed API.
 func (l *Load) Typed() Typed { return l.typed() }
 
-// Rules returns the load for a server that is written by hand.
+// Rules returns the load for a handwritten server.
 func (l *Load) Rules() Rules { return l.rules }
 
 // Key returns the key of a machine.
 func Key(machine int) string { return fmt.Sprintf("game/g-%05d", machine) }
 
-// Typed uses the machines of a load through the typed API of a database. A machine
-// whose list of events is used up continues under another id, so that each event is
-// valid after those before it.
+// Typed accesses the machines of a load through the typed API of a database. A machine that runs
+// out of events continues under a new ID, so that each event is valid after the previous ones.
 type Typed interface {
 	// Register registers the kind.
 	Register(db *savepoint.DB, policy savepoint.SnapshotPolicy) error
 	// Go appends record seq of a machine without waiting.
 	Go(ctx context.Context, machine int, seq uint64, opts ...savepoint.WriteOption) *savepoint.Ack
-	// GoRef is Go with a Ref that is made at the machine's first call and kept, as the goroutine of
-	// a room keeps its own. For one machine there is one call at a time.
+	// GoRef is like Go, but uses a Ref that is created on the machine's first call and then reused,
+	// as a room's goroutine would. Calls for one machine must not be concurrent.
 	GoRef(ctx context.Context, machine int, seq uint64) *savepoint.Ack
-	// View reads the state of a machine after seq without a copy, Load copies it,
-	// Snapshot stores a snapshot of it.
+	// View reads the state of a machine after seq without copying it. Load copies it, and Snapshot
+	// stores a snapshot of it.
 	View(ctx context.Context, machine int, seq uint64) error
 	Load(ctx context.Context, machine int, seq uint64) error
 	Snapshot(ctx context.Context, machine int, seq uint64) error
@@ -71,11 +70,11 @@ type Typed interface {
 	Count(ctx context.Context) (int64, error)
 }
 
-// Ways lists the names of payloads that New accepts, in the order of reports.
+// Ways lists the payload names that New accepts, in the order in which they are reported.
 var Ways = []string{"games", "recorded", "random"}
 
-// New makes a load of the given number of machines with at most the given number of events each.
-// The recorded games are read from the file at path.
+// New builds a load with the given number of machines, each with at most the given number of
+// events. The recorded games are read from the file at path.
 func New(name string, machines, events int, path string) (*Load, error) {
 	switch name {
 	case "games":

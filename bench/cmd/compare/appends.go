@@ -33,8 +33,8 @@ func (r series) against(o series) (values []float64) {
 
 func rate(a measure.Appended) float64 { return a.Rate }
 
-// appends runs a scenario of appends: each number of machines with each number
-// of writers; 0 writers means one goroutine that does not wait.
+// appends runs an append scenario for each combination of machine count and writer count. 0 writers
+// means one goroutine that does not wait for its appends.
 func (s *session) appends(scenario string, machines, writers []int, duration time.Duration, snapshots *snapshots) error {
 	for _, payload := range s.payloads {
 		for _, m := range machines {
@@ -149,7 +149,8 @@ type snapshots struct {
 	state []byte
 }
 
-// peers lets the typed API take snapshots by its own policy.
+// peers returns the peers, with a matching snapshot policy for the typed ones, which take their own
+// snapshots.
 func (h *snapshots) peers(peers []peer.Peer) (out []peer.Peer) {
 	for _, p := range peers {
 		if p.Typed {
@@ -160,8 +161,8 @@ func (h *snapshots) peers(peers []peer.Peer) (out []peer.Peer) {
 	return out
 }
 
-// hybrid runs appends with a snapshot at every 20th event of a machine, with so few
-// machines that each stores several.
+// hybrid runs appends with a snapshot after every 20th event of a machine. It uses few machines, so
+// that each stores several snapshots.
 func (s *session) hybrid() error {
 	state, err := workload.GameState(40)
 	if err != nil {

@@ -9,15 +9,14 @@ import (
 	"github.com/liap-tui/savepoint/bench/report"
 )
 
-// grown lists the sizes of the growth scenario: machines, and events of each. With -million come
-// those of millionGrown.
+// grown lists the sizes of the growth scenario, as machines and events per machine. -million adds
+// the sizes in millionGrown.
 var (
 	grown        = [][2]int{{1000, 10}, {1000, 100}, {1000, 1000}, {10_000, 10}, {10_000, 100}, {100_000, 10}}
 	millionGrown = [][2]int{{1000, 10_000}, {100_000, 100}, {1_000_000, 1}, {1_000_000, 10}}
 )
 
-// growth measures what appends, loads and openings cost in stores of several
-// sizes.
+// growth measures the cost of appending, loading and opening in stores of several sizes.
 func (s *session) growth() error {
 	sizes := grown
 	switch {
@@ -31,7 +30,7 @@ func (s *session) growth() error {
 	}
 	for _, size := range sizes {
 		machines, events := size[0], size[1]
-		load, err := s.payload(s.payloads[0], min(machines, 10_000)) // the others have the same events: a million lists would take 20 GB
+		load, err := s.payload(s.payloads[0], min(machines, 10_000)) // further machines reuse the events: a million lists would take 20 GB
 		if err != nil {
 			return err
 		}

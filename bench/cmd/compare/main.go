@@ -1,5 +1,5 @@
-// Command compare runs savepoint and its peers under the same loads, one after
-// the other and round by round, and prints the results.
+// Command compare runs savepoint and its peers under the same loads, taking turns over several
+// rounds, and prints the results.
 package main
 
 import (
@@ -41,7 +41,7 @@ type config struct {
 	recorded       string
 	profile        string
 	traces         string
-	deadline       time.Time // of -quick
+	deadline       time.Time // set with -quick
 }
 
 // scenarios lists the scenarios in the order in which they run.
@@ -198,7 +198,7 @@ func numbers(text string) (ns []int, err error) {
 	return ns, nil
 }
 
-// machine describes the computer that runs the benchmark, without its name.
+// machine describes the host that runs the benchmark, without its name.
 func machine() string {
 	cpu := "unknown processor"
 	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {

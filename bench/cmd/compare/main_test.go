@@ -13,10 +13,10 @@ import (
 	"github.com/liap-tui/savepoint/bench/measure"
 )
 
-// A run over few machines prints a table and a RATIO line of each scenario, and
-// writes its files.
+// A run with a few machines prints a table and a RATIO line for each scenario, and writes its
+// files.
 func TestRun(t *testing.T) {
-	dir, err := os.MkdirTemp(".", ".data-test-") // beside the code: not in memory
+	dir, err := os.MkdirTemp(".", ".data-test-") // next to the code, because TMPDIR may be in memory
 	require.NoError(t, err)
 	defer os.RemoveAll(dir)
 	if _, memory := measure.Device(dir); memory {
@@ -37,8 +37,8 @@ func TestRun(t *testing.T) {
 	require.FileExists(t, filepath.Join(out, "durable--games--20-machines.svg"))
 }
 
-// The load of the original's author is run in its three shapes, and each
-// operation's latency is printed beside its target.
+// The original library's author specified a load. It runs in its three shapes, and each operation's
+// latency is printed next to its target.
 func TestRun_Author(t *testing.T) {
 	dir := t.TempDir()
 	var stdout, stderr bytes.Buffer
@@ -50,8 +50,8 @@ func TestRun_Author(t *testing.T) {
 	}
 }
 
-// The tail of a load that comes by the clock is printed and plotted, on a new file and on the same
-// one again.
+// The tail latency of a fixed-rate load is printed and plotted, for a new file and for a second run
+// on the same file.
 func TestRun_Tail(t *testing.T) {
 	dir, out := t.TempDir(), t.TempDir()
 	var stdout, stderr bytes.Buffer

@@ -10,14 +10,15 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// groupSizes are about those that savepoint's committer makes for 64 and for 512 writers.
+// groupSizes are roughly the sizes of savepoint's commit groups with 64 and with 512 writers.
 var groupSizes = []int{57, 500}
 
-// eventsOfEach is how many events of each machine the scenario memory appends.
+// eventsOfEach is the number of events per machine in the memory scenario.
 const eventsOfEach = 230
 
-// memory measures how much of the process's own memory the stores take under load. It has a small
-// load of its own: the collector lets the heap grow in proportion to all that is in it.
+// memory measures how much anonymous memory the stores use under load. It uses its own small load,
+// because the garbage collector lets the heap grow in proportion to all live data, including the
+// load.
 func (s *session) memory() error {
 	s.load, s.loadName = nil, ""
 	machines := slices.Max(s.machines)
@@ -51,8 +52,8 @@ func (s *session) memory() error {
 	return nil
 }
 
-// remembering returns the peers whose memory is measured: of the typed ones that with the default
-// cache.
+// remembering returns the peers whose memory is measured. Of the typed peers, it includes only the
+// one with the default cache.
 func (s *session) remembering() []peer.Peer {
 	return slices.DeleteFunc(slices.Clone(s.peers), func(p peer.Peer) bool {
 		return p.Typed && p.Name != peer.APIDefault || p.Volatile

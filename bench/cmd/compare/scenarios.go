@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/report"
 )
 
-// typed measures what no peer has: reads of a live machine, and the rebuild of a
-// machine, compared with a plain loop over the same bytes.
+// typed measures operations that no peer offers: reading a cached machine, and rebuilding a
+// machine, which it compares with a plain loop over the same bytes.
 func (s *session) typed() error {
 	var ours, plain, view, load, ratio []float64
 	for range s.rounds {
@@ -68,8 +68,8 @@ func (s *session) space() error {
 	return s.files(dir)
 }
 
-// files measures what the closed file of the recorded games consists of: of games that are written
-// as fast as possible, and with a pause after each event.
+// files breaks down the size of a closed file that contains the recorded games. The games are
+// written once as fast as possible, and once with a pause after each event.
 func (s *session) files(dir string) error {
 	for _, pause := range []time.Duration{0, time.Millisecond} {
 		f, err := measure.FillRecorded(filepath.Join(dir, fmt.Sprintf("file-%d.db", pause)), s.recorded, pause)
@@ -92,7 +92,7 @@ func (s *session) files(dir string) error {
 	return nil
 }
 
-// loads measures the reading of one machine with 50 events.
+// loads measures how fast one machine with 50 events can be read.
 func (s *session) loads() error {
 	for _, payload := range s.payloads {
 		load, err := s.payload(payload, slices.Max(s.machines))
@@ -171,7 +171,7 @@ func (s *session) reading(payload string, o measure.Reading) error {
 	return nil
 }
 
-// opens measures the opening of stores that hold many events.
+// opens measures how long it takes to open stores that contain many events.
 func (s *session) opens() error {
 	sizes := []int{10_000}
 	if s.million {
@@ -226,17 +226,17 @@ func (s *session) opens() error {
 	return nil
 }
 
-// A crash with a full journal of the default size: its content is five quarters
-// of 32 MiB, the amount at which a checkpoint becomes due.
+// These describe a crash with a full journal of the default size. It contains 1.25 times 32 MiB,
+// the amount at which a checkpoint becomes due.
 const (
 	fullJournal = 40 << 20
 	fullName    = ", after a crash, journal full"
 )
 
-// openings holds the times of one cell's openings, in milliseconds.
+// openings holds the open times of one cell, in milliseconds.
 type openings struct {
 	time, check []float64
-	replayed    float64 // bytes, of the last one
+	replayed    float64 // bytes replayed by the last open
 }
 
 func (o *openings) add(r measure.Opening) {

@@ -27,7 +27,7 @@ type session struct {
 	start time.Time
 	cells int
 
-	load     *workload.Load // the newest
+	load     *workload.Load // the most recently used load
 	loadName string
 
 	sheets []string
@@ -94,8 +94,8 @@ func (s *session) all() error {
 	return nil
 }
 
-// quickDeadline returns the time at which a scenario of -quick has to end; the
-// zero time means no limit.
+// quickDeadline returns the time by which a scenario must end with -quick. The zero time means no
+// limit.
 func (s *session) quickDeadline(scenario string) time.Time {
 	if !s.quick {
 		return time.Time{}
@@ -104,8 +104,8 @@ func (s *session) quickDeadline(scenario string) time.Time {
 	return s.start.Add(after[scenario] * time.Second)
 }
 
-// payload makes the load for the given number of machines. With few machines each
-// gets a whole game, with many the first events of one.
+// payload builds the load for the given number of machines. With few machines, each gets a complete
+// game; with many, only the first events of a game.
 func (s *session) payload(name string, machines int) (*workload.Load, error) {
 	events := 48
 	switch {
@@ -126,9 +126,9 @@ func (s *session) payload(name string, machines int) (*workload.Load, error) {
 	return l, err
 }
 
-// interleave calls fn for each peer in each round, every round in an order of its
-// own, each time with an empty directory. A peer that fails is left out from
-// then on, and named at the end; ours must not fail.
+// interleave calls fn for each peer in each round, each time with an empty directory. The peers are
+// shuffled for every round. A peer that fails is omitted from then on and listed at the end, but a
+// failure of one of savepoint's own peers is an error.
 func (s *session) interleave(peers []peer.Peer, fn func(round int, p peer.Peer, dir string) error) error {
 	random := rand.New(rand.NewPCG(s.seed, uint64(s.cells)))
 	out := map[string]bool{}
@@ -204,7 +204,7 @@ func (s *session) finish() error {
 	for _, f := range s.failed {
 		s.say("\nOmitted: %s", f)
 	}
-	defer func() { // the last lines, whatever the files do
+	defer func() { // print these last, even if writing the files fails
 		fmt.Fprintln(s.out)
 		for _, r := range s.ratios {
 			fmt.Fprintln(s.out, r)

@@ -14,19 +14,19 @@ import (
 	"github.com/liap-tui/savepoint/bench/report"
 )
 
-// tailWriters wait for the appends of the author's load.
+// tailWriters is the number of goroutines that make the appends of the author's load.
 const tailWriters = 64
 
-// tailPeers are those that keep up with the load; limit is the disk alone.
+// tailPeers are the peers that can keep up with the load. limit measures the disk alone.
 var tailPeers = []string{peer.Engine, peer.API, "pebble", "limit"}
 
-// tailed has the rounds of one peer, first those on new files, then those after them on the same
-// files.
+// tailed holds the rounds of one peer: first the runs on new files, then the second runs on the
+// same files.
 type tailed struct {
 	rounds [2][]measure.Tail
 }
 
-// tail measures the slowest appends of a load that comes by the clock.
+// tail measures the slowest appends under a fixed-rate load.
 func (s *session) tail() error {
 	load, err := s.payload("games", measure.AuthorGames)
 	if err != nil {
@@ -100,7 +100,7 @@ func tailRow(name, file string, rounds []measure.Tail) []any {
 	return append(row, span(memory))
 }
 
-// tailLine draws all rounds of a peer together.
+// tailLine merges all rounds of a peer into one line of the plot.
 func tailLine(p peer.Peer, rounds []measure.Tail) report.Line {
 	all := hdrhistogram.New(1, 60e6, 3)
 	for _, r := range rounds {

@@ -1,7 +1,7 @@
 //go:build linux
 
-// Command space writes rooms to a savepoint file and prints, after each stage, where each byte of
-// it is and what memory the process has, in MiB.
+// Command space writes rooms to a savepoint file. After each stage it prints a breakdown of the
+// file's size and the memory use of the process, in MiB.
 package main
 
 import (

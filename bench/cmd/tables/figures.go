@@ -11,9 +11,9 @@ import (
 	"github.com/liap-tui/savepoint/bench/report"
 )
 
-// figures are the numbers in the output of commands. Those of a benchmark have the key "name;
-// unit", those in a table "title; row; column". The title is the last heading or command before it,
-// and the row its cells up to the first number.
+// figures are the numbers in the output of commands. A benchmark result has the key "name; unit",
+// and a table cell has the key "title; row; column". The title is the last heading or command
+// before the table, and the row is named by its cells before the first number.
 type figures map[string][]float64
 
 var (
@@ -62,8 +62,8 @@ func (f figures) add(key, cell string) {
 	}
 }
 
-// fill replaces each {pattern} or {pattern :divisor} by the median of the one figure whose key ends
-// with the pattern.
+// fill replaces each {pattern} or {pattern :divisor} with the median of the figure whose key ends
+// with the pattern. Exactly one figure must match.
 func (f figures) fill(text string) (filled string, err error) {
 	filled = placeholder.ReplaceAllStringFunc(text, func(place string) string {
 		m := placeholder.FindStringSubmatch(place)

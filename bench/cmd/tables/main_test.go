@@ -21,7 +21,8 @@ func TestFigures(t *testing.T) {
 	require.ErrorContains(t, err, "matches 0 figures")
 }
 
-// TestPage: each table is in the page as it is defined, with a number in each place.
+// TestPage checks that each table in the page matches its definition, with a number for each
+// placeholder.
 func TestPage(t *testing.T) {
 	page, err := os.ReadFile("../../" + pagePath)
 	require.NoError(t, err)
