@@ -46,9 +46,9 @@ type (
 func (e put[S]) Apply(s *S, _ savepoint.Meta) error       { *s = e.V; return nil }
 func (e putTuple) Apply(s *tuple, _ savepoint.Meta) error { *s = e.V; return nil }
 
-// TestMigration_CarriesWhatIsAccepted writes random states of every kind that Register accepts, and
-// reads them in a version whose migrations change nothing, by documents and by structs: every state
-// and event is as it was, and a machine goes there and back.
+// TestMigration_CarriesWhatIsAccepted writes random states of every type that Register accepts, and
+// reads them in a version whose document and struct migrations change nothing. Every state and
+// event must be unchanged, and a machine must survive migrating up and back.
 func TestMigration_CarriesWhatIsAccepted(t *testing.T) {
 	carries(t, func(v ratings) savepoint.Event[ratings] { return put[ratings]{v} }, savepoint.StructMigration(itself[put[ratings]]))
 	carries(t, func(v tuple) savepoint.Event[tuple] { return put[tuple]{v} }, savepoint.StructMigration(itself[put[tuple]]))
@@ -81,7 +81,7 @@ func carries[S any](t *testing.T, event func(S) savepoint.Event[S], eventUp func
 			use(t, at, k, func(s *savepoint.Store[S]) {
 				for range long.N(t, 10, 300) {
 					_, err := s.Append(t.Context(), "g", event(r.fresh(reflect.TypeFor[S](), 3).Interface().(S)))
-					if errors.Is(err, savepoint.ErrBadEvent) { // an any held what cannot be stored
+					if errors.Is(err, savepoint.ErrBadEvent) { // an any held a value that cannot be stored
 						continue
 					}
 					require.NoError(t, err)

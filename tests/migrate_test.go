@@ -18,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestMigration_OnLoad loads a state of version 1 with a kind of version 2: it comes upcast,
-// numbers, times and maps with int keys as they were, and reading stores nothing.
+// TestMigration_OnLoad loads a version 1 state with a version 2 kind. The state is upcast with its
+// numbers, times and int-keyed maps unchanged, and reading stores nothing.
 func TestMigration_OnLoad(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, place place) {
 		var before savepoint.State[duelV1]
@@ -49,10 +49,10 @@ func TestMigration_OnLoad(t *testing.T) {
 	})
 }
 
-// TestMigration_EachPromise checks each promise of migrations on each place and strategy: IfSeq is
-// compared before the migration's record is added, a refused write does not store it, the first
-// write does, replay to later points never crosses it, and earlier points are upcast from old
-// snapshots and events.
+// TestMigration_EachPromise checks the guarantees of migrations on each place and strategy. IfSeq
+// is compared before the migration record is added. A rejected write does not store that record,
+// but the first successful one does. A replay to a later point never crosses it, and earlier points
+// are upcast from old snapshots and events.
 func TestMigration_EachPromise(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
@@ -78,7 +78,7 @@ func eachPromise(t *testing.T, place place, strategy savepoint.Strategy) {
 		require.ErrorAs(t, err, &c)
 		assert.EqualValues(t, 4, c.Have)
 
-		// A refused write stores nothing, not even the migration.
+		// A rejected write stores nothing, not even the migration.
 		_, err = s.Append(ctx, "d", laid{0, "9", "H"})
 		require.ErrorIs(t, err, errNotYourTurn)
 		_, err = s.Append(ctx, "d", laid{1, "A", "S"})
@@ -107,7 +107,7 @@ func eachPromise(t *testing.T, place place, strategy savepoint.Strategy) {
 		assert.Empty(t, m.Key)
 		assert.Equal(t, upcast.Value, m.Event.(*savepoint.Replaced[duel]).State)
 
-		// Old events are returned as the kind has them now.
+		// Old events are returned in their current form.
 		assert.Equal(t, laid{0, "7", "H"}, all[0].Event)
 		assert.Equal(t, "laid", all[0].Name)
 		assert.True(t, all[0].Upcast)
@@ -173,8 +173,8 @@ func eachPromise(t *testing.T, place place, strategy savepoint.Strategy) {
 	})
 }
 
-// TestMigration_InItsOwnStep checks the steps that the engine gets: the migration of each machine
-// is one of its own before the write's, also for an Update over several machines.
+// TestMigration_InItsOwnStep checks that each machine's migration reaches the engine as a separate
+// step before the write, even for an Update of several machines.
 func TestMigration_InItsOwnStep(t *testing.T) {
 	e := &lasting{Engine: memory.New()}
 	place := place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
@@ -216,8 +216,8 @@ func TestMigration_InItsOwnStep(t *testing.T) {
 	})
 }
 
-// TestMigration_EveryWriteStoresItFirst lets each kind of write be the first one after a migration:
-// the migrated state is stored before it, and the state from before is kept.
+// TestMigration_EveryWriteStoresItFirst makes each type of write the first one in a new version.
+// The migrated state must be stored before the write, and the old state must be kept.
 func TestMigration_EveryWriteStoresItFirst(t *testing.T) {
 	writes := map[string]func(ctx context.Context, s *savepoint.Store[duel]) error{
 		"append": func(ctx context.Context, s *savepoint.Store[duel]) error {
@@ -269,8 +269,8 @@ func TestMigration_EveryWriteStoresItFirst(t *testing.T) {
 	}
 }
 
-// TestMigration_SnapshotFromBeforeIsKept prunes as hard as it can: the snapshot from before the
-// migration stays.
+// TestMigration_SnapshotFromBeforeIsKept checks that the snapshot from before the migration
+// survives the most aggressive pruning.
 func TestMigration_SnapshotFromBeforeIsKept(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()
@@ -292,8 +292,8 @@ func TestMigration_SnapshotFromBeforeIsKept(t *testing.T) {
 	})
 }
 
-// TestMigration_FailedWrite lets the step of a migration fail: the machine stays at the old
-// version, and the next writes store the migration once.
+// TestMigration_FailedWrite fails the step that stores a migration. The machine stays at the old
+// version, and the following writes store the migration once.
 func TestMigration_FailedWrite(t *testing.T) {
 	e := &lasting{Engine: memory.New()}
 	place := place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
@@ -319,8 +319,8 @@ func TestMigration_FailedWrite(t *testing.T) {
 	})
 }
 
-// TestMigration_RecoverBeforeAnyWrite recovers a machine that has not been migrated yet: the
-// restored state is of the new version, so no migration is stored besides.
+// TestMigration_RecoverBeforeAnyWrite recovers a machine that has not been migrated yet. The
+// restored state has the new version, so no separate migration is stored.
 func TestMigration_RecoverBeforeAnyWrite(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, place place) {
 		ctx := t.Context()
@@ -345,8 +345,8 @@ func TestMigration_RecoverBeforeAnyWrite(t *testing.T) {
 	})
 }
 
-// TestMigration_ReadingAndClosingStoreNothing registers, reads and closes with a kind of a newer
-// version: nothing is written, and no records are read in search of renamed or dropped events.
+// TestMigration_ReadingAndClosingStoreNothing registers a newer version of a kind, reads and
+// closes. Nothing is written, and no records are scanned for renamed or dropped events.
 func TestMigration_ReadingAndClosingStoreNothing(t *testing.T) {
 	e := &lasting{Engine: memory.New()}
 	place := place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
@@ -354,7 +354,7 @@ func TestMigration_ReadingAndClosingStoreNothing(t *testing.T) {
 	e.steps = nil
 	e.events.Store(0)
 	k := duelKind(0)
-	k.Snapshot.OnClose = savepoint.On // Close takes a snapshot of each machine that has records after its newest one
+	k.Snapshot.OnClose = savepoint.On // Close snapshots each machine that has records after its latest snapshot
 	use(t, place, k, func(s *savepoint.Store[duel]) {
 		assert.Zero(t, e.events.Load(), "no records are read in search of renamed or dropped events")
 		_, err := s.Load(t.Context(), "d")
@@ -382,9 +382,9 @@ func TestMigration_DeletedMachineStartsFromNew(t *testing.T) {
 	})
 }
 
-// TestMigration_FailsOrPanics lets each function of a migration fail and panic: the error is a
-// MigrationError with the machine and the versions, nothing is quarantined, nothing changes, and a
-// corrected program loads the machine.
+// TestMigration_FailsOrPanics makes each function of a migration fail and panic. The error is a
+// MigrationError that names the machine and the versions. Nothing is quarantined or changed, and a
+// fixed release can load the machine.
 func TestMigration_FailsOrPanics(t *testing.T) {
 	bad := map[string]func(k *savepoint.Kind[duel]){
 		"fails": func(k *savepoint.Kind[duel]) {
@@ -447,8 +447,8 @@ func TestMigration_FailsOrPanics(t *testing.T) {
 	}
 }
 
-// TestMigration_ClockJumpsBack sets the clock a year back around a migration: the newest state,
-// AtTime and the state from before are right.
+// TestMigration_ClockJumpsBack sets the clock back a year around a migration. The latest state,
+// AtTime and the state before the migration must be correct.
 func TestMigration_ClockJumpsBack(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()
@@ -502,9 +502,9 @@ func TestMigration_SameMajorNeedsNone(t *testing.T) {
 	})
 }
 
-// TestMigration_NoPath registers kinds whose migrations do not lead from what is stored to the
-// kind's version, or that are older than what is stored: Register refuses, and later only the
-// history without a path is unreadable.
+// TestMigration_NoPath checks that Register rejects a kind that is older than the stored data, or
+// that has no migration path from it. Once the machines are migrated, only the history without a
+// path is unreadable.
 func TestMigration_NoPath(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()
@@ -527,7 +527,7 @@ func TestMigration_NoPath(t *testing.T) {
 	require.ErrorAs(t, err, &ke, "the event noted would be lost")
 	assert.ErrorContains(t, err, `1 records of event "noted"`)
 	require.NoError(t, register(func(*savepoint.Kind[duel]) {}))
-	use(t, place, duelKindV1(0), func(*savepoint.Store[duelV1]) {}) // a version that has written nothing keeps no older one out
+	use(t, place, duelKindV1(0), func(*savepoint.Store[duelV1]) {}) // a version that has written nothing does not lock out an older one
 
 	use(t, place, duelKind(0), func(s *savepoint.Store[duel]) {
 		_, err := s.Append(ctx, "d", laid{1, "8", "S"})
@@ -535,7 +535,7 @@ func TestMigration_NoPath(t *testing.T) {
 	})
 	err = register(func(k *savepoint.Kind[duel]) { k.Version, k.Migrations = savepoint.V(1, 9, 0), nil })
 	require.ErrorIs(t, err, savepoint.ErrNewer, "the database has a machine of version 2.0.0")
-	k3 := duelKind(0) // without the old migrations the newest states are readable, the history is not
+	k3 := duelKind(0) // without the old migrations the latest states are readable, but the history is not
 	k3.Version, k3.Migrations = savepoint.V(2, 1, 0), nil
 	k3.Events["played"], k3.Events["noted"] = moved2{}, &moved3{}
 	use(t, place, k3, func(s *savepoint.Store[duel]) {
@@ -556,8 +556,8 @@ type moved3 struct{}
 
 func (*moved3) Apply(*duel, savepoint.Meta) error { return nil }
 
-// TestMigration_Check runs CheckMigration over sound migrations and over ones that lose data,
-// panic, are not deterministic or lead nowhere.
+// TestMigration_Check runs CheckMigration on correct migrations, and on ones that lose data, panic,
+// are nondeterministic or lead nowhere.
 func TestMigration_Check(t *testing.T) {
 	full := savepoint.Doc{"Phase": "turn", "Turn": 1, "Hands": map[int64]any{0: []any{"7H"}, 1: []any{}}, "Opened": time.Unix(1e9, 5000).UTC(), "Stake": 1.5, "Big": uint64(1 << 63), "Mark": []byte{1}}
 	list := duelMigrations()
@@ -578,7 +578,7 @@ func TestMigration_Check(t *testing.T) {
 	require.ErrorContains(t, savepoint.CheckMigration(m, full), "it leads nowhere")
 }
 
-// TestVersion_Compare compares versions: equal ones are equal, whenever they were made.
+// TestVersion_Compare checks that equal versions compare equal, whenever they were created.
 func TestVersion_Compare(t *testing.T) {
 	a, b := savepoint.V(1, 2, 3), savepoint.V(1, 10, 0)
 	assert.Equal(t, a, savepoint.V(1, 2, 3), "equal versions are equal, whenever they were made")
@@ -589,8 +589,8 @@ func TestVersion_Compare(t *testing.T) {
 	assert.Len(t, map[savepoint.Version]int{a: 1, savepoint.V(1, 2, 3): 2, b: 3}, 2)
 }
 
-// TestMigration_RegisterReportsAll registers kinds with wrong lists of migrations: a KindError
-// names every problem, of each migration and of the chain as a whole.
+// TestMigration_RegisterReportsAll registers kinds with invalid migration lists. A KindError must
+// list every problem, both in single migrations and in the chain.
 func TestMigration_RegisterReportsAll(t *testing.T) {
 	v, up := savepoint.V, func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
 	cases := map[string]struct {

@@ -45,8 +45,8 @@ func counts[S any](t *testing.T, s *savepoint.Store[S]) map[savepoint.Version]in
 
 var v1, v2 = savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
 
-// TestMigrate_All migrates all machines of a kind, under each strategy and on each place: the
-// status counts machines for each version before and after, and a second run finds nothing.
+// TestMigrate_All migrates all machines of a kind, for each strategy and place. The status counts
+// the machines per version before and after, and a second run finds nothing to do.
 func TestMigrate_All(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range strategies {
@@ -122,8 +122,8 @@ func TestMigrate_DeletedMachinesToo(t *testing.T) {
 	})
 }
 
-// TestMigrate_DryRun runs the migrations on copies: it reports the differences, finds migrations
-// that are not deterministic and states that do not validate, and writes nothing.
+// TestMigrate_DryRun checks that a dry run reports the differences, detects nondeterministic
+// migrations and invalid states, and writes nothing.
 func TestMigrate_DryRun(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, place place) {
 		ctx := t.Context()
@@ -196,9 +196,10 @@ type (
 	}
 )
 
-// TestMigrate_DryRunOfTheNewestState plays with an old program that closes, or crashes, and dry
-// runs a migration without a Down: the differences are those of the newest state. Where the old
-// program has not stored that, the report says so, and names the fields that differ.
+// TestMigrate_DryRunOfTheNewestState plays with an old release that closes or crashes, and then
+// does a dry run of a migration without Down. The reported differences must be those of the latest
+// state. If the old release did not store that state, the report says so and names the fields that
+// differ.
 func TestMigrate_DryRunOfTheNewestState(t *testing.T) {
 	t.Parallel()
 	up := savepoint.StructMigration(func(o squadV1) (n squad, _ error) {
@@ -258,10 +259,10 @@ func TestMigrate_DryRunOfTheNewestState(t *testing.T) {
 	}
 }
 
-// TestMigrate_ChecksThePast migrates machines whose newest state does not depend on an old event,
-// or on an old saved state, of which Up makes what the program cannot use: the dry run and Migrate
-// name it and store nothing. A machine that is migrated by its next write is found by the
-// verification in the background. With a corrected migration every point can be read.
+// TestMigrate_ChecksThePast uses a migration that makes an old event or an old saved state
+// unusable, although the latest state does not depend on it. The dry run and Migrate report it and
+// store nothing. If a write migrates the machine instead, background verification finds it. With a
+// fixed migration, every point can be read.
 func TestMigrate_ChecksThePast(t *testing.T) {
 	doc := func(d savepoint.Doc) func(savepoint.Doc) (savepoint.Doc, error) {
 		return func(savepoint.Doc) (savepoint.Doc, error) { return d, nil }
@@ -323,7 +324,7 @@ func checksThePast(t *testing.T, k savepoint.Kind[race], want string) {
 			require.ErrorAs(t, rep.Failed[0], &me)
 		}
 		assert.Equal(t, map[savepoint.Version]int64{v1: 2}, counts(t, s))
-		_, err := s.Append(ctx, "a", lap{1}) // needs the newest state only
+		_, err := s.Append(ctx, "a", lap{1}) // needs only the latest state
 		require.NoError(t, err)
 		for range 2 {
 			require.NoError(t, bridge.Of(s.DB()).VerifyAll(ctx))
@@ -406,8 +407,8 @@ func TestMigrate_Progress(t *testing.T) {
 	})
 }
 
-// TestMigrate_ResumesAfterACrash stops a run after four machines and opens the file as a crash left
-// it: a second run migrates the other five, each once.
+// TestMigrate_ResumesAfterACrash stops a run after four machines and opens the file as a crash
+// would leave it. A second run migrates each of the other five once.
 func TestMigrate_ResumesAfterACrash(t *testing.T) {
 	for _, journal := range []int64{-1, 1 << 20} {
 		dir := t.TempDir()
@@ -446,8 +447,9 @@ func TestMigrate_ResumesAfterACrash(t *testing.T) {
 	}
 }
 
-// TestMigrate_Back migrates all machines back, by Down and by Restore: the older program reads and
-// writes them, points from the newer version are ErrNewer there, and they migrate up again.
+// TestMigrate_Back rolls back all machines, with Down and with Restore. The older release can read
+// and write them, but gets ErrNewer for points in the newer version. They can then be migrated up
+// again.
 func TestMigrate_Back(t *testing.T) {
 	t.Parallel()
 	for i, strategy := range strategies {
@@ -520,7 +522,7 @@ func migrateBack(t *testing.T, place place, strategy savepoint.Strategy, restore
 		assert.EqualValues(t, 7, st.Seq)
 		assert.Equal(t, left, st.Value.Left)
 	})
-	use(t, place, k1, func(s *savepoint.Store[duelV1]) { // the older program continues
+	use(t, place, k1, func(s *savepoint.Store[duelV1]) { // the older release continues
 		st, err := s.Load(ctx, "d-0")
 		require.NoError(t, err)
 		assert.False(t, st.Upcast)
@@ -564,8 +566,8 @@ func migrateBack(t *testing.T, place place, strategy savepoint.Strategy, restore
 	})
 }
 
-// TestMigrate_BackAndUsedAgain migrates back and then writes with the newer program: the older
-// program is refused.
+// TestMigrate_BackAndUsedAgain checks that the older release is rejected if the newer one writes
+// again after a rollback.
 func TestMigrate_BackAndUsedAgain(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()
@@ -585,8 +587,8 @@ func TestMigrate_BackAndUsedAgain(t *testing.T) {
 	require.ErrorContains(t, err, "1 machines of version 2.0.0")
 }
 
-// TestMigrate_RefusedTargets refuses versions that are newer than the kind or that no migration
-// leads to, and a ctx that is over.
+// TestMigrate_RefusedTargets checks that Migrate rejects a target version that is newer than the
+// kind or has no migration path, and a context that is done.
 func TestMigrate_RefusedTargets(t *testing.T) {
 	place := somewhere(t)
 	ctx := t.Context()

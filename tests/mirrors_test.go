@@ -26,8 +26,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// plainMirror is a mirror whose values a test can see and change, with a fault that is called
-// before each method.
+// plainMirror is a mirror whose values a test can read and change. It calls a fault function before
+// each method.
 type plainMirror struct {
 	mu     sync.Mutex
 	values map[string][]byte
@@ -90,9 +90,9 @@ func (m *plainMirror) names() []string {
 	return slices.Sorted(maps.Keys(m.values))
 }
 
-// mirrored returns a closed file with the machine "a" after n events and a snapshot after each
-// 10th, and its mirror. Then the snapshots and an event are damaged, so that nothing in the file
-// leads to the state after the newest snapshot.
+// mirrored returns a closed, mirrored file in which machine "a" has n events and a snapshot after
+// every tenth. The snapshots and one event are corrupt, so the file alone cannot rebuild the state
+// at the latest snapshot.
 func mirrored(t *testing.T, m mirror.Mirror, n int) (path string, k savepoint.Kind[ledger]) {
 	t.Helper()
 	k = ledgerKind(10)
@@ -106,9 +106,9 @@ func mirrored(t *testing.T, m mirror.Mirror, n int) (path string, k savepoint.Ki
 	return path, k
 }
 
-// TestMirrors_Recover damages all snapshots of a machine and one of its events. Only with a mirror
-// is it rebuilt; Recover stores its state, so that the mirror is not needed any more, and the
-// damaged bytes stay. The same holds under each kind of mirror.
+// TestMirrors_Recover corrupts all snapshots of a machine and one of its events, so that it can
+// only be rebuilt from a mirror. Recover stores its state, after which the mirror is no longer
+// needed, and keeps the corrupt bytes. The test runs with each type of mirror.
 func TestMirrors_Recover(t *testing.T) {
 	for name, m := range map[string]mirror.Mirror{"memory": mirror.Memory(1 << 20), "directory": mirror.Dir(filepath.Join(t.TempDir(), "m")), "plain": newPlainMirror()} {
 		t.Run(name, func(t *testing.T) {
@@ -157,9 +157,9 @@ func TestMirrors_Recover(t *testing.T) {
 	}
 }
 
-// TestMirrors_NextWrite loads a machine from a mirror and writes to it: the write stores a
-// snapshot, and the mirror is not needed any more. Under SnapshotOnly, where one damaged snapshot
-// loses the newest state, the same holds.
+// TestMirrors_NextWrite loads a machine from a mirror and writes to it. The write stores a
+// snapshot, so the mirror is no longer needed. The same holds under SnapshotOnly, where one corrupt
+// snapshot loses the latest state.
 func TestMirrors_NextWrite(t *testing.T) {
 	for _, strategy := range strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -193,8 +193,8 @@ func TestMirrors_NextWrite(t *testing.T) {
 	}
 }
 
-// TestMirrors_Lies lets a mirror return what is not the machine's newest snapshot. None of it is
-// used.
+// TestMirrors_Lies checks that nothing from a mirror is used unless it is the machine's latest
+// snapshot.
 func TestMirrors_Lies(t *testing.T) {
 	m := newPlainMirror()
 	path, k := mirrored(t, m, 25)
@@ -204,7 +204,7 @@ func TestMirrors_Lies(t *testing.T) {
 	a, b := names[0], names[1]
 	own, other := m.values[a], m.values[b]
 
-	life := newPlainMirror() // the same machine in another file, with other moves
+	life := newPlainMirror() // the same machine in another file, with different moves
 	db, s := reopen(t, filepath.Join(t.TempDir(), "other.db"), k, &savepoint.Options{Mirrors: []mirror.Mirror{life}})
 	write(t, s, "a", 2, 21)
 	require.NoError(t, db.Close())
@@ -226,9 +226,9 @@ func TestMirrors_Lies(t *testing.T) {
 	}
 }
 
-// TestMirrors_Bad writes, reads, recovers and closes with mirrors that fail, panic, end their
-// goroutine or block for ever, beside one that works: nobody waits for them, the working one gets
-// everything, and the counts and Health name the failure.
+// TestMirrors_Bad writes, reads, recovers and closes with one working mirror and others that fail,
+// panic, exit their goroutine or block forever. Nothing waits for those, the working mirror
+// receives everything, and the counters and Health report the failure.
 func TestMirrors_Bad(t *testing.T) {
 	for name, fault := range map[string]func(method, name string) error{
 		"fails":       func(string, string) error { return errDisk },
@@ -272,8 +272,8 @@ func TestMirrors_Bad(t *testing.T) {
 	}
 }
 
-// TestMirrors_Leave deletes and purges machines: they leave the mirrors. A mirror that was away
-// when a machine was purged removes it after the next start.
+// TestMirrors_Leave checks that deleted and purged machines are removed from the mirrors. If a
+// mirror was unreachable during a purge, the machine is removed after the next start.
 func TestMirrors_Leave(t *testing.T) {
 	m := newPlainMirror()
 	o := &savepoint.Options{Mirrors: []mirror.Mirror{m}}
@@ -314,8 +314,8 @@ func TestMirrors_Leave(t *testing.T) {
 	assert.Zero(t, db.Stats().Mirrors.Failed)
 }
 
-// TestMirrors_RefusedRedact changes more records than the engine takes at once: nothing is changed,
-// so the mirror keeps the machine too.
+// TestMirrors_RefusedRedact redacts more records than the engine accepts in one step. Nothing
+// changes, so the mirror keeps the machine too.
 func TestMirrors_RefusedRedact(t *testing.T) {
 	m := newPlainMirror()
 	o := &savepoint.Options{Engine: memory.NewLimited(engine.Limits{MaxItems: 64}), Mirrors: []mirror.Mirror{m}}
@@ -327,7 +327,8 @@ func TestMirrors_RefusedRedact(t *testing.T) {
 	assert.Len(t, m.names(), 1)
 }
 
-// TestMirrors_DeletedSnapshot deletes a snapshot by hand: the mirror does not bring it back.
+// TestMirrors_DeletedSnapshot checks that the mirror does not bring back a manually deleted
+// snapshot.
 func TestMirrors_DeletedSnapshot(t *testing.T) {
 	m := newPlainMirror()
 	db, s := reopen(t, savepoint.Memory, ledgerKind(10), &savepoint.Options{Mirrors: []mirror.Mirror{m}})
@@ -339,7 +340,7 @@ func TestMirrors_DeletedSnapshot(t *testing.T) {
 	assert.Empty(t, m.names())
 }
 
-// TestMirrors_Options: a mirror that is nil is refused, and one that is set in a file or the
+// TestMirrors_Options checks that a nil mirror is rejected, and that a mirror set in a file or the
 // environment is a directory.
 func TestMirrors_Options(t *testing.T) {
 	_, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Mirrors: []mirror.Mirror{nil}})

@@ -18,20 +18,21 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// pouch is a state whose functions write to it where a test wants. The write is to a field, or to a
-// map that copies share.
+// pouch is a state that its own functions mutate when a test asks them to. They change a field, or
+// a map that copies share.
 type pouch struct {
 	Gold  int
 	Items map[string]int
 }
 
-// spoil is the write that no function but Apply may make.
+// spoil makes a change that only Apply is allowed to make.
 func (p *pouch) spoil() {
 	p.Gold += 1000
 	p.Items["stolen"]++
 }
 
-// spoiler says which function writes; a test sets it before a call and clears it after.
+// spoiler selects the function that mutates the state. A test sets it before a call and clears it
+// afterwards.
 type spoiler struct {
 	where string
 	then  func() // called after the write, if it is not nil
@@ -85,8 +86,8 @@ func pouchKind(st savepoint.Strategy) savepoint.Kind[pouch] {
 	}
 }
 
-// trespasses are the ways in which a program can write to a state that it was shown. Each returns
-// how many events it appended.
+// trespasses lists the ways in which an application can mutate a state that it may only read. Each
+// returns how many events it appended.
 var trespasses = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) (int, error){
 	"Check of event earned": func(ctx context.Context, s *savepoint.Store[pouch]) (int, error) {
 		return one(s.Append(ctx, "a", earned{Gold: 1}))
@@ -155,8 +156,8 @@ var trespasses = map[string]func(ctx context.Context, s *savepoint.Store[pouch])
 
 func one(_ savepoint.Head, err error) (int, error) { return 1, err }
 
-// refusals are the ways in which a write is refused after a function of the program has written to
-// the state.
+// refusals lists the ways in which a write can be rejected after an application function has
+// mutated the state.
 var refusals = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) error{
 	"Check": func(ctx context.Context, s *savepoint.Store[pouch]) error {
 		_, err := s.Append(ctx, "a", earned{Refuse: true})
@@ -185,14 +186,14 @@ var refusals = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) e
 	},
 }
 
-// TestMutation_IsUndone writes to the state from each function that may only read it, under each
-// strategy. The state that is served and the one that is stored are as if nobody had, and Stats and
-// the log name the function.
+// TestMutation_IsUndone mutates the state from each function that may only read it, under each
+// strategy. Neither the returned nor the stored state is affected, and Stats and the log name the
+// function.
 func TestMutation_IsUndone(t *testing.T) {
 	for _, st := range strategies {
 		for _, name := range slices.Sorted(maps.Keys(trespasses)) {
 			if name == "SnapshotWhen" && (st == savepoint.EventSourced || st == savepoint.SnapshotOnly) {
-				continue // it is not asked
+				continue // these strategies do not call it
 			}
 			function, _, _ := strings.Cut(name, ",")
 			t.Run(fmt.Sprint(st, " ", name), func(t *testing.T) {
@@ -220,8 +221,8 @@ func TestMutation_IsUndone(t *testing.T) {
 	}
 }
 
-// TestMutation_RefusedWriteLeavesNoTrace: also where a function was honest so often that only a
-// sample of its calls is compared.
+// TestMutation_RefusedWriteLeavesNoTrace checks that a rejected write leaves no trace, even if the
+// function has behaved for so long that only a sample of its calls is checked.
 func TestMutation_RefusedWriteLeavesNoTrace(t *testing.T) {
 	for _, st := range strategies {
 		for _, name := range slices.Sorted(maps.Keys(refusals)) {
@@ -249,11 +250,11 @@ func TestMutation_RefusedWriteLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// TestMutation_OfARebuiltState: Validate and Phase see a state that a replay has just made, and may
-// not change what is returned or stored of it, however often they were honest before.
+// TestMutation_OfARebuiltState checks that Validate and Phase cannot change a freshly replayed
+// state before it is returned or stored, however long they have behaved before.
 func TestMutation_OfARebuiltState(t *testing.T) {
 	ctx, at := t.Context(), savepoint.AtSeq(3)
-	uses := map[string]func(s *savepoint.Store[pouch]) (id string, err error){ // which leave machine id at the state after record 3
+	uses := map[string]func(s *savepoint.Store[pouch]) (id string, err error){ // each leaves machine id in the state after record 3
 		"Load": func(s *savepoint.Store[pouch]) (string, error) { _, err := s.Load(ctx, "three"); return "three", err },
 		"Recover": func(s *savepoint.Store[pouch]) (string, error) {
 			_, err := s.Recover(ctx, "a", savepoint.RecoverOptions{To: at})
@@ -325,7 +326,7 @@ func earn(t *testing.T, s *savepoint.Store[pouch], n int) {
 	}
 }
 
-// has checks the state of machine a, that of a View too, and that a replay leads to it.
+// has checks the state of machine a, also through View, and that a replay produces the same state.
 func has(t *testing.T, s *savepoint.Store[pouch], want pouch) {
 	t.Helper()
 	st, err := s.Load(t.Context(), "a")
@@ -341,8 +342,8 @@ func has(t *testing.T, s *savepoint.Store[pouch], want pouch) {
 	require.True(t, v.OK(), v)
 }
 
-// TestMutation_IsNotStored: a change that no comparison of calls has found is undone before the
-// state is stored, with the digest of record 64, by a snapshot by hand or at Close.
+// TestMutation_IsNotStored checks that a mutation that the per-call checks missed is undone before
+// the state is stored, whether by the digest at record 64, a manual snapshot or Close.
 func TestMutation_IsNotStored(t *testing.T) {
 	for name, keep := range map[string]func(s *savepoint.Store[pouch]) uint64{
 		"digest": func(s *savepoint.Store[pouch]) uint64 { earn(t, s, 64-21); return 64 },
@@ -372,7 +373,8 @@ func TestMutation_IsNotStored(t *testing.T) {
 	}
 }
 
-// TestMutation_OneIsFound: from then on the other machines of the kind are not trusted either.
+// TestMutation_OneIsFound checks that after one mutation is found, the kind's other machines are no
+// longer trusted either.
 func TestMutation_OneIsFound(t *testing.T) {
 	use(t, somewhere(t), pouchKind(savepoint.Hybrid), func(s *savepoint.Store[pouch]) {
 		earn(t, s, 20)
@@ -386,15 +388,15 @@ func TestMutation_OneIsFound(t *testing.T) {
 	})
 }
 
-// stepped counts its Applies.
+// stepped counts the calls of its Apply.
 type stepped struct{}
 
 var steps atomic.Int64
 
 func (stepped) Apply(s *struct{ N int }, _ savepoint.Meta) error { s.N++; steps.Add(1); return nil }
 
-// TestMutation_LongUpdate appends 30,000 events in one Update: the comparisons of its states replay
-// no more events than a few times that number.
+// TestMutation_LongUpdate appends 30,000 events in one Update. The mutation checks may replay only
+// a few times that many events.
 func TestMutation_LongUpdate(t *testing.T) {
 	type counter = struct{ N int }
 	s, err := savepoint.Register(open(t, savepoint.Memory, nil), savepoint.Kind[counter]{Name: "counter", Events: savepoint.Events[counter]{"stepped": stepped{}}})

@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// nestCallback is a function of the program that the library calls while it holds the lock of
-// machine "a".
+// nestCallback is an application function that the library calls while it holds the lock of machine
+// "a".
 type nestCallback struct {
 	name string
 	warm bool // the machine is in memory already
@@ -56,7 +56,7 @@ func nestCallbacks() []nestCallback {
 			_, _ = s.Append(ctx, "a", egg{1})
 		}})
 	}
-	for _, name := range []string{"Apply", "Validate", "Phase"} { // of a write, and of a rebuild
+	for _, name := range []string{"Apply", "Validate", "Phase"} { // both in a write and in a rebuild
 		hooked(name, true)
 		hooked(name, false)
 	}
@@ -66,9 +66,9 @@ func nestCallbacks() []nestCallback {
 	return all
 }
 
-// TestNested_EveryVerbInEveryCallback calls every method of DB and Store in every function of the
-// program that the library calls under a lock, for the same machine and for another one: the call
-// works, or returns ErrNested within a moment. New methods are found by reflection.
+// TestNested_EveryVerbInEveryCallback calls every method of DB and Store from every application
+// function that runs under a lock, for the same machine and for another one. Each call must either
+// work or promptly return ErrNested. The methods are found by reflection.
 func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 	for n, c := range nestCallbacks() {
 		name := c.name + " of a rebuild"
@@ -81,7 +81,7 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 				refused := 0
 				for i, verbs := 0, 1; i < verbs; i++ {
 					for j, id := range []string{"a", "other"} {
-						if long.Quick() && i > 0 && i%2 == j { // the first call says how many verbs there are
+						if long.Quick() && i > 0 && i%2 == j { // the first iteration determines the number of methods
 							continue
 						}
 						e := keptMemory{memory.New()}
@@ -97,7 +97,7 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 						called := false
 						c.run(ctx, db, s, func() {
 							called = true
-							start := time.Now() // of the bubble's clock: only waiting takes time
+							start := time.Now() // on the bubble's fake clock, only waiting takes time
 							err := all[i].call(ctx, id)
 							if time.Since(start) > 0 {
 								assert.ErrorIs(t, err, savepoint.ErrNested, "%s of %q waited %v", all[i].name, id, time.Since(start))
@@ -118,8 +118,8 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 	}
 }
 
-// TestNested_Text: the error names the call, the function of the program that made it, and the call
-// that runs this function.
+// TestNested_Text checks that the error names the nested call, the application function that made
+// it, and the outer call that runs that function.
 func TestNested_Text(t *testing.T) {
 	_, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
 	ctx := t.Context()
@@ -136,9 +136,9 @@ func TestNested_Text(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestNested_LegalWaits: a call in a callback of another database, and In in its DB.Update, wait as
-// long as it takes. Back in the first database the call is refused, whatever the number of
-// databases that are open.
+// TestNested_LegalWaits checks that a call from another database's callback, and In within its
+// DB.Update, wait as long as necessary. A call back into the first database is rejected, however
+// many databases are open.
 func TestNested_LegalWaits(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		var dbs []*savepoint.DB
@@ -180,7 +180,8 @@ func TestNested_LegalWaits(t *testing.T) {
 	})
 }
 
-// TestNested_CrossedCallbacks: two callbacks that need each other's machine both end.
+// TestNested_CrossedCallbacks checks that two callbacks that need each other's machine do not
+// deadlock.
 func TestNested_CrossedCallbacks(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
@@ -202,7 +203,8 @@ func TestNested_CrossedCallbacks(t *testing.T) {
 	})
 }
 
-// TestNested_FullQueue: a write in a callback that keeps the only place in the queue is refused.
+// TestNested_FullQueue checks that a write is rejected inside a callback that holds the only queue
+// slot.
 func TestNested_FullQueue(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{Queue: 1}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -216,8 +218,8 @@ func TestNested_FullQueue(t *testing.T) {
 	})
 }
 
-// TestNested_UnsavedWrite: under SnapshotOnly a callback cannot wait for a write that its own
-// machine has yet to store.
+// TestNested_UnsavedWrite checks that under SnapshotOnly, a callback cannot wait for a write that
+// its own machine has yet to store.
 func TestNested_UnsavedWrite(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, snapshotOnly(time.Minute))
@@ -231,9 +233,9 @@ func TestNested_UnsavedWrite(t *testing.T) {
 	})
 }
 
-// TestWaiting_OneStuckMachine: a callback that does not return costs its machine only. More calls
-// for it than Options.Waiting are refused with ErrBusy, and all other machines go on. The same
-// holds for DB.Update.
+// TestWaiting_OneStuckMachine checks that a stuck callback blocks only its own machine. Calls for
+// that machine beyond Options.Waiting fail with ErrBusy, and all other machines keep working. The
+// same holds for DB.Update.
 func TestWaiting_OneStuckMachine(t *testing.T) {
 	const waiting = 20
 	for _, across := range []bool{false, true} {
@@ -278,8 +280,8 @@ func TestWaiting_OneStuckMachine(t *testing.T) {
 	}
 }
 
-// TestNested_Register calls each reader and Register itself from the New of a kind that is being
-// registered: nothing waits for ever.
+// TestNested_Register calls each read method, and Register itself, from the New of a kind that is
+// being registered. Nothing may deadlock.
 func TestNested_Register(t *testing.T) {
 	for name, call := range map[string]func(db *savepoint.DB) error{
 		"Kinds": func(db *savepoint.DB) error { _, err := db.Kinds(t.Context()); return err },
@@ -312,9 +314,8 @@ func TestNested_Register(t *testing.T) {
 	}
 }
 
-// TestNested_Iterator ranges over records in the callback of an Update of the same machine: the
-// error names the method, although the compiler puts an iterator into the function that ranges over
-// it.
+// TestNested_Iterator ranges over a machine's records inside an Update of the same machine. The
+// error must name the method, even though the compiler inlines the iterator into its caller.
 func TestNested_Iterator(t *testing.T) {
 	s := register(t, open(t, savepoint.Memory, nil))
 	_, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[table]) error {

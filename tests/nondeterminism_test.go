@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// felt is a state that an Apply of a test changes in its own way. Its loose is stored as a text
-// that has the cards in any order.
+// felt is a state that each test's Apply changes differently. Its loose field is encoded as a
+// string with the cards in any order.
 type felt struct {
 	Deck []int
 	Turn int
@@ -46,10 +46,10 @@ func (b *loose) UnmarshalBinary(text []byte) error {
 
 type dealtAgain struct{ N int }
 
-// deals is what Apply of dealtAgain does; runs is how often it was called. A second run that blocks
-// is left behind, and may still read both beside the next test.
+// deals holds the function that dealtAgain.Apply runs, and counts its calls. A second run that
+// blocks is abandoned, and may still access both during the next test.
 var deals struct {
-	do   atomic.Value // of a dealFunc
+	do   atomic.Value // holds a dealFunc
 	runs atomic.Int64
 }
 
@@ -60,14 +60,14 @@ func (e dealtAgain) Apply(s *felt, m savepoint.Meta) error {
 	return deals.do.Load().(dealFunc)(s, m, int(deals.runs.Add(1)))
 }
 
-// TestApply_Twice appends three events whose Apply is of each sort. One that does not depend on the
-// state, the event and its Meta only is found, and named with the field; nothing is refused, and
-// the state is that of the first run. Nothing is said of the others.
+// TestApply_Twice appends three events for each sort of Apply. An Apply that depends on anything
+// but the state, the event and its Meta is reported, along with the field that differs. Nothing is
+// rejected, and the state is the result of the first run. Deterministic ones are not reported.
 func TestApply_Twice(t *testing.T) {
 	blocked := make(chan struct{})
 	defer close(blocked)
 	for name, c := range map[string]struct {
-		field string // in the log; "fails" where the second run does
+		field string // expected in the log; "fails" if the second run fails
 		do    func(s *felt, m savepoint.Meta, run int) error
 	}{
 		"clock":            {"At", func(s *felt, _ savepoint.Meta, _ int) error { s.At = time.Now(); return nil }},
@@ -131,8 +131,9 @@ func onSecondRun(run int, fn func()) error {
 	return nil
 }
 
-// TestApply_Seconds has an Apply with a clock that counts seconds: it is found with an event that
-// comes later, or when a state is to be stored. No other function is blamed, and the state stays.
+// TestApply_Seconds uses an Apply that reads a clock with a resolution of seconds. That is detected
+// at a later event, or when a state is about to be stored. No other function is blamed, and the
+// state is kept.
 func TestApply_Seconds(t *testing.T) {
 	for _, later := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -162,8 +163,8 @@ func TestApply_Seconds(t *testing.T) {
 	}
 }
 
-// TestApply_FewRuns: what the second runs cost ends after the first events of each type, also of
-// those that are always refused.
+// TestApply_FewRuns checks that Apply runs twice only for the first events of each type, even for
+// types that are always rejected.
 func TestApply_FewRuns(t *testing.T) {
 	deals.do.Store(dealFunc(func(s *felt, _ savepoint.Meta, _ int) error {
 		if s.Turn > 50 {

@@ -25,7 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// soon returns options with a short LockTimeout, for files that are in use; the default is a
+// soon returns options with a short LockTimeout, for files that are in use. The default is one
 // second.
 func soon() *savepoint.Options { return &savepoint.Options{LockTimeout: 20 * time.Millisecond} }
 
@@ -43,7 +43,8 @@ func made(t testing.TB) string {
 	return path
 }
 
-// holder returns how an error names the process that holds a file; only Linux knows its id.
+// holder returns the text by which an error identifies the process that holds a file. The PID is
+// only known on Linux.
 func holder(pid int) string {
 	if runtime.GOOS == "linux" {
 		return fmt.Sprint("pid ", pid)
@@ -51,8 +52,8 @@ func holder(pid int) string {
 	return "another process, or in this one"
 }
 
-// refuses checks that a file is refused and not changed, for writing and for reading, with one of
-// the errors and all words.
+// refuses checks that Open rejects a file, for writing and for reading, and leaves it unchanged.
+// The error must match one of the given errors and contain all the words.
 func refuses(t *testing.T, path string, is []error, words ...string) {
 	t.Helper()
 	before, err := os.ReadFile(path)
@@ -75,8 +76,8 @@ func refuses(t *testing.T, path string, is []error, words ...string) {
 	assert.Len(t, left, 1, "no other file is left in the directory")
 }
 
-// TestOpen_Locked_SameProcess opens a file that this process has open, also for reading and through
-// a symbolic link: ErrLocked, with the process that holds it.
+// TestOpen_Locked_SameProcess opens a file that this process already has open, including read-only
+// and through a symbolic link. Open returns ErrLocked and names the process.
 func TestOpen_Locked_SameProcess(t *testing.T) {
 	path := made(t)
 	db := open(t, path, nil)
@@ -95,9 +96,9 @@ func TestOpen_Locked_SameProcess(t *testing.T) {
 	open(t, path, soon())
 }
 
-// TestOpen_Locked_ChildProcess opens a file that a child process holds: ErrLocked, with the child's
-// id. When the child is killed, its lock is gone. The test is also the child, which holds the file
-// until its input ends.
+// TestOpen_Locked_ChildProcess checks that opening a file held by a child process returns ErrLocked
+// with the child's PID, and that killing the child releases the lock. The test also runs as the
+// child, which holds the file until its input ends.
 func TestOpen_Locked_ChildProcess(t *testing.T) {
 	if path := os.Getenv("SAVEPOINT_TEST_HOLD"); path != "" {
 		db := open(t, path, nil)
@@ -132,8 +133,8 @@ func TestOpen_Locked_ChildProcess(t *testing.T) {
 	assert.EqualValues(t, 4, load(t, s, "a").Seq)
 }
 
-// TestOpen_NoFile opens paths where no file is or can be: the errors name the path and what to do,
-// and nothing is created.
+// TestOpen_NoFile opens paths where no file exists or can exist. The errors name the path and what
+// to do, and nothing is created.
 func TestOpen_NoFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "no", "such", "game.db")
@@ -156,8 +157,8 @@ func TestOpen_NoFile(t *testing.T) {
 	assert.Len(t, left, 1)
 }
 
-// TestOpen_NotWritable opens a file without the permission to write: the error names ReadOnly,
-// which works.
+// TestOpen_NotWritable opens a file without write permission. The error suggests ReadOnly, which
+// works.
 func TestOpen_NotWritable(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root may write everything")
@@ -170,15 +171,15 @@ func TestOpen_NotWritable(t *testing.T) {
 	assert.EqualValues(t, 3, load(t, register(t, db), "a").Seq)
 }
 
-// TestOpen_EmptyFile refuses an empty file, and does not change it.
+// TestOpen_EmptyFile checks that an empty file is rejected and left unchanged.
 func TestOpen_EmptyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	refuses(t, path, []error{savepoint.ErrCorrupt}, "empty", "remove it")
 }
 
-// TestOpen_Garbage refuses noise, zeros, text and truncated files of all lengths, and does not
-// change them.
+// TestOpen_Garbage checks that random bytes, zeros, text and truncated files of all lengths are
+// rejected and left unchanged.
 func TestOpen_Garbage(t *testing.T) {
 	t.Parallel()
 	either := []error{savepoint.ErrCorrupt, savepoint.ErrForeign}
@@ -209,7 +210,7 @@ func TestOpen_Garbage(t *testing.T) {
 	}
 }
 
-// TestOpen_ForeignFile refuses bbolt files of other programs, and does not change them.
+// TestOpen_ForeignFile checks that other applications' bbolt files are rejected and left unchanged.
 func TestOpen_ForeignFile(t *testing.T) {
 	for _, buckets := range [][]string{nil, {"users"}, {"meta"}, {"meta", "events"}} {
 		path := filepath.Join(t.TempDir(), "other.db")
@@ -218,8 +219,8 @@ func TestOpen_ForeignFile(t *testing.T) {
 	}
 }
 
-// TestOpen_NewerFile refuses a file of a newer format with ErrNewer, which is neither damage nor a
-// foreign file.
+// TestOpen_NewerFile checks that a file in a newer format is rejected with ErrNewer, not as corrupt
+// or foreign.
 func TestOpen_NewerFile(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, path string){"file": newerFile, "value": newerFileValue} {
 		t.Run(name, func(t *testing.T) {
@@ -233,8 +234,8 @@ func TestOpen_NewerFile(t *testing.T) {
 	}
 }
 
-// TestOpen_ReadOnly_TwoAtOnce opens a file for reading two times at once: every read works, every
-// write is ErrReadOnly, and the file stays as it is.
+// TestOpen_ReadOnly_TwoAtOnce opens a file read-only twice concurrently. Every read works, every
+// write returns ErrReadOnly, and the file is unchanged.
 func TestOpen_ReadOnly_TwoAtOnce(t *testing.T) {
 	path := made(t)
 	before, err := os.ReadFile(path)
@@ -309,9 +310,9 @@ func TestOpen_ReadOnly_TwoAtOnce(t *testing.T) {
 	assert.True(t, bytes.Equal(before, after), "opening for reading has changed the file")
 }
 
-// TestOpen_TwoProcessesTakeTurns lets two processes open one file many times each, write and close
-// it: they never have it at the same time, and no write of either is lost. The test is also the
-// processes: the variable names the machine.
+// TestOpen_TwoProcessesTakeTurns has two processes repeatedly open, write and close one file. They
+// never hold it at the same time, and no write is lost. The test also runs as those processes, with
+// an environment variable that names the machine.
 func TestOpen_TwoProcessesTakeTurns(t *testing.T) {
 	id, path := os.Getenv("SAVEPOINT_TEST_TAKE_TURNS"), os.Getenv("SAVEPOINT_TEST_FILE")
 	times := long.N(t, 15, 200)

@@ -38,8 +38,8 @@ func (e coinPays) Apply(c *coinCards, _ savepoint.Meta) error     { c.Coins += e
 func (e silverPays) Apply(c *silverCards, _ savepoint.Meta) error { c.Silver += e.N; return nil }
 func (paysNot) Apply(*cards, savepoint.Meta) error                { return errors.New("no purse") }
 
-// TestOperations makes the errors and the line of the log that docs/CHANGING.md shows, and finds
-// each there.
+// TestOperations provokes the errors and the log line shown in docs/CHANGING.md, and checks that
+// the page contains each.
 func TestOperations(t *testing.T) {
 	page, err := os.ReadFile("docs/CHANGING.md")
 	require.NoError(t, err)
@@ -62,7 +62,7 @@ func TestOperations(t *testing.T) {
 	failing := cardsOf[cards](paysNot{})
 	failing.Snapshot.Events = 1
 	use(t, at, failing, func(s *savepoint.Store[cards]) {
-		_, err := s.DeleteSnapshot(t.Context(), "game-1", 1) // of Close
+		_, err := s.DeleteSnapshot(t.Context(), "game-1", 1) // the snapshot that Close took
 		require.NoError(t, err)
 		_, err = s.Load(t.Context(), "game-1")
 		require.ErrorIs(t, err, savepoint.ErrProgram)
@@ -85,8 +85,8 @@ func TestOperations(t *testing.T) {
 	shows("level=WARN" + string(line))
 }
 
-// TestDocs_HealthReasons compares the table of docs/OPERATIONS.md with the reasons that DB.Health
-// can have.
+// TestDocs_HealthReasons compares the table in docs/OPERATIONS.md with the reasons that DB.Health
+// can report.
 func TestDocs_HealthReasons(t *testing.T) {
 	find := func(file, from, pattern string) []string {
 		text, err := os.ReadFile(file)

@@ -18,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt"
 )
 
-// TestOptions_BadValues refuses negative and unknown values: the error names the field, and no file
-// is created.
+// TestOptions_BadValues checks that negative and unknown values are rejected. The error names the
+// field, and no file is created.
 func TestOptions_BadValues(t *testing.T) {
 	for field, o := range map[string]*savepoint.Options{
 		"LockTimeout": {LockTimeout: -1}, "MaxEvent": {MaxEvent: -1}, "MaxState": {MaxState: -1}, "Queue": {Queue: -1},
@@ -33,8 +33,8 @@ func TestOptions_BadValues(t *testing.T) {
 	}
 }
 
-// TestOptions_MustExist opens a path without a file, which makes none, and then the file that is
-// there.
+// TestOptions_MustExist checks that MustExist does not create a missing file, and opens an existing
+// one.
 func TestOptions_MustExist(t *testing.T) {
 	path := engines["file"](t)
 	_, err := savepoint.Open(path, &savepoint.Options{MustExist: true})
@@ -44,8 +44,8 @@ func TestOptions_MustExist(t *testing.T) {
 	open(t, path, &savepoint.Options{MustExist: true})
 }
 
-// TestOptions_LoggerSilentByDefault does what is in order: nothing is written to the standard
-// outputs and to slog.Default, and a few lines to the Logger where there is one.
+// TestOptions_LoggerSilentByDefault checks that normal operation writes nothing to stdout, stderr
+// or slog.Default, and only a few lines to the Logger if one is set.
 func TestOptions_LoggerSilentByDefault(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
@@ -75,7 +75,7 @@ func TestOptions_LoggerSilentByDefault(t *testing.T) {
 	assert.Contains(t, log.String(), `report="it is new; opening took `)
 }
 
-// TestOptions_Engine: the engine of a file is used alone, and is then given to savepoint.Open.
+// TestOptions_Engine uses a file engine directly, and then passes it to savepoint.Open.
 func TestOptions_Engine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.db")
 	eng, err := bolt.Open(path, nil)

@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestOutcome_EachWrite lets the caller of each method that writes stop waiting, and then the write
-// land or be lost: the error has a token, and Outcome says which of both it was, at once and after
-// opening again. A write that adds no record has none.
+// TestOutcome_EachWrite makes the caller of each write method stop waiting, after which the write
+// is either stored or lost. The error contains a token, and Outcome reports which happened, both
+// immediately and after reopening. A write that adds no record has no token.
 func TestOutcome_EachWrite(t *testing.T) {
 	type call func(ctx context.Context, s *savepoint.Store[tally]) error
 	head := func(_ savepoint.Head, err error) error { return err }

@@ -19,15 +19,14 @@ import (
 	"github.com/liap-tui/savepoint/mirror"
 )
 
-// beside returns options with keys, archive and mirror below a directory.
+// beside returns options with the key store, archive and mirror under dir.
 func beside(dir string) *savepoint.Options {
 	return &savepoint.Options{KeyStore: keystore.Dir(filepath.Join(dir, "keys")), Archive: archive.Dir(filepath.Join(dir, "archive")),
 		Mirrors: []mirror.Mirror{mirror.Dir(filepath.Join(dir, "mirror"))}}
 }
 
-// TestOutside_TwoDatabases lets two databases with machines of the same names use the same
-// directories. Whatever one of them does, the other one has all of its machines, with the records
-// that it has archived.
+// TestOutside_TwoDatabases has two databases with the same machine IDs share their external
+// directories. Whatever one of them does, the other keeps all its machines and archived records.
 func TestOutside_TwoDatabases(t *testing.T) {
 	dir := t.TempDir()
 	rng := rand.New(rand.NewPCG(long.Seed(t), 1))
@@ -84,9 +83,9 @@ func TestOutside_TwoDatabases(t *testing.T) {
 	}
 }
 
-// TestOutside_Copy: a copy reads what the original has outside. In the place of the original it is
-// the original from then on, and Purge makes its machines unreadable everywhere. Elsewhere Purge
-// leaves what the original may need, until the program says that there is none.
+// TestOutside_Copy checks that a copy of a database can read the original's external data. A copy
+// at the original's path becomes the original, and Purge makes its machines unreadable everywhere.
+// At any other path, Purge leaves what the original may need, unless Options.OnlyUser is set.
 func TestOutside_Copy(t *testing.T) {
 	for _, place := range []string{"in its place", "renamed original", "elsewhere"} {
 		t.Run(place, func(t *testing.T) {
@@ -139,8 +138,8 @@ func TestOutside_Copy(t *testing.T) {
 	}
 }
 
-// TestOutside_VacuumedAndMoved: the file that a vacuum has made is the database itself, and no copy
-// of it.
+// TestOutside_VacuumedAndMoved checks that a vacuumed file counts as the same database, not as a
+// copy.
 func TestOutside_VacuumedAndMoved(t *testing.T) {
 	dir, ctx := t.TempDir(), t.Context()
 	path := filepath.Join(dir, "game.db")

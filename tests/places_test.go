@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/salvage"
 )
 
-// TestPlaces_ChangedDirectory: all paths that a program gives count from the directory that it is
-// in then.
+// TestPlaces_ChangedDirectory checks that relative paths are resolved against the working directory
+// at the time they are given.
 func TestPlaces_ChangedDirectory(t *testing.T) {
 	dir, later := t.TempDir(), t.TempDir()
 	t.Chdir(dir)
@@ -45,7 +45,7 @@ func TestPlaces_ChangedDirectory(t *testing.T) {
 	}
 }
 
-// whileEmpty takes what is written while a directory is empty.
+// whileEmpty is a writer that fails unless dir is empty.
 type whileEmpty struct{ dir string }
 
 func (w whileEmpty) Write(b []byte) (int, error) {
@@ -56,8 +56,8 @@ func (w whileEmpty) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-// TestPlaces_Settings: a path in a setting that means something only to a shell, or that is several
-// ones, is refused, and the error names the setting.
+// TestPlaces_Settings checks that a setting is rejected if its path needs shell expansion or is a
+// list of paths. The error names the setting.
 func TestPlaces_Settings(t *testing.T) {
 	dir := t.TempDir()
 	for _, variable := range []string{"SNAPSHOT_STORES", "BACKUP_DIRECTORY", "ENCRYPTION_KEY_FILE"} {
@@ -87,8 +87,8 @@ func TestPlaces_Settings(t *testing.T) {
 	require.NoFileExists(t, path)
 }
 
-// TestPlaces_LongNames: a database whose name is as long as it may be has all that others have, and
-// a longer one is refused.
+// TestPlaces_LongNames checks that a database with the longest allowed name is fully functional,
+// and that a longer name is rejected.
 func TestPlaces_LongNames(t *testing.T) {
 	for _, name := range []string{strings.Repeat("n", 223), strings.Repeat("é", 111)} {
 		dir := t.TempDir()

@@ -17,12 +17,13 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// brittle is an event that a faulty program cannot apply: faulty names it and says how it fails.
+// brittle is an event that a buggy release cannot apply. The fault settings select the event and
+// how it fails.
 type brittle struct{ N int64 }
 
 var brittleFault struct {
 	n   atomic.Int64
-	how atomic.Int32 // 0 an error of Apply, 1 a panic, 2 a state that Validate refuses from then on
+	how atomic.Int32 // 0: Apply returns an error; 1: it panics; 2: Validate rejects the state from then on
 }
 
 func (e brittle) Apply(t *tally, _ savepoint.Meta) error {
@@ -38,7 +39,7 @@ func (e brittle) Apply(t *tally, _ savepoint.Meta) error {
 	return nil
 }
 
-// brittleKind returns a kind whose Validate refuses states from the faulty event on.
+// brittleKind returns a kind whose Validate rejects states from the faulty event onward.
 func brittleKind(st savepoint.Strategy, events int) savepoint.Kind[tally] {
 	k := tallyKind("tally", st, savepoint.SnapshotPolicy{Events: events, Every: -1, OnClose: savepoint.Off})
 	k.Events["brittle"] = brittle{}
@@ -51,9 +52,9 @@ func brittleKind(st savepoint.Strategy, events int) savepoint.Kind[tally] {
 	return k
 }
 
-// TestRecover_ProgramAtFault lets a new program fail on one record of a log that is whole: nothing
-// is given up unasked, BeforeError finds the record, and what was taken back comes back with the
-// corrected program.
+// TestRecover_ProgramAtFault has a new release fail on one record of an intact log. Nothing is
+// discarded unless requested, BeforeError finds the record, and a fixed release can restore what
+// was rolled back.
 func TestRecover_ProgramAtFault(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -123,9 +124,9 @@ func TestRecover_ProgramAtFault(t *testing.T) {
 	}
 }
 
-// TestRecover_GivenUpComesBack gives up records after a damaged one. Events can show those that are
-// intact, and once the damage is gone, for example because the file was put back, Recover reaches
-// points among them.
+// TestRecover_GivenUpComesBack discards the records after a corrupt one. Events can still show
+// those that are intact. Once the corruption is gone, for example because the file was restored,
+// Recover can reach points among them.
 func TestRecover_GivenUpComesBack(t *testing.T) {
 	ctx := t.Context()
 	f := newFaulty()
@@ -169,7 +170,7 @@ func TestRecover_GivenUpComesBack(t *testing.T) {
 	for to, left := range map[uint64][]savepoint.GapError{8: {{From: 9, To: 10}}, 10: nil} {
 		_, err = s.At(ctx, "g", savepoint.AtSeq(10))
 		if err == nil {
-			continue // the whole range is back already
+			continue // the entire range is already restored
 		}
 		_, err = s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(to)})
 		require.NoError(t, err)

@@ -38,9 +38,9 @@ type crashed struct{ *memory.Owned }
 // OpenReport implements engine.Reporter.
 func (crashed) OpenReport() engine.OpenReport { return engine.OpenReport{} }
 
-// TestOwner_TakenOver lets another process take the store over: the first one gives up at once,
-// with what it has in memory, and nothing that it does afterwards is stored. The other one does not
-// read all machines, for the store has not crashed.
+// TestOwner_TakenOver has another process take over the store. The first process stops immediately,
+// drops what it has in memory, and stores nothing afterwards. The second does not read all
+// machines, because the store has not crashed.
 func TestOwner_TakenOver(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		mine := memory.New().Own()
@@ -81,8 +81,8 @@ func TestOwner_TakenOver(t *testing.T) {
 	})
 }
 
-// TestOwner_TakenOverWhileWriting takes the store over while a commit is on its way: it is stored
-// or refused, and the caller is told which.
+// TestOwner_TakenOverWhileWriting takes over the store while a commit is in flight. The commit is
+// either stored or rejected, and the caller learns which.
 func TestOwner_TakenOverWhileWriting(t *testing.T) {
 	for round := range 50 {
 		mine := memory.New().Own()
@@ -118,8 +118,8 @@ func TestOwner_TakenOverWhileWriting(t *testing.T) {
 	}
 }
 
-// TestOwner_Unsure: while it is not certain whose the store is, what is in memory is not served,
-// and calls wait.
+// TestOwner_Unsure checks that while ownership of the store is uncertain, calls wait instead of
+// being served from memory.
 func TestOwner_Unsure(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		mine := memory.New().Own()
@@ -142,8 +142,8 @@ func TestOwner_Unsure(t *testing.T) {
 	})
 }
 
-// TestShared_OneMoreRead: with Shared a machine in memory costs one more Load of its head, and none
-// without it.
+// TestShared_OneMoreRead checks that a cached machine costs one extra Load of its head with Shared,
+// and none without it.
 func TestShared_OneMoreRead(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		f := newFaulty()
@@ -165,8 +165,8 @@ func TestShared_OneMoreRead(t *testing.T) {
 	}
 }
 
-// TestDoubt_EndsWithTheNextLoad: a step that the engine leaves in doubt alone ends nothing. The
-// next use of the machine shows what is stored, and so does Outcome.
+// TestDoubt_EndsWithTheNextLoad checks that a single step that the engine leaves in doubt does not
+// stop writing. The next use of the machine shows what was stored, and so does Outcome.
 func TestDoubt_EndsWithTheNextLoad(t *testing.T) {
 	for _, isStored := range []bool{false, true} {
 		t.Run(fmt.Sprint("stored ", isStored), func(t *testing.T) {
@@ -210,8 +210,8 @@ func TestDoubt_EndsWithTheNextLoad(t *testing.T) {
 	}
 }
 
-// TestShutdown_EndsACommitThatHangs: an engine that waits for its store is told when Shutdown gives
-// up.
+// TestShutdown_EndsACommitThatHangs checks that an engine that is waiting for its store is canceled
+// when Shutdown stops waiting.
 func TestShutdown_EndsACommitThatHangs(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		e := &hanging{Engine: memory.New()}
@@ -255,8 +255,9 @@ func (l *lying) Commit(ctx context.Context, steps []engine.Step, out []engine.Re
 	return err
 }
 
-// TestEngine_Lies: what an engine says about a machine is compared with the machine's records, and
-// an answer that cannot be right ends the writing. Both errors name what is wrong.
+// TestEngine_Lies checks that what an engine reports about a machine is checked against the
+// machine's records, and that an impossible result stops writing. Both errors describe what is
+// wrong.
 func TestEngine_Lies(t *testing.T) {
 	for name, c := range map[string]struct {
 		head func(*engine.Head)

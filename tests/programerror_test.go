@@ -13,8 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// brokenAdd is the event added in a program whose Apply has a fault: it returns an error, or
-// panics.
+// brokenAdd is the event added in a release whose Apply has a bug: it returns an error or panics.
 type brokenAdd struct {
 	N    int64
 	Slot string
@@ -27,9 +26,9 @@ func (e brokenAdd) Apply(*tally, savepoint.Meta) error {
 	return errors.New("Apply is broken")
 }
 
-// TestProgramError_EachFunction breaks each function that a replay calls, under each strategy: the
-// error is the program's, with the machine and the record, and never damage; nothing is quarantined
-// or given up, and the next good program has everything.
+// TestProgramError_EachFunction breaks each function that a replay calls, under each strategy. The
+// error is a ProgramError that names the machine and the record, never corruption. Nothing is
+// quarantined or discarded, and a fixed release can read everything.
 func TestProgramError_EachFunction(t *testing.T) {
 	broken := map[string]func(k *savepoint.Kind[tally]){
 		"Apply": func(k *savepoint.Kind[tally]) { k.Events["added"] = brokenAdd{} },
@@ -43,7 +42,7 @@ func TestProgramError_EachFunction(t *testing.T) {
 			if name == "Apply" && strategy == savepoint.SnapshotOnly { // it replays nothing
 				continue
 			}
-			for _, events := range []int{1, 2, 3} { // the newest event returns an error, or panics
+			for _, events := range []int{1, 2, 3} { // the latest event returns an error or panics
 				t.Run(name+" "+strategy.String(), func(t *testing.T) {
 					at, ctx := somewhere(t), t.Context()
 					good := tallyKind("tally", strategy, savepoint.SnapshotPolicy{Events: -1, Every: -1, OnClose: savepoint.Off})
@@ -85,8 +84,8 @@ func TestProgramError_EachFunction(t *testing.T) {
 	}
 }
 
-// TestProgramError_Shape reads a state and an event that do not fit the program's types: the error
-// has the path of the field.
+// TestProgramError_Shape reads a state and an event that do not fit the application's types. The
+// error must contain the path of the field.
 func TestProgramError_Shape(t *testing.T) {
 	type other struct {
 		Gold   string
@@ -117,9 +116,9 @@ func TestProgramError_Shape(t *testing.T) {
 	assert.Empty(t, db.Quarantined())
 }
 
-// TestMigration_ResultDoesNotFit returns documents from Up that the program's types would not hold:
-// a mistyped field, a number that is too large and another type are refused with their path, in the
-// dry run and before anything is stored.
+// TestMigration_ResultDoesNotFit returns documents from Up that do not fit the application's types.
+// A misspelled field, a number that is too large and a wrong type are rejected with their path, in
+// the dry run and before anything is stored.
 func TestMigration_ResultDoesNotFit(t *testing.T) {
 	type small struct {
 		Gold   int8

@@ -23,7 +23,7 @@ type findable struct{ savepoint.Meta }
 
 func (f findable) String() string { return fmt.Sprintf("%s/%s %d", f.Kind, f.ID, f.Seq) }
 
-// matches implements the contract of Query a second time.
+// matches is an independent implementation of Query's filters.
 func (f findable) matches(q *savepoint.Query) bool {
 	same := func(want, have string) bool { return want == "" || want == have }
 	return same(q.Kind, f.Kind) && same(q.ID, f.ID) && same(q.From, f.From) && same(q.To, f.To) && same(q.Name, f.Name) &&
@@ -102,7 +102,7 @@ func (s *searched) write(n int) {
 	}
 }
 
-// learn adds a machine's newest record, as Events returns it.
+// learn adds a machine's latest record, as Events returns it.
 func (s *searched) learn(kind, id string, seq uint64) {
 	r := savepoint.EventRange{After: seq - 1}
 	if kind == "doc" {
@@ -195,8 +195,8 @@ func (s *searched) some() (q savepoint.Query) {
 	return q
 }
 
-// TestQuery_TenFilters compares each filter alone, and any of them together, with a scan of every
-// record: in both orders, in pages of any size, before and after reopening.
+// TestQuery_TenFilters compares each filter, alone and in any combination, with a scan of every
+// record. It uses both orders and various page sizes, before and after reopening.
 func TestQuery_TenFilters(t *testing.T) {
 	t.Parallel()
 	for name, way := range feedEngines {
@@ -257,8 +257,8 @@ func TestQuery_CursorSurvives(t *testing.T) {
 	}
 }
 
-// TestQuery_PurgedMachine purges a machine between two pages: its records are not found any more,
-// and the cursor goes on in the new machine of the same id.
+// TestQuery_PurgedMachine purges a machine between two pages. Its records are no longer found, and
+// the cursor continues in the new machine with the same ID.
 func TestQuery_PurgedMachine(t *testing.T) {
 	onEachFeed(t, func(t *testing.T, db *savepoint.DB) {
 		s := register(t, db)
@@ -303,7 +303,8 @@ func TestQuery_PurgedMachine(t *testing.T) {
 	})
 }
 
-// TestQuery_Refuses refuses cursors of other queries, damaged cursors and contradictory queries.
+// TestQuery_Refuses checks that cursors from other queries, corrupt cursors and contradictory
+// queries are rejected.
 func TestQuery_Refuses(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)

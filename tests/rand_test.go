@@ -21,7 +21,7 @@ type shoe struct {
 	Dice  []int
 }
 
-// shuffled shuffles 52 cards and rolls some dice: both from one generator.
+// shuffled shuffles 52 cards and rolls some dice, using one generator for both.
 type shuffled struct{ Dice int }
 
 func (e shuffled) Apply(s *shoe, m savepoint.Meta) error {
@@ -54,8 +54,8 @@ func shoes(t *testing.T, db *savepoint.DB) *savepoint.Store[shoe] {
 	return s
 }
 
-// TestMeta_Rand checks that what an Apply has drawn is the same at each replay, after the file was
-// opened again too, and that no two records draw the same.
+// TestMeta_Rand checks that Apply draws the same numbers in every replay, even after reopening, and
+// that no two records draw the same numbers.
 func TestMeta_Rand(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)
@@ -101,7 +101,8 @@ func TestMeta_Rand(t *testing.T) {
 	assert.NotEqual(t, seen, st.Value.Cards, "Check must not know what Apply draws")
 }
 
-// chronicle keeps the Meta of its newest record: its types have to stay ones that a state may hold.
+// chronicle keeps the Meta of its latest record, so Meta may only contain types that are allowed in
+// a state.
 type chronicle struct {
 	Last savepoint.Meta
 	Drew int
@@ -118,10 +119,10 @@ func (e chronicled) Apply(d *chronicle, m savepoint.Meta) error {
 	return nil
 }
 
-var outlived savepoint.Meta // of the newest Apply
+var outlived savepoint.Meta // from the latest Apply
 
-// TestMeta_InState checks that a state may keep a Meta, that this is the same after a restart, and
-// that it does not draw the numbers of another record.
+// TestMeta_InState checks that a state may contain a Meta, that it is unchanged after a restart,
+// and that it cannot draw another record's random numbers.
 func TestMeta_InState(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	kind := savepoint.Kind[chronicle]{Name: "chronicle", Events: savepoint.Events[chronicle]{"written": chronicled{}}}
@@ -149,12 +150,12 @@ func TestMeta_InState(t *testing.T) {
 	assert.True(t, r.OK(), r)
 }
 
-// TestMeta_Rand_Travels takes a game with 20 deals everywhere that a record can go, and compares
-// the deck after each deal.
+// TestMeta_Rand_Travels moves a game with 20 deals through every operation that copies records, and
+// compares the deck after each deal.
 func TestMeta_Rand_Travels(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
-	kind := savepoint.Kind[shoe]{Name: "ledger", Events: savepoint.Events[shoe]{"shuffled": shuffled{}}, // the name that spoil knows
+	kind := savepoint.Kind[shoe]{Name: "ledger", Events: savepoint.Events[shoe]{"shuffled": shuffled{}}, // spoil expects this name
 		Snapshot: savepoint.SnapshotPolicy{Events: 8, Every: -1, Keep: -1, OnClose: savepoint.Off}}
 	options := &savepoint.Options{Archive: newShelf(), Mirrors: []mirror.Mirror{mirror.Memory(1 << 20)}, NoVerify: true}
 	in := func(path string) (*savepoint.DB, *savepoint.Store[shoe]) {
@@ -229,7 +230,7 @@ func TestMeta_Rand_Travels(t *testing.T) {
 
 var lateDraws atomic.Bool
 
-// late is an event whose Apply draws once a program has changed.
+// late is an event whose Apply draws random numbers only in a later release.
 type late struct{}
 
 func (late) Apply(s *shoe, m savepoint.Meta) error {
@@ -240,8 +241,8 @@ func (late) Apply(s *shoe, m savepoint.Meta) error {
 	return nil
 }
 
-// TestMeta_Rand_Late changes an Apply so that it draws where it did not: the program is told, and
-// no other game is made of the record.
+// TestMeta_Rand_Late changes an Apply so that it draws random numbers where it did not before. The
+// application gets an error instead of a different game.
 func TestMeta_Rand_Late(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	kind := savepoint.Kind[shoe]{Name: "shoe", Events: savepoint.Events[shoe]{"late": late{}}, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}}

@@ -16,11 +16,11 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// changing wraps an engine: some loads of records end with ErrChanged, after their items were
-// passed on.
+// changing wraps an engine so that some loads of records end with ErrChanged after delivering their
+// items.
 type changing struct {
 	engine.Engine
-	loads atomic.Int64 // how many of the next ones end so
+	loads atomic.Int64 // how many more loads end that way
 }
 
 func (c *changing) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
@@ -31,9 +31,9 @@ func (c *changing) Load(ctx context.Context, machine string, want engine.LoadRan
 	return head, err
 }
 
-// TestRebuild_StartsAgainWhenTheMachineChanged ends loads with ErrChanged, as an engine may when
-// the machine is compacted or purged meanwhile. Every reader starts again. After a few tries it
-// returns the error, which is not damage: the machine is not put into quarantine.
+// TestRebuild_StartsAgainWhenTheMachineChanged ends loads with ErrChanged, as an engine may if the
+// machine is compacted or purged concurrently. Every reader retries, and returns the error after a
+// few attempts. That is not corruption, so the machine is not quarantined.
 func TestRebuild_StartsAgainWhenTheMachineChanged(t *testing.T) {
 	ctx := t.Context()
 	e := &changing{Engine: memory.New()}
@@ -65,8 +65,8 @@ func TestRebuild_StartsAgainWhenTheMachineChanged(t *testing.T) {
 	}
 }
 
-// cutShort wraps an engine: record 2 of each machine is damaged, and a load of records that is
-// newest first calls cancel.
+// cutShort wraps an engine so that record 2 of each machine is corrupt, and a load of records in
+// reverse order calls cancel.
 type cutShort struct {
 	engine.Engine
 	cancel context.CancelFunc
@@ -84,9 +84,9 @@ func (c *cutShort) Load(ctx context.Context, machine string, want engine.LoadRan
 	})
 }
 
-// TestRebuild_CutShortIsNoDamage ends the caller's context while a rebuild past a damaged record
-// looks for a whole state: the error is the context's, the machine is not put into quarantine, and
-// a partial recovery gives up nothing.
+// TestRebuild_CutShortIsNoDamage cancels the caller's context while a rebuild is searching for a
+// full state past a corrupt record. The context's error is returned, the machine is not
+// quarantined, and a partial recovery discards nothing.
 func TestRebuild_CutShortIsNoDamage(t *testing.T) {
 	e := &cutShort{Engine: memory.New(), cancel: func() {}}
 	db := open(t, "cut short", &savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Off: true}})

@@ -14,10 +14,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestStore_Rebuild plays at random with a faulty Apply, with saved states, undone moves,
-// recoveries and snapshots with tags, and then corrects the Apply: a dry run reports the difference
-// and writes nothing, and after Rebuild every point is as if the Apply had been right from the
-// beginning, also after the file was closed and opened again.
+// TestStore_Rebuild plays a random game with a faulty Apply, including saves, undos, recoveries and
+// tagged snapshots, and then fixes Apply. A dry run reports the difference and writes nothing.
+// After Rebuild, every point is as if Apply had always been correct, even after reopening.
 func TestStore_Rebuild(t *testing.T) {
 	seed := long.Seed(t)
 	rng, ctx := rand.New(rand.NewPCG(seed, 1)), t.Context()
@@ -29,7 +28,7 @@ func TestStore_Rebuild(t *testing.T) {
 		path := filepath.Join(t.TempDir(), fmt.Sprint(i, ".db"))
 		factor.Store(2)
 		db, s := reopen(t, path, k, nil)
-		right := []ledger{{}} // by seq, as the corrected program makes it
+		right := []ledger{{}} // by seq, as the fixed Apply produces it
 		for n := range 2 + rng.IntN(70) {
 			next := right[len(right)-1]
 			var err error
@@ -102,8 +101,8 @@ func TestStore_Rebuild(t *testing.T) {
 	}
 }
 
-// savedOrReverted reports whether the state at a seq comes from a record that went back to an
-// earlier one: its own bytes have the state that the faulty program made.
+// savedOrReverted reports whether the state at a seq comes from a record that reverted to an
+// earlier one. Such a record contains the state that the faulty Apply produced.
 func savedOrReverted(t *testing.T, s *savepoint.Store[ledger], seq uint64) bool {
 	t.Helper()
 	for rec, err := range s.Events(t.Context(), "a", savepoint.EventRange{To: seq, Newest: true}) {
@@ -115,9 +114,9 @@ func savedOrReverted(t *testing.T, s *savepoint.Store[ledger], seq uint64) bool 
 	return false
 }
 
-// TestStore_DeleteSnapshot_IsNotUndone deletes the snapshots of a faulty program by hand: the
-// machine is as the corrected program makes it at once, and Close does not bring the old state
-// back.
+// TestStore_DeleteSnapshot_IsNotUndone manually deletes the snapshots that a faulty release stored.
+// The machine immediately has the state that the fixed release produces, and Close does not bring
+// the old state back.
 func TestStore_DeleteSnapshot_IsNotUndone(t *testing.T) {
 	defer factor.Store(0)
 	ctx, path, k := t.Context(), filepath.Join(t.TempDir(), "game.db"), unsteadyKind(10)

@@ -20,7 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// addFields returns the two ways of a migration that adds fields and removes them again.
+// addFields returns both directions of a migration that adds fields.
 func addFields(fields func() map[string]any) (up, down func(savepoint.Doc) (savepoint.Doc, error)) {
 	up = func(d savepoint.Doc) (savepoint.Doc, error) {
 		for name, v := range fields() {
@@ -54,9 +54,9 @@ func historyAndMetrics() map[string]any {
 	}
 }
 
-// originalMigrations returns the example migrations of the Python original, which could not be
-// registered there: from 1 to 2 statistics of the players are added, from 2 to 3 a history of
-// events, figures of performance, and transitions.
+// originalMigrations returns the example migrations of the Python original, which could not
+// register them. Version 2 adds player statistics. Version 3 adds an event history, performance
+// figures and transitions.
 func originalMigrations() []savepoint.Migration {
 	up2, down2 := addFields(playerStats)
 	up3, down3 := addFields(historyAndMetrics)
@@ -218,7 +218,7 @@ func checkBothWays(t *testing.T, state any, list []savepoint.Migration) {
 	}
 }
 
-// recovered returns whether room is the one that recoverAcross recovers: the longest one.
+// recovered reports whether room is the longest one, which recoverAcross recovers.
 func recovered(cut map[string]uint64, room string) bool {
 	for other, n := range cut {
 		if n > cut[room] || n == cut[room] && other < room {

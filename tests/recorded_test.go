@@ -61,8 +61,8 @@ func recordedKind(st savepoint.Strategy) savepoint.Kind[savepoint.Doc] {
 	return k
 }
 
-// recordedLines reads the recording, or skips the test. The quick size has its first lines, a tenth
-// of the full size has all of them.
+// recordedLines reads the recording, or skips the test. The quick tests use only its first lines;
+// from a tenth of the full size on, all are used.
 func recordedLines(t *testing.T) (lines []recordedLine) {
 	t.Helper()
 	path := os.Getenv("SAVEPOINT_RECORDED")
@@ -95,7 +95,7 @@ func recordedLines(t *testing.T) (lines []recordedLine) {
 	return lines
 }
 
-// numbers converts each json.Number in v, whole numbers to int64 and the others to float64.
+// numbers converts each json.Number in v to int64 if it is an integer, and otherwise to float64.
 func numbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
@@ -264,8 +264,8 @@ func same(t *testing.T, want any, got savepoint.Doc, where string) {
 	}
 }
 
-// TestRecorded_EveryStrategy writes the recorded games under each strategy and reopens the file:
-// the states at many points and times are those of a computation without the library.
+// TestRecorded_EveryStrategy writes the recorded games under each strategy and reopens the file.
+// The states at many points and times must match those computed without the library.
 func TestRecorded_EveryStrategy(t *testing.T) {
 	long.Sweep(t)
 	lines := recordedLines(t)

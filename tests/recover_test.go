@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestStore_Recover_ReplayLimitIsAnError recovers with MaxReplay: more records are an error, never
-// a shorter replay. Points are tried in their order, and every recovery is listed with its reason
-// and actor.
+// TestStore_Recover_ReplayLimitIsAnError checks that exceeding MaxReplay is an error, never a
+// shorter replay. Points are tried in order, and every recovery is listed with its reason and
+// actor.
 func TestStore_Recover_ReplayLimitIsAnError(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -54,8 +54,8 @@ func TestStore_Recover_ReplayLimitIsAnError(t *testing.T) {
 	})
 }
 
-// TestStore_Recover_Validates registers a kind with a rule that an older state breaks: that state
-// is neither restored nor shown, and the next point is taken.
+// TestStore_Recover_Validates registers a kind with a rule that an older state violates. That state
+// is neither restored nor returned, and the next point is used.
 func TestStore_Recover_Validates(t *testing.T) {
 	path := engines["file"](t)
 	db, err := savepoint.Open(path, nil)
@@ -83,8 +83,8 @@ func TestStore_Recover_Validates(t *testing.T) {
 	assert.Equal(t, "2 by ", load(t, s, "g").Value.Note)
 }
 
-// TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne recovers and purges while unsaved writes
-// wait, with a queue of one: nothing waits for ever.
+// TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne checks that Recover and Purge do not
+// deadlock with pending unsaved writes and a one-slot queue.
 func TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne(t *testing.T) {
 	for _, what := range []string{"recover", "purge"} {
 		t.Run(what, func(t *testing.T) {
@@ -105,8 +105,8 @@ func TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne(t *testing.T) {
 	}
 }
 
-// TestStore_Recover_KeepsTheKeys repeats writes that a recovery rolled back: their keys return the
-// first results, with and without the snapshot of the recovery.
+// TestStore_Recover_KeepsTheKeys retries writes that a recovery rolled back. Their keys return the
+// first results, with and without the recovery's snapshot.
 func TestStore_Recover_KeepsTheKeys(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -141,7 +141,7 @@ func TestStore_Recover_KeepsTheKeys(t *testing.T) {
 }
 
 // TestStore_Recover_StateThatIsNotKept recovers a snapshot-only machine to states that are not
-// kept: ErrNoPoint, also with Partial, because the machine is healthy.
+// kept. That returns ErrNoPoint even with Partial, because the machine is healthy.
 func TestStore_Recover_StateThatIsNotKept(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, snapshotOnly(-1))
@@ -179,8 +179,8 @@ func TestStore_Recover_PartialNeedsAMachine(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrNotFound)
 }
 
-// TestStore_Recover_Deleted recovers a deleted machine: the moment of the deletion is refused, with
-// Partial too, and a moment before it brings the machine back.
+// TestStore_Recover_Deleted recovers a deleted machine. The point of the deletion is rejected, even
+// with Partial, and an earlier point brings the machine back.
 func TestStore_Recover_Deleted(t *testing.T) {
 	ctx := t.Context()
 	db := open(t, savepoint.Memory, nil)
@@ -202,8 +202,8 @@ func TestStore_Recover_Deleted(t *testing.T) {
 	assert.Equal(t, after(5), st.Value)
 }
 
-// TestStore_Recover_PartialAfterElse recovers a damaged machine with points that it does not have:
-// the prefix that the first point led to is not forgotten.
+// TestStore_Recover_PartialAfterElse recovers a corrupt machine to points that it does not have.
+// The prefix that was found for the first point must not be forgotten.
 func TestStore_Recover_PartialAfterElse(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 8, "a")

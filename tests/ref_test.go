@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// TestRef_SurvivesTheMachine uses one Ref while its machine is made, evicted, deleted, begun again,
-// purged and recovered: each call does what the Store's does for the id.
+// TestRef_SurvivesTheMachine uses one Ref while its machine is created, evicted, deleted,
+// recreated, purged and recovered. Each call must behave like the Store's method for that ID.
 func TestRef_SurvivesTheMachine(t *testing.T) {
 	db := open(t, engines["file"](t), nil)
 	s := register(t, db)
@@ -61,7 +61,7 @@ func TestRef_SurvivesTheMachine(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrDeleted)
 	_, err = g.Append(ctx, &noted{Text: "another life"})
 	require.NoError(t, err)
-	same(9) // the deletion and the new beginning are records too
+	same(9) // the deletion and the recreation are records too
 	require.NoError(t, s.Purge(ctx, "g-42"))
 	_, err = g.Load(ctx)
 	require.ErrorIs(t, err, savepoint.ErrNotFound)
@@ -82,8 +82,9 @@ func TestRef_SurvivesTheMachine(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrClosed)
 }
 
-// TestRef_Stress writes to twenty machines from several goroutines, by Refs that they share and by
-// ids, while a cache of five evicts them all the time: each write has its place, and none is lost.
+// TestRef_Stress writes to twenty machines from several goroutines, through shared Refs and by ID,
+// while a cache of five constantly evicts them. Each write must get its own seq, and none may be
+// lost.
 func TestRef_Stress(t *testing.T) {
 	const machines, writers, each = 20, 8, 150
 	db := open(t, savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 5}})
@@ -118,9 +119,8 @@ func TestRef_Stress(t *testing.T) {
 	assert.EqualValues(t, writers*each, sum)
 }
 
-// TestRef_TimesNeverGoBack appends to one machine from many goroutines: the time of each record is
-// that of the one before it or a later one, although a write reads the clock before it has the
-// machine.
+// TestRef_TimesNeverGoBack appends to one machine from many goroutines. Record times must never
+// decrease, even though a write reads the clock before it locks the machine.
 func TestRef_TimesNeverGoBack(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)

@@ -18,14 +18,14 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// ruled is a state whose rules fail as its event wants it.
+// ruled is a state whose rules fail as its event specifies.
 type ruled struct {
 	Phase string
-	Break string // the way in which Validate fails
-	Next  string // the way in which the event of the timer fails
+	Break string // how Validate fails
+	Next  string // how the timer's event fails
 }
 
-// obeyed is an event that fails in a way, in one of the functions that have a say.
+// obeyed is an event that makes one of the rule functions fail in a given way.
 type obeyed struct{ Break string }
 
 // armedWith sets a timer that appends an obeyed.
@@ -33,12 +33,12 @@ type armedWith struct{ Break string }
 
 func (e armedWith) Apply(r *ruled, _ savepoint.Meta) error { r.Next = e.Break; return nil }
 
-// wrongCard is a rule's own error, of a type of its own.
+// wrongCard is a custom error type that a rule returns.
 type wrongCard struct{ Card int }
 
 func (e wrongCard) Error() string { return fmt.Sprintf("card %d is not yours", e.Card) }
 
-// ruleFails are the errors that a rule returns, or panics with, and whether that is a refusal.
+// ruleFails lists the errors that a rule returns or panics with, and whether each is a refusal.
 var ruleFails = map[string]struct {
 	err     error
 	refusal bool
@@ -56,7 +56,7 @@ var ruleFails = map[string]struct {
 	"panic, sentinel": {savepoint.ErrRefused, false},
 }
 
-// fail does what a way of ruleFails asks of a function, if it is its turn.
+// fail fails as the ruleFails entry in way specifies, if way names the given function.
 func fail(function, way string) error {
 	in, how, _ := strings.Cut(way, ": ")
 	if in != function {
@@ -94,13 +94,13 @@ func ruledKind(st savepoint.Strategy) savepoint.Kind[ruled] {
 
 // ruledVerb is a way to write to the machine "g" so that a rule fails.
 type ruledVerb struct {
-	text  string // the text of the error for the log, where %s is that of the rule
-	save  bool   // it writes a state, and no event
+	text  string // the full error message, with %s for the rule's own message
+	save  bool   // it writes a state instead of an event
 	write func(ctx context.Context, s *savepoint.Store[ruled], way string) error
 }
 
-// inCallback appends an event in the callback of an Update. What it gets there is a refusal already
-// if the result is one.
+// inCallback appends an event inside an Update. If the Update ends in a refusal, the error inside
+// the callback must already be one.
 func inCallback(m *savepoint.Machine[ruled], way string) error {
 	err := m.Append(obeyed{way})
 	if _, how, _ := strings.Cut(way, ": "); errors.Is(err, savepoint.ErrRefused) != (ruleFails[how].refusal || way == "Legal") {
@@ -179,7 +179,7 @@ var ruledVerbs = map[string]ruledVerb{
 	}},
 }
 
-// errHook stands for the error that only the hook Refused gets.
+// errHook stands for the error that only the Refused hook receives.
 var errHook = errors.New("see the hook")
 
 func stateOfRule(way string) ruled {
@@ -189,8 +189,9 @@ func stateOfRule(way string) ruled {
 	return ruled{Phase: "play", Break: way}
 }
 
-// TestErrRefused lets each rule fail in each way, for each verb that writes: what the rule refuses
-// is a refusal with its own text, nothing else is, and the hook Refused gets the same.
+// TestErrRefused makes each rule fail in each way, for each write method. A rule's rejection is a
+// refusal with the rule's message, nothing else is a refusal, and the Refused hook receives the
+// same error.
 func TestErrRefused(t *testing.T) {
 	for name, v := range ruledVerbs {
 		t.Run(name, func(t *testing.T) {
@@ -210,7 +211,8 @@ func TestErrRefused(t *testing.T) {
 	}
 }
 
-// ruledTest is a store of games with rules that fail, and what its hook Refused has got.
+// ruledTest holds a store of games with failing rules, and the errors that its Refused hook has
+// received.
 type ruledTest struct {
 	*savepoint.Store[ruled]
 	told []error
@@ -256,7 +258,7 @@ func (r *ruledTest) testVerb(t *testing.T, ctx context.Context, v ruledVerb, fun
 	require.NoError(t, loads, way)
 	assert.Empty(t, after.Value.Break, "nothing is stored")
 	assert.Equal(t, "savepoint: "+fmt.Sprintf(v.text, text), err.Error(), way)
-	if !errors.Is(f.err, savepoint.ErrRefused) { // nobody is to find out that the panic was one
+	if !errors.Is(f.err, savepoint.ErrRefused) { // a panic with a refusal must not match ErrRefused
 		assert.ErrorIs(t, err, f.err, way)
 	}
 	for _, err := range append(r.told, err) {
@@ -271,8 +273,8 @@ func (r *ruledTest) testVerb(t *testing.T, ctx context.Context, v ruledVerb, fun
 	}
 }
 
-// TestErrRefused_Callback returns errors from callbacks: only those are refusals that are the
-// callback's own, or were refusals before.
+// TestErrRefused_Callback returns errors from callbacks. Only the callback's own errors and
+// existing refusals count as refusals.
 func TestErrRefused_Callback(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		r := newRuledTest(t, ctx)
@@ -282,7 +284,7 @@ func TestErrRefused_Callback(t *testing.T) {
 		shutDown := errors.New("the server shuts down")
 		for name, c := range map[string]struct {
 			callback func(m *savepoint.Machine[ruled]) error
-			why      string // of the refusal; empty if it is none
+			why      string // the reason of the refusal; empty if it is not one
 			from     string // kind, id and event of the refusal, if it is not the callback's
 		}{
 			"own":                {func(*savepoint.Machine[ruled]) error { return wrongCard{3} }, "card 3 is not yours", ""},
@@ -327,7 +329,7 @@ func TestErrRefused_Callback(t *testing.T) {
 	})
 }
 
-// TestErrRefused_Merge refuses to merge a state.
+// TestErrRefused_Merge checks the error of a Merge that rejects a state.
 func TestErrRefused_Merge(t *testing.T) {
 	k := ruledKind(savepoint.Hybrid)
 	k.Merge = func(_, mine, _ ruled) (ruled, error) { return mine, fail("Merge", mine.Break) }
@@ -346,13 +348,13 @@ func TestErrRefused_Merge(t *testing.T) {
 	assert.ErrorIs(t, err, savepoint.ErrConflict)
 }
 
-// refusing is the event armed of a program that applies it no more.
+// refusing is the armed event in a release that can no longer apply it.
 type refusing struct{ Break string }
 
 func (refusing) Apply(*ruled, savepoint.Meta) error { return ruleFails["own as ours"].err }
 
-// TestErrRefused_Replay lets an Apply fail at a replay that has not failed before: the program is
-// broken then, and no player is told that he may not.
+// TestErrRefused_Replay makes an Apply that originally succeeded fail during a replay. That is a
+// bug in the application, so it must not reach a player as a refusal.
 func TestErrRefused_Replay(t *testing.T) {
 	at, k := somewhere(t), ruledKind(savepoint.EventSourced)
 	use(t, at, k, func(s *savepoint.Store[ruled]) {

@@ -72,8 +72,8 @@ func TestRegister_UnregisteredKindStaysIntact(t *testing.T) {
 	}
 }
 
-// TestRegister_Twice registers the same kind again, which returns the same store, and different
-// kinds of the same name, which are refused.
+// TestRegister_Twice checks that registering the same kind again returns the same store, and that a
+// different kind with the same name is rejected.
 func TestRegister_Twice(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -100,8 +100,8 @@ func TestRegister_Twice(t *testing.T) {
 	begin(t, s, "g", 1) // the first store still works
 }
 
-// TestRegister_Twice_EachFieldCounts changes each field of a Kind for a second registration: it is
-// refused with the field's name, and not taken without a word.
+// TestRegister_Twice_EachFieldCounts changes each field of a Kind for a second registration. It
+// must be rejected with the field's name instead of being silently accepted.
 func TestRegister_Twice_EachFieldCounts(t *testing.T) {
 	db := open(t, savepoint.Memory, &savepoint.Options{Archive: archive.Dir(t.TempDir()), KeyStore: keystore.Dir(t.TempDir())})
 	register(t, db)
@@ -119,7 +119,7 @@ func TestRegister_Twice_EachFieldCounts(t *testing.T) {
 	}
 }
 
-// another returns a value of v's type that is not v.
+// another returns a value of v's type that differs from v.
 func another(t *testing.T, v reflect.Value) reflect.Value {
 	typ := v.Type()
 	switch typ.Kind() {
@@ -170,8 +170,8 @@ func (e secretMove) Apply(t *table, _ savepoint.Meta) error {
 func (e piped) Apply(*table, savepoint.Meta) error   { return nil }
 func (e clapped) Apply(*table, savepoint.Meta) error { return nil }
 
-// TestRegister_BadKinds registers kinds that cannot work: a KindError names every problem, and
-// nothing of them is kept.
+// TestRegister_BadKinds registers invalid kinds. A KindError lists every problem, and nothing is
+// stored.
 func TestRegister_BadKinds(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	for name, c := range map[string]struct {
@@ -219,9 +219,9 @@ func TestRegister_BadKinds(t *testing.T) {
 	require.NoError(t, err, "nothing of the refused kind is kept")
 }
 
-// TestRegister_LostEventsAndOlderVersions registers a kind without an event that the file has, and
-// with other versions than the file's: each is refused with what to do, and nothing of the refused
-// kind is kept.
+// TestRegister_LostEventsAndOlderVersions registers a kind that lacks a stored event, and kinds
+// whose versions do not match the file's. Each is rejected with advice on what to do, and nothing
+// is stored.
 func TestRegister_LostEventsAndOlderVersions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	again := func(change func(*savepoint.Kind[table])) error {
@@ -267,8 +267,8 @@ func TestRegister_LostEventsAndOlderVersions(t *testing.T) {
 	require.NoError(t, again(func(*savepoint.Kind[table]) {}), "the newer version has written nothing")
 }
 
-// TestRegister_AllReasons registers a kind that does not fit the file in several ways: one error
-// has all of them.
+// TestRegister_AllReasons checks that one error lists all the ways in which a kind does not match
+// the file.
 func TestRegister_AllReasons(t *testing.T) {
 	at := somewhere(t)
 	use(t, at, tableKind(), func(s *savepoint.Store[table]) { begin(t, s, "g", 2) })

@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// The thirteen ways in which the Python original lost or mixed up games, each with a test that it
-// cannot happen here. The comments say what went wrong there.
+// These tests cover the thirteen ways in which the Python original lost or mixed up games. Each
+// comment describes what went wrong there.
 
 // TestOriginal_01_RecoverySucceeds: recovering a state always failed, because the manager built its
 // recovery without any strategy.
@@ -201,8 +201,8 @@ func TestOriginal_07_LogKeepsMachinesApart(t *testing.T) {
 	}
 }
 
-// TestOriginal_08_SnapshotsInNumericOrder: the newest snapshot was chosen by the order of strings,
-// so that number 9 beat number 12.
+// TestOriginal_08_SnapshotsInNumericOrder: the latest snapshot was chosen by string order, so that
+// number 9 beat number 12.
 func TestOriginal_08_SnapshotsInNumericOrder(t *testing.T) {
 	_, s := docs(t, nil, func(k *savepoint.Kind[savepoint.Doc]) {
 		k.Snapshot = savepoint.SnapshotPolicy{Events: 1, Keep: -1}
@@ -290,7 +290,7 @@ func TestOriginal_10_BeforeErrorIsBeforeIt(t *testing.T) {
 	require.NoError(t, err)
 	assert.EqualValues(t, 3, rep.Seq)
 
-	// A state that the validator refuses is neither written nor recovered.
+	// A state that the validator rejects is neither written nor recovered.
 	path, kind := engines["file"](t), document.Kind("game")
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)

@@ -39,8 +39,8 @@ func TestRetention_OffUnlessSet(t *testing.T) {
 	})
 }
 
-// TestRetention_ByCountInTheBackground keeps the newest records of many machines, in batches and in
-// few groups, without a call.
+// TestRetention_ByCountInTheBackground checks that background retention trims many machines to
+// their latest records, in batches and with few commits.
 func TestRetention_ByCountInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
@@ -53,7 +53,7 @@ func TestRetention_ByCountInTheBackground(t *testing.T) {
 		want, err := s.Load(ctx, "many 7")
 		require.NoError(t, err)
 		before := db.Stats().Groups
-		f.set(func() { f.delay = func() { time.Sleep(time.Millisecond) } }) // writes that come meanwhile share a group
+		f.set(func() { f.delay = func() { time.Sleep(time.Millisecond) } }) // so that concurrent writes share a commit group
 		time.Sleep(10 * time.Minute)
 		assert.Equal(t, 24, recordsOf(t, s, "few"), "a batch has to gather")
 		assert.Equal(t, 20, recordsOf(t, s, "many 7"), "the newest 20 records are kept")
@@ -74,7 +74,7 @@ func TestRetention_ByCountInTheBackground(t *testing.T) {
 	})
 }
 
-// TestRetention_ByBytes keeps a log within its bytes while it grows.
+// TestRetention_ByBytes checks that a growing log stays within its byte limit.
 func TestRetention_ByBytes(t *testing.T) {
 	onEachKind(t, savepoint.Options{RetainEvery: -1, Retention: savepoint.RetentionPolicy{MaxBytes: 2000}}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
 		note(t, s, "g", 100)
@@ -102,8 +102,9 @@ func TestRetention_ByBytes(t *testing.T) {
 	})
 }
 
-// TestRetention_ByAge_ClocksThatJump lets the clock jump a year in either direction, open and
-// closed: records are removed by the age that the monotonic clock saw, not by their times.
+// TestRetention_ByAge_ClocksThatJump moves the clock a year in either direction, while the database
+// is open and while it is closed. Records are removed by their age on the monotonic clock, not by
+// their timestamps.
 func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 	for _, jump := range []time.Duration{365 * 24 * time.Hour, -365 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -121,13 +122,13 @@ func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 			require.NoError(t, db.Close())
 			db, s = retaining(t, f, o, p)
 			add(t, s, "g", 10)
-			off = 0 // the clock is set right
+			off = 0 // the clock is corrected
 			add(t, s, "g", 10)
 			time.Sleep(20 * 24 * time.Hour)
 			add(t, s, "g", 10)
 			assert.Equal(t, 50, recordsOf(t, s, "g"), "nothing is older than 30 days")
 			require.NoError(t, db.Close())
-			time.Sleep(1000 * 24 * time.Hour) // nobody has the database open
+			time.Sleep(1000 * 24 * time.Hour) // the database is closed
 			db, s = retaining(t, f, o, p)
 			time.Sleep(9 * 24 * time.Hour)
 			assert.Equal(t, 50, recordsOf(t, s, "g"))
@@ -145,8 +146,8 @@ func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 	}
 }
 
-// TestRetention_ByAge_ShortLives opens and closes the database for forty minutes at a time: the
-// lives add up to the age.
+// TestRetention_ByAge_ShortLives opens the database for forty minutes at a time. Those periods add
+// up to the age of the records.
 func TestRetention_ByAge_ShortLives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaulty()
@@ -167,8 +168,8 @@ func TestRetention_ByAge_ShortLives(t *testing.T) {
 	})
 }
 
-// TestRetention_AroundAGap keeps the newest records of a log with a gap: the base never lies in the
-// gap.
+// TestRetention_AroundAGap keeps the latest records of a log with a gap. The base must never lie in
+// the gap.
 func TestRetention_AroundAGap(t *testing.T) {
 	f := newFaulty()
 	db, s := retaining(t, f, savepoint.Options{RetainEvery: -1}, savepoint.RetentionPolicy{MaxRecords: 14, Batch: 1})
@@ -201,8 +202,8 @@ func TestRetention_AroundAGap(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// TestRetention_UnarchivedBytesCountAgain brings archived records back: after a day they count
-// again, and are removed again.
+// TestRetention_UnarchivedBytesCountAgain checks that unarchived records count toward the limit
+// again after a day, and are removed again.
 func TestRetention_UnarchivedBytesCountAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newShelf()
@@ -220,8 +221,8 @@ func TestRetention_UnarchivedBytesCountAgain(t *testing.T) {
 	})
 }
 
-// TestRetention_FinishedMachinesAreArchivedAndComeBack archives the records of finished and deleted
-// machines after a day: the states stay, and Unarchive brings everything back as it was.
+// TestRetention_FinishedMachinesAreArchivedAndComeBack checks that the records of finished and
+// deleted machines are archived after a day. The states remain, and Unarchive restores everything.
 func TestRetention_FinishedMachinesAreArchivedAndComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
@@ -270,8 +271,8 @@ func TestRetention_FinishedMachinesAreArchivedAndComeBack(t *testing.T) {
 	})
 }
 
-// TestRetention_FailingArchive lets the archive fail and panic for one machine: nothing of that
-// machine is removed, and the others are not affected.
+// TestRetention_FailingArchive makes the archive fail and panic for one machine. Nothing is removed
+// from that machine, and the others are not affected.
 func TestRetention_FailingArchive(t *testing.T) {
 	for what, put := range map[string]func(*archive.Segment) error{
 		"error": func(*archive.Segment) error { return errDisk },
@@ -314,7 +315,8 @@ func TestRetention_FailingArchive(t *testing.T) {
 	}
 }
 
-// TestRetention_BadPolicies refuses policies that cannot work, and takes values below zero as off.
+// TestRetention_BadPolicies checks that invalid policies are rejected, and that negative values
+// disable a limit.
 func TestRetention_BadPolicies(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	k := tableKind()
@@ -329,7 +331,7 @@ func TestRetention_BadPolicies(t *testing.T) {
 	k.Final, k.Phase, k.Legal = []string{"end"}, nil, nil
 	_, err = savepoint.Register(db, k)
 	require.ErrorContains(t, err, "Final")
-	k = tableKind() // values below zero switch a limit off
+	k = tableKind() // negative values disable a limit
 	k.Retention = savepoint.RetentionPolicy{MaxRecords: -1, Batch: -1, MaxBytes: -1, MaxAge: -time.Hour, ArchiveAfter: -1}
 	s, err := savepoint.Register(db, k)
 	require.NoError(t, err)
@@ -341,7 +343,7 @@ func TestRetention_BadPolicies(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrUnsupported)
 }
 
-// TestRetention_Stops ends a pass when writing stops, and when its ctx ends.
+// TestRetention_Stops checks that a pass ends when writing stops or its context is done.
 func TestRetention_Stops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()

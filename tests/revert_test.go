@@ -17,8 +17,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestMachine_RevertTo appends and reverts at random, alone and in one Update, over writes that are
-// still queued: each seq keeps its state, whatever was reverted since.
+// TestMachine_RevertTo appends and reverts at random, in separate calls and within one Update,
+// including over writes that are still queued. Each seq must keep its state, whatever was reverted
+// later.
 func TestMachine_RevertTo(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
@@ -69,8 +70,8 @@ func TestMachine_RevertTo(t *testing.T) {
 	}
 }
 
-// TestMachine_RevertTo_Refused reverts to points that there are not: the whole Update is refused,
-// and nothing has changed.
+// TestMachine_RevertTo_Refused reverts to points that do not exist. The entire Update is rejected,
+// and nothing changes.
 func TestMachine_RevertTo_Refused(t *testing.T) {
 	ctx := t.Context()
 	db := open(t, savepoint.Memory, nil)
@@ -114,14 +115,14 @@ type said struct{ Move string }
 
 func (e said) Apply(l *line, _ savepoint.Meta) error { l.Moves = append(l.Moves, e.Move); return nil }
 
-// TestRecover_IfSeq lets players make moves and take back their own at the same time, by Recover
-// and by RevertTo: with IfSeq, no undo takes back a move of somebody else.
+// TestRecover_IfSeq has players concurrently make moves and undo their own, with Recover and with
+// RevertTo. With IfSeq, no undo may revert another player's move.
 func TestRecover_IfSeq(t *testing.T) {
 	ctx := t.Context()
 	s, err := savepoint.Register(open(t, savepoint.Memory, nil), savepoint.Kind[line]{Name: "line", Events: savepoint.Events[line]{"said": said{}}})
 	require.NoError(t, err)
 	var mu sync.Mutex
-	var stay []string // the moves that were not taken back
+	var stay []string // the moves that were not undone
 	undone := 0
 	var players sync.WaitGroup
 	for p := range 4 {

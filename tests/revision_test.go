@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
-// TestRevisions_Names names the revisions in all four ways, with clocks that stop and jump: each
-// revision is found by its name and by its number, after reopening too.
+// TestRevisions_Names uses all four naming schemes, with clocks that stop and jump. Each revision
+// must be found by name and by number, also after reopening.
 func TestRevisions_Names(t *testing.T) {
 	t.Parallel()
 	saves := []savepoint.Doc{
@@ -95,7 +95,7 @@ func TestRevisions_HashIsOfTheContent(t *testing.T) {
 	s, err := savepoint.Register(open(t, savepoint.Memory, nil), k)
 	require.NoError(t, err)
 	names := map[string]bool{}
-	for i := range 20 { // the order of a map is another one each time
+	for i := range 20 { // map iteration order differs each time
 		v := table{Phase: "turn", Scores: map[string]int{}, Hands: map[int][]string{}}
 		for j := range 20 {
 			v.Scores[fmt.Sprint(i, j)[len(fmt.Sprint(i)):]], v.Hands[j] = j, []string{"7H"}
@@ -110,8 +110,8 @@ func TestRevisions_HashIsOfTheContent(t *testing.T) {
 	assert.NotContains(t, names, h.RevisionName)
 }
 
-// TestRevisions_MajorIsTheKinds takes the major number of a revision's name from the kind's
-// version.
+// TestRevisions_MajorIsTheKinds checks that the major number in a revision's name comes from the
+// kind's version.
 func TestRevisions_MajorIsTheKinds(t *testing.T) {
 	ctx := t.Context()
 	place := somewhere(t)

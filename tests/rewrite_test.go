@@ -373,7 +373,7 @@ func TestRedact_UnarchivedRecords(t *testing.T) {
 	})
 }
 
-// The command archives records beside the file, whether or not the server has an archive.
+// The command archives records next to the file, whether or not the server has an archive.
 func TestRedact_ArchiveBesideTheFile(t *testing.T) {
 	ctx, path := t.Context(), newPath(t)
 	beside := archive.Dir(path + ".archive")

@@ -55,7 +55,7 @@ func revertHoard[S any](t *testing.T, s *savepoint.Store[S], p savepoint.Point) 
 }
 
 // A deleted machine stays deleted through migrations and rollbacks. It keeps its idempotency keys
-// for a recovery, and its ID can begin a new life.
+// for a recovery, and its ID can be reused.
 func TestMigrate_DeletedMachine(t *testing.T) {
 	ctx := t.Context()
 	underStrategies(t, true, func(t *testing.T, path string, o savepoint.Options) {

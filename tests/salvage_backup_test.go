@@ -21,7 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/salvage"
 )
 
-// salvageInPlace replaces a file by what a salvage makes of it.
+// salvageInPlace replaces a file by its salvaged version.
 func salvageInPlace(t *testing.T, path string, o *salvage.Options) *salvage.Report {
 	t.Helper()
 	damaged := filepath.Join(t.TempDir(), "damaged.db")
@@ -65,7 +65,7 @@ func backedUp(t *testing.T, path string, k savepoint.Kind[ledger], o *savepoint.
 	return db, s
 }
 
-// restoresTo checks that machine "a" has n events in a moment of the continuous backup.
+// restoresTo checks that machine "a" has n events at a point in time of the continuous backup.
 func restoresTo(t *testing.T, o *savepoint.Options, when backup.Moment, n int) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "restored.db")
@@ -145,8 +145,8 @@ func TestSalvage_BackupsContinue(t *testing.T) {
 	}
 }
 
-// TestSalvage_Twice checks that a backup kept at the first salvage neither blocks nor gives way to
-// the one kept at the second.
+// TestSalvage_Twice checks that the backup kept at the first salvage neither blocks nor is replaced
+// by the one kept at the second.
 func TestSalvage_Twice(t *testing.T) {
 	t.Parallel()
 	path, daily, o := filepath.Join(t.TempDir(), "game.db"), filepath.Join(t.TempDir(), "daily.db"), &savepoint.Options{}
@@ -164,7 +164,7 @@ func TestSalvage_Twice(t *testing.T) {
 }
 
 // TestSalvage_LatestRecordsLost salvages a file that lacks the backup's latest records and reuses
-// their positions. The backup then has two histories, and a feed reader is told where they part.
+// their positions. The backup then has two histories, and a feed reader is told where they diverge.
 func TestSalvage_LatestRecordsLost(t *testing.T) {
 	t.Parallel()
 	k, path := ledgerKind(10), filepath.Join(t.TempDir(), "game.db")

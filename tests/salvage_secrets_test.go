@@ -20,10 +20,10 @@ import (
 	"github.com/liap-tui/savepoint/salvage"
 )
 
-// TestSalvage_Secrets damages a page or a value with events in files that are protected in each
-// way, and salvages them with all keys and with none. Each record is in the new file or in the
-// report. With the keys the new file has the loss as a gap, without them a partial recovery makes
-// it one.
+// TestSalvage_Secrets corrupts a page or a value that contains events, in files with each form of
+// encryption, and salvages them with all keys and with none. Each record must be in the new file or
+// in the report. With the keys, the loss is a gap in the new file. Without them, a partial recovery
+// turns it into one.
 func TestSalvage_Secrets(t *testing.T) {
 	const events = 200
 	r := rand.New(rand.NewPCG(long.Seed(t), 0))
@@ -49,7 +49,7 @@ func TestSalvage_Secrets(t *testing.T) {
 		require.NoError(t, db.Close())
 		sound, err := os.ReadFile(filepath.Join(dir, "backup.db"))
 		require.NoError(t, err)
-		var values []int // where the values with events are
+		var values []int // the offsets of the values that contain events
 		inFile(t, filepath.Join(dir, "backup.db"), func(tx *bolt.Tx) error {
 			return tx.Bucket([]byte("events")).ForEach(func(_, v []byte) error {
 				values = append(values, bytes.Index(sound, v))
@@ -96,7 +96,7 @@ func TestSalvage_Secrets(t *testing.T) {
 						require.NoError(t, err)
 						seen[rec.Seq]++
 					}
-					if !o.HideIDs || i%2 == 0 { // else the report has the ids as they are stored
+					if !o.HideIDs || i%2 == 0 { // otherwise the report contains the IDs in their stored form
 						for seq := uint64(1); seq <= events; seq++ {
 							require.Equal(t, 1, seen[seq], "%s, record %d: %+v", id, seq, rep.Damaged)
 						}

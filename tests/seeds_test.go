@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// drawn is a seed that nobody can repeat.
+// drawn matches a seed that cannot be reproduced.
 var drawn = regexp.MustCompile(`(?i)(seed\w*\b.*:?= *|NewPCG\(|NewSource\(|NewChaCha8\().*(UnixNano\(\)|\brand\.(Uint|Int)\w*\()`)
 
-// TestHouse_Seeds: what a random test draws follows from internal/long, so that all runs are alike
-// and each failure can be repeated.
+// TestHouse_Seeds checks that random tests take their seeds from internal/long, so that all runs
+// are alike and every failure can be reproduced.
 func TestHouse_Seeds(t *testing.T) {
 	assert.Regexp(t, drawn, "seed := uint64(time.Now().UnixNano())")
 	assert.Regexp(t, drawn, "r := rand.New(rand.NewPCG(rand.Uint64(), 1))")

@@ -66,8 +66,8 @@ func (h *hooked) once(fn commitFunc) {
 	}
 }
 
-// two returns two servers on one store, the engine of a, and the database of a. Machine g is at seq
-// 1 with sum 0.
+// two returns two servers that share a store, and the engine and database of the first. Machine g
+// is at seq 1 with sum 0.
 func two(t *testing.T) (a, b *savepoint.Store[tally], h *hooked, db *savepoint.DB) {
 	h = &hooked{Engine: memory.New()}
 	_, b = openOn(t, h.Share(), savepoint.Options{Shared: true})
@@ -82,13 +82,13 @@ func sum(t *testing.T, s *savepoint.Store[tally], id string) int64 {
 	return st.Value.Sum
 }
 
-// TestDoubt_ConflictWithItself: an engine that loses an answer and sends the step again meets its
-// own write. That is doubt, not a conflict: the write is not decided again.
+// TestDoubt_ConflictWithItself has an engine lose a response and resend the step, which then
+// conflicts with its own write. The write must be in doubt instead of being retried as a conflict.
 func TestDoubt_ConflictWithItself(t *testing.T) {
 	a, _, h, _ := two(t)
 	h.once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-		h.Engine.Commit(ctx, steps, out)        // stored, and the answer is lost
-		err := h.Engine.Commit(ctx, steps, out) // sent again: it meets itself
+		h.Engine.Commit(ctx, steps, out)        // stored, but the response is lost
+		err := h.Engine.Commit(ctx, steps, out) // resent, so it conflicts with itself
 		out[0].Err = fmt.Errorf("%w: %w", engine.ErrInDoubt, out[0].Err)
 		return err
 	})
@@ -96,15 +96,15 @@ func TestDoubt_ConflictWithItself(t *testing.T) {
 	assert.EqualValues(t, 10, sum(t, a, "g"), "one Append: %v", err)
 }
 
-// TestDoubt_SeveralOfOneMachine: each of several queued writes of a machine whose answers are lost
-// is in doubt.
+// TestDoubt_SeveralOfOneMachine checks that all queued writes of a machine are in doubt if their
+// responses are lost.
 func TestDoubt_SeveralOfOneMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, h, _ := two(t)
 		gate := make(chan struct{})
 		h.commit = func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 			<-gate
-			err := h.Engine.Commit(ctx, steps, out) // all are stored, and the answers are lost
+			err := h.Engine.Commit(ctx, steps, out) // all are stored, but the responses are lost
 			for i := range out {
 				out[i] = engine.Result{Err: engine.ErrInDoubt}
 			}
@@ -120,7 +120,8 @@ func TestDoubt_SeveralOfOneMachine(t *testing.T) {
 	})
 }
 
-// TestShared_RecoverKeepsKeys: a recovery keeps the keys of what another server has written.
+// TestShared_RecoverKeepsKeys checks that a recovery keeps the idempotency keys of another server's
+// writes.
 func TestShared_RecoverKeepsKeys(t *testing.T) {
 	a, b, _, _ := two(t)
 	_, err := b.Append(t.Context(), "g", added{N: 10}, savepoint.Key("k"))
@@ -133,8 +134,8 @@ func TestShared_RecoverKeepsKeys(t *testing.T) {
 	assert.EqualValues(t, 10, sum(t, b, "g"))
 }
 
-// TestShared_LoadWaitsForQueued: a Load sees what another server has acknowledged before, also
-// while an answer is on its way.
+// TestShared_LoadWaitsForQueued checks that a Load sees what another server has already
+// acknowledged, even while a response is in flight.
 func TestShared_LoadWaitsForQueued(t *testing.T) {
 	a, b, h, _ := two(t)
 	stored, answer := make(chan struct{}), make(chan struct{})
@@ -152,8 +153,8 @@ func TestShared_LoadWaitsForQueued(t *testing.T) {
 	assert.EqualValues(t, 11, sum(t, a, "g"))
 }
 
-// TestShared_ViewDuringASnapshot: a View sees what another server has acknowledged before, also
-// while a snapshot is queued that will be refused.
+// TestShared_ViewDuringASnapshot checks that a View sees what another server has already
+// acknowledged, even while a snapshot that will be rejected is queued.
 func TestShared_ViewDuringASnapshot(t *testing.T) {
 	a, b, h, _ := two(t)
 	in, gate, snap := make(chan struct{}), make(chan struct{}), make(chan error)
@@ -176,8 +177,8 @@ func TestShared_ViewDuringASnapshot(t *testing.T) {
 	require.NoError(t, <-snap)
 }
 
-// TestEngine_LieMeansDoubt: after an answer that breaks the contract all steps of the group are in
-// doubt.
+// TestEngine_LieMeansDoubt checks that all steps of a group are in doubt after a response that
+// violates the engine contract.
 func TestEngine_LieMeansDoubt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, lie := range map[string]engine.Result{
@@ -204,11 +205,11 @@ func TestEngine_LieMeansDoubt(t *testing.T) {
 	})
 }
 
-// TestShared_UnarchiveOfAnotherLife: a machine that another server has purged and begun again is
-// not mixed with the old one.
+// TestShared_UnarchiveOfAnotherLife checks that a machine that another server has purged and
+// recreated is not confused with the old one.
 func TestShared_UnarchiveOfAnotherLife(t *testing.T) {
 	e, dir := memory.New(), archive.Dir(t.TempDir())
-	_, a := openOn(t, e, savepoint.Options{Archive: dir}) // without Shared: it has seen the old machine last
+	_, a := openOn(t, e, savepoint.Options{Archive: dir}) // without Shared, so it last saw the old machine
 	add(t, a, "g", 5)
 	_, b := openOn(t, e.Share(), savepoint.Options{Archive: dir, Shared: true})
 	require.NoError(t, b.Purge(t.Context(), "g"))
@@ -220,13 +221,13 @@ func TestShared_UnarchiveOfAnotherLife(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Unarchive(t.Context(), "g")
 	require.NoError(t, err)
-	_, err = a.Append(t.Context(), "g", added{N: 1}) // accepted: it has the token of the new life
+	_, err = a.Append(t.Context(), "g", added{N: 1}) // accepted, because it has the token of the new machine
 	require.NoError(t, err)
 	assert.EqualValues(t, 5001, sum(t, a, "g"))
 }
 
-// TestShutdown_EndsARegisterThatHangs: a store that does not answer a Register holds up writes
-// until Shutdown, not for ever.
+// TestShutdown_EndsARegisterThatHangs checks that a store that does not respond to a Register
+// blocks writes only until Shutdown.
 func TestShutdown_EndsARegisterThatHangs(t *testing.T) {
 	a, _, h, db := two(t)
 	h.swap = func(ctx context.Context, _ string, _, _ []byte) (bool, error) { <-ctx.Done(); return false, ctx.Err() }
@@ -255,7 +256,8 @@ func TestShutdown_EndsARegisterThatHangs(t *testing.T) {
 	}
 }
 
-// TestOwned_CloseEndsWaiting: a call that waits for the lease ends with the database.
+// TestOwned_CloseEndsWaiting checks that a call that waits for the lease returns when the database
+// is closed.
 func TestOwned_CloseEndsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mine := memory.New().Own()
@@ -269,8 +271,8 @@ func TestOwned_CloseEndsWaiting(t *testing.T) {
 	})
 }
 
-// TestShared_NoWriteSkew: DB.Update decides again if another server has written to a machine that
-// it has only read.
+// TestShared_NoWriteSkew checks that DB.Update reruns its callback if another server has written to
+// a machine that it only read.
 func TestShared_NoWriteSkew(t *testing.T) {
 	e := memory.New()
 	var dbs [2]*savepoint.DB
@@ -306,8 +308,8 @@ func TestShared_NoWriteSkew(t *testing.T) {
 	assert.NotZero(t, sum(t, s[0], "l")+sum(t, s[0], "r"), "one is still on")
 }
 
-// TestShared_FollowerBeforeTheWriter: a database for reading finds the records of a kind that the
-// writer registers later.
+// TestShared_FollowerBeforeTheWriter checks that a read-only database finds the records of a kind
+// that the writer registers later.
 func TestShared_FollowerBeforeTheWriter(t *testing.T) {
 	e := memory.New()
 	_, f := openOn(t, e.Share(), savepoint.Options{ReadOnly: true, Shared: true})
@@ -323,14 +325,15 @@ func TestShared_FollowerBeforeTheWriter(t *testing.T) {
 	assert.Len(t, page.Records, 3)
 }
 
-// TestDoubt_NoteOfAKind: a lost answer about the note of a kind does not end writing.
+// TestDoubt_NoteOfAKind checks that a lost response to the write of a kind's note does not stop
+// writing.
 func TestDoubt_NoteOfAKind(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		h := &hooked{Engine: memory.New()}
 		_, s := openOn(t, h, savepoint.Options{})
 		h.swap = func(ctx context.Context, name string, old, value []byte) (bool, error) {
 			h.swap = nil
-			h.Engine.SwapNote(ctx, name, old, value) // the answer is lost
+			h.Engine.SwapNote(ctx, name, old, value) // the response is lost
 			if again {
 				return h.Engine.SwapNote(ctx, name, old, value)
 			}
@@ -342,7 +345,8 @@ func TestDoubt_NoteOfAKind(t *testing.T) {
 	}
 }
 
-// TestLimits_PruneInParts: old snapshots that do not fit into one step go with the next ones.
+// TestLimits_PruneInParts checks that old snapshots whose removal does not fit into one step are
+// removed in later steps.
 func TestLimits_PruneInParts(t *testing.T) {
 	e := memory.NewLimited(engine.Limits{AtomicAcross: true, MaxItems: 64})
 	open := func(e engine.Engine, keep int) *savepoint.Store[tally] {
@@ -357,8 +361,8 @@ func TestLimits_PruneInParts(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// TestDoubt_Sentinels: a write in doubt does not match an error that promises that nothing has
-// happened, and one that is refused is not in doubt.
+// TestDoubt_Sentinels checks that a write in doubt does not match any error that guarantees that
+// nothing happened, and that a rejected write is not in doubt.
 func TestDoubt_Sentinels(t *testing.T) {
 	a, _, h, _ := two(t)
 	h.once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
@@ -371,7 +375,7 @@ func TestDoubt_Sentinels(t *testing.T) {
 	assert.NotErrorIs(t, err, savepoint.ErrInDoubt, "it was refused: %v", err)
 }
 
-// TestShared_ReadersReadAgain: readers whose state was not stored read again.
+// TestShared_ReadersReadAgain checks that readers retry if the state that they read was not stored.
 func TestShared_ReadersReadAgain(t *testing.T) {
 	a, b, h, _ := two(t)
 	in, gate := make(chan struct{}), make(chan struct{})
@@ -402,8 +406,8 @@ func TestShared_ReadersReadAgain(t *testing.T) {
 	assert.NoError(t, err, "a Load under SnapshotOnly")
 }
 
-// TestShared_PurgeIsNoDamage: what another server purges or compacts meanwhile is not reported as
-// damage.
+// TestShared_PurgeIsNoDamage checks that a concurrent purge or compaction by another server is not
+// reported as corruption.
 func TestShared_PurgeIsNoDamage(t *testing.T) {
 	for name, call := range map[string]func(*savepoint.Store[tally]) error{
 		"Compact": func(s *savepoint.Store[tally]) error {
@@ -430,7 +434,8 @@ func TestShared_PurgeIsNoDamage(t *testing.T) {
 	}
 }
 
-// TestOutcome_Compacted: the outcome of a write whose record was removed since is ErrCompacted.
+// TestOutcome_Compacted checks that Outcome returns ErrCompacted for a write whose record has since
+// been removed.
 func TestOutcome_Compacted(t *testing.T) {
 	a, _, h, db := two(t)
 	h.once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
@@ -448,7 +453,8 @@ func TestOutcome_Compacted(t *testing.T) {
 	assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 }
 
-// TestOpen_FailureLeavesTheEngineOpen: an Open that fails does not close the engine of the program.
+// TestOpen_FailureLeavesTheEngineOpen checks that a failed Open does not close the application's
+// engine.
 func TestOpen_FailureLeavesTheEngineOpen(t *testing.T) {
 	h := &hooked{Engine: memory.New()}
 	h.history = func() error { h.history = nil; return engine.ErrUnavailable }
@@ -458,8 +464,8 @@ func TestOpen_FailureLeavesTheEngineOpen(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// TestEngine_PositionGivenBefore: a position that was given before the database was opened is
-// found.
+// TestEngine_PositionGivenBefore checks that a position that was assigned before the database was
+// opened is found.
 func TestEngine_PositionGivenBefore(t *testing.T) {
 	h := &hooked{Engine: memory.New()}
 	_, s := openOn(t, h.Share(), savepoint.Options{})
@@ -474,14 +480,14 @@ func TestEngine_PositionGivenBefore(t *testing.T) {
 	assert.ErrorIs(t, err, engine.ErrContract)
 }
 
-// silent is an engine that does not tell what other processes write.
+// silent is an engine that does not report other processes' writes.
 type silent struct {
 	engine.Engine
 	engine.Feeder
 }
 
-// TestShared_FeedWithoutListener: a feed goes on when another server has written, also if the
-// engine does not tell that.
+// TestShared_FeedWithoutListener checks that a feed delivers another server's writes even if the
+// engine does not report them.
 func TestShared_FeedWithoutListener(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := memory.New()

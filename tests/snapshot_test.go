@@ -17,9 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// TestSnapshot_ByEvents_KeepPrunes takes a snapshot every five events and by hand: the newest ones,
-// the base and those with a tag are kept, they are listed in both orders and by tag, restored, and
-// deleted, except the base.
+// TestSnapshot_ByEvents_KeepPrunes takes snapshots every five events and manually. The latest ones,
+// the base and tagged ones are kept. They can be listed in both orders and by tag, restored, and,
+// except for the base, deleted.
 func TestSnapshot_ByEvents_KeepPrunes(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 5, Keep: 3}
@@ -31,7 +31,7 @@ func TestSnapshot_ByEvents_KeepPrunes(t *testing.T) {
 		assert.EqualValues(t, 12, info.Seq)
 		assert.Equal(t, "a test", info.Reason)
 		note(t, s, "g", 30)
-		// the base and the tagged one are kept besides
+		// the base and the tagged one are kept in addition
 		assert.Equal(t, []uint64{0, 12, 32, 37, 42}, seqs(infos(t, s, "g", savepoint.SnapshotRange{})))
 		assert.Equal(t, []uint64{42, 37}, seqs(infos(t, s, "g", savepoint.SnapshotRange{Newest: true, Limit: 2})))
 		tagged := infos(t, s, "g", savepoint.SnapshotRange{Tag: "keep me"})
@@ -61,8 +61,8 @@ func TestSnapshot_ByEvents_KeepPrunes(t *testing.T) {
 	})
 }
 
-// TestSnapshot_Interval_CountsFromTheLastStored takes snapshots by time: the interval goes on over
-// a restart.
+// TestSnapshot_Interval_CountsFromTheLastStored checks that the interval between time-based
+// snapshots continues across a restart.
 func TestSnapshot_Interval_CountsFromTheLastStored(t *testing.T) {
 	c := newClock()
 	k := tableKind()
@@ -92,8 +92,8 @@ func TestSnapshot_Interval_CountsFromTheLastStored(t *testing.T) {
 	assert.Equal(t, []uint64{0, 5}, seqs(infos(t, s, "g", savepoint.SnapshotRange{})))
 }
 
-// TestSnapshot_PhaseErrorPredicateAgeClose takes snapshots on a change of phase, on a mark, by
-// predicate and at Close, and prunes by age, but never the newest one and never the base.
+// TestSnapshot_PhaseErrorPredicateAgeClose takes snapshots on a phase change, on a mark, by
+// predicate and at Close. Pruning by age never removes the latest snapshot or the base.
 func TestSnapshot_PhaseErrorPredicateAgeClose(t *testing.T) {
 	c := newClock()
 	k := tableKind()
@@ -136,14 +136,14 @@ func TestSnapshot_PhaseErrorPredicateAgeClose(t *testing.T) {
 	assert.EqualValues(t, 1, before.Seq)
 }
 
-// TestSnapshot_Switches sets each switch of a kind's policy against that of the options, in all
-// combinations: the kind's counts, and where it has none, the options'.
+// TestSnapshot_Switches tries all combinations of each switch in the kind's policy and in the
+// options. The kind's setting wins, and the options apply if it is unset.
 func TestSnapshot_Switches(t *testing.T) {
 	positions := []savepoint.Switch{0, savepoint.On, savepoint.Off}
 	for name, c := range map[string]struct {
 		set     func(*savepoint.SnapshotPolicy, savepoint.Switch)
-		initial bool   // what holds where neither says anything
-		seq     uint64 // of the snapshot that is stored with the switch on
+		initial bool   // the default if neither is set
+		seq     uint64 // of the snapshot that is stored if the switch is on
 	}{
 		"OnPhase": {func(p *savepoint.SnapshotPolicy, s savepoint.Switch) { p.OnPhase = s }, false, 2},
 		"OnError": {func(p *savepoint.SnapshotPolicy, s savepoint.Switch) { p.OnError = s }, false, 3},
@@ -188,8 +188,8 @@ func TestSnapshot_Switches(t *testing.T) {
 	}
 }
 
-// TestSnapshot_OnPhase_OnError_EachOne leaves a phase and comes back in one write, and marks one
-// record twice: each takes a snapshot.
+// TestSnapshot_OnPhase_OnError_EachOne leaves and reenters a phase in one write, and marks one
+// record twice. Each must take a snapshot.
 func TestSnapshot_OnPhase_OnError_EachOne(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: -1, Every: -1, OnPhase: savepoint.On, OnError: savepoint.On, OnClose: savepoint.Off}
@@ -208,8 +208,8 @@ func TestSnapshot_OnPhase_OnError_EachOne(t *testing.T) {
 	})
 }
 
-// TestSnapshot_Interval_ClockSetBack sets the clock back by a year: interval snapshots go on, under
-// each strategy that takes them, and those of Go under SnapshotOnly are stored.
+// TestSnapshot_Interval_ClockSetBack sets the clock back a year. Interval snapshots continue under
+// each strategy that takes them, and Go's writes under SnapshotOnly are stored.
 func TestSnapshot_Interval_ClockSetBack(t *testing.T) {
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.Versioned} {
 		c := newClock()
@@ -230,8 +230,8 @@ func TestSnapshot_Interval_ClockSetBack(t *testing.T) {
 	}
 }
 
-// TestSnapshot_ManyMoreThanTen takes 120 snapshots of one machine. In the original the eleventh one
-// hung for ever.
+// TestSnapshot_ManyMoreThanTen takes 120 snapshots of one machine. In the Python original, the
+// eleventh hung forever.
 func TestSnapshot_ManyMoreThanTen(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 1, Keep: -1}
@@ -246,8 +246,8 @@ func TestSnapshot_ManyMoreThanTen(t *testing.T) {
 	})
 }
 
-// TestSnapshot_TagKeepsFromPruningAfterReopening tags the first snapshot after opening: pruning
-// keeps it. Its tag was once missing in the list that pruning reads.
+// TestSnapshot_TagKeepsFromPruningAfterReopening tags the first snapshot after Open, and checks
+// that pruning sees the tag and keeps the snapshot.
 func TestSnapshot_TagKeepsFromPruningAfterReopening(t *testing.T) {
 	path := t.TempDir() + "/game.db"
 	k := tableKind()
@@ -272,8 +272,8 @@ func TestSnapshot_TagKeepsFromPruningAfterReopening(t *testing.T) {
 	assert.Equal(t, []uint64{0, 1, 4}, seqs(infos(t, s, "g", savepoint.SnapshotRange{})))
 }
 
-// TestSnapshot_MaxAge_ClockJumps lets the clock jump a year: snapshots are pruned sooner or later,
-// and every read returns the same.
+// TestSnapshot_MaxAge_ClockJumps moves the clock by a year. Snapshots are pruned earlier or later,
+// but every read returns the same.
 func TestSnapshot_MaxAge_ClockJumps(t *testing.T) {
 	k := tableKind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 2, Every: -1, MaxAge: time.Hour}
@@ -297,8 +297,8 @@ func TestSnapshot_MaxAge_ClockJumps(t *testing.T) {
 	}
 }
 
-// TestSnapshot_RefusedWritesDoNotDisturbPruning mixes queued and refused writes: as many snapshots
-// are kept as without.
+// TestSnapshot_RefusedWritesDoNotDisturbPruning checks that rejected writes among queued ones do
+// not change how many snapshots are kept.
 func TestSnapshot_RefusedWritesDoNotDisturbPruning(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -322,7 +322,8 @@ func TestSnapshot_RefusedWritesDoNotDisturbPruning(t *testing.T) {
 	})
 }
 
-// TestSnapshot_SameRecordAgain_KeepsTheTags takes several snapshots at one record: the tags add up.
+// TestSnapshot_SameRecordAgain_KeepsTheTags checks that the tags of several snapshots at one record
+// accumulate.
 func TestSnapshot_SameRecordAgain_KeepsTheTags(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -344,8 +345,8 @@ func TestSnapshot_SameRecordAgain_KeepsTheTags(t *testing.T) {
 	})
 }
 
-// TestStore_DeleteSnapshot_Damaged deletes a damaged snapshot, which makes the machine verify
-// again.
+// TestStore_DeleteSnapshot_Damaged checks that a machine passes Verify again once its corrupt
+// snapshot is deleted.
 func TestStore_DeleteSnapshot_Damaged(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -377,8 +378,8 @@ func TestStore_DeleteSnapshot_Damaged(t *testing.T) {
 	})
 }
 
-// TestSnapshot_Spread: a long game keeps snapshots all over its log, also across a restart, unless
-// somebody has said how many it keeps.
+// TestSnapshot_Spread checks that a long game keeps snapshots throughout its log, even across a
+// restart, unless the number to keep is set explicitly.
 func TestSnapshot_Spread(t *testing.T) {
 	newest := []uint64{3100, 3200, 3300, 3400, 3500, 3600, 3700, 3800, 3900, 4000}
 	for name, c := range map[string]struct {

@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// race is a state in its old and its new version. The new one has no way to the old: it keeps only
-// the sum of the laps.
+// raceV1 and race are the old and new versions of a state. The new one cannot be converted back,
+// because it keeps only the sum of the laps.
 type raceV1 struct {
 	Laps []int
 	Last string
@@ -43,7 +43,7 @@ func raceKindV1(st savepoint.Strategy) savepoint.Kind[raceV1] {
 	return savepoint.Kind[raceV1]{Name: "race", Strategy: st, Events: savepoint.Events[raceV1]{"lap": lapV1{}}}
 }
 
-// raceKind returns the kind in version 2, which prunes all snapshots that it may.
+// raceKind returns version 2 of the kind, which prunes every snapshot that it can.
 func raceKind(st savepoint.Strategy) savepoint.Kind[race] {
 	return savepoint.Kind[race]{Name: "race", Strategy: st, Version: v2, Events: savepoint.Events[race]{"lap": lap{}},
 		Snapshot: savepoint.SnapshotPolicy{Events: 1, Keep: 1},
@@ -55,10 +55,10 @@ func raceKind(st savepoint.Strategy) savepoint.Kind[race] {
 		})}}}
 }
 
-// TestMigrate_RestoreAfterACrash plays with an old program that crashes, or closes; migrates with
-// the new one, at the first write or all at once; plays on, compacts or not; and goes back without
-// a Down. The old program has the state, to the last byte, that it had when it ended, whatever
-// snapshots there were. Moves of the new version are only taken back where that is allowed.
+// TestMigrate_RestoreAfterACrash plays with an old release that crashes or closes. The new release
+// migrates, lazily or in bulk, continues to play, optionally compacts, and rolls back without a
+// Down. The old release must then see exactly the state that it had when it ended, whatever
+// snapshots existed. Moves made in the new version are only discarded if that is allowed.
 func TestMigrate_RestoreAfterACrash(t *testing.T) {
 	t.Parallel()
 	seed := long.Seed(t)
@@ -75,7 +75,7 @@ func TestMigrate_RestoreAfterACrash(t *testing.T) {
 	}
 }
 
-// restoreAfter is TestMigrate_RestoreAfterACrash in one way.
+// restoreAfter runs one variant of TestMigrate_RestoreAfterACrash.
 func restoreAfter(t *testing.T, rng *rand.Rand, st savepoint.Strategy, crash, lazy bool) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	file := func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
@@ -145,10 +145,10 @@ func restoreAfter(t *testing.T, rng *rand.Rand, st savepoint.Strategy, crash, la
 	}
 }
 
-// TestMigrate_RestoreWithNewMachines goes back to a version that some machines never had: Restore
-// leaves them alone and says so, or deletes them with TakeBack. Those that are deleted already do
-// not count. The old program registers, sees them as deleted and can begin them again; the new one
-// can bring them back with all records.
+// TestMigrate_RestoreWithNewMachines rolls back to a version that some machines never had. Restore
+// skips and reports them, or deletes them if TakeBack is set. Machines that are already deleted do
+// not count. The old release can register, sees them as deleted and can recreate them. The new one
+// can restore them with all their records.
 func TestMigrate_RestoreWithNewMachines(t *testing.T) {
 	t.Parallel()
 	for _, st := range strategies {
@@ -233,7 +233,7 @@ func restoreWithNew(t *testing.T, at place, st savepoint.Strategy) {
 	}
 	use(t, at, raceKind(st), func(s *savepoint.Store[race]) {
 		for _, id := range []string{"back", "compacted", "gone"} {
-			if id == "gone" && st == savepoint.SnapshotOnly { // a Delete keeps one snapshot, that of the deletion
+			if id == "gone" && st == savepoint.SnapshotOnly { // a Delete keeps only its own snapshot
 				continue
 			}
 			_, err := s.Recover(ctx, id, savepoint.RecoverOptions{To: savepoint.AtSeq(3)})
@@ -248,8 +248,8 @@ func restoreWithNew(t *testing.T, at place, st savepoint.Strategy) {
 	})
 }
 
-// TestMigrate_RestoreASecondLife goes back with a machine that the old version deleted and the new
-// one began again: it is deleted, and the first life does not come back.
+// TestMigrate_RestoreASecondLife rolls back a machine that the old version deleted and the new one
+// recreated. It is deleted, and its state from before the first deletion does not return.
 func TestMigrate_RestoreASecondLife(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -282,13 +282,13 @@ func TestMigrate_RestoreASecondLife(t *testing.T) {
 	}
 }
 
-// TestMigrate_RestoreDamaged damages the only state that a machine had under the old version:
-// Restore does not take it for a new machine.
+// TestMigrate_RestoreDamaged corrupts the only state that a machine had in the old version. Restore
+// must not mistake it for a new machine.
 func TestMigrate_RestoreDamaged(t *testing.T) {
 	path, ctx := filepath.Join(t.TempDir(), "game.db"), t.Context()
 	file := func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
 	old, k := raceKindV1(savepoint.SnapshotOnly), raceKind(savepoint.SnapshotOnly)
-	old.Name, k.Name = "ledger", "ledger" // the one that spoil looks for
+	old.Name, k.Name = "ledger", "ledger" // spoil expects this name
 	use(t, file, old, func(s *savepoint.Store[raceV1]) {
 		_, err := s.Append(ctx, "a", lapV1{1})
 		require.NoError(t, err)
@@ -309,8 +309,8 @@ func TestMigrate_RestoreDamaged(t *testing.T) {
 	})
 }
 
-// TestMigrate_RestorePastAVersion migrates a machine over two versions at once, and restores it for
-// the program between them: it gets the state of the oldest version, which that program can read.
+// TestMigrate_RestorePastAVersion migrates a machine across two versions at once, and restores it
+// for the release in between. It gets the oldest version's state, which that release can read.
 func TestMigrate_RestorePastAVersion(t *testing.T) {
 	type first struct{ A int }
 	type second struct{ B int }

@@ -81,8 +81,8 @@ func TestStats_CountWhatHappened(t *testing.T) {
 	})
 }
 
-// TestStats_HitRate_BothLevels reads machines of which some are live, some only encoded and some
-// not in memory: the rate counts those that needed no engine.
+// TestStats_HitRate_BothLevels reads machines that are live, cached in encoded form, and not
+// cached. The hit rate counts the reads that did not need the engine.
 func TestStats_HitRate_BothLevels(t *testing.T) {
 	db := open(t, savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Bytes: 300 << 10}})
 	s := register(t, db)
@@ -130,8 +130,8 @@ func TestStats_OfAMachine_Failed(t *testing.T) {
 	})
 }
 
-// TestStats_OfAMachine_Recovers counts recoveries that are stored, and none that the disk has
-// refused.
+// TestStats_OfAMachine_Recovers checks that stored recoveries are counted, and that those whose
+// write failed are not.
 func TestStats_OfAMachine_Recovers(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -157,8 +157,8 @@ func TestStats_OfAMachine_Recovers(t *testing.T) {
 	})
 }
 
-// TestStats_PositionsSurviveAPurge counts the positions that were given out, also those of purged
-// machines.
+// TestStats_PositionsSurviveAPurge checks that the count of assigned positions includes those of
+// purged machines.
 func TestStats_PositionsSurviveAPurge(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -170,8 +170,8 @@ func TestStats_PositionsSurviveAPurge(t *testing.T) {
 	})
 }
 
-// TestStats_Health asks a database that works, one whose machines cannot be rebuilt, and one that
-// has stopped.
+// TestStats_Health checks the health of a working database, of one whose machines cannot be
+// rebuilt, and of one that has stopped.
 func TestStats_Health(t *testing.T) {
 	h := &hooked{Engine: memory.New()}
 	db, s := openOn(t, h, savepoint.Options{Health: report.HealthLimits{WriteLatency: time.Minute}})

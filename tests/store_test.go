@@ -51,8 +51,8 @@ func TestStore_AppendLoadView(t *testing.T) {
 	})
 }
 
-// TestStore_Append_RefusesAndGoesOn refuses events by Check, Apply, Validate, Legal, IfSeq and
-// size: nothing changes, and the machine takes the next event.
+// TestStore_Append_RefusesAndGoesOn has events rejected by Check, Apply, Validate, Legal, IfSeq and
+// the size limit. Nothing changes, and the machine accepts the next event.
 func TestStore_Append_RefusesAndGoesOn(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -92,9 +92,9 @@ func TestStore_Append_RefusesAndGoesOn(t *testing.T) {
 	})
 }
 
-// TestWrite_MustExist passes MustExist to each write, for an id that never was, one that is deleted
-// and one that exists: only the last is written, and no machine begins. The same id without the
-// condition begins one.
+// TestWrite_MustExist passes MustExist to each write, for an unknown ID, a deleted machine and an
+// existing one. Only the last is written, and no machine is created. Without the option, the same
+// ID creates one.
 func TestWrite_MustExist(t *testing.T) {
 	type write func(ctx context.Context, s *savepoint.Store[table], id string, o ...savepoint.WriteOption) error
 	append1 := func(m *savepoint.Machine[table]) error { return m.Append(&noted{Text: "x"}) }
@@ -144,7 +144,7 @@ func TestWrite_MustExist(t *testing.T) {
 	})
 }
 
-// TestStore_GoAcksInOrder resolves the acks of one machine in the order of its records.
+// TestStore_GoAcksInOrder checks that a machine's acks resolve in the order of its records.
 func TestStore_GoAcksInOrder(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -168,10 +168,8 @@ func TestStore_GoAcksInOrder(t *testing.T) {
 	})
 }
 
-// TestStore_Concurrent appends from many goroutines:
-//  1. every acknowledged event is there once;
-//  2. the seqs have no holes;
-//  3. the states are those of the events.
+// TestStore_Concurrent appends from many goroutines. Every acknowledged event must be stored once,
+// the seqs must have no gaps, and the states must match the events.
 func TestStore_Concurrent(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
@@ -208,7 +206,7 @@ func TestStore_Concurrent(t *testing.T) {
 	})
 }
 
-// TestStore_View_Free views a cached machine without any allocation.
+// TestStore_View_Free checks that View does not allocate for a cached machine.
 func TestStore_View_Free(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -219,8 +217,8 @@ func TestStore_View_Free(t *testing.T) {
 	assert.Zero(t, testing.AllocsPerRun(1000, func() { _ = s.View(ctx, "g-1", read) }))
 }
 
-// TestStore_View_NotDurable views a state whose write then fails: View returns the error, whatever
-// the engine's reason is.
+// TestStore_View_NotDurable views a state whose write then fails. View must return the error,
+// whatever the engine's reason.
 func TestStore_View_NotDurable(t *testing.T) {
 	for _, why := range []error{errDisk, savepoint.ErrClosed, savepoint.ErrDiskFull} {
 		bubble(t, func(t *testing.T, ctx context.Context) {
@@ -243,8 +241,8 @@ func TestStore_View_NotDurable(t *testing.T) {
 	}
 }
 
-// TestStore_Reads_WhileOthersWrite lets the machine go on between any two loads of a reader: the
-// readers succeed.
+// TestStore_Reads_WhileOthersWrite checks that readers succeed even if the machine is written to
+// between any two of their loads.
 func TestStore_Reads_WhileOthersWrite(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -288,8 +286,8 @@ type keeper struct {
 	Hand  map[string]any
 }
 
-// TestStore_CallersAreIsolated changes events, states and records after handing them over and after
-// getting them: nothing that is stored changes.
+// TestStore_CallersAreIsolated modifies events, states and records after passing them in and after
+// receiving them. Nothing that is stored may change.
 func TestStore_CallersAreIsolated(t *testing.T) {
 	db := open(t, engines["file"](t), nil)
 	s, err := savepoint.Register(db, savepoint.Kind[keeper]{Name: "keeper", Events: savepoint.Events[keeper]{"kept": kept{}}})
@@ -322,8 +320,8 @@ func TestStore_CallersAreIsolated(t *testing.T) {
 	assert.Equal(t, map[string]any{"bob": []any{int64(1)}}, again.Value.Hand)
 }
 
-// TestStore_List_PagesInOrder lists more machines than one page has: in the order of their ids, by
-// prefix, start and limit, and without those of a kind whose name has the same beginning.
+// TestStore_List_PagesInOrder lists more than a page of machines in ID order, by prefix, start and
+// limit. Machines of a kind whose name has the same prefix must not appear.
 func TestStore_List_PagesInOrder(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
@@ -420,7 +418,7 @@ func TestStore_StrangeIDsDoNotMix(t *testing.T) {
 		ctx := t.Context()
 		s := register(t, db)
 		other := tableKind()
-		other.Name = "tabl" // followed by an id that starts with "e" it is the same bytes as the other kind and id
+		other.Name = "tabl" // with an ID that starts with "e", this concatenates to the same bytes as the other kind and ID
 		o, err := savepoint.Register(db, other)
 		require.NoError(t, err)
 		for i, id := range ids {
@@ -475,9 +473,9 @@ func TestStore_StrangeIDsDoNotMix(t *testing.T) {
 	})
 }
 
-// TestStore_TwoToEightSeats plays the small card game of the tests with each number of players,
-// from waiting to scoring and again, with the file opened again in each phase: the game goes on
-// where it was, and the other players' hands are untouched.
+// TestStore_TwoToEightSeats plays the tests' card game with each number of players, from waiting to
+// scoring and around again, and reopens the file in each phase. The game must resume where it was,
+// with the other players' hands untouched.
 func TestStore_TwoToEightSeats(t *testing.T) {
 	t.Parallel()
 	for seats := 2; seats <= 8; seats++ {

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// States with everything that a program can get wrong: pointers and maps that two fields may share,
-// slices of one deck, times, values in an any, fields that are left out.
+// These states contain everything that an application can get wrong: pointers and maps that two
+// fields may share, slices of one deck, times, values in an any, and omitted fields.
 type (
 	seat struct {
 		Name    string
@@ -68,11 +68,12 @@ func (e shaken[S]) Apply(s *S, m savepoint.Meta) error {
 	return nil
 }
 
-// A shaker puts new values and those of other places into the places of a state.
+// A shaker fills the settable parts of a state with new values, and with values from its other
+// parts.
 type shaker struct {
 	*rand.Rand
 	now    time.Time
-	places []reflect.Value // that can be set
+	places []reflect.Value // the settable values
 	values []reflect.Value
 }
 
@@ -136,7 +137,8 @@ func (r *shaker) shake(v reflect.Value) {
 	}
 }
 
-// cut appends to a slice, or makes another one a part of it, as a game deals cards.
+// cut appends to a slice, or makes another slice alias part of it, as a game does when it deals
+// cards.
 func (r *shaker) cut(at reflect.Value) {
 	n := at.Len()
 	if n == 0 || r.one(3) {
@@ -217,9 +219,9 @@ func (r *shaker) fresh(t reflect.Type, depth int) reflect.Value {
 	return v
 }
 
-// TestLiveState_IsTheStoredOne writes the same events to two databases, one of which is opened
-// again before each event. Whatever Apply does to the state, under each strategy both accept the
-// event and have the same state, or both refuse it and keep the state before it.
+// TestLiveState_IsTheStoredOne writes the same events to two databases, one of which is reopened
+// before each event. Whatever Apply does, under each strategy, either both accept the event and
+// reach the same state, or both reject it and keep the previous state.
 func TestLiveState_IsTheStoredOne(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned} {
@@ -286,7 +288,8 @@ func shakeBoth[S any](t *testing.T, r *rand.Rand, st savepoint.Strategy, where s
 	t.Logf("%T: %d accepted, %d refused", *new(S), accepted, refused)
 }
 
-// partnered seats two players and says whose turn it is, by a seat of its own or by one of theirs.
+// partnered seats two players and sets whose turn it is, pointing either to a separate seat or to
+// one of theirs.
 type partnered struct{}
 
 var sharesPartners atomic.Bool
@@ -299,9 +302,9 @@ func (e partnered) Apply(s *cardTable, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestLiveState_ReplayThatShares replays an event with a program whose Apply now lets two fields
-// share a pointer: that is the program's fault and no damage, and the mended program has the
-// machine again.
+// TestLiveState_ReplayThatShares replays an event in a release whose Apply makes two fields share a
+// pointer. That is an application bug, not corruption, and a fixed release can use the machine
+// again.
 func TestLiveState_ReplayThatShares(t *testing.T) {
 	at := somewhere(t)
 	k := savepoint.Kind[cardTable]{Name: "k", Strategy: savepoint.EventSourced, Events: savepoint.Events[cardTable]{"partnered": partnered{}}}

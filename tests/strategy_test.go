@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// TestStrategy_DurableOnReturn appends, saves and reopens under each strategy: what was
-// acknowledged is there.
+// TestStrategy_DurableOnReturn checks that acknowledged appends and saves survive reopening under
+// each strategy.
 func TestStrategy_DurableOnReturn(t *testing.T) {
 	for _, st := range strategies {
 		t.Run(st.String(), func(t *testing.T) {
@@ -75,8 +75,8 @@ func TestStrategy_Events(t *testing.T) {
 	}
 }
 
-// TestStrategy_SnapshotOnly_GoByEvents writes with Go as often as the policy's Events: the last one
-// stores all of them at once, long before the interval.
+// TestStrategy_SnapshotOnly_GoByEvents calls Go as many times as the policy's Events setting. The
+// last call stores all the writes together, long before the interval ends.
 func TestStrategy_SnapshotOnly_GoByEvents(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		k := tallyKind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: 5, Every: time.Hour, OnClose: savepoint.Off})
@@ -95,8 +95,8 @@ func TestStrategy_SnapshotOnly_GoByEvents(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_ReadersOfRecords asks for records where none are kept: each reader says
-// so.
+// TestStrategy_SnapshotOnly_ReadersOfRecords checks that each method that reads records reports
+// that none are kept.
 func TestStrategy_SnapshotOnly_ReadersOfRecords(t *testing.T) {
 	onEachKind(t, savepoint.Options{}, kindOf(savepoint.SnapshotOnly), func(t *testing.T, s *savepoint.Store[table]) {
 		ctx := t.Context()
@@ -124,8 +124,8 @@ func firstError[T any](all iter.Seq2[T, error]) error {
 	return nil
 }
 
-// TestStrategy_SnapshotOnly_PointsAreKeptSnapshots reads points of a snapshot-only machine: those
-// that are kept, and ErrNoPoint for all others, never an older state.
+// TestStrategy_SnapshotOnly_PointsAreKeptSnapshots checks that only the points with a kept snapshot
+// can be read from a snapshot-only machine. All others return ErrNoPoint, never an older state.
 func TestStrategy_SnapshotOnly_PointsAreKeptSnapshots(t *testing.T) {
 	k := kindOf(savepoint.SnapshotOnly)
 	k.Snapshot.Keep = 2
@@ -156,9 +156,9 @@ func TestStrategy_SnapshotOnly_PointsAreKeptSnapshots(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_GoCoalesces makes writes with Go under snapshot-only: they are stored
-// together, at the interval, at Flush, with the next waiting write, before Load shows them, and at
-// Close.
+// TestStrategy_SnapshotOnly_GoCoalesces checks that under SnapshotOnly, the writes of Go are stored
+// together: at the interval, at Flush, with the next synchronous write, before Load returns them,
+// and at Close.
 func TestStrategy_SnapshotOnly_GoCoalesces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := kindOf(savepoint.SnapshotOnly)
@@ -240,9 +240,9 @@ func TestStrategy_Versioned_Revisions(t *testing.T) {
 	})
 }
 
-// TestStrategy_Versioned_RevisionsOfACutLog compacts the log to each revision, and to the record
-// after it, and forks there: each revision whose record is left, or at which the log starts, is
-// listed and shown; the others are told to be compacted.
+// TestStrategy_Versioned_RevisionsOfACutLog compacts the log to each revision and to the record
+// after it, and forks there. A revision can be listed and read if its record remains or the log
+// starts at it. The others are reported as compacted.
 func TestStrategy_Versioned_RevisionsOfACutLog(t *testing.T) {
 	onEachKind(t, savepoint.Options{}, kindOf(savepoint.Versioned), func(t *testing.T, s *savepoint.Store[table]) {
 		ctx := t.Context()
@@ -293,8 +293,8 @@ func TestStrategy_Versioned_RevisionsOfACutLog(t *testing.T) {
 	})
 }
 
-// TestStrategy_MayChange changes a kind from each strategy to each other one: nothing it had is
-// lost.
+// TestStrategy_MayChange checks that no data is lost when a kind changes from any strategy to any
+// other.
 func TestStrategy_MayChange(t *testing.T) {
 	t.Parallel()
 	for _, from := range strategies {
@@ -327,8 +327,8 @@ func TestStrategy_MayChange(t *testing.T) {
 	}
 }
 
-// TestStrategy_SnapshotOnly_WritesThatChangeNothing makes writes that change nothing after writes
-// with Go: they do not wait for the interval, and what they saw is durable when they return.
+// TestStrategy_SnapshotOnly_WritesThatChangeNothing makes no-op writes after calls of Go. They do
+// not wait for the interval, and the state that they saw is durable when they return.
 func TestStrategy_SnapshotOnly_WritesThatChangeNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, snapshotOnly(-1))
@@ -376,8 +376,8 @@ func TestStrategy_SnapshotOnly_DeleteSnapshotStoresTheState(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_EveryAckResolves resolves the ack of an unsaved write after writing has
-// stopped, and after a Shutdown whose ctx is over.
+// TestStrategy_SnapshotOnly_EveryAckResolves checks that the ack of an unsaved write resolves after
+// writing has stopped, and after a Shutdown whose context is done.
 func TestStrategy_SnapshotOnly_EveryAckResolves(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -403,8 +403,8 @@ func TestStrategy_SnapshotOnly_EveryAckResolves(t *testing.T) {
 	})
 }
 
-// TestStrategy_SnapshotOnly_AfterAFailedWrite makes an unsaved write after a queued one that fails:
-// it is aborted after that one, and Flush, View and Append do not report it as durable.
+// TestStrategy_SnapshotOnly_AfterAFailedWrite makes an unsaved write after a queued one that fails.
+// It is aborted too, and Flush, View and Append do not report it as durable.
 func TestStrategy_SnapshotOnly_AfterAFailedWrite(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		for _, what := range []string{"flush", "view", "append"} {

@@ -18,10 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestStress_AllVerbs lets 16 goroutines use all verbs on a few machines, with Close in between:
-//  1. nothing waits for ever, and every Ack resolves;
-//  2. what was acknowledged is there after reopening;
-//  3. no goroutine is left.
+// TestStress_AllVerbs has 16 goroutines call all methods on a few machines, with calls of Close in
+// between. Nothing may deadlock, every Ack must resolve, acknowledged writes must survive
+// reopening, and no goroutine may leak.
 func TestStress_AllVerbs(t *testing.T) {
 	for _, file := range []bool{false, true} {
 		for _, o := range []savepoint.Options{{}, {Queue: 2, Cache: savepoint.CacheOptions{Machines: 2}}} {
@@ -139,8 +138,8 @@ func stress(t *testing.T, file bool, o savepoint.Options) {
 					}
 					_, _ = s.At(ctx, id, savepoint.AtTime(time.Now()))
 				case 15:
-					// A machine that is purged and written again between two loads may seem
-					// damaged; one that only grows may not.
+					// A machine that is purged and rewritten between two loads may appear corrupt,
+					// but one that only grows must not.
 					if rep, err := s.Verify(ctx, "c"); errors.Is(err, savepoint.ErrCorrupt) || err == nil && len(rep.Divergences) > 0 {
 						t.Errorf("verify: %v %v", rep, err)
 					}

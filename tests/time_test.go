@@ -19,9 +19,9 @@ type dated struct{ At time.Time }
 
 func (e dated) Apply(c *calendar, _ savepoint.Meta) error { c.At = e.At; return nil }
 
-// TestTime_Borders writes with times around the borders of what 32, 34 and 64 bits hold in seconds,
-// microseconds and nanoseconds, in the event, in the state and from Options.Now: what is accepted
-// comes back equal, and a refused write stores nothing.
+// TestTime_Borders uses times near the limits of 32, 34 and 64 bits in seconds, microseconds and
+// nanoseconds, in the event, in the state and from Options.Now. An accepted time is read back
+// unchanged, and a rejected write stores nothing.
 func TestTime_Borders(t *testing.T) {
 	var times []time.Time
 	for _, sec := range []int64{0, 1 << 32, 1 << 34, math.MaxInt64 / 1_000_000_000, math.MinInt64 / 1_000_000_000, math.MaxInt64 / 1_000_000, math.MinInt64 / 1_000_000,
@@ -60,8 +60,8 @@ func TestTime_Borders(t *testing.T) {
 	now = time.Unix(1, 0)
 }
 
-// TestTime_BeyondWhatIsStored asks for points and records with times that cannot be stored: they
-// are after, or before, all records.
+// TestTime_BeyondWhatIsStored queries points and records with times outside the storable range.
+// Those count as after or before all records.
 func TestTime_BeyondWhatIsStored(t *testing.T) {
 	onEachKind(t, savepoint.Options{}, tableKind(), func(t *testing.T, s *savepoint.Store[table]) {
 		ctx := t.Context()

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// countdown has a number of events to go, a step apart.
+// countdown has a number of remaining events, which fire at a fixed interval.
 type countdown struct {
 	Left int
 	Next time.Time

@@ -22,11 +22,11 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 )
 
-// distantStore is an engine whose store may be away.
+// distantStore is an engine whose store can become unreachable.
 type distantStore struct {
 	engine.Engine
 	away  atomic.Bool
-	asked atomic.Int64 // while it was away
+	asked atomic.Int64 // calls made while it was unreachable
 }
 
 func (d *distantStore) answer() error {
@@ -77,8 +77,8 @@ func rings(t *testing.T, s *savepoint.Store[alarm], start time.Time) map[string]
 	return got
 }
 
-// TestStore_RunTimers_Away lets the store be away when the timers start, and again when 500 of them
-// are due: they wait for it, and do not storm it.
+// TestStore_RunTimers_Away makes the store unreachable when the timers start, and again when 500 of
+// them are due. They must wait for it without flooding it with retries.
 func TestStore_RunTimers_Away(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		d := &distantStore{Engine: memory.New()}
@@ -125,8 +125,8 @@ func TestStore_RunTimers_Away(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_TakenOver lets another process take over a store: the timers of the first one
-// end, and go on there.
+// TestStore_RunTimers_TakenOver checks that when another process takes over a store, the timers
+// stop in the first process and continue in the second.
 func TestStore_RunTimers_TakenOver(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		mine, start := memory.New().Own(), time.Now()
@@ -153,8 +153,8 @@ func TestStore_RunTimers_TakenOver(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_Shared runs the timers of one store in two processes, while a third one
-// writes: each fires once.
+// TestStore_RunTimers_Shared runs the timers of one store in two processes while a third one
+// writes. Each timer must fire once.
 func TestStore_RunTimers_Shared(t *testing.T) {
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
 		t.Run(strategy.String(), func(t *testing.T) {
@@ -194,8 +194,8 @@ func TestStore_RunTimers_Shared(t *testing.T) {
 	}
 }
 
-// TestStore_RunTimers_Cache starts the timers of 300 machines while the cache has room for ten,
-// which players use: they stay.
+// TestStore_RunTimers_Cache starts the timers of 300 machines with a cache of ten. The ten that
+// players are using must stay cached.
 func TestStore_RunTimers_Cache(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Cache: savepoint.CacheOptions{Machines: 10}, NoVerify: true})
@@ -229,7 +229,7 @@ func TestStore_RunTimers_Cache(t *testing.T) {
 	})
 }
 
-// clockwork is a state whose timer is what a test says.
+// clockwork is a state whose timer each test defines.
 type clockwork struct{ Ticks int }
 
 type ticked struct{ Who int }
@@ -242,8 +242,9 @@ func (e ticked) Apply(c *clockwork, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestStore_RunTimers_Wrong has timers as programs get them wrong, and some that only look so. None
-// fills the disk or the log, each is told with kind, machine and function.
+// TestStore_RunTimers_Wrong uses Timer functions with typical mistakes, and some that only look
+// wrong. None may fill the disk or the log, and each mistake is reported with its kind, machine and
+// function.
 func TestStore_RunTimers_Wrong(t *testing.T) {
 	type timer = func(*savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork])
 	for name, c := range map[string]struct {
@@ -314,8 +315,8 @@ func TestStore_RunTimers_Wrong(t *testing.T) {
 	}
 }
 
-// TestStore_RunTimers_Many lets the events of 2,000 machines be refused: the log has some of them
-// and says how many more there were.
+// TestStore_RunTimers_Many has the timer events of 2,000 machines rejected. The log shows some of
+// them and the number of others.
 func TestStore_RunTimers_Many(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		var log bytes.Buffer
@@ -337,8 +338,8 @@ func TestStore_RunTimers_Many(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_Goexit lets Timer end the goroutine of a write, as a failed assertion in it
-// does: the write is whole or was not made.
+// TestStore_RunTimers_Goexit has Timer exit the goroutine of a write, as a failed assertion would.
+// The write must be complete or absent.
 func TestStore_RunTimers_Goexit(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{NoVerify: true, Logger: slog.New(slog.DiscardHandler)})
@@ -366,7 +367,7 @@ func TestStore_RunTimers_Goexit(t *testing.T) {
 		set()
 		exits.Store(true)
 		set()
-		time.Sleep(61 * time.Second) // in the goroutine of the timers, too
+		time.Sleep(61 * time.Second) // the same happens in the timers' goroutine
 		exits.Store(false)
 		st, err := s.Load(ctx, "a")
 		require.NoError(t, err)
@@ -383,8 +384,8 @@ func TestStore_RunTimers_Goexit(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_AnyState starts the timers of machines to which everything has happened that
-// can happen to a machine.
+// TestStore_RunTimers_AnyState starts the timers of machines in every condition that a machine can
+// be in.
 func TestStore_RunTimers_AnyState(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f, start := newFaulty(), time.Now()

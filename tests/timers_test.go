@@ -107,7 +107,7 @@ func TestStore_RunTimers_Killed(t *testing.T) {
 		out, err := child.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, child.Start())
-		_, err = bufio.NewReader(out).ReadString('\n') // a busy machine takes long to get that far
+		_, err = bufio.NewReader(out).ReadString('\n') // a busy host takes a long time to get this far
 		require.NoError(t, err)
 		time.Sleep(time.Duration(rng.IntN(200)) * time.Millisecond)
 		require.NoError(t, child.Process.Kill())
@@ -131,8 +131,8 @@ func TestStore_RunTimers_Killed(t *testing.T) {
 	assert.GreaterOrEqual(t, least, kills, "the timers hardly ran")
 }
 
-// TestStore_RunTimers_Stuck checks that an event after which the timer is not later is refused, and
-// not appended again and again.
+// TestStore_RunTimers_Stuck checks that an event that does not advance the timer is rejected
+// instead of being appended repeatedly.
 func TestStore_RunTimers_Stuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClock()
@@ -153,7 +153,7 @@ func TestStore_RunTimers_Stuck(t *testing.T) {
 	})
 }
 
-// alarm rings once at a time that its state has.
+// alarm rings once, at the time in its state.
 type alarm struct {
 	At   time.Time
 	Rang int
@@ -199,9 +199,9 @@ func alarms(t testing.TB, db *savepoint.DB, timer func(*savepoint.State[alarm]) 
 	return s
 }
 
-// TestStore_RunTimers_Follows checks that the timer is that of the newest stored state, whatever
-// has led to it: one that is set, moved, refused by the store, forked, taken back or far away. So
-// does the time at which it fires, to the microsecond.
+// TestStore_RunTimers_Follows checks that the timer follows the latest stored state, whether it was
+// set, moved, rejected by the store, forked, undone or is far in the future. The time at which it
+// fires must match to the microsecond.
 func TestStore_RunTimers_Follows(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -257,8 +257,8 @@ func TestStore_RunTimers_Follows(t *testing.T) {
 	})
 }
 
-// TestStore_RunTimers_Bad checks what a program is told whose Timer returns no event, or panics,
-// and that RunTimers returns when nothing can be written any more.
+// TestStore_RunTimers_Bad checks what is reported if Timer returns no event or panics, and that
+// RunTimers returns when writing has stopped.
 func TestStore_RunTimers_Bad(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// back sets a machine back to points, one after the other, in one Update.
+// back reverts a machine to each of the points in turn, in one Update.
 func back[S any](t *testing.T, s *savepoint.Store[S], id string, points ...savepoint.Point) error {
 	_, err := s.Update(t.Context(), id, func(m *savepoint.Machine[S]) error {
 		for _, p := range points {
@@ -30,8 +30,7 @@ func back[S any](t *testing.T, s *savepoint.Store[S], id string, points ...savep
 
 var undo, redo = savepoint.BeforeLast(), savepoint.BeforeUndo()
 
-// TestBeforeLast checks the moves of a game that are taken back and made again, also after the file
-// was opened again.
+// TestBeforeLast undoes and redoes the moves of a game, before and after reopening.
 func TestBeforeLast(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)
@@ -93,13 +92,13 @@ type chalked struct{ N int64 }
 
 func (e chalked) Apply(s *slate, _ savepoint.Meta) error { s.N = e.N; return nil }
 
-// turnOfPlay is a state with the one before it, and the one that a redo leads to.
+// turnOfPlay is a state with links to the states that an undo and a redo lead to.
 type turnOfPlay struct {
 	n            int64
 	before, redo *turnOfPlay // nil if there is none
 }
 
-// to returns the moment at a point, false if there is none.
+// to returns the state at a point, or false if there is none.
 func (m turnOfPlay) to(p savepoint.Point) (turnOfPlay, bool) {
 	switch {
 	case p == undo && m.before != nil:
@@ -189,8 +188,8 @@ func TestBeforeLast_Model(t *testing.T) {
 	assert.Greater(t, min(refused, reached), 20)
 }
 
-// TestBeforeLast_Damaged damages the newest record: nobody knows what it was, so there is no answer
-// but that.
+// TestBeforeLast_Damaged corrupts the latest record. Its type is then unknown, so the only possible
+// result is a corruption error.
 func TestBeforeLast_Damaged(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 5, "a")

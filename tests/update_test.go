@@ -106,9 +106,8 @@ func TestDB_Update_SeveralMachines(t *testing.T) {
 	})
 }
 
-// TestStore_Update_CallbackEndsItsGoroutine ends the goroutine inside a callback, as a failing test
-// does: nothing stays locked, no place in the queue stays taken, and nothing of the callback is
-// kept.
+// TestStore_Update_CallbackEndsItsGoroutine exits the goroutine inside a callback, as a failing
+// test does. No lock or queue slot stays held, and none of the callback's writes are kept.
 func TestStore_Update_CallbackEndsItsGoroutine(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{Queue: 1}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -155,8 +154,8 @@ func TestStore_Update_CallbackEndsItsGoroutine(t *testing.T) {
 	})
 }
 
-// TestDB_Update_DependsOnWhatItRead reads one machine and writes another: when the write that was
-// read fails, the rest is aborted.
+// TestDB_Update_DependsOnWhatItRead reads one machine and writes another. If the write that it read
+// fails, the Update is aborted.
 func TestDB_Update_DependsOnWhatItRead(t *testing.T) {
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
 		bubble(t, func(t *testing.T, ctx context.Context) {
@@ -208,8 +207,8 @@ func TestDB_Update_DependsOnWhatItRead(t *testing.T) {
 	}
 }
 
-// TestDB_Update_SameMachineTwice takes a machine a second time in a Tx: its IfSeq is compared then,
-// too.
+// TestDB_Update_SameMachineTwice checks that IfSeq is also compared when a Tx accesses a machine
+// for the second time.
 func TestDB_Update_SameMachineTwice(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{}, tallyKind("tally", savepoint.Hybrid, noPolicy))
@@ -228,8 +227,8 @@ func TestDB_Update_SameMachineTwice(t *testing.T) {
 	})
 }
 
-// TestStore_Update_WithoutEvents_ReturnsItsOwnHead appends nothing after an Update over several
-// machines: it waits for that one, and returns the head of its own machine.
+// TestStore_Update_WithoutEvents_ReturnsItsOwnHead runs an empty Update after an Update of several
+// machines. It waits for the earlier one, and returns the head of its own machine.
 func TestStore_Update_WithoutEvents_ReturnsItsOwnHead(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		f := newFaulty()
@@ -288,8 +287,8 @@ func TestStore_Update_DeletedMachine_StartsFromNew(t *testing.T) {
 	})
 }
 
-// TestStore_Update_RunsAgainOnlyForAnotherProcess lets another process write first: the callback
-// runs again on the fresh state, 16 times at most, and after no other error.
+// TestStore_Update_RunsAgainOnlyForAnotherProcess has another process write first. The callback is
+// rerun on the fresh state, at most 16 times. No other error causes a rerun.
 func TestStore_Update_RunsAgainOnlyForAnotherProcess(t *testing.T) {
 	bubble(t, func(t *testing.T, ctx context.Context) {
 		k := tallyKind("tally", savepoint.Hybrid, noPolicy)
@@ -344,8 +343,8 @@ func TestStore_Update_RunsAgainOnlyForAnotherProcess(t *testing.T) {
 	})
 }
 
-// TestMachine_With_NamesTheActorOfEachEvent changes actor and tags between the events of one
-// Update; a key belongs to all of it.
+// TestMachine_With_NamesTheActorOfEachEvent changes the actor and tags between the events of one
+// Update. A key applies to the entire Update.
 func TestMachine_With_NamesTheActorOfEachEvent(t *testing.T) {
 	onEach(t, func(t *testing.T, db *savepoint.DB) {
 		ctx := t.Context()
@@ -375,8 +374,8 @@ func TestMachine_With_NamesTheActorOfEachEvent(t *testing.T) {
 	})
 }
 
-// TestDB_Update_BesideAppends runs Updates over several machines beside appends: each gets its own
-// result, also where the memory of its step is used again, which the race detector checks.
+// TestDB_Update_BesideAppends runs Updates of several machines concurrently with appends. Each must
+// get its own result even when the memory of its step is reused, which the race detector checks.
 func TestDB_Update_BesideAppends(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s, err := savepoint.Register(db, ledgerKind(-1))
@@ -431,10 +430,10 @@ func inEach(s *savepoint.Store[tally], events map[string]int64, ids ...string) f
 	}
 }
 
-// TestDB_Update_BesideAHungCallback lets each kind of callback hang with one machine, and
-// DB.Updates wait for that machine, with others and without. All calls for other machines go on,
-// those for machines of the waiting Updates after a second at most. Once the callback returns,
-// everybody gets through.
+// TestDB_Update_BesideAHungCallback makes each type of callback hang while it holds one machine.
+// DB.Updates then wait for that machine, some of them while holding others. Calls for all other
+// machines proceed, within a second if a waiting Update holds the machine. Once the callback
+// returns, all calls finish.
 func TestDB_Update_BesideAHungCallback(t *testing.T) {
 	for name, hang := range map[string]func(ctx context.Context, s *savepoint.Store[tally], do func()) error{
 		"View": func(ctx context.Context, s *savepoint.Store[tally], do func()) error {
@@ -490,10 +489,9 @@ func TestDB_Update_BesideAHungCallback(t *testing.T) {
 	}
 }
 
-// TestDB_Update_TransfersInEveryOrder moves amounts between a few machines from many goroutines,
-// which take them in any order: nobody waits for ever, each transfer is stored once, and the
-// callbacks always see the whole sum. Where all take them in the same order, each callback runs
-// once.
+// TestDB_Update_TransfersInEveryOrder transfers amounts between a few machines from many
+// goroutines, which lock them in any order. Nothing may deadlock, each transfer is stored once, and
+// the callbacks always see the correct total. If all use the same order, each callback runs once.
 func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 	t.Parallel()
 	const workers, transfers, machines = 12, 60, 5
@@ -522,7 +520,7 @@ func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 								}
 								sum += m.State().Sum
 								runtime.Gosched()
-								time.Sleep(time.Duration(pause) * time.Millisecond) // of the bubble's clock
+								time.Sleep(time.Duration(pause) * time.Millisecond) // on the bubble's fake clock
 								if i < 2 {
 									if err := m.Append(added{N: amount * int64(1-2*i)}); err != nil {
 										return err
@@ -552,8 +550,8 @@ func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 	}
 }
 
-// TestDB_Update_Key repeats transfers with the same Key, as clients do that got no answer: each is
-// made once, whichever of its machines the repeated Update takes first, also after opening again.
+// TestDB_Update_Key retries transfers with the same Key, as clients do after a lost response. Each
+// transfer happens once, whichever machine the retry accesses first, even after reopening.
 func TestDB_Update_Key(t *testing.T) {
 	onEachPlace(t, func(t *testing.T, at place) {
 		ctx, k := t.Context(), tallyKind("tally", savepoint.Hybrid, noPolicy)

@@ -21,12 +21,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// smallJournal has a journal that does not grow, so that the share of free space does not depend on
-// the time that a test takes.
+// smallJournal sets a fixed journal size, so that the fraction of free space does not depend on how
+// long a test takes.
 var smallJournal = &savepoint.Options{Journal: 1 << 20}
 
-// crowded makes a file in which most of the space is free, because its machines were purged;
-// "stays" is left.
+// crowded leaves most of the file free by writing machines and purging all of them except "stays".
 func crowded(t testing.TB, s *savepoint.Store[counter]) {
 	for i := range 40 {
 		for range 10 {
@@ -44,7 +43,7 @@ func crowded(t testing.TB, s *savepoint.Store[counter]) {
 
 var notes atomic.Uint64
 
-// noteOf returns a text that does not compress, another one each time.
+// noteOf returns an incompressible string that differs on each call.
 func noteOf(n int) string {
 	b, rng := make([]byte, n), rand.New(rand.NewPCG(notes.Add(1), 1))
 	for i := range b {
@@ -53,8 +52,8 @@ func noteOf(n int) string {
 	return string(b)
 }
 
-// TestVacuum_SlowReaders makes a vacuum while readers of all kinds wait in the middle of what they
-// read: each goes on, and gets everything once.
+// TestVacuum_SlowReaders vacuums while readers of every sort are paused in the middle of a read.
+// Each must continue and receive everything once.
 func TestVacuum_SlowReaders(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "game.db")
@@ -130,8 +129,8 @@ func TestVacuum_SlowReaders(t *testing.T) {
 	says(t, err, context.Canceled, "savepoint: ")
 }
 
-// TestVacuum_AtOpen opens a file that has much free space: only with the option, and only above its
-// share, it gets shorter.
+// TestVacuum_AtOpen opens a file with a lot of free space. The file shrinks only if the option is
+// set and the free fraction exceeds it.
 func TestVacuum_AtOpen(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
@@ -143,11 +142,11 @@ func TestVacuum_AtOpen(t *testing.T) {
 	}
 	crowded(t, s)
 	require.NoError(t, db.Flush(t.Context()))
-	raw := killed(t, path) // Close moves the pages together
+	raw := killed(t, path) // Close would compact the pages
 	require.NoError(t, db.Close())
 	require.NoError(t, os.WriteFile(path, raw, 0o600))
 	db = open(t, path, smallJournal)
-	st := db.Stats() // how much is free depends on the checkpoints that there were
+	st := db.Stats() // the free space depends on which checkpoints ran
 	free := float64(st.FileFree) / float64(st.FileBytes)
 	require.Greater(t, free, 0.15)
 	require.NoError(t, db.Close())

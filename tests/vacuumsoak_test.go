@@ -23,12 +23,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// soak is how long TestVacuum_Soak takes, and where.
+// soak holds the duration and location of TestVacuum_Soak.
 type soak struct {
-	dir    string        // of the file; one of SAVEPOINT_SOAK_DIR stays, and the next run continues it
-	lasts  time.Duration // of all runs together
-	before time.Duration // of the runs before this one
-	ran    time.Duration // of this run, without the time in which the process was halted
+	dir    string        // the file's directory; SAVEPOINT_SOAK_DIR is kept, so that the next run can continue
+	lasts  time.Duration // total duration of all runs
+	before time.Duration // duration of the earlier runs
+	ran    time.Duration // duration of this run, excluding time when the process was suspended
 	at     time.Time
 }
 
@@ -50,7 +50,7 @@ func newSoak(t *testing.T) *soak {
 
 func (s *soak) note() string { return filepath.Join(s.dir, "soaked") }
 
-// next waits until the next look at the file, and reports whether there is one.
+// next waits until the next check of the file, and reports whether there is one.
 func (s *soak) next(t *testing.T, stopped <-chan os.Signal) bool {
 	select {
 	case <-stopped:
@@ -63,12 +63,14 @@ func (s *soak) next(t *testing.T, stopped <-chan os.Signal) bool {
 	return s.before+s.ran < s.lasts
 }
 
-// TestVacuum_Soak lets games come and go, many in the day and few in the night, and makes a vacuum
-// whenever half of the file is free. The file never has more than three times the space of the data
-// in it, and memory, goroutines and descriptors stay as they are. It takes 2 seconds, in full 5
-// minutes; SAVEPOINT_SOAK is another time, such as 8h. `make long` sets half an hour. With
-// SAVEPOINT_SOAK_DIR the file stays in that directory, an interrupt ends the run, and the next one
-// goes on with the file for the rest of the time.
+// TestVacuum_Soak creates and purges games, many by day and few at night, and vacuums whenever half
+// of the file is free. The file must never exceed three times the size of its data, and memory,
+// goroutines and file descriptors must not grow.
+//
+// It runs for 2 seconds, or 5 minutes in the full tests. SAVEPOINT_SOAK sets another duration, such
+// as 8h; `make long` sets half an hour. With SAVEPOINT_SOAK_DIR, the file is kept in that
+// directory, an interrupt ends the run, and the next run continues with the file for the remaining
+// time.
 func TestVacuum_Soak(t *testing.T) {
 	t.Parallel()
 	soak := newSoak(t)
@@ -82,7 +84,7 @@ func TestVacuum_Soak(t *testing.T) {
 	for w := range 4 {
 		writers.Go(func() { comeAndGo(t, ctx, s, fmt.Sprint("game-", w, "-"), min(time.Minute, soak.lasts/2)) })
 	}
-	seen := []usage{usageNow(t)} // on a busy machine a short run can be over before its first look
+	seen := []usage{usageNow(t)} // on a busy host, a short run can end before its first check
 	vacuums, worst, worstPause := 0, 0.0, time.Duration(0)
 	for soak.next(t, stopped) {
 		if st := db.Stats(); st.FileFree > st.FileBytes/2 {
@@ -98,7 +100,7 @@ func TestVacuum_Soak(t *testing.T) {
 				used -= b.Pages
 			}
 		}
-		if data := used * u.PageBytes; data > 16<<20 { // of less the journal and the room to grow are a large part
+		if data := used * u.PageBytes; data > 16<<20 { // with less data, the journal and the room to grow distort the ratio
 			worst = max(worst, float64(u.FileBytes)/float64(data))
 		}
 		seen = append(seen, usageNow(t))
@@ -111,18 +113,18 @@ func TestVacuum_Soak(t *testing.T) {
 		soak.ran, soak.before, db.Stats().Saves/20, vacuums, worstPause, worst, first, last)
 	assert.True(t, vacuums > 0 || soak.ran < time.Minute)
 	assert.LessOrEqual(t, worst, 3.0)
-	if soak.ran > time.Minute { // in a short run other tests of the process begin and end
+	if soak.ran > time.Minute { // in a short run, other tests in the process start and finish
 		assert.LessOrEqual(t, last.goroutines, first.goroutines+4)
 		assert.LessOrEqual(t, last.files, first.files+4)
 		assert.LessOrEqual(t, last.memory, first.memory*11/10+8<<20)
 	}
 }
 
-// comeAndGo begins games whose ids have a prefix, and purges the oldest ones, until ctx ends: it
-// keeps 250 in the day, and 25 in the night.
+// comeAndGo creates games whose IDs have the prefix, and purges the oldest, until ctx is done. It
+// keeps 250 by day and 25 at night.
 func comeAndGo(t *testing.T, ctx context.Context, s *savepoint.Store[counter], prefix string, day time.Duration) {
 	var games []string
-	for h, err := range s.List(context.Background(), savepoint.ListOptions{Prefix: prefix}) { // of an earlier run
+	for h, err := range s.List(context.Background(), savepoint.ListOptions{Prefix: prefix}) { // games from an earlier run
 		if !assert.NoError(t, err) {
 			return
 		}
@@ -147,9 +149,9 @@ func comeAndGo(t *testing.T, ctx context.Context, s *savepoint.Store[counter], p
 	}
 }
 
-// usage is what the process takes of the system.
+// usage holds the process's resource usage.
 type usage struct {
-	memory            int64 // bytes that are not those of files
+	memory            int64 // bytes that are not backed by files
 	goroutines, files int
 }
 

@@ -19,9 +19,8 @@ import (
 var keeps = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}
 
 // TestVerify_FindsAChangedApply generates histories under each strategy, with and without
-// snapshots, of a program that ends as it should or does not. A program with another Apply finds
-// the change, within 64 records after the first event that it applies differently; the same program
-// finds nothing.
+// snapshots, and with and without a clean shutdown. A release with a different Apply must detect
+// the change within 64 records of the first affected event. The same release must find nothing.
 func TestVerify_FindsAChangedApply(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -31,7 +30,7 @@ func TestVerify_FindsAChangedApply(t *testing.T) {
 		k.Strategy = keeps[r.IntN(len(keeps))]
 		k.Snapshot.OnClose = []savepoint.Switch{savepoint.On, savepoint.Off}[r.IntN(2)]
 		n, closed := 1+r.IntN(200), r.IntN(2) == 0
-		changed := 1 + r.IntN(n) // the event that another program applies differently
+		changed := 1 + r.IntN(n) // the event that the other release applies differently
 		if !closed {
 			changed = min(changed, n/64*64) // a digest or the close has to follow
 		}
@@ -72,8 +71,8 @@ func TestVerify_FindsAChangedApply(t *testing.T) {
 	}
 }
 
-// TestVerify_SnapshotOnly: nothing is replayed, so a changed Apply changes no state; what is
-// compared is the stored state.
+// TestVerify_SnapshotOnly checks that under SnapshotOnly, a changed Apply affects no state because
+// nothing is replayed. Verify compares the stored state.
 func TestVerify_SnapshotOnly(t *testing.T) {
 	k := unsteadyKind(-1)
 	k.Strategy = savepoint.SnapshotOnly
@@ -87,8 +86,8 @@ func TestVerify_SnapshotOnly(t *testing.T) {
 	})
 }
 
-// TestVerify_ComparesPhases: where no digest and no snapshot follows, the phases in the records
-// tell of a changed Apply.
+// TestVerify_ComparesPhases checks that the phases in the records reveal a changed Apply if no
+// digest or snapshot follows.
 func TestVerify_ComparesPhases(t *testing.T) {
 	defer factor.Store(factor.Load())
 	factor.Store(1)
@@ -114,12 +113,13 @@ func TestVerify_ComparesPhases(t *testing.T) {
 	})
 }
 
-// TestVerify_NothingComparedIsNotOK: the report says so, and what to do.
+// TestVerify_NothingComparedIsNotOK checks that if nothing could be compared, the report says so
+// and what to do.
 func TestVerify_NothingComparedIsNotOK(t *testing.T) {
 	k, where := ledgerKind(-1), somewhere(t)
 	use(t, where, k, func(s *savepoint.Store[ledger]) {
 		write(t, s, "a", 1, 5)
-		use(t, where, k, func(s *savepoint.Store[ledger]) { // as if the first program had been killed
+		use(t, where, k, func(s *savepoint.Store[ledger]) { // as if the first process had been killed
 			v, err := s.Verify(t.Context(), "a")
 			require.NoError(t, err)
 			assert.Empty(t, v.Divergences)
@@ -129,7 +129,7 @@ func TestVerify_NothingComparedIsNotOK(t *testing.T) {
 		})
 	})
 	k.Version = savepoint.V(1, 1, 0)
-	use(t, where, k, func(s *savepoint.Store[ledger]) { // the digests of the version before have another form
+	use(t, where, k, func(s *savepoint.Store[ledger]) { // the previous version's digests have a different form
 		v, err := s.Verify(t.Context(), "a")
 		require.NoError(t, err)
 		assert.False(t, v.OK())
@@ -137,10 +137,10 @@ func TestVerify_NothingComparedIsNotOK(t *testing.T) {
 	})
 }
 
-// TestVerify_LiveStateDoesNotProveItself: a program was killed before it stored a digest, and the
-// next one has another Apply. What that one has made of the old records by a replay is nothing to
-// compare a replay with, however it was loaded and whatever was written since; what it wrote itself
-// since a stored state is.
+// TestVerify_LiveStateDoesNotProveItself kills a release before it stores a digest, and starts one
+// with a different Apply. A state that the second release rebuilt by replaying the old records is
+// no valid reference for Verify, however it was loaded and whatever was written since. A state that
+// it wrote itself, starting from a stored state, is valid.
 func TestVerify_LiveStateDoesNotProveItself(t *testing.T) {
 	defer factor.Store(factor.Load())
 	for _, st := range keeps {
@@ -171,7 +171,7 @@ func TestVerify_LiveStateDoesNotProveItself(t *testing.T) {
 			path, opts := where(savepoint.Options{})
 			db, err := savepoint.Open(path, opts)
 			require.NoError(t, err)
-			defer func() { _ = db.Close() }() // as if it had been killed: it stores nothing before the next program is done
+			defer func() { _ = db.Close() }() // as if it had been killed: it stores nothing until the next release is done
 			s, err := savepoint.Register(db, k)
 			require.NoError(t, err)
 			for range 40 {
@@ -196,10 +196,9 @@ func TestVerify_LiveStateDoesNotProveItself(t *testing.T) {
 // caches are caches that keep all machines, a few, or none in memory.
 var caches = map[string]savepoint.CacheOptions{"default": {}, "two machines": {Machines: 2}, "off": {Off: true}}
 
-// TestVerify_MachinesThatLeftTheMemory writes to six machines in turn, in any order, and closes the
-// file. A snapshot is stored of each that was in memory then, and a digest of every one, so that
-// the next program finds a changed Apply in each of them. The digests do not cost a write each time
-// that a machine leaves the memory.
+// TestVerify_MachinesThatLeftTheMemory writes to six machines in any order and closes the file.
+// Close stores a snapshot of each cached machine, and every machine has a digest, so the next
+// release detects a changed Apply in each. The digests must not cost a write per eviction.
 func TestVerify_MachinesThatLeftTheMemory(t *testing.T) {
 	defer factor.Store(factor.Load())
 	seed := long.Seed(t)
@@ -254,8 +253,8 @@ func TestVerify_MachinesThatLeftTheMemory(t *testing.T) {
 	}
 }
 
-// TestVerify_DigestsOfExpiredMachines: a machine that nobody uses any more leaves the memory, and
-// its digest is stored soon after, so that it is there even if the program is killed later.
+// TestVerify_DigestsOfExpiredMachines checks that the digest of an idle machine is stored soon
+// after it is evicted, so that it survives a later kill.
 func TestVerify_DigestsOfExpiredMachines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, where := ledgerKind(-1), somewhere(t)
@@ -269,7 +268,7 @@ func TestVerify_DigestsOfExpiredMachines(t *testing.T) {
 		}
 		for after, want := range []bool{false, true} {
 			time.Sleep(time.Duration(after) * 2 * time.Hour)
-			use(t, where, k, func(s *savepoint.Store[ledger]) { // as if the first program had been killed
+			use(t, where, k, func(s *savepoint.Store[ledger]) { // as if the first process had been killed
 				for i := range 100 {
 					v, err := s.Verify(t.Context(), fmt.Sprint(i))
 					require.NoError(t, err)

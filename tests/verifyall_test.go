@@ -19,8 +19,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// changedMachines writes 100 machines, of which "m-007" and "m-070" have an event that the program
-// applies differently afterwards.
+// changedMachines writes 100 machines. "m-007" and "m-070" contain an event whose Apply then
+// changes.
 func changedMachines(t *testing.T, k savepoint.Kind[ledger]) place {
 	t.Helper()
 	factor.Store(1)
@@ -39,8 +39,8 @@ func changedMachines(t *testing.T, k savepoint.Kind[ledger]) place {
 	return where
 }
 
-// TestVerifyAll_TellsAChangedApply: one pass names the machines in the log and in Stats, and leaves
-// the cache alone.
+// TestVerifyAll_TellsAChangedApply checks that one pass reports the affected machines in the log
+// and in Stats, and does not disturb the cache.
 func TestVerifyAll_TellsAChangedApply(t *testing.T) {
 	defer factor.Store(factor.Load())
 	for _, st := range keeps {
@@ -64,8 +64,8 @@ func TestVerifyAll_TellsAChangedApply(t *testing.T) {
 	}
 }
 
-// TestVerifyAll_Load: a machine that is loaded before its turn is compared with the digest of the
-// last close.
+// TestVerifyAll_Load checks that a machine that is loaded before the pass reaches it is compared
+// with the digest from the last Close.
 func TestVerifyAll_Load(t *testing.T) {
 	defer factor.Store(factor.Load())
 	k := unsteadyKind(-1)
@@ -79,8 +79,8 @@ func TestVerifyAll_Load(t *testing.T) {
 	})
 }
 
-// TestVerifyAll_InTheBackground: the first pass comes after a minute, the next after an hour, with
-// the machines that were written to since, and none after Close or with NoVerify.
+// TestVerifyAll_InTheBackground checks that the first pass runs after a minute, and the next after
+// an hour, on the machines written since. No pass runs after Close or with NoVerify.
 func TestVerifyAll_InTheBackground(t *testing.T) {
 	for _, off := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -112,9 +112,9 @@ func TestVerifyAll_InTheBackground(t *testing.T) {
 	}
 }
 
-// TestScrub_InTheBackground: damage that reading the whole file finds is in Stats and in the
-// health, with the machine's name, also after a restart; its bytes are kept until somebody removes
-// them.
+// TestScrub_InTheBackground checks that corruption found by a scrub appears in Stats and Health
+// with the machine's name, even after a restart. The corrupt bytes are kept until they are
+// explicitly removed.
 func TestScrub_InTheBackground(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 9, "a", "b", "c")
@@ -145,8 +145,8 @@ func TestScrub_InTheBackground(t *testing.T) {
 	assert.Zero(t, db.Stats().Scrub.Damaged)
 }
 
-// TestScrub_GivenUp: what a recovery has given up is not reported again either where the file has
-// other ids or heads than the program.
+// TestScrub_GivenUp checks that data that a recovery has discarded is not reported again, even if
+// the file stores IDs or heads in a different form than the application sees.
 func TestScrub_GivenUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		k savepoint.Kind[ledger]
@@ -178,7 +178,8 @@ func TestScrub_GivenUp(t *testing.T) {
 	}
 }
 
-// TestScrub_Purged: the bytes that were kept of a damaged machine go with it.
+// TestScrub_Purged checks that purging a corrupt machine also removes the bytes that were kept from
+// it.
 func TestScrub_Purged(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 9, "a", "b")

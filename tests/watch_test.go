@@ -53,8 +53,8 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// TestWatch_Refuses refuses to watch a snapshot-only kind, a bad id, and records before the base of
-// a fork.
+// TestWatch_Refuses checks that Watch rejects a snapshot-only kind, an invalid ID, and records
+// before the base of a fork.
 func TestWatch_Refuses(t *testing.T) {
 	db := open(t, savepoint.Memory, nil)
 	s := register(t, db)
@@ -112,8 +112,8 @@ func TestWatch_Replaced(t *testing.T) {
 	})
 }
 
-// TestWatch_BeyondTheEnd watches from a seq beyond the newest record: records up to that seq are
-// not shown when they come.
+// TestWatch_BeyondTheEnd watches from a seq past the latest record. Records up to that seq are
+// skipped when they arrive.
 func TestWatch_BeyondTheEnd(t *testing.T) {
 	f := newFaulty()
 	s := register(t, open(t, "kept", &savepoint.Options{Engine: f}))
