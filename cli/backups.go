@@ -15,9 +15,9 @@ import (
 
 func backupsLsCommand() *command {
 	var b continuous
-	return &command{name: "backups ls", args: "<file.db>", group: groupBackup, summary: "list full backups and restorable time ranges", opens: true, flags: b.flag,
+	return &command{name: "backups ls", args: "<file.db>", group: groupBackup, summary: "list full copies and restorable time ranges", opens: true, flags: b.flag,
 		text: `
-List the full backups in a database's continuous backup, and the latest point in
+List the full copies in a database's continuous backup, and the latest point in
 time that can be restored from them. The database file does not have to exist.` + backupStatuses,
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			generations, err := b.openAndList(ctx, c)
@@ -32,7 +32,7 @@ time that can be restored from them. The database file does not have to exist.` 
 			t.head("GENERATION", "MOMENT (UTC)", "POSITION", "")
 			for _, g := range generations {
 				for _, m := range g.Copies {
-					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full backup")
+					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full copy")
 				}
 				for _, gap := range g.Gaps {
 					t.row(g.Name, stamp(gap.After.Time), thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", count(gap.Changes, "change")))
@@ -70,13 +70,13 @@ func isForeignBackup(generations []backup.Generation, id string) bool {
 func backupsPruneCommand() *command {
 	var b continuous
 	keep, days := 3, 7
-	return &command{name: "backups prune", args: "<file.db>", group: groupBackup, summary: "delete old full backups", opens: true, asks: true,
+	return &command{name: "backups prune", args: "<file.db>", group: groupBackup, summary: "delete old full copies", opens: true, asks: true,
 		text: `
-Delete old full backups, and the changes that only they need. A server with a
+Delete old full copies, and the changes that only they need. A server with a
 continuous backup does this automatically.` + backupStatuses,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
-			f.IntVar(&keep, "keep", keep, "keep the latest `n` full backups regardless of age")
+			f.IntVar(&keep, "keep", keep, "keep the latest `n` full copies regardless of age")
 			f.IntVar(&days, "days", days, "keep the last `n` days restorable")
 		},
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
@@ -86,7 +86,7 @@ continuous backup does this automatically.` + backupStatuses,
 			if _, err := b.openAndList(ctx, c); err != nil {
 				return err
 			}
-			what := fmt.Sprintf("Full backups older than %s will be deleted, except for the latest %d.\nIt will no longer be possible to restore to a time before the oldest remaining one.", count(days, "day"), keep)
+			what := fmt.Sprintf("Full copies older than %s will be deleted, except for the latest %d.\nIt will no longer be possible to restore to a time before the oldest remaining one.", count(days, "day"), keep)
 			if err := c.confirm(ctx, what); err != nil {
 				return err
 			}
@@ -98,9 +98,9 @@ continuous backup does this automatically.` + backupStatuses,
 				c.printJSON(removed)
 				return nil
 			}
-			fmt.Fprintf(c.out, "%s, %s and %s removed\n", count(removed.Copies, "full backup"), count(removed.Chunks, "chunk"), count(removed.Segments, "segment"))
+			fmt.Fprintf(c.out, "%s, %s and %s removed\n", count(removed.Copies, "full copy"), count(removed.Chunks, "chunk"), count(removed.Segments, "segment"))
 			if removed.Busy {
-				fmt.Fprintln(c.out, "a full backup is in progress or corrupt, so chunks are kept until the next prune")
+				fmt.Fprintln(c.out, "a full copy is in progress or corrupt, so chunks are kept until the next prune")
 			}
 			return nil
 		})}
@@ -195,7 +195,7 @@ A warning lists the machines whose key or archived records are missing.` + backu
 			fmt.Fprintf(c.out, "%s contains %s, as of position %s, %s: %s in %v\n", printable(restored.Path), count(restored.Machines, "machine"),
 				thousands(restored.Moment.Pos), exactly(restored.Moment.Time), size(restored.Bytes), round(restored.Took))
 			for _, s := range restored.Skipped {
-				fmt.Fprintf(c.out, "skipped a later full backup that is corrupt: %s\n", printable(s))
+				fmt.Fprintf(c.out, "skipped a later full copy that is corrupt: %s\n", printable(s))
 			}
 			return nil
 		})}

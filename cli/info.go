@@ -181,9 +181,9 @@ func (i *fileInfo) print(c *call) {
 	line("history", "%s, %s, latest record at position %s", i.History.ID, count(i.History.Openings, "opening"), thousands(i.History.Position))
 	line("journal", "%s only in the journal", count(u.Journal.Records, "record"))
 	if b := i.Backup; b != nil && b.Copies == 0 {
-		line("backups", "none in %s that can be restored: there is no full backup yet", cmp.Or(b.URL, b.Directory))
+		line("backups", "none in %s that can be restored: there is no full copy yet", cmp.Or(b.URL, b.Directory))
 	} else if b != nil {
-		line("backups", "%s in %s, restorable from %s to %s", count(b.Copies, "full backup"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
+		line("backups", "%s in %s, restorable from %s to %s", count(b.Copies, "full copy"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
 	}
 
 	t := columns{c: c, right: "lrrl"}

@@ -18,7 +18,7 @@ func TestURL_Verbs(t *testing.T) {
 			require.NoError(t, os.Remove("rooms.db"))
 			data, keys := urlOf(s.data), urlOf(s.keys)
 			s.data.pages.Store(0)
-			assert.Contains(t, exits(t, 0, "backups ls rooms.db -from "+data), "full backup")
+			assert.Contains(t, exits(t, 0, "backups ls rooms.db -from "+data), "full copy")
 			assert.Contains(t, exits(t, 0, "backups validate rooms.db -from "+data+" -key-store "+keys), "0 problems")
 			assert.Equal(t, name == "registered", s.data.pages.Load() > 0, "lists are paged")
 

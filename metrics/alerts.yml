@@ -213,5 +213,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The backup of {{ $labels.database }} lacks a full backup
+          summary: The backup of {{ $labels.database }} lacks a full copy
           description: The latest moves cannot be restored until one is stored. The health handler shows the error if it fails. For a large file on a slow connection, raise the duration of this rule.

@@ -207,7 +207,7 @@ func (r *partTarget) Put(ctx context.Context, name string, data []byte) error {
 }
 
 // playBackedUp opens the file at path with continuous backup, and appends events to machine "a"
-// after the first full backup, so that they are only in the backup's log.
+// after the first full copy, so that they are only in the backup's log.
 func playBackedUp(t *testing.T, path string, target backup.Target, from, to int, event func(int) booked) {
 	t.Helper()
 	db, s := reopen(t, path, ledgerKind(10), &savepoint.Options{Backup: backup.Options{Target: target}})
@@ -243,7 +243,7 @@ func TestBackup_MendsAtEachStage(t *testing.T) {
 				spoil(t, path, "events", "a", 15) // this is an external write, so the next Open does not continue the log
 				spoil(t, path, "snapshots", "a", 10, 20)
 				if strings.Contains(before, "continued") {
-					playBackedUp(t, path, target, 1, 0, nil) // its full backup contains the corruption
+					playBackedUp(t, path, target, 1, 0, nil) // its full copy contains the corruption
 				}
 
 				slow := &partTarget{Target: target, text: refused}

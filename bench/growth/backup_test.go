@@ -19,7 +19,7 @@ import (
 //
 //   - period: 100 moves, and the check at the end of the period (Backup.Every, by default an hour);
 //   - restart: what the backup does at a clean start, until it has stored its first segment;
-//   - copy: the full backup that follows 24 periods.
+//   - copy: the full copy that follows 24 periods.
 func BenchmarkBackup(b *testing.B) {
 	for _, finished := range agedSizes() {
 		b.Run(fmt.Sprint("games=", finished), func(b *testing.B) {
@@ -62,7 +62,7 @@ func benchmarkBackup(b *testing.B, path string, finished int) {
 	first := games.DB().Stats().Continuous.Copy
 
 	var restart cost
-	for range 2 { // Only the first start after a full backup reads its list of chunks.
+	for range 2 { // Only the first start after a full copy reads its list of chunks.
 		open(time.Hour)
 		restart = costOf(b, func() {
 			target.gate.Unlock()

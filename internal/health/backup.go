@@ -25,9 +25,9 @@ func (v *verdict) continuous() {
 	case c.Behind > maxBehind:
 		v.add(report.Degraded, "continuous_backup", "the continuous backup is %v behind: %s: %s", c.Behind.Round(time.Second), cmp.Or(c.Error, "its target has not responded yet"), retried)
 	case c.CopyError != "":
-		v.add(report.Degraded, "continuous_backup", "the last full backup for the continuous backup failed: %s: %s", c.CopyError, retried)
+		v.add(report.Degraded, "continuous_backup", "the last full copy for the continuous backup failed: %s: %s", c.CopyError, retried)
 	case c.Incomplete:
-		v.add(report.Degraded, "backup_incomplete", "the latest changes cannot be restored until the continuous backup has found or stored a full backup: this resolves itself, and writes continue")
+		v.add(report.Degraded, "backup_incomplete", "the latest changes cannot be restored until the continuous backup has found or stored a full copy: this resolves itself, and writes continue")
 	}
 	if c.OtherServer {
 		v.add(report.Degraded, "backup_other_server", "another server is backing up a copy of this database to the same location: stop one of them, or give it a different backup location")

@@ -52,7 +52,7 @@ func (w *world) checkStored() {
 	// A run makes many calls that must fail, so the failure rates are meaningless.
 	rates := []string{"failed_reads", "failed_writes", "failed_recoveries"}
 	for _, r := range w.db.Health().Reasons {
-		starting := r.What == "backup_incomplete" // The full backup runs in the background.
+		starting := r.What == "backup_incomplete" // The full copy runs in the background.
 		if !starting && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) {
 			w.fail("Health: "+r.What, "%s", r.Text)
 		}
