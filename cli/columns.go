@@ -138,7 +138,11 @@ func thousands[N int | int64 | uint64](n N) string {
 
 // count returns a number and its noun, in the plural unless the number is 1.
 func count[N int | int64 | uint64](n N, noun string) string {
-	if n != 1 {
+	switch {
+	case n == 1:
+	case strings.HasSuffix(noun, "copy"):
+		noun = strings.TrimSuffix(noun, "y") + "ies"
+	default:
 		noun += "s"
 	}
 	return thousands(n) + " " + noun

@@ -186,7 +186,7 @@ func TestDoubt_EndsWithTheNextLoad(t *testing.T) {
 			_, err = s.Append(t.Context(), "g", added{N: 10})
 			var doubt *savepoint.InDoubtError
 			require.ErrorAs(t, err, &doubt)
-			require.NotContains(t, err.Error(), "open the database again")
+			require.NotContains(t, err.Error(), "reopen the database")
 			f.set(func() { f.refuse = nil })
 			stored, err := db.Outcome(t.Context(), doubt.Token)
 			require.NoError(t, err)

@@ -236,7 +236,8 @@ var masks = []struct {
 	{regexp.MustCompile(` {2,}`), "  "},
 	// How events are put together depends on when the checkpoints came, and a full copy may come
 	// after the last move.
-	{regexp.MustCompile(`[\d,]+ (values|states compared|snapshots|full copy)s?\b`), "N $1"},
+	{regexp.MustCompile(`[\d,]+ (values|states compared|snapshots)s?\b`), "N $1"},
+	{regexp.MustCompile(`\d+ full cop(y|ies)\b`), "N full copies"},
 	{regexp.MustCompile(`(?m)^(\w+|  \d)  [\d,]+  SIZE`), "$1  N  SIZE"},
 	{regexp.MustCompile(`(?m)^\(reserved to grow\)  SIZE\n`), ""}, // on some file systems
 	{regexp.MustCompile(`(?m)^(GENERATION  TIME  \d+  full copy|a full copy is being made.*)\n`), ""},
