@@ -162,5 +162,5 @@ func TestRestore_Position(t *testing.T) {
 	assert.NoFileExists(t, "new.db")
 	code, out, errs = run(t, "restore", "new.db", "-from", "backups", "-to", "2", "-nearest")
 	require.Zero(t, code, errs)
-	assert.Contains(t, out, "contains 0 machines, as of position 1", "the nearest moment includes the purge")
+	assert.Contains(t, out, "contains 0 machines, as of position 1", "the nearest point in time includes the purge")
 }

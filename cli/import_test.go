@@ -222,7 +222,7 @@ func TestImport_Encodings(t *testing.T) {
 	}
 	code, out, errs := withPurses(t, "\uFEFF\n\n", "import", filepath.Join(dir, "none.db"))
 	assert.Zero(t, code)
-	assert.Contains(t, out+errs, "there are no records in it")
+	assert.Contains(t, out+errs, "the input contains no records")
 	assert.NoFileExists(t, filepath.Join(dir, "none.db"))
 }
 
