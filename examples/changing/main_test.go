@@ -21,8 +21,9 @@ func TestMigrations_ThereAndBack(t *testing.T) {
 	require.NoError(t, savepoint.CheckMigration(Cards.Migrations[1], savepoint.Doc{"Seat": 0, "Card": "card 1"}))
 }
 
-// TestMain_TheWholeStory runs the commands of docs/CHANGING.md, and compares what they print: the
-// quick start plays, this program continues, and then the quick start again after a migration back.
+// TestMain_TheWholeStory runs the commands in docs/CHANGING.md and checks their output. The quick
+// start plays first, this example continues the game, and the quick start plays again after the
+// migration is rolled back.
 func TestMain_TheWholeStory(t *testing.T) {
 	long.Sweep(t)
 	dir := t.TempDir()

@@ -18,8 +18,8 @@ import (
 
 var update = flag.Bool("update", false, "write the file of the present format again; never after a release")
 
-// formats lists the released formats and the current one. Each has a file of two
-// games, the second one unfinished. The one that was killed has moves in its journal only.
+// formats lists the released formats and the current one. Each has a file with two games, the
+// second of them unfinished. The file of the killed process has moves that are only in its journal.
 var formats = []string{"format-1", "format-1-killed", "format-2"}
 
 const compatDir = "../../testdata/compat"

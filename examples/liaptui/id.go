@@ -6,12 +6,12 @@ import (
 	"math/rand/v2"
 )
 
-// gameID returns the id of a machine: table and game, both counted from 1.
+// gameID returns the machine ID for a table number and a game number, both counted from 1.
 func gameID(table, number int) string {
 	return fmt.Sprintf("t%04d-g%04d", table, number)
 }
 
-// parseID is the inverse of gameID; ok is false for an id that gameID does not make.
+// parseID is the inverse of gameID. ok is false for an ID that gameID cannot produce.
 func parseID(id string) (table, number int, ok bool) {
 	n, err := fmt.Sscanf(id, "t%d-g%d", &table, &number)
 	return table, number, err == nil && n == 2 && table > 0 && number > 0 && gameID(table, number) == id

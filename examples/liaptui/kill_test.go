@@ -18,12 +18,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// childEnv is the variable that makes the test binary the command: "main" unchanged,
-// "acks" with a line for each durable move.
+// childEnv is the variable that makes the test binary act as the command. With "main" it runs
+// unchanged, and with "acks" it prints a line for each durable move.
 const childEnv = "LIAPTUI_CHILD"
 
-// child prints "ack id seq" for each durable move, in one write, so that a kill
-// loses no line that was begun.
+// child prints "ack id seq" for each durable move. It uses a single write, so that a kill cannot
+// leave a partial line.
 func child() int {
 	c, err := parse(os.Args[1:], os.Stderr)
 	if err == nil {
@@ -75,11 +75,10 @@ func killed(t *testing.T, after time.Duration, args ...string) (acked map[string
 	return acked, lines.String()
 }
 
-// Numbered guarantees, over kills at random moments: (1) no acknowledged move is
-// lost; (2) no game has fewer moves than after an earlier kill; (3) -verify
-// finds nothing, before and after the next run; (4) the next run resumes each
-// table's unfinished game at its head; (5) the games are those of a run that was
-// never killed.
+// The test kills the command at random times, and checks that (1) no acknowledged move is lost; (2)
+// no game has fewer moves than after an earlier kill; (3) -verify finds no problem, before or after
+// the next run; (4) the next run resumes each table's unfinished game at its head; (5) the games
+// match those of a run that was never killed.
 func TestKill_LosesNothing(t *testing.T) {
 	t.Parallel()
 	rounds := long.N(t, long.Pick(2, 3), 8)
@@ -122,7 +121,8 @@ func TestKill_LosesNothing(t *testing.T) {
 	requirePure(t, 9, statesIn(t, path))
 }
 
-// After a signal the process ends without an error and prints so, and the next run continues.
+// After a signal, the process reports that it stopped and exits successfully, and the next run
+// resumes the games.
 func TestMain_EndsWellOnSIGTERM(t *testing.T) {
 	path := file(t)
 	self, err := os.Executable()

@@ -25,7 +25,7 @@ func store(t *testing.T) *savepoint.Store[game.Game] {
 	return s
 }
 
-// The kind has each event of the game, under its name.
+// The kind registers every event of the game under its name.
 func TestKind_Events(t *testing.T) {
 	kind := stored.Kind()
 	require.Len(t, kind.Events, len(game.Events))
@@ -34,9 +34,9 @@ func TestKind_Events(t *testing.T) {
 	}
 }
 
-// Numbered guarantees, over many games: (1) every event comes back as it was
-// appended; (2) every state comes back as it was saved; (3) every state of a replay
-// equals the one that the game without a store had at that move.
+// Over many games, the test checks that (1) every event reads back as it was appended; (2) every
+// state reads back as it was saved; (3) every replayed state equals the state of the same game
+// played without a store.
 func TestKind_SurvivesItsEncoding(t *testing.T) {
 	s, ctx := store(t), t.Context()
 	seen := map[string]int{}
@@ -98,7 +98,7 @@ func TestKind_RulesRefuse(t *testing.T) {
 	assert.Equal(t, h, st.Head)
 }
 
-// Games on disk can be read after the kind is changed.
+// Stored games remain readable when the kind is changed.
 func TestKind_Golden(t *testing.T) { savepointtest.Golden(t, stored.Kind()) }
 
 // Bots play a game in which every event occurs.

@@ -18,11 +18,11 @@ import (
 )
 
 func main() {
-	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") { // a verb for the file, such as: liaptui ls liaptui.db
+	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") { // a subcommand, such as: liaptui ls liaptui.db
 		cli.Main(cli.Kind(stored.Kind()), cli.Picture(web.Picture))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // the second Ctrl-C ends at once
+	context.AfterFunc(ctx, stop) // A second Ctrl-C exits immediately.
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
@@ -33,17 +33,17 @@ type config struct {
 	games  int // per table; 0 = until stopped
 	seed   uint64
 	verify bool
-	http   string        // address of the page; "" = none
+	http   string        // address to serve; "" = none
 	pace   time.Duration // between two moves of a table
-	clock  web.Clock     // of the tables of people
+	clock  web.Clock     // for the tables where people play
 
 	acked func(id string, seq uint64) // called after each durable move; nil except in tests
 }
 
 const maxTables = 1_000_000
 
-// run is main without the process: it returns the exit code. When ctx ends, run ends
-// after the moves that it started are on disk.
+// run does the work of main and returns the exit code. When ctx is done, it returns once the moves
+// that it started are on disk.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	c, err := parse(args, stderr)
 	if errors.Is(err, flag.ErrHelp) {

@@ -21,20 +21,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestMain makes the test binary the command too, for tests that kill it.
+// TestMain lets the test binary act as the command, for tests that kill it.
 func TestMain(m *testing.M) {
 	switch os.Getenv(childEnv) {
 	case "acks":
 		os.Exit(child())
 	case "main":
 		main()
-	case "savepoint": // the command without kinds of its own
+	case "savepoint": // the stock command, which has no kinds
 		cli.Main()
 	}
 	os.Exit(long.Run(m))
 }
 
-// file returns the path of a file for one test. At the end of the test it must be undamaged.
+// file returns the path of a database file for one test, and checks that the file is intact when
+// the test ends.
 func file(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "games.db")
@@ -65,7 +66,7 @@ func plays(t *testing.T, args ...string) string {
 
 var lastLine = regexp.MustCompile(`(?:^|\n)verified ([\d,]+) machines?, ([\d,]+) events?, ([\d,]+) divergences?\n$`)
 
-// verified runs -verify, which must find nothing, and returns its counts.
+// verified runs -verify, which must find no problems, and returns its counts.
 func verified(t *testing.T, path string) (machines, events int) {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -96,8 +97,8 @@ func statesIn(t *testing.T, path string) map[string]savepoint.State[game.Game] {
 	return states
 }
 
-// pure plays a game without a store. It returns the game after the given number of
-// moves, or at its end if that is earlier, and the number of its moves.
+// pure plays a game without a store, for the given number of moves or until it ends. It returns the
+// game and the number of moves played.
 func pure(seed uint64, table, number int, moves uint64) (g game.Game, n uint64) {
 	g = game.New()
 	for ; n < moves; n++ {
@@ -112,8 +113,8 @@ func pure(seed uint64, table, number int, moves uint64) (g game.Game, n uint64) 
 	return g, n
 }
 
-// requirePure checks that stops and kills have changed nothing: each game is the one
-// that is played with the seed without a store.
+// requirePure checks that stops and kills had no effect: each game equals the one played with the
+// same seed and no store.
 func requirePure(t *testing.T, seed uint64, states map[string]savepoint.State[game.Game]) {
 	t.Helper()
 	for id, st := range states {
@@ -152,8 +153,8 @@ func TestRun_PlaysAndVerifies(t *testing.T) {
 	assert.Contains(t, statesIn(t, path), "t0002-g0002")
 }
 
-// Equal seeds result in equal games, whatever else the computer does meanwhile;
-// another seed results in other games.
+// The same seed produces the same games, regardless of other load on the host. A different seed
+// produces different games.
 func TestRun_SeedDecides(t *testing.T) {
 	var all []map[string]savepoint.State[game.Game]
 	for _, seed := range []string{"3", "3", "4"} {

@@ -18,13 +18,12 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// pagePace is how long the bots think when somebody may look at them, unless -pace says something
-// else.
+// pagePace is how long the bots think when there may be spectators, unless -pace is set.
 const pagePace = 300 * time.Millisecond
 
-// pageAddress returns the address that -http names, which is one of this machine; without a host it
-// is localhost. The tables are for all who reach it. What package inspect shows stays on this
-// machine.
+// pageAddress returns the address that -http specifies, which must belong to this host and defaults
+// to localhost. Anyone who can reach it can use the tables, but the inspector is available only on
+// this host.
 func pageAddress(text string) (string, error) {
 	const use = "use localhost:8080, or 0.0.0.0:8080 to play with others in your network"
 	host, port, err := net.SplitHostPort(text)
@@ -68,7 +67,7 @@ func printURLs(w io.Writer, c *config) {
 	if !isUnspecified(host) {
 		return
 	}
-	addresses, _ := net.InterfaceAddrs() // Without them nothing is printed.
+	addresses, _ := net.InterfaceAddrs() // On error, no addresses are printed.
 	for _, a := range addresses {
 		if in, ok := a.(*net.IPNet); ok && in.IP.IsPrivate() && in.IP.To4() != nil {
 			fmt.Fprintf(w, "others in your network play at %s\n", urlOf(in.IP.String(), port))
@@ -90,14 +89,14 @@ func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
 	tables := web.Handler(store, clock)
 	mux := http.NewServeMux()
 	mux.Handle(all, inspect.Handler(store.DB(), inspect.Options{
-		Actions: func(*http.Request) (string, bool) { return "operator", true }, // whoever may look: the user who runs the server
+		Actions: func(*http.Request) (string, bool) { return "operator", true }, // Only the user who runs the server has access.
 		Views:   []inspect.View{web.Views(store), inspect.PictureOf(web.Picture)},
 	}))
 	mux.Handle("/", tables)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {
 		if w.Header().Set("Vary", "Accept"); strings.Contains(r.Header.Get("Accept"), "text/html") {
 			tables.ServeHTTP(w, r)
-		} else { // programs get the JSON of all games
+		} else { // Clients other than browsers get all games as JSON.
 			w.Header().Set("Location", "."+all) // Unlike http.Redirect, this keeps a proxy's path prefix.
 			w.WriteHeader(http.StatusFound)
 		}

@@ -36,8 +36,8 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// TestRun_Page opens the address that the command prints, as its user does, while the bots play and
-// after they have ended.
+// TestRun_Page opens the address that the command prints, as a user would, both while the bots play
+// and after they finish.
 func TestRun_Page(t *testing.T) {
 	t.Parallel()
 	for name, args := range map[string][]string{"playing": {"-games", "0"}, "over": {"-games", "1", "-tables", "1", "-pace", "0"}} {
@@ -76,8 +76,8 @@ func TestRun_Page(t *testing.T) {
 	}
 }
 
-// TestRun_PageErrors names addresses at which no page can be: one line says why, and no file is
-// made.
+// TestRun_PageErrors passes addresses that cannot be served. The command explains why in one line,
+// and creates no file.
 func TestRun_PageErrors(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -111,7 +111,7 @@ func TestParse_Page(t *testing.T) {
 		{nil, "", 0},
 		{[]string{"-http", ":8080"}, "localhost:8080", pagePace},
 		{[]string{"-http", "[::1]:8080", "-pace", "0"}, "[::1]:8080", 0},
-		{[]string{"-http", "0.0.0.0:8080"}, "0.0.0.0:8080", pagePace}, // others play, too
+		{[]string{"-http", "0.0.0.0:8080"}, "0.0.0.0:8080", pagePace}, // reachable from other hosts
 		{[]string{"-pace", "1s", "-http", "127.0.0.1:8080"}, "127.0.0.1:8080", time.Second},
 	} {
 		got, err := parse(c.args, io.Discard)

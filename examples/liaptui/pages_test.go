@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// notRun has the commands of the manual that TestPages does not run, each with the reason and with what covers it.
+// notRun lists the commands in the manual that TestPages does not run, each with the reason and the
+// test that covers it.
 var notRun = []struct{ command, why string }{
 	{`^(mkdir cards |go get |go install |go run \.$)`, "needs a module proxy: the CI step installable installs the same from one"},
 	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
@@ -31,9 +32,10 @@ var notRun = []struct{ command, why string }{
 	{`^go tool savepoint-copy `, "needs PostgreSQL: TestCommand of engine/postgres"},
 }
 
-// TestPages runs the commands of all pages of the manual. Those of a page share a folder, which has a link to the examples.
-// Where the page shows the output, it is compared, except for what mask replaces; other commands have to succeed. With the
-// variable of savepointtest.UpdateVariable, output that differs is written into the page.
+// TestPages runs the commands on all pages of the manual. The commands of one page share a
+// directory, which has a link to the examples. If the page shows a command's output, the test
+// compares it, except for what mask replaces. Other commands must succeed. If the variable named by
+// savepointtest.UpdateVariable is set, output that differs is written to the page.
 func TestPages(t *testing.T) {
 	if long.Quick() {
 		t.Skip("the commands of the manual run with " + long.Variable)
@@ -72,7 +74,7 @@ func manualPages(t *testing.T, root string) (pages []string) {
 	return slices.DeleteFunc(pages, func(page string) bool { return strings.HasPrefix(page, "bin/") || page == "docs/TUTORIAL.md" })
 }
 
-// pageCommand is a command of a page. If shown is set, the page has its output.
+// pageCommand is a command on a page of the manual. If shown is set, the page includes its output.
 type pageCommand struct {
 	line, output string
 	shown        bool
@@ -83,11 +85,12 @@ var (
 	commandLike = regexp.MustCompile(`^(\w+=\S+ )*(savepoint|liaptui|go|make|cd) `)
 )
 
-// pageCommands returns the commands in the blocks of a page, and then those in its text, which may use the files of the first.
-// A block has commands unless it names another language than sh, or comes from a file. Output follows only after "$ ".
+// pageCommands returns the commands in a page's code blocks, followed by those in its text, which
+// may use files that the former created. A block contains commands unless its language is not sh or
+// it is quoted from a file. Only a command that starts with "$ " is followed by output.
 func pageCommands(page string) []pageCommand {
 	var blocks, inText []pageCommand
-	parts := strings.Split(page, "```") // text and code take turns
+	parts := strings.Split(page, "```") // text and code alternate
 	for i, part := range parts {
 		language, code, _ := strings.Cut(part, "\n")
 		switch {
@@ -127,14 +130,14 @@ func TestPageCommands(t *testing.T) {
 // pageShell runs the commands of one page.
 type pageShell struct {
 	script
-	root     string // of the repository
-	programs string // the folder of the examples that were built
+	root     string // the repository's root directory
+	programs string // the directory of the built examples
 }
 
-// mention is the name of a verb or of flags in a text, without a file to work on.
+// mention matches a subcommand or flags that the text only names, without a file to work on.
 var mention = regexp.MustCompile(`^((?:savepoint|liaptui)(?: [a-z]+)*)((?: -[a-z-]+)*)$`)
 
-// check runs a command, and returns the output that the page is to have.
+// check runs a command, and returns the output that the page should show.
 func (s *pageShell) check(c pageCommand) string {
 	for _, n := range notRun {
 		if regexp.MustCompile(n.command).MatchString(c.line) {
@@ -162,8 +165,8 @@ func (s *pageShell) check(c pageCommand) string {
 	return c.output
 }
 
-// ourCommands lets a shell find the two commands in this test's program. Its go works in the repository, but an example runs in the
-// folder of the page.
+// ourCommands lets a shell run the two commands through the test binary. It runs go in the
+// repository, but runs examples in the page's directory.
 const ourCommands = `
 liaptui() { ` + childEnv + `=main "$SELF" "$@"; }
 savepoint() { ` + childEnv + `=savepoint "$SELF" "$@"; }
@@ -179,8 +182,9 @@ go() {
 }
 `
 
-// shell runs a line, and returns what it prints and whether it succeeds. The standard error is part of it only after a failure, because a
-// slow run prints its progress there. A verb without anything for a shell runs in this process, which is faster.
+// shell runs a command line, and returns its output and whether it succeeded. Standard error is
+// included only after a failure, because a slow run prints its progress there. A subcommand that
+// needs no shell features runs in this process, which is faster.
 func (s *pageShell) shell(line string) (printed string, ok bool) {
 	var out, errs bytes.Buffer
 	args := strings.Fields(line)

@@ -27,7 +27,7 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/web"
 )
 
-// tables serves tables for people in memory.
+// tables serves tables for people from an in-memory database.
 func tables(t *testing.T, clock web.Clock) (address string, games *savepoint.Store[game.Game]) {
 	t.Helper()
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
@@ -48,8 +48,8 @@ func tables(t *testing.T, clock web.Clock) (address string, games *savepoint.Sto
 	return server.URL + "/", games
 }
 
-// TestPeople_Kill plays a whole game with three bots, and kills the server when it is the player's
-// turn: he goes on where he was, and the move that he makes while the server is away counts once.
+// TestPeople_Kill plays a full game against three bots, and kills the server on the player's turn.
+// The player resumes from the same point, and a move sent while the server is down is applied once.
 func TestPeople_Kill(t *testing.T) {
 	t.Parallel()
 	path := file(t)
@@ -82,7 +82,7 @@ func TestPeople_Kill(t *testing.T) {
 		_ = server.Wait()
 		go serve(strings.TrimSuffix(strings.TrimPrefix(address, "http://"), "/"))
 		ann.must(what, how)
-		ann.must(what, how) // as if the answer had not come
+		ann.must(what, how) // as if the response had been lost
 		now := ann.watch(func(*seen) bool { return true })
 		assert.NotEqual(t, m.Step, now.Step)
 		assert.Len(t, now.Hand, len(m.Hand)-len(how["Pieces"].([]game.Piece)))
@@ -94,8 +94,8 @@ func TestPeople_Kill(t *testing.T) {
 	assert.Zero(t, m.Seats[m.You].Missed)
 }
 
-// TestPeople_HiddenHands walks through all JSON that players and somebody who looks on are sent in
-// a round.
+// TestPeople_HiddenHands examines all the JSON that the players and a spectator receive during a
+// round.
 func TestPeople_HiddenHands(t *testing.T) {
 	t.Parallel()
 	address, games := tables(t, web.Clock{Turn: time.Minute})
@@ -157,7 +157,7 @@ func TestPeople_HiddenHands(t *testing.T) {
 			eachList(t, s.text, func(list []int) {
 				lists++
 				for seat, hand := range hands[s.at] {
-					if seat != v && len(hand) > 3 { // fewer may be equal by chance
+					if seat != v && len(hand) > 3 { // Smaller hands may match by chance.
 						require.NotEqual(t, fmt.Sprint(hand), fmt.Sprint(list), "%s", s.text)
 					}
 				}
@@ -194,8 +194,8 @@ func eachList(t *testing.T, text []byte, fn func([]int)) {
 	walk(v)
 }
 
-// TestPeople_Seats has many who want the three free seats at once: each seat has one player, and
-// nobody else can move for him.
+// TestPeople_Seats has many visitors compete for the three free seats. Each seat gets one player,
+// and no one else can move for that player.
 func TestPeople_Seats(t *testing.T) {
 	t.Parallel()
 	address, _ := tables(t, web.Clock{Turn: time.Minute})
@@ -245,7 +245,8 @@ func TestPeople_Seats(t *testing.T) {
 	assert.Equal(t, m.Step, ann.watch(func(*seen) bool { return true }).Step, "somebody has moved for another one")
 }
 
-// TestPeople_TimeUp lets a player's time run out: a bot moves for him, and he can go on.
+// TestPeople_TimeUp lets a player's time run out. A bot makes the move, and the player can continue
+// afterwards.
 func TestPeople_TimeUp(t *testing.T) {
 	t.Parallel()
 	address, games := tables(t, web.Clock{Turn: 30 * time.Millisecond})
@@ -284,7 +285,7 @@ func TestPeople_MoveAfterMaintenance(t *testing.T) {
 	ann.must(choose(m))
 }
 
-// A move that was taken back can be made again, although the table then has the same Step.
+// A move that was undone can be made again, although the table then has the same Step.
 func TestPeople_MoveAfterUndo(t *testing.T) {
 	t.Parallel()
 	address, games := tables(t, web.Clock{Turn: time.Minute})
@@ -319,8 +320,8 @@ func TestPeople_ListWithoutKey(t *testing.T) {
 	}
 }
 
-// TestPeople_Markup uses names and ids that are markup: they are sent as data, and no page makes
-// markup of data.
+// TestPeople_Markup uses names and IDs that contain markup. They are sent as data, and no page
+// interprets data as markup.
 func TestPeople_Markup(t *testing.T) {
 	t.Parallel()
 	address, _ := tables(t, web.Clock{Turn: time.Minute})
@@ -351,12 +352,12 @@ func TestPeople_Markup(t *testing.T) {
 	for _, f := range files {
 		b, err := os.ReadFile("web/page/" + f.Name())
 		require.NoError(t, err)
-		text := strings.ReplaceAll(string(b), "http://www.w3.org/2000/svg", "") // a name, and no address
+		text := strings.ReplaceAll(string(b), "http://www.w3.org/2000/svg", "") // a namespace, not an address to fetch
 		assert.NotRegexp(t, `innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(|DOMParser|srcdoc|\son\w+="|https?:`, text, f.Name())
 	}
 }
 
-// TestPeople_OtherSites has a page of another site try to play.
+// TestPeople_OtherSites tries to play from a page on another site.
 func TestPeople_OtherSites(t *testing.T) {
 	t.Parallel()
 	address, _ := tables(t, web.Clock{Turn: time.Minute})

@@ -19,10 +19,10 @@ import (
 
 // tally counts the moves and games of this run.
 type tally struct {
-	moves atomic.Int64 // durable ones
+	moves atomic.Int64 // moves that are on disk
 	games atomic.Int64 // finished
 
-	played bool          // the bots were seated
+	played bool          // whether the bots were seated
 	took   time.Duration // how long they played
 
 	mu   sync.Mutex
@@ -113,8 +113,7 @@ func playBots(ctx context.Context, c *config, store *savepoint.Store[game.Game],
 	return err
 }
 
-// playAll runs each table in a goroutine of its own. A table that fails does not end
-// the others.
+// playAll runs each table in its own goroutine. A table that fails does not stop the others.
 func playAll(ctx context.Context, tables []*table, y *tally) error {
 	errs := make([]error, len(tables))
 	var all sync.WaitGroup
@@ -132,8 +131,8 @@ func goal(c *config) string {
 	return count(c.games, "game") + " a table"
 }
 
-// progress returns the text of the progress line and the part of the run that is
-// done; the part is negative if the run has no end.
+// progress returns the fraction of the run that is done, and the text of the progress line. The
+// fraction is negative if the run is endless.
 func progress(c *config, f *found, y *tally, took time.Duration) (part float64, text string) {
 	games, moves := y.games.Load(), y.moves.Load()
 	text = fmt.Sprintf("%s moves, %s/s", thousands(moves), thousands(perSecond(moves, took)))

@@ -16,9 +16,9 @@ const (
 	barWidth  = 28
 )
 
-// watch shows the progress that next returns until stop is called: on a terminal as a
-// bar that is removed at the end, elsewhere as a line from time to time. A negative
-// part means that the remaining part is not known.
+// watch displays the progress that next returns, until stop is called. On a terminal it draws a
+// bar, which it removes at the end; otherwise it prints a line periodically. A negative part means
+// that the total is unknown.
 func watch(w io.Writer, next func() (part float64, text string)) (stop func()) {
 	every, show, wipe := lineEvery, "%s\n", ""
 	bar := isTerminal(w)
@@ -50,7 +50,7 @@ func watch(w io.Writer, next func() (part float64, text string)) (stop func()) {
 	}
 }
 
-// drawn returns the bar.
+// drawn returns the progress bar for a fraction.
 func drawn(part float64) string {
 	n := int(max(0, min(part, 1)) * barWidth)
 	return "[" + strings.Repeat("=", n) + strings.Repeat(" ", barWidth-n) + "]"

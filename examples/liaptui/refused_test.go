@@ -14,15 +14,15 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// processorTime is what the process has used so far, in user and in system mode.
+// processorTime returns the user and system CPU time that the process has used so far.
 func processorTime(tb testing.TB) time.Duration {
 	var u syscall.Rusage
 	require.NoError(tb, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkRefused is the cost of a move that the rules refuse, in the middle of a game:
-// many in a row, and one after each accepted move (the figures contain that move).
+// BenchmarkRefused measures a move that the rules refuse in the middle of a game, both many in a
+// row and one after each accepted move. The latter figures include the accepted move.
 func BenchmarkRefused(b *testing.B) {
 	for _, c := range []struct {
 		name              string

@@ -9,16 +9,16 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// found describes the games of the file at the start.
+// found describes the games that are in the file at startup.
 type found struct {
-	finished int      // games, at the tables of this run
-	resumed  []*table // with an unfinished game, by number
+	finished int      // finished games at this run's tables
+	resumed  []*table // tables with an unfinished game, ordered by number
 	others   int      // games of tables beyond -tables
 	damaged  []string // heads that cannot be read; their games are left alone
 	toPlay   int      // games that this run has to finish; 0 with -games 0
 }
 
-// seat lists the games of the file and makes the tables that play on.
+// seat lists the games in the file and sets up the tables that continue playing.
 func seat(ctx context.Context, c *config, store *savepoint.Store[game.Game]) ([]*table, *found, error) {
 	tables := make([]*table, c.tables)
 	for i := range tables {
@@ -31,7 +31,7 @@ func seat(ctx context.Context, c *config, store *savepoint.Store[game.Game]) ([]
 		}
 		number, n, ok := parseID(head.ID)
 		if !ok && c.http != "" {
-			continue // people play there, and it goes on by itself
+			continue // People play this game, and its timer drives it.
 		}
 		if !ok || number > c.tables {
 			f.others++
@@ -59,7 +59,7 @@ func seat(ctx context.Context, c *config, store *savepoint.Store[game.Game]) ([]
 	return tables, f, nil
 }
 
-// manyTables is the number of resumed games from which on they are printed in one line.
+// manyTables is the most resumed games that are listed individually. More are printed in one line.
 const manyTables = 12
 
 // print prints what was found in the file.

@@ -15,8 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// until plays, and ends the context, as Ctrl-C does, at the given number of durable
-// moves.
+// until plays for the given number of durable moves, and then cancels the context as Ctrl-C does.
 func until(t *testing.T, c config, moves int64) string {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -32,10 +31,10 @@ func until(t *testing.T, c config, moves int64) string {
 	return out.String()
 }
 
-// Numbered guarantees: (1) after the end of its context a run ends without an error,
-// with every move that was started on disk; (2) the next run resumes each table's game
-// at its head and prints so; (3) stopped and resumed games are those of a run that was
-// never stopped; (4) each table ends with the number of games that -games sets.
+// The test checks that (1) a canceled run returns no error, and every move that it started is on
+// disk; (2) the next run resumes each table's game at its head and reports that; (3) stopped and
+// resumed games match those of an uninterrupted run; (4) each table ends with the number of games
+// that -games sets.
 func TestPlay_StoppedAndResumed(t *testing.T) {
 	path := file(t)
 	c := config{db: path, tables: 4, games: 2, seed: 5}
@@ -123,7 +122,7 @@ func TestSeat_DeletedAndOther(t *testing.T) {
 	assert.ErrorIs(t, err, savepoint.ErrNotFound)
 }
 
-// The error of a table that fails names the table, and the other tables play on.
+// When a table fails, the error names it and the other tables keep playing.
 func TestPlayAll_OneFails(t *testing.T) {
 	s, ctx := store(t), t.Context()
 	c := &config{tables: 2, games: 1}

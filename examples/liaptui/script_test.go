@@ -27,20 +27,21 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// script is one run of a file in testdata/script. A line that begins with "$ " is a command, and
-// what it prints follows: first the standard output, then the errors, each after "! ", and the exit
-// code if it is not 0. Times, sizes and numbers that differ from run to run are masked. The
-// commands are liaptui and savepoint, and those of script.builtin. While a server plays, each of
-// them is a process with the real main function, as an operator has it; otherwise it runs in this
-// process, for a process takes longer to start than most verbs take.
+// script is one run of a file in testdata/script. A line that begins with "$ " is a command. It is
+// followed by its standard output, its standard error with "! " before each line, and its exit code
+// unless that is 0. Times, sizes and numbers that vary between runs are masked.
+//
+// The commands are liaptui, savepoint and those in script.builtin. While a server is running, each
+// command runs as a separate process with the real main function, as it would for an operator.
+// Otherwise it runs in this process, because starting a process takes longer than most commands do.
 type script struct {
 	t      *testing.T
 	dir    string
 	server *exec.Cmd
 }
 
-// TestScripts runs all scripts, and compares what the commands print. With the variable of
-// savepointtest.UpdateVariable the files are written again.
+// TestScripts runs all scripts and compares their output. If the variable named by
+// savepointtest.UpdateVariable is set, it rewrites the files.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
 	require.NoError(t, err)
@@ -123,7 +124,7 @@ func (s *script) command(args []string) *exec.Cmd {
 	return cmd
 }
 
-// builtin runs the commands that are none of ours, and reports whether args is one.
+// builtin runs args if it is one of the script's helper commands, and reports whether it is.
 func (s *script) builtin(args []string) bool {
 	t, path := s.t, func(i int) string { return filepath.Join(s.dir, args[i]) }
 	switch args[0] {
@@ -136,9 +137,9 @@ func (s *script) builtin(args []string) bool {
 		require.NoError(t, err)
 		b, err := os.ReadFile(path(2))
 		require.NoError(t, err)
-		pos := regexp.MustCompile(`"pos":\d+,`) // machines that were played side by side are imported one after the other
+		pos := regexp.MustCompile(`"pos":\d+,`) // Machines that were played concurrently are imported sequentially.
 		require.Equal(t, pos.ReplaceAllString(string(a), ""), pos.ReplaceAllString(string(b), ""))
-	case "zero": // zeros in the first two pages of a file, which name its newest transaction: in both of them, or in the newer one
+	case "zero": // zeroes both meta pages of a file (its first two pages), or only the newer one
 		b, err := os.ReadFile(path(1))
 		require.NoError(t, err)
 		const page, transaction = 4096, 64
@@ -150,12 +151,12 @@ func (s *script) builtin(args []string) bool {
 			clear(b[page : 2*page])
 		}
 		require.NoError(t, os.WriteFile(path(1), b, 0o600))
-	case "spoil": // changes a text wherever a file has it
+	case "spoil": // overwrites every occurrence of a string in a file
 		b, err := os.ReadFile(path(1))
 		require.NoError(t, err)
 		require.Contains(t, string(b), args[2])
 		require.NoError(t, os.WriteFile(path(1), bytes.ReplaceAll(b, []byte(args[2]), bytes.Repeat([]byte("?"), len(args[2]))), 0o600))
-	case "play": // bots play two games at one table, and end
+	case "play": // bots play two games at one table, and exit
 		plays(t, "-db", args[1], "-tables", "1", "-games", "2")
 	case "rooms": // two rooms whose states are documents, with a continuous backup
 		s.rooms(path(1), path(2))
@@ -163,7 +164,7 @@ func (s *script) builtin(args []string) bool {
 		s.server = s.command([]string{"liaptui", "-db", args[1], "-tables", "1", "-games", "0"})
 		require.NoError(t, s.server.Start())
 		require.Eventually(t, func() bool {
-			c, err := net.Dial("unix", args[1]+".admin") // a command that found no server would open the file, and keep it from the server
+			c, err := net.Dial("unix", args[1]+".admin") // A command that found no server would open the file itself, locking the server out.
 			if err != nil {
 				return false
 			}
@@ -180,7 +181,7 @@ func (s *script) builtin(args []string) bool {
 	return true
 }
 
-// rooms writes a file of documents. Its clock is always the same.
+// rooms writes a file of documents, using a deterministic clock.
 func (s *script) rooms(file, backups string) {
 	require.NoError(s.t, os.MkdirAll(backups, 0o777))
 	now, seconds := time.Date(2026, 12, 21, 8, 0, 0, 0, time.UTC), atomic.Int64{}
@@ -209,7 +210,7 @@ func (s *script) stop(how syscall.Signal) {
 		return
 	}
 	require.NoError(s.t, s.server.Process.Signal(how))
-	_ = s.server.Wait() // a process that was killed is an error
+	_ = s.server.Wait() // Wait returns an error for a killed process.
 	s.server = nil
 }
 
@@ -228,14 +229,14 @@ var masks = []struct {
 	{regexp.MustCompile(`\d{6}-ID`), "GENERATION"},
 	{regexp.MustCompile(`\(devel\)|v\d+\.\d+\.\d+[-+.\w]*`), "VERSION"},
 	{regexp.MustCompile(`(checksum |says )[0-9a-f]{8}\b`), "${1}SUM"},
-	{regexp.MustCompile(`\d+ (chunk|segment)s?\b`), "N ${1}s"}, // the process before may have ended while it stored one
+	{regexp.MustCompile(`\d+ (chunk|segment)s?\b`), "N ${1}s"}, // The previous process may have exited while storing one.
 	{regexp.MustCompile(`"(Bytes|Took|Paused)": \d+`), `"$1": N`},
-	// The transaction before the last one is that of an open file, unless the journal had grown:
-	// then it is made smaller after the file was closed.
+	// The second-to-last transaction marks the file as open, unless the journal had grown. In that
+	// case the journal is shrunk after the file is marked as closed.
 	{regexp.MustCompile(`(?m)^(! savepoint: one of the two meta pages is damaged: .*\n)! savepoint: the file was not closed: .*\n`), "$1"},
 	{regexp.MustCompile(` {2,}`), "  "},
-	// How events are put together depends on when the checkpoints came, and a full copy may come
-	// after the last move.
+	// How events are grouped depends on the timing of checkpoints, and a full copy may come after
+	// the last move.
 	{regexp.MustCompile(`[\d,]+ (values|states compared|snapshots)s?\b`), "N $1"},
 	{regexp.MustCompile(`\d+ full cop(y|ies)\b`), "N full copies"},
 	{regexp.MustCompile(`(?m)^(\w+|  \d)  [\d,]+  SIZE`), "$1  N  SIZE"},
@@ -252,7 +253,7 @@ func mask(text, dir string) string {
 	return text
 }
 
-// TestScripts_Verbs looks for a verb that no script runs.
+// TestScripts_Verbs checks that every subcommand is run by some script.
 func TestScripts_Verbs(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
 	require.NoError(t, err)

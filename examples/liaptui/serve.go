@@ -19,14 +19,14 @@ import (
 	"github.com/liap-tui/savepoint/handover"
 )
 
-// A server serves the tables of people while the bots play at theirs.
+// A server serves the tables where people play, while the bots play at their own.
 type server struct {
 	c              *config
 	stdout, stderr io.Writer
 	quit           context.CancelFunc // shuts the server down
 
 	tally tally
-	db    *savepoint.DB // the latest one that was served
+	db    *savepoint.DB // the database that was served most recently
 	err   error         // why the bots failed
 }
 
@@ -79,7 +79,7 @@ func (s *server) withHandover(ctx context.Context) error {
 
 // withoutHandover serves when there is no file or no fixed port to pass on.
 func (s *server) withoutHandover(ctx context.Context) error {
-	l, err := s.c.listen() // first, so that no file is created if it fails
+	l, err := s.c.listen() // Listen first, so that no file is created on failure.
 	if err != nil {
 		return err
 	}

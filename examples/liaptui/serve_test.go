@@ -25,7 +25,7 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// A served is a run of the command with -http.
+// A served is a running command that was started with -http.
 type served struct {
 	t         *testing.T
 	out, errs output

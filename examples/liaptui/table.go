@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// window is the most moves of one table that are played before the oldest of them is
-// on disk. A table of people would wait for each move, as one with -pace does.
+// window is the maximum number of moves per table that are not yet on disk. A table of people would
+// wait for each move, as a table with -pace does.
 const window = 32
 
 // table plays its games one after the other, in one goroutine.
@@ -23,13 +23,13 @@ type table struct {
 	store  *savepoint.Store[game.Game]
 	number int
 
-	finished int    // its games in the file that are over
-	newest   int    // number of its newest game in the file; 0 = none
-	resume   int    // number of the newest unfinished one; 0 = none
-	at       uint64 // the newest move of resume
+	finished int    // number of its finished games in the file
+	newest   int    // number of its latest game in the file; 0 = none
+	resume   int    // number of its latest unfinished game; 0 = none
+	at       uint64 // the latest move of that game
 }
 
-// play plays until the table has its games or ctx ends.
+// play plays until the table has finished its games or ctx is done.
 func (t *table) play(ctx context.Context, y *tally) error {
 	for t.wants() && ctx.Err() == nil {
 		number, by := t.resume, ""
@@ -52,13 +52,13 @@ func (t *table) play(ctx context.Context, y *tally) error {
 
 func (t *table) wants() bool { return t.c.games == 0 || t.finished < t.c.games }
 
-// playGame plays a game from its newest move. It returns how the game ended, or "" if
-// ctx ended first. by is who moves next, or "" in a game that an earlier run started.
-// On return every move that playGame made is on disk.
+// playGame continues a game from its latest move. It returns how the game ended, or "" if ctx was
+// done first. by is who moves next, or "" for a game that an earlier run started. When playGame
+// returns, all of its moves are on disk.
 func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (result string, err error) {
 	id := gameID(t.number, number)
 	room := t.store.Ref(id)
-	writes := context.WithoutCancel(ctx) // a move that was started is finished
+	writes := context.WithoutCancel(ctx) // A move that has started is always completed.
 	if by == "" {
 		err := room.View(writes, func(s *savepoint.State[game.Game]) error {
 			by = stored.Actor(&s.Value)
@@ -69,7 +69,7 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 		}
 	}
 	move := func(m *savepoint.Machine[game.Game]) error {
-		if now := stored.Actor(m.State()); now != by { // an operator has taken the game back, and it is another's move
+		if now := stored.Actor(m.State()); now != by { // An operator reverted the game, and someone else is to move.
 			by = now
 			return nil
 		}
@@ -83,14 +83,14 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 		by, result = stored.Actor(m.State()), outcome(id, m.State())
 		return nil
 	}
-	var acks [window]*savepoint.Ack // in the order of the moves, the oldest at next
+	var acks [window]*savepoint.Ack // a ring buffer, with the oldest at next
 	next := 0
 	for ; result == "" && err == nil && ctx.Err() == nil; next = (next + 1) % window {
 		t.think(ctx)
 		if err = t.settle(acks[next], y); err == nil {
 			acks[next] = room.GoUpdate(writes, move, savepoint.By(by))
 		}
-		if t.c.pace > 0 && err == nil { // somebody looks on
+		if t.c.pace > 0 && err == nil { // There may be spectators.
 			err, acks[next] = t.settle(acks[next], y), nil
 		}
 	}
@@ -102,7 +102,7 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 	return result, err
 }
 
-// think waits as long as a bot thinks: -pace, or up to half as long more or less.
+// think waits for a bot's thinking time: -pace, plus or minus up to half.
 func (t *table) think(ctx context.Context) {
 	if t.c.pace == 0 {
 		return

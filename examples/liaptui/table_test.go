@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestTable_TakenBack: bots go on with a game that is taken back while they play, and the next move
-// has the name of who makes it.
+// TestTable_TakenBack checks that bots continue a game that is reverted while they play, and that
+// the next move has the right actor.
 func TestTable_TakenBack(t *testing.T) {
 	c := &config{db: savepoint.Memory, games: 1, seed: 1, pace: time.Microsecond}
 	db, store, err := open(c, false, t.Output())

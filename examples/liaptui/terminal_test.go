@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTerminal runs commands on a terminal, which script of util-linux makes: there are colours,
-// but not with NO_COLOR or on one that has none, and a verb that takes something away asks before
-// it does.
+// TestTerminal runs commands on a terminal provided by script from util-linux. The output is
+// coloured, except with NO_COLOR or on a terminal without colours, and a destructive command asks
+// for confirmation.
 func TestTerminal(t *testing.T) {
 	tool, err := exec.LookPath("script")
 	if err != nil || runtime.GOOS != "linux" {
@@ -27,7 +27,7 @@ func TestTerminal(t *testing.T) {
 		cmd := s.command(append([]string{"liaptui"}, strings.Fields(args)...))
 		on := exec.Command(tool, "-qec", cmd.Path+" "+args, filepath.Join(t.TempDir(), "typescript"))
 		on.Env, on.Stdin = append(cmd.Env, "TERM=xterm", env), strings.NewReader(answer)
-		out, _ := on.CombinedOutput() // the exit code of some is not 0
+		out, _ := on.CombinedOutput() // Some commands exit with a nonzero status.
 		return strings.ReplaceAll(string(out), "\r\n", "\n")
 	}
 	colour := regexp.MustCompile(`\x1b\[[0-9;]*m`)

@@ -39,7 +39,7 @@ func TestUnit_Verify(t *testing.T) {
 	assert.NotContains(t, string(out), "game.service", "an unknown setting is only a warning")
 }
 
-// TestUnit_Reload takes the part of systemd: it runs the unit's commands, adopts the processes that
+// TestUnit_Reload plays the role of systemd: it runs the unit's commands, adopts the processes that
 // they leave behind, and receives their notifications.
 func TestUnit_Reload(t *testing.T) {
 	const setChildSubreaper = 36 // PR_SET_CHILD_SUBREAPER

@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// renamed is joined with another Apply: its players have other names.
+// renamed is joined with a different Apply, which changes the players' names.
 type renamed game.Joined
 
 func (e renamed) Apply(g *game.Game, _ savepoint.Meta) error {
@@ -20,7 +20,7 @@ func (e renamed) Apply(g *game.Game, _ savepoint.Meta) error {
 	return game.Joined(e).Apply(g)
 }
 
-// cut is declared with another Apply: it reduces a number that is too large.
+// cut is declared with a different Apply, which reduces a number that is too large.
 type cut game.Declared
 
 func (e cut) Apply(g *game.Game, _ savepoint.Meta) error {
@@ -28,7 +28,7 @@ func (e cut) Apply(g *game.Game, _ savepoint.Meta) error {
 	return game.Declared(e).Apply(g)
 }
 
-// by writes a file with a game that was started by a program with other events.
+// by writes a file with a game that was started by an application with different events.
 func by(t *testing.T, events savepoint.Events[game.Game], write func(s *savepoint.Store[game.Game])) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "games.db")

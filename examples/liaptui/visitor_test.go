@@ -20,16 +20,16 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/web"
 )
 
-// visitor does what the page does, with a browser of his own.
+// visitor simulates the page in one person's browser.
 type visitor struct {
 	t       *testing.T
-	address string // with a slash at the end
+	address string // with a trailing slash
 	browser http.Client
-	table   string // at which he sits or looks on
+	table   string // where the visitor plays or watches
 	heard   func(text []byte, m *seen)
 }
 
-// seen is what the page of a table gets.
+// seen is the message that a table's page receives.
 type seen struct {
 	web.Table
 	Time, Left int64
@@ -41,7 +41,7 @@ func newVisitor(t *testing.T, address string) *visitor {
 	return &visitor{t: t, address: address, browser: http.Client{Jar: jar}}
 }
 
-// do does something at the table. Like the page, it tries again while the server is away.
+// do sends an action to the table. Like the page, it retries while the server is unreachable.
 func (v *visitor) do(what string, how map[string]any) (code int, text string) {
 	all := map[string]any{"ID": v.table}
 	for key, value := range how {
@@ -63,7 +63,7 @@ func (v *visitor) do(what string, how map[string]any) (code int, text string) {
 	}
 }
 
-// must does something that works.
+// must is like do, but requires success.
 func (v *visitor) must(what string, how map[string]any) {
 	v.t.Helper()
 	code, text := v.do(what, how)
@@ -75,7 +75,7 @@ func (v *visitor) must(what string, how map[string]any) {
 	}
 }
 
-// watch returns the first table that until wants, however often the connection ends before.
+// watch returns the first table that satisfies until, reconnecting as often as needed.
 func (v *visitor) watch(until func(*seen) bool) (found *seen) {
 	round := 0
 	for start := time.Now(); found == nil; time.Sleep(10 * time.Millisecond) {
@@ -106,8 +106,7 @@ func (v *visitor) watch(until func(*seen) bool) (found *seen) {
 	return found
 }
 
-// play calls move each time when it is the visitor's turn, until the game or the table is as until
-// wants.
+// play calls move on each of the visitor's turns, until the game ends or the table satisfies until.
 func (v *visitor) play(until func(*seen) bool, move func(m *seen, what string, how map[string]any)) *seen {
 	return v.watch(func(m *seen) bool {
 		if until(m) {

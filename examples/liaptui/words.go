@@ -62,7 +62,7 @@ func (u unopened) Unwrap() error { return u.error }
 
 func damage(c *config, err error) string {
 	if _, ok := errors.AsType[unopened](err); ok {
-		return "" // the error says it, and -verify could not open the file either
+		return "" // The error explains it, and -verify could not open the file either.
 	}
 	if c.verify {
 		return "keep a copy of the file, and restore a backup"
@@ -72,7 +72,7 @@ func damage(c *config, err error) string {
 
 func foreign(c *config) string {
 	if at, err := os.Stat(c.db); err == nil && at.IsDir() {
-		return "" // the error says it
+		return "" // The error explains it.
 	}
 	return "choose another file with -db: this one was not modified"
 }
@@ -105,7 +105,7 @@ func perSecond(n int64, took time.Duration) int64 {
 	return int64(float64(n) / max(took.Seconds(), 0.001))
 }
 
-// round keeps about three digits.
+// round rounds d to about three significant digits.
 func round(d time.Duration) time.Duration {
 	unit := time.Duration(1)
 	for d/unit >= 1000 {

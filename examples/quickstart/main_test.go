@@ -19,7 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestMain_Remembers runs the quick start as its reader would, twice.
+// TestMain_Remembers runs the quick start twice, as a reader would.
 func TestMain_Remembers(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
 	require.NoError(t, err)
@@ -30,7 +30,7 @@ func TestMain_Remembers(t *testing.T) {
 	}
 }
 
-// TestReadme_Page makes of the program what the README says under it, and looks at the page.
+// TestReadme_Page edits the quick start as the README describes, and opens the inspector.
 func TestReadme_Page(t *testing.T) {
 	long.Sweep(t)
 	readme, err := os.ReadFile("../../README.md")

@@ -11,7 +11,7 @@
 //	curl 'localhost:8080/?as=ann'                                                    # the games that ann plays
 //	curl -N 'localhost:8080/g1?as=ann'                                               # an event for each change, until Ctrl-C
 //
-// Whoever says that he is ann is ann: a real server asks for a password.
+// Anyone can claim to be ann. A real server would authenticate its players.
 package main
 
 import (
@@ -38,7 +38,7 @@ type Game struct { // a card is a number from 0 to 51, 13 to a suit
 	Players []string // by seat
 	Hands   [4][]int
 	Leader  int   // the seat that leads the trick
-	Trick   []int // what lies on the table, from the leader on
+	Trick   []int // the cards on the table, starting with the leader's
 	Won     [4]int
 }
 
@@ -129,7 +129,7 @@ func main() {
 	file, addr := flag.String("db", "tricks.db", "the database `file`"), flag.String("http", "localhost:8080", "the `address` to serve")
 	turn := flag.Duration("turn", 30*time.Second, "how long a player may think")
 	flag.Parse()
-	l, address, err := listen(*addr) // first: where it fails, no file is made
+	l, address, err := listen(*addr) // Listen first, so that no file is created on failure.
 	must(err)
 	db, err := savepoint.Open(*file, nil)
 	must(err)
@@ -159,7 +159,7 @@ func main() {
 	}
 	http.HandleFunc("POST /{id}/join", func(w http.ResponseWriter, r *http.Request) { move(w, r, Joined{r.FormValue("as")}) })
 	http.HandleFunc("POST /{id}/play", func(w http.ResponseWriter, r *http.Request) {
-		card := -1 // in no hand
+		card := -1 // not in any hand
 		fmt.Sscan(r.FormValue("card"), &card)
 		move(w, r, Played{r.FormValue("as"), card})
 	})
@@ -196,7 +196,7 @@ func serveUntil(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// listen takes the port of an address. It returns what to open in a browser, too.
+// listen listens on addr. It also returns the address to open in a browser.
 func listen(addr string) (net.Listener, string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || port == "" {
@@ -211,7 +211,8 @@ func listen(addr string) (net.Listener, string, error) {
 	return l, fmt.Sprintf("http://%s/", net.JoinHostPort(cmp.Or(host, "localhost"), fmt.Sprint(l.Addr().(*net.TCPAddr).Port))), nil
 }
 
-// send answers a move. Apart from a rule's own words, errors go to the log and not to the player.
+// send writes the response to a move. The player sees the message of a rule violation; other errors
+// only go to the log.
 func send(w http.ResponseWriter, seen Table, err error) {
 	if err == nil {
 		_ = json.NewEncoder(w).Encode(seen) // fails only if the player has disconnected
@@ -219,7 +220,7 @@ func send(w http.ResponseWriter, seen Table, err error) {
 		http.Error(w, no.Why.Error(), http.StatusConflict)
 	} else if errors.Is(err, savepoint.ErrNotFound) || errors.Is(err, savepoint.ErrBadID) {
 		http.Error(w, "there is no such game", http.StatusNotFound)
-	} else if !errors.Is(err, context.Canceled) { // of a player who has gone
+	} else if !errors.Is(err, context.Canceled) { // Canceled means that the player disconnected.
 		log.Print(err)
 		http.Error(w, "that did not work", http.StatusInternalServerError)
 	}

@@ -37,8 +37,8 @@ func TestMain(m *testing.M) {
 	os.Exit(long.Run(m))
 }
 
-// TestGame_Killed lets one player play a card and all of them sleep then, kills the server 5 times
-// in the middle, and looks at what each of them was shown.
+// TestGame_Killed has one player play a card and then lets every turn time out. It kills the server
+// 5 times during the game, and checks what each player was shown.
 func TestGame_Killed(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -144,7 +144,7 @@ func TestGame_Killed(t *testing.T) {
 	assert.Equal(t, 51, timeouts, "each card but ann's is played by the timer, once")
 }
 
-// startServer runs the program on a file and returns its address and its process.
+// startServer starts the server on a file and returns its address and its process.
 func startServer(t *testing.T, path string) (string, *exec.Cmd) {
 	t.Helper()
 	server := exec.Command(os.Args[0])
@@ -190,7 +190,7 @@ func TestList_OwnGamesOnly(t *testing.T) {
 	}
 }
 
-// TestDoc_Commands pastes the commands above the package into a shell, as its reader would.
+// TestDoc_Commands runs the commands of the package comment in a shell, as a reader would.
 func TestDoc_Commands(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("curl"); err != nil {

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Next returns the next event of a table of four bots: the server's where the server is to move,
-// else the bot's on the seat to move. It returns nil when the game is over. The same game and the
-// same state of r result in the same event. Check allows every event it returns.
+// Next returns the next event at a table of four bots: the server's move if one is due, and
+// otherwise the move of the bot whose turn it is. It returns nil when the game is over. The same
+// game and the same state of r produce the same event. Check allows every event it returns.
 func Next(g *Game, r *rand.Rand) Event {
 	if e := Server(g, r); e != nil {
 		return e
@@ -19,8 +19,8 @@ func Next(g *Game, r *rand.Rand) Event {
 	return Bot(g, g.ToMove, r)
 }
 
-// Server returns the event with which the server moves g on, or nil when it waits for a player or
-// the game is over. Only the deal takes anything from r.
+// Server returns the server's next move in g, or nil if the game is waiting for a player or is
+// over. Only a deal draws from r.
 func Server(g *Game, r *rand.Rand) Event {
 	switch g.Phase {
 	case Waiting:
@@ -65,7 +65,7 @@ func Bot(g *Game, seat int, r *rand.Rand) Event {
 	return nil
 }
 
-// botName returns the first of "Bot 1", "Bot 2", ... that nobody has.
+// botName returns the first unused name of "Bot 1", "Bot 2", and so on.
 func (g *Game) botName() string {
 	for n := 1; ; n++ {
 		name := fmt.Sprintf("Bot %d", n)
@@ -75,15 +75,15 @@ func (g *Game) botName() string {
 	}
 }
 
-// bot holds what one seat knows of the game while it decides. It computes in whole per mille, so
-// that it decides the same on every computer.
+// bot holds what one seat knows about the game while it decides. It computes with integers, in
+// thousandths, so that it makes the same decisions on every computer.
 type bot struct {
 	g      *Game
 	r      *rand.Rand
 	seat   int
 	hand   []Piece // strongest first
 	unseen counts  // the pieces in the others' hands
-	rivals []Set   // what can be made of them; filled on first use
+	rivals []Set   // the sets that the unseen pieces can form; filled on first use
 }
 
 func newBot(g *Game, seat int, r *rand.Rand) *bot {
@@ -109,10 +109,10 @@ func newBot(g *Game, seat int, r *rand.Rand) *bot {
 // need is the number of piles still missing; negative if there are too many.
 func (b *bot) need() int { return b.g.Players[b.seat].Declared - b.g.Players[b.seat].Piles }
 
-// wantsRedeal asks twice out of three times, but keeps a hand with strong sets.
+// wantsRedeal asks for a redeal two times out of three, but keeps a hand with strong sets.
 func (b *bot) wantsRedeal() bool { return b.estimate() < 3000 && b.r.IntN(3) > 0 }
 
-// declare rounds the estimate, a little off at random, to a number the rules allow.
+// declare adds some noise to the estimate, and rounds it to a number that the rules allow.
 func (b *bot) declare() int {
 	want := (b.estimate() + b.r.IntN(600) + 200) / 1000
 	allowed := b.g.Allowed(b.seat)
@@ -125,9 +125,9 @@ func (b *bot) declare() int {
 	return best
 }
 
-// estimate returns how many piles the hand is likely to take, in thousandths: the best set by
-// chance and size, then the best of what is left, and so on. Larger sets count in full only for one
-// who leads.
+// estimate returns how many piles the hand is likely to take, in thousandths. It adds up the best
+// set by chance and size, then the best set of the remaining pieces, and so on. Sets of several
+// pieces count in full only for the starter.
 func (b *bot) estimate() int {
 	lead := 350
 	switch {
@@ -158,11 +158,11 @@ func (b *bot) estimate() int {
 	return min(sum, HandSize*1000)
 }
 
-// holdPercent is the chance that a led set wins although one unseen set beats it, by size: the
-// larger the set, the less likely that one hand has it.
+// holdPercent is the chance, by set size, that a led set wins although one unseen set beats it. The
+// larger that set, the less likely it is that a single hand holds it.
 var holdPercent = [MaxSet + 1]int{0, 78, 82, 88, 92, 95, 97}
 
-// chance returns how likely set wins when led, in per mille.
+// chance returns the probability that set wins when led, in thousandths.
 func (b *bot) chance(set []Piece) int {
 	mine := Recognise(set)
 	rivals := 0
@@ -189,7 +189,8 @@ func (b *bot) chance(set []Piece) int {
 	return chance
 }
 
-// lead plays the set that promises the most of the piles still needed, else the weakest piece.
+// lead plays the set that is expected to win the most of the piles still needed, or else the
+// weakest piece.
 func (b *bot) lead() []Piece {
 	need := b.need()
 	weakest := b.hand[len(b.hand)-1:]
@@ -213,8 +214,8 @@ func (b *bot) lead() []Piece {
 	return best
 }
 
-// follow wins the turn if its piles are wanted and the hand can; else it gets rid of pieces: of
-// weak ones while piles are wanted, of strong ones once they are not.
+// follow wins the turn if the bot wants its piles and is able to. Otherwise it discards weak pieces
+// while it still needs piles, and strong pieces once it does not.
 func (b *bot) follow() []Piece {
 	var plays [][]Piece
 	for _, p := range b.g.Plays {
@@ -237,8 +238,8 @@ func (b *bot) follow() []Piece {
 	return b.lose(b.hand, n, wins)
 }
 
-// beat returns a set of n pieces that takes the turn: the weakest such for the last to play, the
-// strongest for the others; nil if the hand has no such set.
+// beat returns a set of n pieces that takes the turn, or nil if the hand has none. It picks the
+// weakest such set if the bot plays last, and the strongest otherwise.
 func (b *bot) beat(n int, wins func([]Piece) bool) []Piece {
 	var found []Piece
 	for _, set := range Sets(b.hand) {
@@ -252,8 +253,8 @@ func (b *bot) beat(n int, wins func([]Piece) bool) []Piece {
 	return found
 }
 
-// lose returns n pieces that do not take the turn, as early in order as it finds them; if every
-// choice it tries wins, the last one.
+// lose returns n pieces that do not take the turn, preferring those that come early in order. If
+// every choice it tries wins, it returns the last one.
 func (b *bot) lose(order []Piece, n int, wins func([]Piece) bool) []Piece {
 	var choice []Piece
 	for i := 0; i+n <= len(order); i++ {

@@ -15,8 +15,8 @@ type Dealt struct {
 	Asking  []int          // the seats with weak hands that may ask, in play order from the starter
 }
 
-// Deal shuffles the 32 pieces and returns the event that deals them in g, which must wait for a
-// deal.
+// Deal shuffles the 32 pieces and returns the event that deals them in g, which must be waiting for
+// a deal.
 func Deal(g *Game, r *rand.Rand) Dealt {
 	pieces := Pieces()
 	r.Shuffle(len(pieces), func(i, j int) { pieces[i], pieces[j] = pieces[j], pieces[i] })
@@ -29,8 +29,8 @@ func Deal(g *Game, r *rand.Rand) Dealt {
 	return e
 }
 
-// Check allows a deal of all 32 pieces, eight a hand, when no hands are dealt; Starter and Asking
-// must be what the rules make of them.
+// Check allows a deal of all 32 pieces, eight per hand, if no hands are dealt yet. Starter and
+// Asking must follow from the hands according to the rules.
 func (e Dealt) Check(g *Game) error {
 	if err := g.checkPhase("a deal", Preparation); err != nil {
 		return err
@@ -64,7 +64,8 @@ func (e Dealt) Check(g *Game) error {
 	return nil
 }
 
-// Apply deals the hands and asks the owners of weak ones; without weak hands it opens the round.
+// Apply deals the hands and offers a redeal to the players with weak ones. If there are none, it
+// opens the round.
 func (e Dealt) Apply(g *Game) error {
 	for i := range g.Players {
 		g.Players[i].Hand = slices.Clone(e.Hands[i])
@@ -75,16 +76,16 @@ func (e Dealt) Apply(g *Game) error {
 	return nil
 }
 
-// RedealAsked is a player's move in preparation: the owner of a weak hand asks for a new deal. All
-// hands go back, the asker starts the round, and its multiplier goes up by one.
+// RedealAsked is a player's move in preparation: a player with a weak hand asks for a new deal. All
+// hands are returned, that player starts the round, and the multiplier goes up by one.
 type RedealAsked struct{ Seat int }
 
-// Check allows it to the seat whose answer is due.
+// Check allows the move for the seat whose answer is due.
 func (e RedealAsked) Check(g *Game) error {
 	return g.checkMove("asking for a redeal", Preparation, e.Seat)
 }
 
-// Apply takes the hands back; the next event is a deal.
+// Apply clears the hands. The next event is a deal.
 func (e RedealAsked) Apply(g *Game) error {
 	if err := checkSeat(e.Seat); err != nil {
 		return err
@@ -101,12 +102,12 @@ func (e RedealAsked) Apply(g *Game) error {
 // RedealDeclined is a player's move in preparation: the owner of a weak hand keeps it.
 type RedealDeclined struct{ Seat int }
 
-// Check allows it to the seat whose answer is due.
+// Check allows the move for the seat whose answer is due.
 func (e RedealDeclined) Check(g *Game) error {
 	return g.checkMove("declining a redeal", Preparation, e.Seat)
 }
 
-// Apply asks the next weak hand, or opens the round after the last.
+// Apply moves on to the next weak hand, or opens the round after the last one.
 func (e RedealDeclined) Apply(g *Game) error {
 	if len(g.Asking) == 0 {
 		return errors.New("no player is being offered a redeal")
@@ -116,12 +117,12 @@ func (e RedealDeclined) Apply(g *Game) error {
 	return nil
 }
 
-// Weak says whether hand is weak: no piece above WeakLimit points.
+// Weak reports whether hand has no piece above WeakLimit points.
 func Weak(hand []Piece) bool {
 	return !slices.ContainsFunc(hand, func(p Piece) bool { return p.Points() > WeakLimit })
 }
 
-// askNext makes the first weak hand's owner the one to move, or ends the preparation.
+// askNext gives the move to the first seat in Asking, or ends the preparation if there is none.
 func (g *Game) askNext() {
 	if len(g.Asking) > 0 {
 		g.ToMove = g.Asking[0]
@@ -136,8 +137,9 @@ func (g *Game) dealt() bool {
 	return slices.ContainsFunc(g.Players[:], func(p Player) bool { return len(p.Hand) > 0 })
 }
 
-// starter returns who starts the round with these hands: the redealer or the last round's last
-// winner, both of which are in g.Starter, else the holder of the red GENERAL.
+// starter returns the seat that starts the round with these hands. That is g.Starter if it is set
+// (the redealer, or the winner of the previous round's last turn), and otherwise the holder of the
+// red GENERAL.
 func (g *Game) starter(hands [Seats][]Piece) int {
 	if g.Starter != NoSeat {
 		return g.Starter
@@ -150,7 +152,8 @@ func (g *Game) starter(hands [Seats][]Piece) int {
 	return NoSeat
 }
 
-// asking returns the weak hands in play order from starter; none once the round had MaxRedeals.
+// asking returns the seats with weak hands, in play order from starter. It returns none once the
+// round has had MaxRedeals.
 func (g *Game) asking(hands [Seats][]Piece, starter int) []int {
 	var seats []int
 	if g.Multiplier-1 >= MaxRedeals || !inRange(starter) {

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// weakHand has nothing above 9 points; two of it do not collide.
+// These hands have no piece above 9 points, and both can occur in the same deal.
 var (
 	weakHand  = []Piece{BlackElephant, RedChariot, BlackChariot, RedHorse, BlackHorse, RedCannon, BlackCannon, RedSoldier}
 	weakHand2 = []Piece{BlackElephant, RedChariot, BlackChariot, RedHorse, BlackHorse, RedCannon, BlackCannon, BlackSoldier}
@@ -68,8 +68,9 @@ func TestRedeal_OrderOfAnswers(t *testing.T) {
 	assert.Equal(t, NoSeat, g.Redealer)
 }
 
-// The asker starts although the red GENERAL is elsewhere, each redeal adds one to the multiplier,
-// the last asker counts, and the next round starts with multiplier 1 and no redealer.
+// The player who asked starts, although another holds the red GENERAL. Each redeal adds one to the
+// multiplier, the last player to ask counts, and the next round starts with multiplier 1 and no
+// redealer.
 func TestRedeal_MultiplierAndStarter(t *testing.T) {
 	g := seated(t)
 	do(t, g, dealtWith(g, hands(t, weakHand, nil, top, weakHand2)), RedealAsked{3})
@@ -119,7 +120,7 @@ func TestRedeal_AtMostMaxRedeals(t *testing.T) {
 	assert.Equal(t, RoundStart, g.Phase)
 }
 
-// The game keeps its own copy of what a deal holds.
+// The game keeps its own copy of the slices in a deal.
 func TestDealt_SharesNothing(t *testing.T) {
 	g := seated(t)
 	deal := dealtWith(g, hands(t, weakHand))

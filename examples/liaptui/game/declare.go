@@ -8,11 +8,10 @@ import (
 // MaxZeros is the number of rounds in a row in which a player may declare 0.
 const MaxZeros = 2
 
-// RoundStarted is the server's move out of round_start: the starter is announced, and declares
-// first.
+// RoundStarted is the server's move in round_start. It announces the starter, who declares first.
 type RoundStarted struct{ Starter int }
 
-// Check allows it in round_start with the seat that starts.
+// Check allows the move in round_start if it names the right starter.
 func (e RoundStarted) Check(g *Game) error {
 	if err := g.checkPhase("a round's start", RoundStart); err != nil {
 		return err
@@ -33,13 +32,13 @@ func (e RoundStarted) Apply(g *Game) error {
 	return nil
 }
 
-// Declared is a player's move in declaration: the number of piles the player means to take.
+// Declared is a player's move in declaration: the number of piles the player intends to take.
 type Declared struct {
 	Seat  int
 	Piles int
 }
 
-// Check allows the seat whose turn it is to declare one of Allowed.
+// Check allows the seat whose turn it is to declare one of the numbers that Allowed returns.
 func (e Declared) Check(g *Game) error {
 	if err := g.checkMove("a declaration", Declaration, e.Seat); err != nil {
 		return err
@@ -59,7 +58,7 @@ func (e Declared) Check(g *Game) error {
 	}
 }
 
-// Apply notes the declaration; after the fourth the starter leads the first turn.
+// Apply records the declaration. After the fourth one, the starter leads the first turn.
 func (e Declared) Apply(g *Game) error {
 	if err := checkSeat(e.Seat); err != nil {
 		return err
@@ -80,10 +79,10 @@ func (e Declared) Apply(g *Game) error {
 	return nil
 }
 
-// Allowed returns, ascending, the numbers of piles the rules let the seat declare after what the
-// others have declared: 0 to 8, but not 0 a third time in a row, and for the last one not what
-// makes the total 8. It does not ask whose move it is; a seat that does not exist may declare
-// nothing.
+// Allowed returns the numbers of piles that the seat may declare, given the declarations so far, in
+// ascending order. These are 0 to 8, except for a third 0 in a row and, for the last declarer, the
+// number that would make the total 8. It does not check whose move it is. It returns nothing for a
+// seat that does not exist.
 func (g *Game) Allowed(seat int) []int {
 	if !inRange(seat) {
 		return nil

@@ -50,8 +50,8 @@ func TestDeclared_OrderAndRange(t *testing.T) {
 	assert.Nil(t, g.Allowed(Seats))
 }
 
-// A zero is allowed twice in a row; after it at least one pile must be named, and that ends the
-// row.
+// A player may declare 0 twice in a row. The next declaration must be at least 1, which ends the
+// streak.
 func TestDeclared_ThirdZero(t *testing.T) {
 	g := declaring(t)
 	r := seed(3)
@@ -75,11 +75,11 @@ func TestDeclared_ThirdZero(t *testing.T) {
 	}
 }
 
-// The last declarer may be bound by both rules at once.
+// Both restrictions can apply to the last declarer at the same time.
 func TestDeclared_ThirdZeroAndLast(t *testing.T) {
 	g := declaring(t)
 	declare(t, g, 2, 2, 2)
-	g.Players[3].Zeros = MaxZeros // as after two rounds more
+	g.Players[3].Zeros = MaxZeros // as if two more rounds had passed
 	assert.Equal(t, []int{1, 3, 4, 5, 6, 7, 8}, g.Allowed(3))
 	refused(t, g, Declared{3, 0}, "rounds of 0 in a row")
 	refused(t, g, Declared{3, 2}, "the total must not be 8")

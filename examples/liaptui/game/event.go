@@ -5,15 +5,15 @@ import "fmt"
 // Event is one thing that happens to a game. Events are values; Check and Apply neither change the
 // event nor let the game share its slices.
 type Event interface {
-	// Check returns an error that says why the rules forbid the event in g and what they allow, or
-	// nil. It changes nothing.
+	// Check returns nil if the rules allow the event in g. Otherwise its error explains why not,
+	// and what is allowed. It changes nothing.
 	Check(g *Game) error
-	// Apply changes g. It expects an event that Check allowed; for another one it may return an
-	// error and leave g half changed.
+	// Apply changes g. It expects an event that Check allowed; for any other it may return an error
+	// and leave g partly changed.
 	Apply(g *Game) error
 }
 
-// Events maps the stable name of every event type to its zero value. It is not to be changed.
+// Events maps the stable name of every event type to its zero value. It must not be modified.
 var Events = map[string]Event{
 	"joined":          Joined{},
 	"started":         Started{},
@@ -27,7 +27,7 @@ var Events = map[string]Event{
 	"round_scored":    RoundScored{},
 }
 
-// Name returns the name under which Events lists the type of e. It panics for a type that is not of
+// Name returns the name under which Events lists the type of e. It panics if the type is not from
 // this package.
 func Name(e Event) string {
 	switch e.(type) {
@@ -55,8 +55,7 @@ func Name(e Event) string {
 	panic(fmt.Sprintf("game: %T is not an event of Liap Tui", e))
 }
 
-// Do checks e against g and, if the rules allow it, applies it. After an error of Check g is
-// unchanged.
+// Do checks e against g and, if the rules allow it, applies it. If Check fails, g is unchanged.
 func (g *Game) Do(e Event) error {
 	if err := e.Check(g); err != nil {
 		return err

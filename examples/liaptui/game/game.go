@@ -12,33 +12,33 @@ const (
 	HandSize = 8
 	// GoalScore ends the game after the round in which any player reaches it.
 	GoalScore = 50
-	// MaxRounds ends the game after that round whatever the scores are (house rule).
+	// MaxRounds ends the game after that round, regardless of the scores (house rule).
 	MaxRounds = 20
 	// MaxRedeals is the most redeals one round may have (house rule).
 	MaxRedeals = 5
 	// NoSeat means "nobody" wherever a seat is expected.
 	NoSeat = -1
-	// Undeclared is a player's Declared before the declaration.
+	// Undeclared is the value of Player.Declared until the player declares.
 	Undeclared = -1
 )
 
-// Game is the whole state of one game. The fields are exported to be stored and shown; only the
-// Apply methods of the events change them. It is not safe for concurrent use.
+// Game is the full state of one game. The fields are exported so that they can be stored and
+// displayed; only the events' Apply methods change them. It is not safe for concurrent use.
 type Game struct {
 	Phase      string        // one of the eight phases
 	Round      int           // 1 in the first round, 0 before it
-	Multiplier int           // of this round's points: 1, and 1 more for each redeal
+	Multiplier int           // for this round's points: 1, plus 1 for each redeal
 	Players    [Seats]Player // by seat
 	Starter    int           // the seat that starts the round; NoSeat before the first deal
 	Redealer   int           // the seat that asked for this round's last redeal, or NoSeat
-	Asking     []int         // the weak hands that have not answered yet, in the order of their answers
-	ToMove     int           // the seat whose move it is; NoSeat when the server is to move, or nobody
+	Asking     []int         // the seats with weak hands that have yet to answer, in order
+	ToMove     int           // the seat whose move it is; NoSeat if no player is to move
 	Turn       int           // the number of the turn in the round, from 1; 0 before the first
 	Leader     int           // the seat that leads the turn; after the last one, its winner; NoSeat before the first
-	Plays      []Play        // what lies on the table, in the order of play
+	Plays      []Play        // the plays on the table, in order
 	Winners    []int         // in game_over: the seats with the highest score, ascending
-	People     []Person      `json:",omitempty" msgpack:",omitempty"` // the players who are no bots, as they came
-	Last       []Play        `json:",omitempty" msgpack:",omitempty"` // if there are People: what lay on the table in the turn before, which Leader took
+	People     []Person      `json:",omitempty" msgpack:",omitempty"` // the human players, in the order they joined
+	Last       []Play        `json:",omitempty" msgpack:",omitempty"` // if there are People: the plays of the previous turn, which Leader won
 }
 
 // Player is one seat of a Game.
@@ -48,12 +48,12 @@ type Player struct {
 	Declared int     // the piles declared this round, or Undeclared
 	Piles    int     // the piles taken this round
 	Taken    []Piece // the pieces of those piles, four to a pile
-	Zeros    int     // the rounds in a row, up to now, with a declaration of 0
-	Points   []int   // of each scored round, multiplied
+	Zeros    int     // the current streak of rounds with a declaration of 0
+	Points   []int   // for each scored round, after the multiplier
 	Score    int     // the sum of Points
 }
 
-// Play is what one seat laid on the table in this turn.
+// Play holds the pieces that one seat played in this turn.
 type Play struct {
 	Seat   int
 	Pieces []Piece
@@ -91,9 +91,9 @@ func (g *Game) Clone() Game {
 	return c
 }
 
-// Seen returns a copy of g as the given seat may see it: the pieces in the other hands are Hidden,
-// their number is not, and there are no People. NoSeat sees no hand. The copy is for showing; it
-// does not pass Validate.
+// Seen returns a copy of g as the given seat may see it. The pieces in the other hands are replaced
+// by Hidden, so only their number is visible, and People is empty. NoSeat sees no hand. The copy is
+// for display; it does not pass Validate.
 func (g *Game) Seen(seat int) Game {
 	c := g.Clone()
 	c.People = nil
@@ -113,7 +113,7 @@ func next(seat int) int { return (seat + 1) % Seats }
 // inRange reports whether seat is one of the four.
 func inRange(seat int) bool { return seat >= 0 && seat < Seats }
 
-// checkSeat refuses a seat that does not exist; Apply uses it where it would panic otherwise.
+// checkSeat rejects a seat that does not exist. Apply uses it where it would otherwise panic.
 func checkSeat(seat int) error {
 	if !inRange(seat) {
 		return fmt.Errorf("seat %d does not exist: seats are 0 to %d", seat, Seats-1)
@@ -121,7 +121,7 @@ func checkSeat(seat int) error {
 	return nil
 }
 
-// checkPhase refuses an event that is not for the phase the game is in.
+// checkPhase rejects an event that does not belong to the current phase.
 func (g *Game) checkPhase(what, phase string) error {
 	if g.Phase != phase {
 		return fmt.Errorf("%s requires phase %s, but the game is in phase %s", what, phase, g.Phase)
@@ -129,7 +129,7 @@ func (g *Game) checkPhase(what, phase string) error {
 	return nil
 }
 
-// checkMove refuses a player's move in another phase or out of order.
+// checkMove rejects a player's move in the wrong phase or out of turn.
 func (g *Game) checkMove(what, phase string, seat int) error {
 	if err := checkSeat(seat); err != nil {
 		return err

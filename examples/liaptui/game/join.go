@@ -5,18 +5,19 @@ import (
 	"fmt"
 )
 
-// MaxName is the longest name of a player, in bytes.
+// MaxName is the maximum length of a player's name, in bytes.
 const MaxName = 64
 
-// Joined is a player's move: to take a free seat under a name nobody else at the table has. A
-// person has one seat at a table.
+// Joined is a player's move: taking a free seat under a name that is not yet used at the table. A
+// person can have only one seat at a table.
 type Joined struct {
 	Seat int
 	Name string
-	Key  string `json:",omitempty" msgpack:",omitempty"` // of a person
+	Key  string `json:",omitempty" msgpack:",omitempty"` // identifies a person; empty for a bot
 }
 
-// Check allows a free seat and a new name of 1 to MaxName bytes while the game waits.
+// Check allows a free seat and an unused name of 1 to MaxName bytes, while the game is waiting for
+// players.
 func (e Joined) Check(g *Game) error {
 	if err := checkSeat(e.Seat); err != nil {
 		return err
@@ -55,10 +56,10 @@ func (e Joined) Apply(g *Game) error {
 	return nil
 }
 
-// Started is the server's move out of waiting: round one is to be dealt.
+// Started is the server's move that ends the waiting phase. Round one is dealt next.
 type Started struct{}
 
-// Check allows it once all seats are taken.
+// Check allows the move once all seats are taken.
 func (e Started) Check(g *Game) error {
 	if err := g.checkPhase("to start", Waiting); err != nil {
 		return err

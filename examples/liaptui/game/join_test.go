@@ -28,8 +28,8 @@ func TestJoined_Rules(t *testing.T) {
 	assert.Empty(t, g.People)
 }
 
-// A person has one seat, and one who lets the clock move is counted. Who plays with people may look
-// at the turn before again.
+// A person can take only one seat, and the moves that the clock makes for them are counted. A game
+// with people keeps the previous turn for display.
 func TestGame_People(t *testing.T) {
 	g := New()
 	do(t, &g, Joined{Seat: 1, Name: "Ann", Key: "a"})

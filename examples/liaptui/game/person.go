@@ -2,14 +2,14 @@ package game
 
 import "slices"
 
-// Person is a player who is no bot.
+// Person is a human player.
 type Person struct {
 	Seat   int
-	Key    string // by which the server knows who it is
-	Missed int    // the moves in a row, up to now, that the clock has made
+	Key    string // identifies the person to the server
+	Missed int    // the current streak of moves that the clock made for this person
 }
 
-// Person returns who has a seat, or nil if it is a bot or nobody.
+// Person returns the person in a seat, or nil if the seat is free or has a bot.
 func (g *Game) Person(seat int) *Person {
 	i := slices.IndexFunc(g.People, func(p Person) bool { return p.Seat == seat })
 	if i < 0 {
@@ -18,7 +18,7 @@ func (g *Game) Person(seat int) *Person {
 	return &g.People[i]
 }
 
-// Moved notes whether a person has moved, or the clock in her place.
+// Moved records whether a person made their own move or the clock made it for them.
 func (g *Game) Moved(seat int, byClock bool) {
 	switch p := g.Person(seat); {
 	case p == nil:

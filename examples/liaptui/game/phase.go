@@ -1,6 +1,6 @@
 package game
 
-// The phases of a game, in their order.
+// The phases of a game, in order.
 const (
 	Waiting     = "waiting"
 	Preparation = "preparation"
@@ -12,8 +12,8 @@ const (
 	GameOver    = "game_over"
 )
 
-// Legal lists, for every phase, the phases in which one event may leave the game. A phase that may
-// stay lists itself; game_over lists nothing. It is not to be changed.
+// Legal lists, for every phase, the phases that the game can be in after one event. A phase that an
+// event can leave unchanged lists itself; game_over lists nothing. It must not be modified.
 var Legal = map[string][]string{
 	Waiting:     {Waiting, Preparation},
 	Preparation: {Preparation, RoundStart},

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Piece is a kind of piece, and its number is its points: every name and colour has points of its
-// own, even for red and odd for black. Pieces of one kind are interchangeable.
+// Piece is a kind of piece. Its value is its points, which are unique to each name and colour: even
+// for red and odd for black. Pieces of one kind are interchangeable.
 type Piece int
 
 // The fourteen kinds of pieces, and Hidden for a piece that must not be seen.
@@ -96,7 +96,7 @@ func Pieces() []Piece {
 	return all
 }
 
-// counts holds how many pieces of each kind there are, by points.
+// counts holds the number of pieces of each kind, indexed by points.
 type counts [RedGeneral + 1]int
 
 // add counts pieces. It returns false if one of them does not exist.
@@ -110,7 +110,7 @@ func (c *counts) add(pieces ...Piece) bool {
 	return true
 }
 
-// checkHolds refuses pieces that are not all in hand.
+// checkHolds returns an error unless hand contains all the pieces.
 func checkHolds(hand, pieces []Piece) error {
 	var have, want counts
 	have.add(hand...)

@@ -20,11 +20,11 @@ func games(t *testing.T) int {
 	return long.N(t, long.Pick(40, 200), allGames)
 }
 
-// allGames is the number of games that show what is rare.
+// allGames is enough games for rare situations to occur.
 const allGames = 2000
 
-// maxEvents bounds a game: the start, and per round the deals with their answers, the start, the
-// declarations, eight turns and the result.
+// maxEvents is an upper bound on the events of a game: the joins and the start, and for each round
+// the deals with their answers, the round's start, the declarations, eight turns and the score.
 const maxEvents = Seats + 1 + MaxRounds*((1+MaxRedeals)*(1+Seats)+1+Seats+HandSize*(Seats+1)+1)
 
 // play plays a game of bots to its end, calling each with every event before it is applied.
@@ -54,9 +54,10 @@ func play(t *testing.T, r *rand.Rand, each func(g *Game, e Event)) (Game, []Even
 	return g, events
 }
 
-// Thousands of games: every event allowed, every state valid, every phase change legal, every game
-// ends, and over all of them every event, phase change and set type occurs. Replay of the events on
-// a new game results in the same state, and so does replay of their encoded form.
+// Over thousands of games, every event is allowed, every state is valid, every phase change is
+// legal and every game ends. Together the games cover every event, phase change and set type.
+// Replaying the events on a new game produces the same state, also after they are encoded and
+// decoded.
 func TestGame_BotsPlayToTheEnd(t *testing.T) {
 	t.Parallel()
 	n := games(t)
@@ -135,10 +136,10 @@ func decoded(t *testing.T, e Event, bytes *int) Event {
 	return v.Elem().Interface().(Event)
 }
 
-// Numbered guarantees: (1) Check changes nothing, whatever the event; (2) what it refuses it
-// refuses with words; (3) what it allows keeps the game valid and its phase change legal; (4) Apply
-// never panics, not even on what Check refused; (5) Check allows nothing that the phase has no
-// event for.
+// The test checks that (1) Check changes nothing, whatever the event; (2) every rejection has a
+// message; (3) an allowed event keeps the game valid and makes a legal phase change; (4) Apply
+// never panics, even on an event that Check rejected; (5) Check allows no event that does not
+// belong to the phase.
 func TestEvent_RandomEvents(t *testing.T) {
 	t.Parallel()
 	r := seed(99)
@@ -189,7 +190,7 @@ var eventsOf = map[string][]string{
 	Scoring:     {"round_scored"},
 }
 
-// randomEvent returns anything from nonsense to nearly or wholly legal.
+// randomEvent returns an event that may be nonsense, almost legal or legal.
 func randomEvent(g *Game, next Event, r *rand.Rand) Event {
 	seat := r.IntN(Seats+2) - 1
 	if r.IntN(2) == 0 {
@@ -253,7 +254,7 @@ func TestNext_SameSeedSameGame(t *testing.T) {
 	}
 }
 
-// A bot decides the same with the other hands hidden: it does not use them.
+// A bot makes the same decisions when the other hands are hidden, so it does not use them.
 func TestBot_SeesOnlyItsHand(t *testing.T) {
 	moves := 0
 	for s := range uint64(long.Pick(5, 50)) {
@@ -273,8 +274,7 @@ func TestBot_SeesOnlyItsHand(t *testing.T) {
 	require.NotZero(t, moves)
 }
 
-// Bots that play by their cards do better than chance would: a table of them hits far more than one
-// declaration in nine.
+// Bots play better than chance: they meet their declaration far more often than one time in nine.
 func TestBot_IsSensible(t *testing.T) {
 	hits, rounds := 0, 0
 	for s := range uint64(long.Pick(20, 100)) {
@@ -311,7 +311,7 @@ func TestGame_Seen(t *testing.T) {
 	assert.Equal(t, whole, g, "Seen changes nothing")
 }
 
-// A state is the same after its encoding: no field is lost.
+// Encoding and decoding a state loses no field.
 func TestGame_EncodesWhole(t *testing.T) {
 	for s := range uint64(5) {
 		play(t, seed(s), func(g *Game, _ Event) {
@@ -331,8 +331,8 @@ func TestEvents_NamesAreTheirTypes(t *testing.T) {
 	assert.Panics(t, func() { Name(nil) })
 }
 
-// Old files hold games by these rules: a digest that changes means that the rules, the bots or the
-// shape of a Game did.
+// Existing files contain games played by these rules. If the digest changes, then the rules, the
+// bots or the schema of Game have changed.
 func TestGame_Golden(t *testing.T) {
 	for s, want := range []string{
 		"98b7652dd68d1425",

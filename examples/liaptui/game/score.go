@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// Points returns the points of a round, before the multiplier, for a player who declared and took
-// these numbers of piles. Declared 0: 3 if none were taken, otherwise minus the number taken.
-// Declared more: 5 plus that number if exactly it was taken, otherwise minus the difference.
+// Points returns a player's points for a round, before the multiplier, given the piles declared and
+// taken. A player who declared 0 gets 3 for taking none, and otherwise loses the number taken. Any
+// other player gets 5 plus the declared number for taking exactly that many, and otherwise loses
+// the difference.
 func Points(declared, took int) int {
 	switch {
 	case declared == took && declared == 0:
@@ -20,14 +21,14 @@ func Points(declared, took int) int {
 	return declared - took
 }
 
-// RoundScored is the server's move out of scoring: the points of the round, and the winners if it
-// was the last.
+// RoundScored is the server's move in scoring: the points of the round, and the winners if it was
+// the last round.
 type RoundScored struct {
-	Points  [Seats]int // by seat, multiplied
-	Winners []int      // the winning seats, ascending; empty while the game goes on
+	Points  [Seats]int // by seat, after the multiplier
+	Winners []int      // the winning seats, ascending; empty if the game continues
 }
 
-// Check allows it in scoring with the points and winners that follow from the rules.
+// Check allows the move in scoring if its points and winners follow from the rules.
 func (e RoundScored) Check(g *Game) error {
 	if err := g.checkPhase("a round's result", Scoring); err != nil {
 		return err
@@ -79,7 +80,8 @@ func (g *Game) roundScored() RoundScored {
 	return e
 }
 
-// winners returns the seats that win with these scores after this round; none if the game goes on.
+// winners returns the seats that win with these scores after this round, or none if the game
+// continues.
 func winners(scores [Seats]int, round int) []int {
 	best := slices.Max(scores[:])
 	if best < GoalScore && round < MaxRounds {

@@ -36,8 +36,9 @@ func TestWinners(t *testing.T) {
 	}
 }
 
-// scoring returns a game of round one before its points are given: seat 0 hit 1, seats 1 and 2 hit
-// 0, seat 3 took 7 of 6 declared. The scores before are put in by hand.
+// scoring returns a game in which round one is about to be scored. Seat 0 declared and took 1,
+// seats 1 and 2 declared and took 0, and seat 3 declared 6 and took 7. The previous scores are set
+// directly.
 func scoring(t *testing.T, scores ...int) *Game {
 	t.Helper()
 	g := declaring(t)

@@ -14,7 +14,7 @@ const (
 	Single            SetType = "SINGLE"              // any one piece
 	Pair              SetType = "PAIR"                // two of one name and colour
 	ThreeOfAKind      SetType = "THREE_OF_A_KIND"     // three soldiers of one colour
-	Straight          SetType = "STRAIGHT"            // one of each of a group, one colour
+	Straight          SetType = "STRAIGHT"            // one of each piece in a group, in one colour
 	FourOfAKind       SetType = "FOUR_OF_A_KIND"      // four soldiers of one colour
 	ExtendedStraight  SetType = "EXTENDED_STRAIGHT"   // a straight with one piece doubled
 	ExtendedStraight5 SetType = "EXTENDED_STRAIGHT_5" // a straight with two pieces doubled
@@ -57,7 +57,7 @@ type Set struct {
 	Points int // the sum of the pieces; extended straights count their three different pieces; 0 if Invalid
 }
 
-// Recognise returns the set that pieces make, in whatever order they come. It does not change them.
+// Recognise returns the set that pieces form, in any order. It does not modify pieces.
 func Recognise(pieces []Piece) Set {
 	var c counts
 	if len(pieces) == 0 || len(pieces) > MaxSet || !c.add(pieces...) {
@@ -133,15 +133,15 @@ func groupTop(p Piece) Piece {
 }
 
 // Compare orders sets by strength: by type, and within one type by points. It returns -1, 0 or +1
-// as a is weaker than, as strong as, or stronger than b. Who takes a turn is a question for Winner:
-// there only the starter's type counts.
+// as a is weaker than, as strong as, or stronger than b. To find who takes a turn, use Winner, for
+// which only the starter's type counts.
 func Compare(a, b Set) int {
 	return cmp.Or(cmp.Compare(a.Type.Strength(), b.Type.Strength()), cmp.Compare(a.Points, b.Points))
 }
 
-// Winner returns the index of the play that takes a turn: plays are in the order of play, the first
-// is the starter's, and a later one takes over only with a set of the starter's type and more
-// points. It returns -1 for no plays.
+// Winner returns the index of the play that takes a turn, or -1 if there are no plays. The plays
+// are in order, beginning with the starter's. A later play wins only with a set of the starter's
+// type and more points.
 func Winner(plays [][]Piece) int {
 	best, set := -1, Set{}
 	for i, pieces := range plays {
@@ -153,7 +153,7 @@ func Winner(plays [][]Piece) int {
 	return best
 }
 
-// Sets returns every set that can be made of pieces, each once, weakest first; within one set the
+// Sets returns every distinct set that can be formed from pieces, weakest first. Within a set, the
 // strongest piece comes first. The caller owns the slices.
 func Sets(pieces []Piece) [][]Piece {
 	var c counts
@@ -179,7 +179,7 @@ func (c *counts) sets() [][]Piece {
 	return all
 }
 
-// straights returns the sets of one group with all three of its pieces: each of them once or twice.
+// straights returns the sets that contain each of the three pieces of a group once or twice.
 func (c *counts) straights(top Piece) [][]Piece {
 	var all [][]Piece
 	for a := 1; a <= min(2, c[top]); a++ {

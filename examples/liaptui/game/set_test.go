@@ -70,8 +70,8 @@ func TestRecognise(t *testing.T) {
 	}
 }
 
-// Every choice of at most six of the 32 pieces is tried: the number of sets among them is the one
-// that follows from the rules, and Sets finds the same sets.
+// The test tries every combination of up to six of the 32 pieces. The number of sets among them
+// must match the rules, and Sets must find the same sets.
 func TestRecognise_ExhaustiveCount(t *testing.T) {
 	got := map[SetType]int{}
 	looked := 0

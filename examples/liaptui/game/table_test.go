@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// do lets the rules allow and apply events, and validates after each.
+// do checks and applies events, and validates the game after each.
 func do(t *testing.T, g *Game, events ...Event) {
 	t.Helper()
 	for _, e := range events {
@@ -20,7 +20,7 @@ func do(t *testing.T, g *Game, events ...Event) {
 	}
 }
 
-// refused requires that the rules forbid e, in these words, and that g stays as it is.
+// refused requires that the rules forbid e with the given words, and that g is unchanged.
 func refused(t *testing.T, g *Game, e Event, words string) {
 	t.Helper()
 	before := g.Clone()
@@ -36,8 +36,7 @@ func seated(t *testing.T) *Game {
 	return &g
 }
 
-// hands fills up four hands with the pieces that nobody has, the strongest first to the lowest
-// seat.
+// hands completes four hands with the remaining pieces, giving the strongest to the lowest seat.
 func hands(t *testing.T, some ...[]Piece) [Seats][]Piece {
 	t.Helper()
 	var all [Seats][]Piece
@@ -55,7 +54,7 @@ func hands(t *testing.T, some ...[]Piece) [Seats][]Piece {
 	return all
 }
 
-// dealtWith returns the deal of these hands as the rules want it in g.
+// dealtWith returns the legal event that deals these hands in g.
 func dealtWith(g *Game, hands [Seats][]Piece) Dealt {
 	starter := g.starter(hands)
 	return Dealt{Hands: hands, Starter: starter, Asking: g.asking(hands, starter)}
@@ -93,7 +92,7 @@ func finish(t *testing.T, g *Game, r *rand.Rand, phase string) {
 
 func seed(n uint64) *rand.Rand { return rand.New(rand.NewPCG(n, 0x5eed)) }
 
-// encoded is the state as text; two states with the same text are the same.
+// encoded returns the state as text, for comparing states.
 func encoded(t *testing.T, g *Game) []byte {
 	t.Helper()
 	b, err := json.Marshal(g)

@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// Played is a player's move in turn: pieces of the hand are laid on the table.
+// Played is a player's move in the turn phase: playing pieces from the hand.
 type Played struct {
 	Seat   int
 	Pieces []Piece
 }
 
-// Check allows the seat to move pieces of its hand: the leader a valid set, the others any pieces,
-// as many as the leader.
+// Check allows the seat whose move it is to play pieces from its hand. The leader must play a valid
+// set, and the others any pieces, as many as the leader.
 func (e Played) Check(g *Game) error {
 	if err := g.checkMove("a play", Turn, e.Seat); err != nil {
 		return err
@@ -53,13 +53,14 @@ func (e Played) Apply(g *Game) error {
 	return nil
 }
 
-// TurnScored is the server's move out of turn_results: the winner of the turn takes the table.
+// TurnScored is the server's move in turn_results: the winner of the turn takes the pieces on the
+// table.
 type TurnScored struct {
 	Winner int // seat
 	Piles  int // the number of pieces each player played
 }
 
-// Check allows it in turn_results with the winner and piles that follow from the plays.
+// Check allows the move in turn_results if its winner and piles follow from the plays.
 func (e TurnScored) Check(g *Game) error {
 	if err := g.checkPhase("a turn's result", TurnResults); err != nil {
 		return err

@@ -27,7 +27,7 @@ func TestPlayed_Rules(t *testing.T) {
 	refused(t, g, Played{1, []Piece{BlackGeneral}}, "seat 1 played 1 pieces: the leader played 2")
 	refused(t, g, Played{1, nil}, "seat 1 played 0 pieces")
 	do(t, g,
-		Played{1, []Piece{BlackGeneral, RedElephant}}, // no set: loses
+		Played{1, []Piece{BlackGeneral, RedElephant}}, // not a set, so it loses
 		Played{2, []Piece{BlackChariot, BlackChariot}})
 	seat, err := g.TurnWinner()
 	require.NoError(t, err)
@@ -51,7 +51,7 @@ func TestPlayed_Rules(t *testing.T) {
 	assert.Equal(t, 0, g.ToMove, "play goes round from the last seat to the first")
 }
 
-// A whole round by hand: eight piles, and the hands are empty at its end.
+// A complete scripted round has eight piles, and ends with empty hands.
 func TestRound_ByHand(t *testing.T) {
 	g := declaring(t,
 		[]Piece{RedGeneral, RedAdvisor, RedAdvisor, RedElephant, RedElephant, BlackGeneral, BlackAdvisor, BlackAdvisor},

@@ -10,18 +10,18 @@ import (
 // so they are not for players.
 var ErrInvalid = errors.New("invalid game")
 
-// Validate returns an error that says what is impossible about g, or nil. It returns nil for New
+// Validate returns an error if g breaks one of the invariants below. It returns nil for a new game
 // and after every event that Check allowed:
 //
-//  1. The phase is known; Round, Turn and Multiplier are in their bounds; seats are 0 to 3 or
+//  1. The phase is known; Round, Turn and Multiplier are within bounds; seats are 0 to 3 or
 //     NoSeat.
-//  2. Between deal and scoring the hands, the table and the taken pieces are the 32 pieces.
-//  3. Between turns all hands have the same size; during a turn those that have played lack the
-//     leader's number of pieces.
-//  4. The piles taken are a quarter of the pieces taken, and with those still to come make 8.
-//  5. Declarations come in play order from the starter, and four of them do not make 8.
+//  2. From the deal until scoring, the hands, the table and the taken pieces hold all 32 pieces.
+//  3. Between turns all hands are the same size. During a turn, those that have played are short
+//     by the leader's number of pieces.
+//  4. There is one pile for every four pieces taken, and the piles taken and remaining total 8.
+//  5. Declarations come in play order from the starter, and the four do not total 8.
 //  6. A score is the sum of its player's points, one entry for each scored round.
-//  7. ToMove follows from the rest; so does who wins, and nobody has GoalScore before the end.
+//  7. ToMove and Winners agree with the other fields, and no one has GoalScore before the end.
 func (g *Game) Validate() error {
 	for _, check := range []func() error{g.validNumbers, g.validNames, g.validPieces, g.validDeclarations, g.validScores, g.validMove} {
 		if err := check(); err != nil {

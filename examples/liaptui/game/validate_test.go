@@ -79,7 +79,7 @@ func TestGame_Validate_FindsDamage(t *testing.T) {
 	}
 }
 
-// Each change damages a game in preparation while weak hands are asked.
+// Each change corrupts a game in preparation, while a redeal is being offered.
 func TestGame_Validate_FindsDamage_Asking(t *testing.T) {
 	for _, asking := range [][]int{nil, {1}, {3, 3}, {3, 7}, {0, 3}} {
 		g := seated(t)

@@ -1,5 +1,5 @@
-// Package stored describes Liap Tui to savepoint, for all programs that store its games:
-// examples/liaptui keeps them in a file, examples/cluster in PostgreSQL.
+// Package stored adapts Liap Tui to savepoint, for every application that stores its games.
+// examples/liaptui keeps them in a file, and examples/cluster in PostgreSQL.
 package stored
 
 import (
@@ -14,7 +14,7 @@ import (
 func Kind() savepoint.Kind[game.Game] {
 	return savepoint.Kind[game.Game]{
 		Name:    "liaptui",
-		Version: savepoint.V(1, 1, 0), // 1.1 has People, and the turn before
+		Version: savepoint.V(1, 1, 0), // 1.1 added People and Last.
 		Events: savepoint.Events[game.Game]{
 			"joined":          joined{},
 			"started":         started{},
@@ -34,12 +34,12 @@ func Kind() savepoint.Kind[game.Game] {
 		Final:    []string{game.GameOver},
 		Labels:   labels,
 
-		TimerActor: Actor, // for programs that set a Timer
+		TimerActor: Actor, // for applications that set a Timer
 	}
 }
 
 // Actor returns who makes the next move: a player's name, or "system" for the server, which seats
-// the bots, deals and counts.
+// the bots, deals and keeps score.
 func Actor(g *game.Game) string {
 	if g.ToMove == game.NoSeat {
 		return "system"
@@ -47,9 +47,9 @@ func Actor(g *game.Game) string {
 	return g.Players[g.ToMove].Name
 }
 
-// The events of the game in the form that savepoint requires: they have the same
-// fields, and the two methods with one more argument. A game written for savepoint
-// has that argument itself; this one does not import savepoint.
+// These types are the game's events in the form that savepoint requires. They have the same fields,
+// and Check and Apply take an additional argument. A game written for savepoint would declare that
+// argument itself, but package game does not import savepoint.
 type (
 	joined         game.Joined
 	started        game.Started
@@ -92,7 +92,8 @@ func (e redealDeclined) Apply(g *game.Game, m meta) error {
 func (e declared) Apply(g *game.Game, m meta) error { return move(game.Declared(e), g, e.Seat, m) }
 func (e played) Apply(g *game.Game, m meta) error   { return move(game.Played(e), g, e.Seat, m) }
 
-// move applies a player's move. What the clock has done for a player has the origin of a timer.
+// move applies a player's move. A move that the clock made for the player is recognized by its
+// timer origin.
 func move(e game.Event, g *game.Game, seat int, m meta) error {
 	if err := e.Apply(g); err != nil {
 		return err

@@ -2,10 +2,10 @@ package stored
 
 import "github.com/liap-tui/savepoint/examples/liaptui/game"
 
-// The labels of games: those that are played, and, with the key of a person, those in which that
-// person has a seat until they are over.
+// The labels of unfinished games. A game that has started is labeled People or Bots. A game also
+// has one label for each seated person: Player followed by that person's key.
 const (
-	People = "people" // somebody plays who is no bot
+	People = "people" // at least one player is human
 	Bots   = "bots"
 	Player = "player:"
 )
@@ -18,7 +18,7 @@ func labels(g *game.Game) (all []string) {
 		all = append(all, Player+p.Key)
 	}
 	switch {
-	case g.Phase == game.Waiting: // nobody finds it who was not invited
+	case g.Phase == game.Waiting: // not listed, so only invited players can find it
 	case all != nil:
 		all = append(all, People)
 	default:

@@ -9,13 +9,14 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// A Clock moves the games of people on.
+// A Clock drives the games that people play.
 type Clock struct {
 	Turn time.Duration // how long a person may think; then a bot makes the move
-	Pace time.Duration // the shortest pause; a bot thinks three times as long, so that everybody sees what it does
+	Pace time.Duration // the shortest pause; a bot thinks three times as long, so that players can follow its moves
 }
 
-// pauses are how long all look at the table before the server moves on, in paces.
+// pauses are how long the table is shown in each phase before the server moves, in multiples of
+// Pace.
 var pauses = map[string]time.Duration{game.Waiting: 1, game.Preparation: 2, game.RoundStart: 3, game.TurnResults: 6, game.Scoring: 20}
 
 // Timer returns the Kind.Timer for the games that people play in db. Games among bots have no
@@ -24,7 +25,7 @@ func (c Clock) Timer(db *savepoint.DB) func(*savepoint.State[game.Game]) (time.T
 	return func(s *savepoint.State[game.Game]) (time.Time, savepoint.Event[game.Game]) { return c.next(db, s) }
 }
 
-// next returns the move that a game makes by itself, and when.
+// next returns the game's next automatic move, and when it is due.
 func (c Clock) next(db *savepoint.DB, s *savepoint.State[game.Game]) (time.Time, savepoint.Event[game.Game]) {
 	g, r := &s.Value, rand.New(chance{})
 	if len(g.People) == 0 {
@@ -34,7 +35,7 @@ func (c Clock) next(db *savepoint.DB, s *savepoint.State[game.Game]) (time.Time,
 	if e == nil {
 		e = game.Bot(g, g.ToMove, r)
 	}
-	if e == nil { // it waits for players, or is over
+	if e == nil { // The game is waiting for players, or is over.
 		return time.Time{}, nil
 	}
 	table := see(g, "")
@@ -42,8 +43,8 @@ func (c Clock) next(db *savepoint.DB, s *savepoint.State[game.Game]) (time.Time,
 	return from.Add(wait), stored.Event(e)
 }
 
-// wait returns how long a table waits for its next move, and from when. A player's clock stands
-// still while the server is down. Each missed turn halves it until that player moves again, so that
+// wait returns how long a table waits for its next move, and from when. A player's clock is paused
+// while the server is down. Each missed turn halves the time until that player moves again, so that
 // the others do not wait long for someone who has left.
 func (c Clock) wait(db *savepoint.DB, lastMove time.Time, t *Table) (from time.Time, wait time.Duration) {
 	bot := max(3*c.Pace, time.Millisecond)
@@ -56,7 +57,7 @@ func (c Clock) wait(db *savepoint.DB, lastMove time.Time, t *Table) (from time.T
 	return lastMove.Add(db.Downtime(lastMove)), max(c.Turn>>t.Seats[t.ToMove].Missed, bot)
 }
 
-// chance is a source of random numbers that nobody can guess.
+// chance is a source of unpredictable random numbers.
 type chance struct{}
 
 func (chance) Uint64() uint64 { return rand.Uint64() }

@@ -12,19 +12,19 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// request is what a player wants to do. Each address needs some of the fields.
+// request is the body of a player's request. Each endpoint uses some of the fields.
 type request struct {
-	ID     string // of the table
+	ID     string // the table's ID
 	Name   string
-	Bots   bool         // play with three of them
-	Step   string       // of the table on which the player decided
-	Nonce  string       // random; the same only when the page repeats a move
-	Redeal bool         // ask for one, or keep the weak hand
+	Bots   bool         // play against three bots
+	Step   string       // the table's Step when the player chose the move
+	Nonce  string       // random; reused only when the page retries a move
+	Redeal bool         // ask for a redeal, or keep the weak hand
 	Piles  int          // to declare
 	Pieces []game.Piece // to play
 }
 
-// post serves what players do. me is the key of the player.
+// post returns a handler for a player's action. me is the player's key.
 func (h *handler) post(do func(ctx context.Context, me string, q *request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var q request
@@ -40,8 +40,8 @@ func (h *handler) post(do func(ctx context.Context, me string, q *request) error
 	}
 }
 
-// open makes a table, with the player on its first seat. Who knows its id may sit down, and nobody
-// can guess it.
+// open creates a table with the player in the first seat. Anyone who knows the table's ID may join,
+// so the ID is unguessable.
 func (h *handler) open(ctx context.Context, me string, q *request) error {
 	q.ID = strings.ToLower(rand.Text()[:16])
 	name, err := checkName(q.Name)
@@ -109,9 +109,9 @@ func (h *handler) play(ctx context.Context, me string, q *request) error {
 	return h.move(ctx, me, q, func(seat int) game.Event { return game.Played{Seat: seat, Pieces: q.Pieces} })
 }
 
-// move makes a player's move, which is on disk when it returns. The page repeats a move that got no
-// answer, for example because the server was killed: the Key makes it count once, and the Step
-// rejects it if the player's time ran out in between.
+// move makes a player's move, which is on disk when it returns. The page retries a move that got no
+// response, for example because the server was killed. The Key ensures that the move is applied
+// once, and the Step rejects it if the player's time ran out in between.
 func (h *handler) move(ctx context.Context, me string, q *request, event func(seat int) game.Event) error {
 	table, err := h.seated(ctx, me, q.ID)
 	if err != nil {

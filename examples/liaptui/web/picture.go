@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// felt opens the picture, and contains everything that is the same in all states.
+// felt is the start of the SVG, with everything that is the same in all states.
 const felt = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 660 250" font-family="Inter,system-ui,sans-serif" font-size="12" fill="#eef6f0">
 <defs>
 <radialGradient id="felt" r=".75"><stop stop-color="#2f7d5b"/><stop offset="1" stop-color="#17493a"/></radialGradient>

@@ -11,27 +11,27 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// A player is whoever has the secret that the server gave to their browser, in a cookie that
-// scripts cannot read. The game has only a hash of it, the player's key: so players are known after
-// a restart, and reading the file, a backup or the page of package inspect lets nobody play for
-// them.
+// A player is identified by a secret that the server gives to their browser, in a cookie that
+// scripts cannot read. The game stores only a hash of the secret, the player's key. Players are
+// therefore recognized after a restart, and access to the file, a backup or the inspector does not
+// let anyone play as them.
 const cookieName = "liaptui"
 
-// keyOf returns the key of who sends a request, and gives a secret to a browser that has none. So
-// visitors have their key before they sit down, and the stream that they are watching shows their
-// hand from then on.
+// keyOf returns the key of the request's sender, and issues a secret to a browser that has none.
+// Visitors thus have a key before they take a seat, and the stream that they are already watching
+// shows their hand once they do.
 func keyOf(w http.ResponseWriter, r *http.Request) string {
 	if key := knownKey(r); key != "" {
 		return key
 	}
 	secret := rand.Text()
-	http.SetCookie(w, &http.Cookie{ // not strict: a link from another site would come without it, and get a new one
+	http.SetCookie(w, &http.Cookie{ // Not Strict: a link from another site would omit the cookie and get a new one.
 		Name: cookieName, Value: secret, Path: "/", MaxAge: 365 * 24 * 3600, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: r.TLS != nil,
 	})
 	return hash(secret)
 }
 
-// knownKey is the key of who sends a request, or "" if the browser has no secret.
+// knownKey returns the key of the request's sender, or "" if the browser has no secret.
 func knownKey(r *http.Request) string {
 	c, err := r.Cookie(cookieName)
 	if err != nil || c.Value == "" {
@@ -45,7 +45,8 @@ func hash(secret string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// checkName returns a name without blanks that nobody sees, or says what is wrong with it.
+// checkName returns name with its white space normalized, or an error that explains why it is
+// invalid.
 func checkName(name string) (string, error) {
 	name = strings.Join(strings.Fields(name), " ")
 	switch {

@@ -9,28 +9,28 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// Table is what somebody sees of a game. It has no field for what is hidden from him.
+// Table is one viewer's view of a game. It has no fields for what is hidden from that viewer.
 type Table struct {
 	Step       string // identifies the point of the game; a move is valid only for the Step it names
 	Phase      string
 	Round      int
-	Multiplier int // of the round's points
+	Multiplier int // for this round's points
 	Seats      [game.Seats]Seat
 	ToMove     int // a seat, or -1
 	Starter    int
 	Plays      []Play // on the table, in the order of play
 	Taker      int    // the seat whose play is the strongest so far, or -1
-	Last       []Play // of the turn before
-	LastTaker  int    // who took it
+	Last       []Play // the plays of the previous turn
+	LastTaker  int    // the seat that won it
 	Winners    []int
 
-	You     int          // the seat of who looks, or -1
-	Hand    []game.Piece // his pieces
-	Allowed []int        // the numbers of piles that he may declare now
-	Sets    []Set        // what he may begin a turn with now
+	You     int          // the viewer's seat, or -1
+	Hand    []game.Piece // the viewer's pieces
+	Allowed []int        // the numbers of piles that the viewer may declare now
+	Sets    []Set        // the sets that the viewer may lead now
 }
 
-// Seat is what everybody sees of a player.
+// Seat is the public information about a player.
 type Seat struct {
 	Name     string // empty while the seat is free
 	Bot      bool
@@ -39,24 +39,23 @@ type Seat struct {
 	Piles    int
 	Score    int
 	Gained   int // in the round that has ended
-	Missed   int // moves in a row that the clock has made
+	Missed   int // consecutive moves that the clock made for the player
 }
 
-// Play is what a player has laid on the table.
+// Play holds the pieces that a player has put on the table.
 type Play struct {
 	Seat int
 	Set
 }
 
-// Set is pieces that are played together, and the type of set that they make: empty if they make
-// none.
+// Set holds pieces that are played together, and the type of set that they form, which is empty if
+// they form none.
 type Set struct {
 	Set    game.SetType
 	Pieces []game.Piece
 }
 
-// Views lets the page of package inspect show what each person at a table is sent, and what a
-// spectator is.
+// Views lets the inspector show what is sent to each person at a table, and to a spectator.
 func Views(games *savepoint.Store[game.Game]) inspect.View {
 	return inspect.ViewOf(view.New(games, see), func(g *game.Game) map[string]string {
 		viewers := map[string]string{"a spectator": ""}
@@ -77,7 +76,8 @@ func stepOf(g *game.Game) string {
 	return fmt.Sprintf("%d.%d.%s.%d.%d", g.Round, g.Multiplier, g.Phase, held, g.ToMove)
 }
 
-// see returns what a viewer sees of a game. The key of a seat also shows that seat's hand.
+// see returns a viewer's view of a game. If viewer is the key of a seated person, the view includes
+// that person's hand.
 func see(g *game.Game, viewer string) Table {
 	t := Table{
 		Step: stepOf(g), Phase: g.Phase, Round: g.Round, Multiplier: g.Multiplier, ToMove: g.ToMove, Starter: g.Starter, Winners: g.Winners,

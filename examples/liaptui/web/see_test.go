@@ -16,8 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
-// TestSee_HiddenHands plays a game, and gives the pieces that somebody does not see other places
-// after each move: he sees no difference.
+// TestSee_HiddenHands plays a game, and after each move rearranges the pieces that a viewer cannot
+// see. The view must not change.
 func TestSee_HiddenHands(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	keys := [game.Seats]string{"a", "b", "", "d"}
@@ -95,7 +95,7 @@ func restarted(t *testing.T, down, up time.Time) *savepoint.DB {
 	return open(up).DB()
 }
 
-// TestClock_Timer looks at when a game goes on by itself.
+// TestClock_Timer checks when a game's automatic moves are due.
 func TestClock_Timer(t *testing.T) {
 	started := time.Date(2026, 1, 2, 3, 4, 0, 0, time.UTC)
 	c := Clock{Turn: 40 * time.Second, Pace: time.Second}
@@ -114,7 +114,7 @@ func TestClock_Timer(t *testing.T) {
 		assert.Nil(t, e)
 	}
 	require.NoError(t, g.Do(game.Joined{Seat: 0, Name: "Ann", Key: "a"}))
-	none() // it waits for players
+	none() // waiting for players
 	for g.ToMove != 0 || g.Phase != game.Turn {
 		require.NoError(t, g.Do(game.Next(g, r)))
 		if g.ToMove > 0 {
@@ -132,5 +132,5 @@ func TestClock_Timer(t *testing.T) {
 	s.Updated = started.Add(-time.Hour - 10*time.Second)
 	assert.Equal(t, time.Hour+40*time.Second, after(), "the hour without a server does not count")
 	g.People = nil
-	none() // bots alone are moved by who has begun the game
+	none() // A game of bots is driven by the process that started it.
 }

@@ -12,8 +12,8 @@ import (
 // message is what a table's page receives after each change.
 type message struct {
 	Table
-	Time int64 // milliseconds from the latest move until the game continues by itself, if people play
-	Left int64 // the same from now
+	Time int64 // milliseconds from the latest move until the next automatic move, if people play
+	Left int64 // milliseconds from now until that move
 }
 
 // watch streams a table as server-sent events.
@@ -44,18 +44,18 @@ func (h *handler) message(s savepoint.State[Table]) any {
 	return m
 }
 
-// listed is a table in the list of the first page.
+// listed is an entry in the lobby's list of tables.
 type listed struct {
 	ID string
 	Table
 }
 
 const (
-	mostListed = 12        // of each kind
-	asleep     = time.Hour // after which a table is not listed: who played there has gone
+	mostListed = 12        // per list
+	asleep     = time.Hour // A table that is idle for this long is abandoned, and not listed.
 )
 
-// list sends the tables at which the player has a seat, and those that he can watch.
+// list sends the tables at which the player has a seat, and those that the player can watch.
 func (h *handler) list(w http.ResponseWriter, r *http.Request) {
 	var answer struct{ Yours, People, Bots []listed }
 	me := knownKey(r)

@@ -1,18 +1,19 @@
-// Package web is a table at which people play Liap Tui in a browser, with friends and with bots.
+// Package web lets people play Liap Tui in a browser, with friends and with bots.
 //
 //	clock := web.Clock{Turn: 45 * time.Second, Pace: 300 * time.Millisecond}
 //	kind := stored.Kind()
-//	kind.Timer = clock.Timer(db) // the moves of the server and of the bots, and of players whose time is up
+//	kind.Timer = clock.Timer(db) // moves for the server, for bots and for players who ran out of time
 //	games, err := savepoint.Register(db, kind)
 //	go games.RunTimers(ctx)
 //	http.Handle("/", web.Handler(games, clock))
 //
-// There is no loop for a table, and nothing to resume after a crash: a game goes on because its
-// timer follows from its state.
+// A table has no game loop, and there is nothing to resume after a crash: a game continues because
+// its timer is derived from its state.
 //
-// clock.go says when a game goes on by itself, see.go what a player sees, player.go who a player
-// is, move.go what players do, and stream.go how they hear of it. proxy.go explains a misconfigured
-// proxy, and picture.go draws a game for the inspector. page/ is the page.
+// clock.go schedules the automatic moves, see.go defines what a player sees, player.go identifies
+// players, move.go handles their actions, and stream.go sends them updates. proxy.go explains a
+// misconfigured proxy, and picture.go draws a game for the inspector. page/ contains the HTML, CSS
+// and JavaScript.
 package web
 
 import (
@@ -33,24 +34,24 @@ import (
 //go:embed page
 var page embed.FS
 
-// policy lets the page load its own files only, and make no markup of a text: a name stays a name
-// whatever it contains.
+// policy is the content security policy. The page may load only its own files and cannot turn
+// strings into markup, so a name is displayed as text whatever it contains.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 type handler struct {
 	games  *savepoint.Store[game.Game]
-	tables *view.View[game.Game, Table] // all that players are sent comes from here
+	tables *view.View[game.Game, Table] // the source of everything that is sent to players
 	clock  Clock
 }
 
-// Handler returns the pages for players, for the path "/". The kind of the games must have the
-// Timer of the same clock.
+// Handler returns the handler for the players' pages, to be mounted at "/". The games' kind must
+// use the Timer of the same clock.
 func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
 	h := &handler{games: games, tables: view.New(games, see), clock: clock}
 	files, err := fs.Sub(page, "page")
 	if err != nil {
-		panic(err) // it is part of the program
+		panic(err) // The files are embedded in the binary.
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, files, "lobby.html") })
@@ -75,13 +76,13 @@ func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
 		w.Header().Set("Referrer-Policy", "no-referrer")
 		w.Header().Set("Cache-Control", "no-cache")
 		if strings.HasSuffix(r.URL.Path, ".js") {
-			w.Header().Set("Content-Type", "text/javascript; charset=utf-8") // some systems name it otherwise
+			w.Header().Set("Content-Type", "text/javascript; charset=utf-8") // Some systems map .js to a different type.
 		}
 		own.ServeHTTP(w, r)
 	})
 }
 
-// refused is a text for a player.
+// refused is an error whose message is meant for the player.
 type refused string
 
 func (r refused) Error() string { return string(r) }
@@ -91,7 +92,7 @@ func (h *handler) fail(w http.ResponseWriter, r *http.Request, table string, err
 	no, isRule := errors.AsType[*savepoint.RefusedError](err)
 	text, isOurs := errors.AsType[refused](err)
 	switch {
-	case r.Context().Err() != nil: // the player has gone
+	case r.Context().Err() != nil: // The player has disconnected.
 	case isOurs:
 		http.Error(w, text.Error(), http.StatusConflict)
 	case isRule && !errors.Is(err, game.ErrInvalid): // Validate can name hidden pieces.
@@ -106,7 +107,7 @@ func (h *handler) fail(w http.ResponseWriter, r *http.Request, table string, err
 	}
 }
 
-// withNames returns what a rule says of seats with the names of who sits there.
+// withNames replaces the seat numbers in a rule's message with the players' names.
 func (h *handler) withNames(r *http.Request, table, text string) string {
 	seen, _ := h.tables.Load(r.Context(), table, "")
 	for i, s := range seen.Value.Seats {
@@ -119,5 +120,5 @@ func (h *handler) withNames(r *http.Request, table, text string) string {
 
 func send(w http.ResponseWriter, answer any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer) // an error means that the player has gone
+	_ = json.NewEncoder(w).Encode(answer) // An error means that the player has disconnected.
 }

@@ -1,8 +1,8 @@
-// Elements. All text becomes text nodes: there is no place where markup could be made of a name.
+// DOM helpers. All text becomes text nodes, so a name can never be interpreted as markup.
 
 const svg = new Set(['svg', 'path']);
 
-// el returns an element. Properties that start with "on" are listeners, those of style are set one by one, false ones are left out.
+// el creates an element. Properties that start with "on" are listeners, styles are set one by one, and false values are omitted.
 export function el(name, properties, ...children) {
 	const e = svg.has(name) ? document.createElementNS('http://www.w3.org/2000/svg', name) : document.createElement(name);
 	for (const [key, value] of Object.entries(properties || {})) {

@@ -1,14 +1,14 @@
-// What the player does: sit down, declare, and play pieces.
+// The player's actions: taking a seat, declaring, and playing pieces.
 import { el, put, at, count } from './dom.js';
 import { disc, nameOf, wordsOf } from './pieces.js';
 import { act, isLocal } from './server.js';
 import { setName } from './words.js';
 
-const chosen = new Set(); // places in the hand
+const chosen = new Set(); // indexes into the hand
 let table, id, held = '';
-let sent = ''; // the Step of a move that is on its way. The next table may arrive before its answer.
+let sent = ''; // The Step of the move in flight. The next table may arrive before its response.
 
-// hand shows what the player has, and can do now.
+// hand shows the player's pieces and available actions.
 export function hand(of, t) {
 	[id, table] = [of, t];
 	const now = JSON.stringify(t.Hand);
@@ -21,7 +21,7 @@ export function hand(of, t) {
 	draw();
 }
 
-// own returns a piece of the hand.
+// own returns the element for a piece in the player's hand.
 function own(p, place) {
 	return el('button', { type: 'button', class: 'own', id: 'piece-' + place, 'data-piece': p, 'aria-pressed': 'false', 'aria-label': wordsOf(p) + ', ' + p, onclick: () => choose(place) },
 		disc(p), el('span', { 'aria-hidden': 'true' }, nameOf(p) + ' ', el('b', {}, p)));
@@ -32,13 +32,13 @@ function choose(place) {
 	draw();
 }
 
-// draw shows what is chosen and the actions. The focus stays where it was.
+// draw shows the selection and the actions, and preserves the focus.
 function draw() {
 	for (const b of at('hand').children) b.setAttribute('aria-pressed', chosen.has(Number(b.id.slice(6))));
 	at('mine').classList.toggle('busy', sent === table.Step);
 	const focus = document.activeElement?.id;
 	const next = el('div', {}, actions());
-	if (at('name') && next.querySelector('#name')) return; // somebody may be typing
+	if (at('name') && next.querySelector('#name')) return; // The user may be typing.
 	put(at('actions'), [...next.children]);
 	if (focus) at(focus)?.focus();
 }
@@ -67,7 +67,7 @@ function actions() {
 
 const pick = () => [...chosen].sort((a, b) => a - b).map(place => table.Hand[place]);
 
-// plan returns what the button says, and whether the chosen pieces can be played.
+// plan returns the button's label, and whether the selected pieces can be played.
 function plan(t, pieces) {
 	if (t.Plays.length) {
 		const n = t.Plays[0].Pieces.length;
@@ -96,7 +96,7 @@ async function send(what, how) {
 	at('mine').classList.remove('busy');
 }
 
-// waiting shows how to get players.
+// waiting shows how to fill the free seats.
 function waiting(t) {
 	const free = t.Seats.filter(s => !s.Name).length;
 	if (!free) return null;
@@ -115,7 +115,7 @@ function waiting(t) {
 		el('div', { class: 'sit' }, link, button('copy', 'Copy', copy)), button('bots', 'Start with bots on the free seats', () => send('bots', {}), { class: 'main' })];
 }
 
-// The digits choose pieces, as Space does with the one in focus, and Enter plays them.
+// The digit keys select pieces, Space selects the focused piece, and Enter plays the selection.
 addEventListener('keydown', e => {
 	if (e.metaKey || e.ctrlKey || e.altKey || e.target.matches?.('input') || document.querySelector('dialog[open]')) return;
 	const place = Number(e.key) - 1;

@@ -1,4 +1,4 @@
-// The first page: a name, a table of one's own, and the tables of others.
+// The lobby, where a player enters a name, opens a table or picks an existing one.
 import { el, put, at } from './dom.js';
 import { disc } from './pieces.js';
 import { ask, act, isLocal } from './server.js';
@@ -39,7 +39,7 @@ let drawn = '';
 async function refresh() {
 	if (document.hidden) return;
 	const all = await ask('tables'), now = JSON.stringify(all);
-	if (now === drawn || at('tables').contains(document.activeElement)) return; // who has a table in focus keeps it
+	if (now === drawn || at('tables').contains(document.activeElement)) return; // Redrawing would lose the focus.
 	drawn = now;
 	put(at('tables'), group('Your games', all.Yours), group('Watch', [...(all.People || []).filter(t => t.You < 0), ...(all.Bots || [])]));
 }

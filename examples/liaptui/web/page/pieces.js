@@ -1,4 +1,4 @@
-// The pieces: round and of wood, with their characters carved into them. A piece is a number from 1 to 14, which is its points; even ones are red.
+// The pieces are wooden discs with carved characters. A piece is represented by its points, 1 to 14; even ones are red.
 import { el } from './dom.js';
 
 const names = ['soldier', 'cannon', 'horse', 'chariot', 'elephant', 'advisor', 'general'];
@@ -7,7 +7,7 @@ export const nameOf = p => names[(p - 1) >> 1];
 export const colourOf = p => (p % 2 ? 'black' : 'red');
 export const wordsOf = p => colourOf(p) + ' ' + nameOf(p);
 
-// Parts of characters as lines through points of a square of 100. A font that has them need not be there.
+// Parts of characters, as polylines in a 100 by 100 square, so that no Chinese font is needed.
 const parts = {
 	man: '70,0 5,48;44,30 44,100',
 	scholar: '0,34 100,34;50,0 50,94;16,94 84,94',
@@ -51,7 +51,7 @@ export function disc(p) {
 	return el('span', { class: 'disc ' + colourOf(p), 'aria-hidden': 'true' }, el('svg', { viewBox: '-6 -6 112 112' }, el('path', { d: carved[p - 1] })));
 }
 
-// piece returns a piece that lies on the table.
+// piece returns the element for a piece on the table.
 export function piece(p, properties) {
 	return el('span', { class: 'piece', role: 'img', 'aria-label': wordsOf(p) + ', ' + p, title: wordsOf(p) + ', ' + p, 'data-piece': p, ...properties }, disc(p));
 }

@@ -1,12 +1,12 @@
-// What the pages ask the server. When it is away they say so, try again by themselves, and go on.
+// Requests to the server. While it is unreachable, the pages show a notice and retry automatically.
 import { at, put } from './dom.js';
 
 const pause = () => new Promise(done => setTimeout(done, 700));
-const patience = 12000; // there is a sign of the server every 5 s
+const patience = 12000; // The server sends a heartbeat every 5 s.
 
 const notice = at('notice');
 
-// isLocal says whether the server is on this computer. Only then it shows all hands of a game, with package inspect.
+// isLocal is true if the server is on this host. Only then is the inspector, which shows all hands, available.
 export const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname);
 
 function away(is) {
@@ -16,14 +16,14 @@ function away(is) {
 	document.body.classList.toggle('away', is);
 }
 
-// ask returns what the server answers. Where no answer came it asks again.
+// ask returns the server's response. It retries if there is none.
 export async function ask(path, options) {
 	for (;; await pause()) {
 		let r, text;
 		try {
 			r = await fetch(path, options);
 			text = await r.text();
-		} catch { /* it is away */ }
+		} catch { /* the server is unreachable */ }
 		away(text === undefined || r.status >= 502 && r.status <= 504); // it is stopping, or a proxy cannot reach it
 		if (!notice.hidden) continue;
 		if (!r.ok) throw new Error(text.trim() || r.statusText);

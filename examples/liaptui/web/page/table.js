@@ -1,4 +1,4 @@
-// The table: who sits where, what lies on it, and what everybody waits for. hand.js has what the player does.
+// The table: the seats, the pieces played and the status. The player's actions are in hand.js.
 import { el, put, at, count } from './dom.js';
 import { piece } from './pieces.js';
 import { watch, isLocal } from './server.js';
@@ -6,9 +6,9 @@ import { status, news, nameAt, setName } from './words.js';
 import { hand } from './hand.js';
 
 const id = new URLSearchParams(location.search).get('id') || '';
-const places = ['south', 'west', 'north', 'east']; // from who looks on, in the order of play
+const places = ['south', 'west', 'north', 'east']; // in play order, starting with the viewer
 
-let shown, until; // the newest table, and when the time of who is to move is up
+let shown, until; // the latest table, and the deadline for the current move
 
 watch(id, show, text => put(at('centre'), el('h1', { class: 'status' }, text), el('a', { class: 'button', href: './' }, 'All tables')));
 
@@ -40,7 +40,7 @@ function show(t) {
 
 const placeOf = (t, seat) => places[(seat - Math.max(t.You, 0) + 4) % 4];
 
-// place returns a seat and what its player has laid on the table.
+// place returns the elements for a seat and the pieces that its player has played.
 function place(t, s, seat, old) {
 	const play = t.Plays.find(p => p.Seat === seat);
 	const fresh = play && old && !old.Plays.some(p => p.Seat === seat);
@@ -78,7 +78,7 @@ function centre(t) {
 	];
 }
 
-// last shows the turn before: what lay on the table, and who took it.
+// last shows the previous turn: the pieces played, and who won them.
 function last(t) {
 	if (!t.Last.length) return null;
 	return [el('span', {}, 'Last: ' + nameAt(t, t.LastTaker) + ' took ' + count(t.Last[0].Pieces.length, 'pile')),

@@ -1,4 +1,4 @@
-// What happens at the table, in words.
+// Text descriptions of what happens at the table.
 import { count } from './dom.js';
 import { wordsOf } from './pieces.js';
 
@@ -13,7 +13,7 @@ export const nameAt = (t, seat) => (seat === t.You ? 'You' : t.Seats[seat].Name)
 
 const verb = (t, seat, you, other) => nameAt(t, seat) + ' ' + (seat === t.You ? you : other);
 
-// status says what everybody waits for.
+// status describes what the table is waiting for.
 export function status(t) {
 	const mine = t.ToMove >= 0 && t.ToMove === t.You;
 	switch (t.Phase) {
@@ -33,7 +33,7 @@ export function status(t) {
 	return '';
 }
 
-// news says what has happened since an older table, for those who do not see it.
+// news describes what has happened since an older table, for screen readers.
 export function news(t, old) {
 	const fresh = t.Plays.slice(old && old.Round === t.Round && old.Plays.length < t.Plays.length ? old.Plays.length : t.Plays.length);
 	const said = fresh.map(p => verb(t, p.Seat, 'play', 'plays') + ' ' + p.Pieces.map(wordsOf).join(', '));
