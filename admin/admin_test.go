@@ -141,7 +141,7 @@ func TestServe_Paths(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(SocketOf(path), []byte("mine"), 0o600))
 	_, err = Serve(path, Database{}, slog.New(slog.DiscardHandler))
-	require.ErrorContains(t, err, "is no socket")
+	require.ErrorContains(t, err, "is not a socket")
 	text, err := os.ReadFile(SocketOf(path))
 	require.NoError(t, err)
 	assert.Equal(t, "mine", string(text))

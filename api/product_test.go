@@ -95,8 +95,8 @@ func verbs(t *testing.T) (lines []string) {
 		return out.String()
 	}
 	overview := run([]string{"help"})
-	_, codes, _ := strings.Cut(overview, "Exit codes: ")
-	lines = append(lines, "command: exit codes "+strings.TrimSpace(codes))
+	_, statuses, _ := strings.Cut(overview, "Exit status: ")
+	lines = append(lines, "command: exit statuses "+strings.Join(regexp.MustCompile(`\d+`).FindAllString(statuses, -1), " "))
 	list := verbLine.FindAllStringSubmatch(overview, -1)
 	require.NotEmpty(t, list)
 	for _, m := range list {

@@ -187,7 +187,7 @@ func TestSchedule_Daily(t *testing.T) {
 
 		target.SetFault(func(int, string, string, []byte) ([]byte, error) { return nil, fs.ErrPermission })
 		time.Sleep(3 * hour)
-		assert.Contains(t, g.db.Health().String(), "no backup for longer")
+		assert.Contains(t, g.db.Health().String(), "no backup has been taken for more than")
 		assert.NotEmpty(t, g.db.Stats().Continuous.CopyError)
 		target.SetFault(nil)
 	})

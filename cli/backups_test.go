@@ -57,7 +57,7 @@ func TestRestore_Generation(t *testing.T) {
 	for _, to := range []string{"2020-01-01", "1h"} {
 		code, _, errs := run(t, "restore", "new.db", "-from", "backups", "-nearest", "-to", to)
 		require.Equal(t, 3, code)
-		assert.Contains(t, errs, "the first moment that it has is ")
+		assert.Contains(t, errs, "the earliest available point in time is ")
 		assert.NotContains(t, errs, "-nearest", "there is none before")
 	}
 }

@@ -254,7 +254,7 @@ func TestImport_SnapshotOnly(t *testing.T) {
 	})
 	code, _, errs := runAs(t, next, `{"kind":"purse","id":"b","event":"got","version":"1.0.0"}`, "import", path)
 	assert.Equal(t, 3, code)
-	assert.Contains(t, errs, "SnapshotOnly cannot store an event of version 1.0.0")
+	assert.Contains(t, errs, "SnapshotOnly strategy cannot store an event of version 1.0.0")
 	assert.NotContains(t, good(t, "export", path), `"id":"b"`)
 }
 
@@ -266,7 +266,7 @@ func TestImport_NewerMachine(t *testing.T) {
 	within(t, from, chests, func(s *savepoint.Store[chest]) { must(s.Append(t.Context(), "a", earned{10})) })
 	code, _, errs := runAs(t, tins, good(t, "export", from), "import", to)
 	assert.Equal(t, 3, code)
-	assert.Regexp(t, "line 1: this binary cannot compute the latest state of purse/a: .* version 2.0.0, this program has 1.0.0", errs)
+	assert.Regexp(t, "line 1: this binary cannot compute the latest state of purse/a: .* version 2.0.0, but the application has 1.0.0", errs)
 	assert.NoFileExists(t, to)
 }
 

@@ -36,7 +36,7 @@ Rebuilding past states requires your kind's Go types, or a running server with
 an admin socket. Otherwise only the stored states are shown. A server can start
 while the inspector is running; the inspector then reads through that server.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&address, "http", address, "listen on this `address`; port 0 picks a free port")
+			f.StringVar(&address, "http", address, "listen on `address`; port 0 is any port")
 		},
 		run: func(ctx context.Context, c *call) error {
 			l, url, err := listen(address)

@@ -33,7 +33,7 @@ func TestLearn(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	wantText(3, "too few machines: 1", "learn", path, "-rules", rules)
+	wantText(3, "too few machines: found 1", "learn", path, "-rules", rules)
 	assert.NoFileExists(t, rules)
 	round(1)
 	round(2)

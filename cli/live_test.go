@@ -116,7 +116,7 @@ func TestLive_NoSocket(t *testing.T) {
 	assert.Equal(t, 3, code)
 	assert.Contains(t, errs, fmt.Sprintf("(pid %d)", os.Getpid()), "who has the file")
 	require.NoError(t, db.Close())
-	assert.Contains(t, log.String(), "is no socket")
+	assert.Contains(t, log.String(), "is not a socket")
 }
 
 // TestRead_ChangesNothing runs every read-only command on a cleanly closed file and on one whose

@@ -61,9 +61,9 @@ func TestImport_PGN(t *testing.T) {
 	assert.Contains(t, log, `"Payload":{"variations":["8. Qxb7 Qb4+"]}`)
 
 	for name, c := range map[string]struct{ text, want string }{
-		"a comment without end":   {"[White \"a\"]\n1. e4 {x", "the file ends before '}'"},
+		"a comment without end":   {"[White \"a\"]\n1. e4 {x", "the file ends inside a comment: missing '}'"},
 		"a tag without end":       {"[White \"a", "the tag White does not end"},
-		"a variation without end": {"1. e4 (1. d4 (1. c4)", "a variation does not end"},
+		"a variation without end": {"1. e4 (1. d4 (1. c4)", "a variation is not closed"},
 		"one id for two games":    {"1. e4 *\n1. d4 *", "two histories may have the same id"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -88,7 +88,7 @@ func TestImport_MappingErrors(t *testing.T) {
 		"no event":         {mapped, "\n" + `{"room":"a","type":"other"}`, "line 2: no entry in the mapping file matches this line"},
 		"no value":         {mapped, `{"room":"a","type":"move","to":[]}`, "line 1: no entry in the mapping file"},
 		"no id":            {mapped, `{"type":"move","to":["a"]}`, "line 1: no value for the id {room}"},
-		"no time":          {mapped, `{"room":"a","type":"move","to":["a"],"at":"soon"}`, "line 1: soon is no time"},
+		"no time":          {mapped, `{"room":"a","type":"move","to":["a"],"at":"soon"}`, "line 1: soon is not a time"},
 		"no JSON":          {mapped, `room a`, "line 1: not a JSON object"},
 		"an unknown field": {`{"kinds":"k"}`, ``, `unknown field "kinds"`},
 		"no kind":          {`{"id":"a",` + rest, ``, "kind, id and events are required"},

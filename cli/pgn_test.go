@@ -44,7 +44,7 @@ func TestImport_NoDate(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, []byte("[White \"Ann\"]\n[Date \""+date+"\"]\n\n1. e4 *\n"), 0o600))
 		code, _, errs := run(t, "import", filepath.Join(t.TempDir(), "new.db"), file, "-map", mappings+"pgn.json")
 		assert.Equal(t, 3, code)
-		assert.Contains(t, errs, "line 1: "+date+" is no time")
+		assert.Contains(t, errs, "line 1: "+date+" is not a time")
 	}
 }
 

@@ -286,7 +286,7 @@ func TestSave_RejectsWhatWouldComeBackDifferent(t *testing.T) {
 	}
 	bad := savepoint.ErrBadEvent
 	rejected(t, map[string][]any{"art": {1, &line{}}}, bad, `holder.v["art"][1] holds a *keep_test.line, which is not registered: call savepoint.RegisterType`)
-	rejected(t, []*big.Float{big.NewFloat(0.1)}, bad, "holder.v[0] is a big.Float that would not come back")
+	rejected(t, []*big.Float{big.NewFloat(0.1)}, bad, "holder.v[0] is a big.Float that could not be loaded again")
 	rejected(t, []time.Time{time.Unix(1<<40, 0)}, bad, "holder.v[0] is a time outside the years")
 	now := time.Now()
 	rejected(t, map[time.Time]int{now: 1, now.Round(0): 2}, bad, "holder.v has two keys that are stored alike")

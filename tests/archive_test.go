@@ -141,7 +141,7 @@ func TestArchiveDir_Damage(t *testing.T) {
 		require.NoError(t, os.RemoveAll(filepath.Dir(filepath.Dir(name))))
 		require.NoError(t, os.WriteFile(filepath.Dir(filepath.Dir(name)), nil, 0o666)) // a file blocks the directory
 		rep, err := s.Compact(ctx, "g", savepoint.AtSeq(6))
-		require.ErrorContains(t, err, "nothing is removed")
+		require.ErrorContains(t, err, "nothing was removed")
 		assert.Zero(t, rep.Records)
 		require.NoError(t, os.Remove(filepath.Dir(filepath.Dir(name))))
 		_, err = s.Compact(ctx, "g", savepoint.AtSeq(6))

@@ -202,7 +202,7 @@ func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 		require.True(t, found)
 		for _, to := range []uint64{2, 5} {
 			rep, err := s.Compact(t.Context(), "g", savepoint.AtSeq(to))
-			require.ErrorContains(t, err, "nothing is removed")
+			require.ErrorContains(t, err, "nothing was removed")
 			assert.Zero(t, rep.Records)
 			assert.Zero(t, rep.Base)
 		}
@@ -229,7 +229,7 @@ func TestCompact_RefusesAfterApplyChanged(t *testing.T) {
 	require.NoError(t, err)
 	for _, to := range []uint64{5, 10, 12, 15} {
 		_, err := s.Compact(t.Context(), "g", savepoint.AtSeq(to))
-		require.ErrorContains(t, err, "nothing is removed", "to %d", to)
+		require.ErrorContains(t, err, "nothing was removed", "to %d", to)
 	}
 	assert.Equal(t, 15, recordsOf(t, s, "g"))
 	st, err := s.Load(t.Context(), "g")
@@ -264,7 +264,7 @@ func TestCompact_RefusesABaseThatLeadsElsewhere(t *testing.T) {
 	_, err = s.Snapshot(t.Context(), "g")
 	require.NoError(t, err)
 	rep, err := s.Compact(t.Context(), "g", savepoint.AtSeq(3))
-	require.ErrorContains(t, err, "nothing is removed: a replay from record 3")
+	require.ErrorContains(t, err, "nothing was removed: a replay from record 3")
 	assert.Zero(t, rep.Records)
 	assert.Equal(t, 6, recordsOf(t, s, "g"))
 	assert.Zero(t, db.Stats().Nondeterminism, "the encoding is at fault, not Apply")

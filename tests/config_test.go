@@ -205,13 +205,13 @@ func TestPreset(t *testing.T) {
 // TestFromFile_BadFiles checks that each error names the file, the line and what is expected.
 func TestFromFile_BadFiles(t *testing.T) {
 	for text, want := range map[string][]string{
-		"{\n\"snapshots\": {\"interval\": 3}}": {"line 2", "snapshots.interval", "is it snapshot.interval?"},
+		"{\n\"snapshots\": {\"interval\": 3}}": {"line 2", "snapshots.interval", "did you mean snapshot.interval?"},
 		`{"colour": 1}`:                        {"line 1", "use one of", "strategy"},
-		"{\"strategy\": \"hybrid\",\n\"cache\": {\"size\": \"big\"}}":           {"line 2", "cache.size", `"big"`, "whole number"},
+		"{\"strategy\": \"hybrid\",\n\"cache\": {\"size\": \"big\"}}":           {"line 2", "cache.size", `"big"`, "integer"},
 		`{"cache": {"size": [1]}}`:                                              {"single value"},
-		`{"snapshot": {"stores": ["memory", "filesystem"]}}`:                    {"snapshot.stores", "memory", "path of a directory"},
+		`{"snapshot": {"stores": ["memory", "filesystem"]}}`:                    {"snapshot.stores", "memory", "not a directory path"},
 		`{"event_sourcing": {"stores": "filesystem"}}`:                          {"event_sourcing.stores", "filesystem"},
-		"{\"strategy\": \"hybrid\",\n\"event_sourcing\": {\"enabled\": false}}": {"line 2", "strategy is hybrid in line 1"},
+		"{\"strategy\": \"hybrid\",\n\"event_sourcing\": {\"enabled\": false}}": {"line 2", "conflicts with strategy hybrid on line 1"},
 		`{"strategy": "snapshot_only", "event_sourcing": {"enabled": true}}`:    {"snapshot_only"},
 		`{"event_sourcing": {"enabled": "perhaps"}}`:                            {"true or false"},
 		`{"recovery": {"strategies": ["before_error", "latest"]}}`:              {"the order is always"},

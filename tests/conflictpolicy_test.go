@@ -146,8 +146,8 @@ func TestConflict_MissingSide(t *testing.T) {
 	k.Merge, k.OnConflict = func(_, m, _ table) (table, error) { return m, nil }, savepoint.ConflictManual
 	k.Revisions = 9
 	_, err = savepoint.Register(open(t, savepoint.Memory, nil), k)
-	require.ErrorContains(t, err, "conflicts are decided by Merge")
-	require.ErrorContains(t, err, "naming of revisions 9")
+	require.ErrorContains(t, err, "Kind.Merge already resolves conflicts")
+	require.ErrorContains(t, err, "unknown revision naming 9")
 }
 
 // TestConflict_KeysComeFirst checks that retrying a merged Save with its key returns the first

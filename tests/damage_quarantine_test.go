@@ -134,7 +134,7 @@ func TestProgramError_BrokenApply(t *testing.T) {
 	defer broken.Store(false)
 	db, s = reopen(t, path, unsteadyKind(-1), nil)
 	_, err = s.Load(t.Context(), "a")
-	says(t, err, savepoint.ErrProgram, "event 4", "multiplied", "this program has a bug", "correct the program")
+	says(t, err, savepoint.ErrProgram, "event 4", "multiplied", "this program has a bug", "fix the application")
 	assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 	assert.NotErrorIs(t, err, savepoint.ErrQuarantined)
 	assert.Empty(t, db.Quarantined())

@@ -134,7 +134,7 @@ func TestDamage_Recover_Partial(t *testing.T) {
 						if seq <= 100 {
 							require.ErrorAs(t, err, &gap)
 							assert.Equal(t, savepoint.GapError{From: 58, To: 100}, *gap)
-							says(t, err, nil, "58 to 100", "given up by a recovery")
+							says(t, err, nil, "58 to 100", "discarded by a recovery")
 						}
 					}
 				}

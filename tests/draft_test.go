@@ -301,10 +301,10 @@ func TestDraft_IllegalPhaseAndWrongSeq(t *testing.T) {
 			var c *savepoint.ConflictError
 			require.ErrorAs(t, err, &c)
 			assert.Equal(t, savepoint.ConflictError{Kind: "table", ID: "g", Want: want, Have: 3}, *c)
-			says(t, err, savepoint.ErrConflict, `"g"`, "is at seq 3", fmt.Sprint("not at ", want), "load it again")
+			says(t, err, savepoint.ErrConflict, `"g"`, "is at seq 3", fmt.Sprint("expected ", want), "reload it and retry")
 		}
 		_, err = s.Append(ctx, "new", deal(), savepoint.IfSeq(1))
-		says(t, err, savepoint.ErrConflict, `"new"`, "is at seq 0", "not at 1")
+		says(t, err, savepoint.ErrConflict, `"new"`, "is at seq 0", "expected 1")
 		assert.Equal(t, before, load(t, s, "g"))
 		assert.EqualValues(t, 7, db.Stats().Conflicts)
 	})

@@ -178,7 +178,7 @@ func TestErasable_Purge(t *testing.T) {
 
 	db, s = reopen(t, place("backup.db"), erasable(), &savepoint.Options{KeyStore: keys})
 	_, err = s.Load(t.Context(), "a")
-	says(t, err, keystore.ErrNoKey, `"a"`, "purged since")
+	says(t, err, keystore.ErrNoKey, `"a"`, "has since been purged")
 	assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 	st, err := s.Load(t.Context(), "b")
 	require.NoError(t, err)

@@ -147,5 +147,5 @@ func TestErrors_Prefix_Functions(t *testing.T) {
 		})
 	}
 	doubt := &savepoint.InDoubtError{Cause: fmt.Errorf("%w: writing has stopped", savepoint.ErrInDoubt)}
-	assert.Equal(t, "savepoint: in doubt: writing has stopped: it can be repeated", doubt.Error())
+	assert.Equal(t, "savepoint: in doubt: writing has stopped; the call is safe to retry", doubt.Error())
 }

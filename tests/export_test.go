@@ -140,7 +140,7 @@ func TestExport_GivenUp(t *testing.T) {
 	}
 	code, lines, errs := command(nil, "export", path)
 	require.Equal(t, 1, code)
-	require.Contains(t, errs, "1 record cannot be read and left out")
+	require.Contains(t, errs, "omitted 1 record that could not be read")
 	code, _, errs = command(lines, "import", filepath.Join(t.TempDir(), "new.db"))
 	require.Equal(t, 3, code)
 	require.Contains(t, errs, "the export that ends here lacks 1 record that could not be read")

@@ -158,7 +158,7 @@ func TestFromNew_NotProven(t *testing.T) {
 			last := rep.Tried[len(rep.Tried)-1]
 			assert.Equal(t, "new", last.Source, "%s", rep)
 			if name == "New panics" {
-				assert.Contains(t, last.Err, "the program cannot use state 0")
+				assert.Contains(t, last.Err, "the application cannot use state 0")
 				assert.Contains(t, last.Err, "no rules file")
 			}
 			require.NoError(t, db.Close())

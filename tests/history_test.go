@@ -54,7 +54,7 @@ func TestHistory_RestoredBackup(t *testing.T) {
 	write(t, s, "b", 1, 15) // now the file is ahead of the reader
 	_, err = db.ParsePosition(ctx, late)
 	told(err, 10)
-	require.ErrorContains(t, err, "go on from there")
+	require.ErrorContains(t, err, "the last common position")
 	_, err = s.Query(ctx, savepoint.Query{Limit: 15, Cursor: page.Next})
 	told(err, 10)
 	require.ErrorIs(t, err, savepoint.ErrBadCursor)

@@ -78,7 +78,7 @@ func TestRegister_ChangedFields(t *testing.T) {
 			_, err := tryWith(t, at, savepoint.Options{}, givenKind[coins](version))
 			require.ErrorAs(t, err, &ke)
 			assert.Len(t, ke.Problems, 3)
-			says(t, err, nil, "the state: the database has Gold", `event "given": the database has To.Gold`, "if it is called Coins now", "alias:Gold", "Kind.Without", `"given.Was.Gold"`)
+			says(t, err, nil, "the state: the database has the field Gold", `event "given": the database has the field To.Gold`, "if it was renamed to Coins", "alias:Gold", "Kind.Without", `"given.Was.Gold"`)
 			_, err = tryWith(t, at, savepoint.Options{}, givenKind[silver](version, all[:2]...))
 			require.ErrorAs(t, err, &ke)
 			assert.Len(t, ke.Problems, 1)
@@ -163,7 +163,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 				require.NoError(t, err)
 			})
 			_, err := tryWith(t, at, savepoint.Options{}, old)
-			says(t, err, nil, "start the newer program again", "SAVEPOINT_ACCEPT_LOST_FIELDS=true")
+			says(t, err, nil, "run the newer version again", "SAVEPOINT_ACCEPT_LOST_FIELDS=true")
 			var log bytes.Buffer
 			st, err := tryWith(t, at, savepoint.Options{AcceptLostFields: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, old)
 			require.NoError(t, err)
@@ -206,13 +206,13 @@ func TestRegister_FieldsOfFormat1(t *testing.T) {
 	storeRecords(t, eng, 1, "purse", "a", marshal(before{1, 1, 1}),
 		record.Envelope{Name: "given", Payload: marshal(given[before]{To: before{10, 20, 30}})})
 	_, err := tryWith(t, at, savepoint.Options{}, givenKind[silver](savepoint.V(1, 0, 0)))
-	says(t, err, nil, "the database has Gold")
+	says(t, err, nil, "the database has the field Gold")
 	var log bytes.Buffer
 	for range 2 {
 		log.Reset()
 		st, err := tryWith(t, at, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, givenKind[purse](savepoint.V(1, 0, 0)))
 		require.NoError(t, err)
 		assert.Equal(t, purse{10, 20}, st.Value)
-		assert.Equal(t, 1, bytes.Count(log.Bytes(), []byte("old records have fields")))
+		assert.Equal(t, 1, bytes.Count(log.Bytes(), []byte("ignoring fields of old records")))
 	}
 }

@@ -85,7 +85,7 @@ func TestRegister_UnknownPhase(t *testing.T) {
 	_, err := savepoint.Register(db, renamed)
 	var ke *savepoint.KindError
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `2 machines in phase "turn"`, "Legal does not know", "migration")
+	says(t, err, nil, `2 machines in phase "turn"`, "Legal does not list", "migration")
 	migrated := renamed
 	migrated.Version = savepoint.V(2, 0, 0)
 	migrated.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: savepoint.V(2, 0, 0), Up: func(d savepoint.Doc) (savepoint.Doc, error) {
@@ -136,7 +136,7 @@ func TestMigration_UnknownPhase(t *testing.T) {
 					require.NoError(t, err)
 					assert.Equal(t, 3, rep.Migrated)
 					require.Len(t, rep.Failed, 1)
-					says(t, rep.Failed[0], savepoint.ErrProgram, `"g"`, `phase "turn"`, "Legal does not know")
+					says(t, rep.Failed[0], savepoint.ErrProgram, `"g"`, `phase "turn"`, "Legal does not list")
 				}
 				_, err := s.Load(ctx, "g")
 				says(t, err, savepoint.ErrProgram, `phase "turn"`)
@@ -208,7 +208,7 @@ func TestKind_FormerNames(t *testing.T) {
 				break
 			}
 			_, err = savepoint.Register(s.DB(), tableKind())
-			says(t, err, nil, `belong to "round"`)
+			says(t, err, nil, `belong to the registered kind "round"`)
 			_, err = s.Append(ctx, "g", &noted{}, savepoint.IfSeq(3))
 			says(t, err, savepoint.ErrConflict, `round "g"`)
 		})
@@ -246,7 +246,7 @@ func TestKind_FormerNames_Refused(t *testing.T) {
 	lobby.Name = "hall"
 	_, err = savepoint.Register(db, lobby)
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `belong to "table", which is registered`)
+	says(t, err, nil, `belong to the registered kind "table"`)
 	lobby.FormerNames = []string{"\n"}
 	_, err = savepoint.Register(db, lobby)
 	says(t, err, nil, "FormerNames", "control character")

@@ -107,7 +107,7 @@ func TestList_Stale(t *testing.T) {
 		remedy func(savepoint.Kind[lobby]) savepoint.Kind[lobby]
 	}{
 		"labels changed": {func(k *savepoint.Kind[lobby]) { k.Labels = bareLabels },
-			[]string{`labels are ["player:ann"]`, `Labels returns ["ann"]`, "raise the minor number"}, minor},
+			[]string{`labels are ["player:ann"]`, `Labels returns ["ann"]`, "raise the minor version"}, minor},
 		"phase renamed":                    {func(k *savepoint.Kind[lobby]) { k.Phase = runningPhase }, renamed, migrating[lobby]},
 		"phase renamed in a minor version": {func(k *savepoint.Kind[lobby]) { *k = minor(*k); k.Phase = runningPhase }, renamed, migrating[lobby]},
 		"phase removed":                    {func(k *savepoint.Kind[lobby]) { k.Phase = nil }, []string{`Phase returns ""`}, migrating[lobby]},

@@ -568,14 +568,14 @@ func TestMigration_Check(t *testing.T) {
 
 	m := list[0]
 	m.Down = func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
-	require.ErrorContains(t, savepoint.CheckMigration(m, full), "Up and then Down return another document: Left")
+	require.ErrorContains(t, savepoint.CheckMigration(m, full), "Up followed by Down does not restore the document: Left")
 	m.Down = func(savepoint.Doc) (savepoint.Doc, error) { panic("down") }
 	require.ErrorContains(t, savepoint.CheckMigration(m, full), "panic in Down")
 	n := 0
 	m.Up = func(d savepoint.Doc) (savepoint.Doc, error) { n++; d["n"] = n; return d, nil }
 	require.ErrorContains(t, savepoint.CheckMigration(m, full), "not deterministic: n: 1 != 2")
 	m.To = m.From
-	require.ErrorContains(t, savepoint.CheckMigration(m, full), "it leads nowhere")
+	require.ErrorContains(t, savepoint.CheckMigration(m, full), "From and To are equal")
 }
 
 // TestVersion_Compare checks that equal versions compare equal, whenever they were created.
@@ -597,21 +597,21 @@ func TestMigration_RegisterReportsAll(t *testing.T) {
 		list []savepoint.Migration
 		want []string
 	}{
-		"twice":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Up: up}, {From: v(1, 0, 0), To: v(2, 0, 0), Up: up}}, []string{"migration 1.0.0 to 2.0.0 is there twice"}},
-		"event":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Drop: true}, {From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Up: up}}, []string{`of event "played" is there twice`}},
-		"gap":        {[]savepoint.Migration{{From: v(0, 1, 0), To: v(1, 0, 0), Up: up}}, []string{"there is a gap: migration 0.1.0 to 1.0.0 ends at 1.0.0, and none leads from there to 2.0.0"}},
-		"circle":     {[]savepoint.Migration{{From: v(1, 0, 0), To: v(1, 1, 0), Up: up}, {From: v(1, 1, 0), To: v(2, 0, 0), Up: up}, {From: v(2, 0, 0), To: v(1, 0, 0), Up: up}}, []string{"migrations go in a circle: 1.0.0 to 1.1.0 to 2.0.0, back by 2.0.0 to 1.0.0"}},
-		"back":       {[]savepoint.Migration{{From: v(2, 0, 0), To: v(1, 0, 0), Up: up}}, []string{"leads to an older version: give the way back as Down"}},
-		"beyond":     {[]savepoint.Migration{{From: v(2, 0, 0), To: v(3, 0, 0), Up: up}}, []string{"leads beyond the kind's version 2.0.0"}},
-		"nowhere":    {[]savepoint.Migration{{From: v(2, 0, 0), To: v(2, 0, 0), Up: up}, {To: v(2, 0, 0), Up: up}}, []string{"it leads nowhere", "it has no From or no To"}},
+		"twice":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Up: up}, {From: v(1, 0, 0), To: v(2, 0, 0), Up: up}}, []string{"migration 1.0.0 to 2.0.0 is listed twice"}},
+		"event":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Drop: true}, {From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Up: up}}, []string{`of event "played" is listed twice`}},
+		"gap":        {[]savepoint.Migration{{From: v(0, 1, 0), To: v(1, 0, 0), Up: up}}, []string{"there is a gap: migration 0.1.0 to 1.0.0 ends at 1.0.0, and no migration continues from there to 2.0.0"}},
+		"circle":     {[]savepoint.Migration{{From: v(1, 0, 0), To: v(1, 1, 0), Up: up}, {From: v(1, 1, 0), To: v(2, 0, 0), Up: up}, {From: v(2, 0, 0), To: v(1, 0, 0), Up: up}}, []string{"migrations form a cycle: 1.0.0 to 1.1.0 to 2.0.0, and back through migration 2.0.0 to 1.0.0"}},
+		"back":       {[]savepoint.Migration{{From: v(2, 0, 0), To: v(1, 0, 0), Up: up}}, []string{"goes to an older version: use Down for the reverse direction"}},
+		"beyond":     {[]savepoint.Migration{{From: v(2, 0, 0), To: v(3, 0, 0), Up: up}}, []string{"goes beyond the kind's version 2.0.0"}},
+		"nowhere":    {[]savepoint.Migration{{From: v(2, 0, 0), To: v(2, 0, 0), Up: up}, {To: v(2, 0, 0), Up: up}}, []string{"From and To are equal", "From or To is missing"}},
 		"no up":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0)}}, []string{"it has no Up"}},
-		"state":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Up: up, Rename: "x"}}, []string{"Rename and Drop are of an event"}},
-		"library":    {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "_x", Up: up}, {From: v(1, 0, 0), To: v(2, 0, 0), Event: "x", Rename: "_x"}}, []string{"names that begin with _ are the library's"}},
-		"down":       {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "x", Down: up}}, []string{"an event has no way down"}},
-		"drop":       {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "x", Drop: true, Rename: "y"}}, []string{"no Up and no Rename"}},
+		"state":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Up: up, Rename: "x"}}, []string{"Rename and Drop apply only to events"}},
+		"library":    {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "_x", Up: up}, {From: v(1, 0, 0), To: v(2, 0, 0), Event: "x", Rename: "_x"}}, []string{"names that begin with _ are reserved"}},
+		"down":       {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "x", Down: up}}, []string{"an event migration cannot have a Down"}},
+		"drop":       {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "x", Drop: true, Rename: "y"}}, []string{"cannot have Up or Rename"}},
 		"itself":     {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "x", Rename: "x"}}, []string{"renamed to itself"}},
 		"nothing":    {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "x"}}, []string{"it changes nothing"}},
-		"not listed": {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Rename: "lain"}}, []string{`in 2.0.0 it is "lain", an event that the kind does not list`}},
+		"not listed": {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Rename: "lain"}}, []string{`in version 2.0.0 the event is named "lain", which the kind does not list`}},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

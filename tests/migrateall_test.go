@@ -486,7 +486,7 @@ func migrateBack(t *testing.T, place place, strategy savepoint.Strategy, restore
 	use(t, place, k2, func(s *savepoint.Store[duel]) {
 		if restore {
 			rep, err := s.Migrate(ctx, savepoint.MigrateOptions{To: v1})
-			require.ErrorContains(t, err, "3 machines are of a newer version than 1.0.0")
+			require.ErrorContains(t, err, "3 machines still have a version newer than 1.0.0")
 			require.Len(t, rep.Failed, 3)
 			require.ErrorIs(t, rep.Failed[0], savepoint.ErrNoMigration)
 		}

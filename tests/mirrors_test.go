@@ -136,7 +136,7 @@ func TestMirrors_Recover(t *testing.T) {
 			assert.Equal(t, report.Recover{Kind: "ledger", ID: "a", To: "latest", Status: report.Restored, Source: "mirror", From: 20, Seq: 25, Time: rep.Time,
 				Head: 25, Restored: 26, Replayed: 5, Tried: rep.Tried, Reason: "a bad disk", Took: rep.Took}, *rep)
 			last := rep.Tried[len(rep.Tried)-1]
-			assert.Equal(t, "mirror 0: good up to 0: it has no snapshot of the machine", last.String(), "the first mirror")
+			assert.Equal(t, "from mirror 0: replayed up to record 0: it has no snapshot of the machine", last.String(), "the first mirror")
 			require.NoError(t, db.Close())
 
 			db, s = reopen(t, path, k, nil)
@@ -303,7 +303,7 @@ func TestMirrors_Leave(t *testing.T) {
 	require.Len(t, m.names(), 1)
 	assert.Regexp(t, "^stays%", filepath.Base(m.names()[0]))
 
-	m.set(func(method, _ string) error { // the note is gone: nothing is removed again
+	m.set(func(method, _ string) error { // the note is gone: nothing was removed again
 		if method == "Delete" {
 			return errors.New("unexpected")
 		}
@@ -360,5 +360,5 @@ func TestMirrors_Options(t *testing.T) {
 	assert.Contains(t, env.Sources(), "variable SNAPSHOT_STORES")
 	t.Setenv("SNAPSHOT_STORES", "games")
 	_, err = savepoint.FromEnv(nil)
-	says(t, err, nil, "variable SNAPSHOT_STORES", "games", "path of a directory")
+	says(t, err, nil, "variable SNAPSHOT_STORES", "games", "not a directory path")
 }

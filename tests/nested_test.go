@@ -125,12 +125,12 @@ func TestNested_Text(t *testing.T) {
 	ctx := t.Context()
 	nestHook.set("Validate", func() {
 		_, err := s.Load(ctx, "a")
-		says(t, err, savepoint.ErrNested, `"a"`, "Store.Load in ", "nestKind.func", "which Store.Append runs")
+		says(t, err, savepoint.ErrNested, `"a"`, "Store.Load was called from ", "nestKind.func", "which Store.Append is running")
 	})
 	require.True(t, alive(t, ctx, s, "a"))
 	nestHook.set("Check", func() {
 		_, err := s.Load(ctx, "a")
-		says(t, err, savepoint.ErrNested, "Store.Load in ", ".egg.Check", "which Store.Update runs")
+		says(t, err, savepoint.ErrNested, "Store.Load was called from ", ".egg.Check", "which Store.Update is running")
 	})
 	_, err := s.Update(ctx, "a", func(m *savepoint.Machine[nest]) error { return m.Append(egg{1}) })
 	require.NoError(t, err)
@@ -210,7 +210,7 @@ func TestNested_FullQueue(t *testing.T) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{Queue: 1}, tallyKind("tally", savepoint.Hybrid, noPolicy))
 		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[tally]) error {
 			_, err := s.Append(ctx, "b", added{N: 1})
-			says(t, err, savepoint.ErrNested, "a place in the queue", "Store.Append", "Store.Update")
+			says(t, err, savepoint.ErrNested, "a queue slot", "Store.Append", "Store.Update")
 			return m.Append(added{N: 2})
 		})
 		require.NoError(t, err)
@@ -265,7 +265,7 @@ func TestWaiting_OneStuckMachine(t *testing.T) {
 			synctest.Wait()
 			require.Len(t, errs, waiting, "calls that are refused at once")
 			for range waiting {
-				says(t, <-errs, savepoint.ErrBusy, "20 calls wait")
+				says(t, <-errs, savepoint.ErrBusy, "20 calls are already waiting")
 			}
 			add(t, s, "other", 100)
 			close(end)
@@ -327,5 +327,5 @@ func TestNested_Iterator(t *testing.T) {
 		}
 		return nil
 	})
-	says(t, err, savepoint.ErrNested, "Store.Events in ", "which Store.Update runs")
+	says(t, err, savepoint.ErrNested, "Store.Events was called from ", "which Store.Update is running")
 }

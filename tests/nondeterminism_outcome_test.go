@@ -166,7 +166,7 @@ func TestNondeterministicApply_History(t *testing.T) {
 
 	found, err := g.Verify(ctx, "g")
 	require.NoError(t, err)
-	assert.Contains(t, found.String(), "the state that was acknowledged is stored")
+	assert.Contains(t, found.String(), "the acknowledged state is stored")
 
 	require.NoError(t, g.Redact(ctx, "g", []uint64{10}, func(*savepoint.Record[raffle]) error { return nil }))
 	g.checkHistory("after redacting a later record")

@@ -115,11 +115,11 @@ func TestApply_Twice(t *testing.T) {
 			assert.Equal(t, 1, strings.Count(log.String(), "\n"), log.String())
 			assert.Contains(t, health, "Apply of table/Deal")
 			if c.field == "fails" {
-				assert.Contains(t, log.String(), "Apply of table/Deal fails at a second run")
+				assert.Contains(t, log.String(), "Apply of table/Deal fails when run a second time")
 				return
 			}
 			assert.Equal(t, c.field, found.Field)
-			assert.Contains(t, log.String(), "Apply of table/Deal gives another "+c.field+" at a second run")
+			assert.Contains(t, log.String(), "Apply of table/Deal produces a different "+c.field+" when run a second time")
 		})
 	}
 }

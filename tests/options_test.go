@@ -72,7 +72,7 @@ func TestOptions_LoggerSilentByDefault(t *testing.T) {
 	var log bytes.Buffer
 	work(&savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	assert.Contains(t, log.String(), "machine recovered")
-	assert.Contains(t, log.String(), `report="it is new; opening took `)
+	assert.Contains(t, log.String(), `report="newly created; opening took `)
 }
 
 // TestOptions_Engine uses a file engine directly, and then passes it to savepoint.Open.

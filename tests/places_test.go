@@ -83,7 +83,7 @@ func TestPlaces_Settings(t *testing.T) {
 	require.NoError(t, err)
 	path := filepath.Join(dir, "games.db")
 	_, err = savepoint.Open(path, o)
-	says(t, err, os.ErrNotExist, "variable BACKUP_DIRECTORY", "make it")
+	says(t, err, os.ErrNotExist, "variable BACKUP_DIRECTORY", "create it")
 	require.NoFileExists(t, path)
 }
 

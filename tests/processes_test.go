@@ -266,7 +266,7 @@ func TestEngine_Lies(t *testing.T) {
 	}{
 		"another token":   {func(h *engine.Head) { h.Token[15]++ }, savepoint.ErrCorrupt, "its token"},
 		"a seq too large": {func(h *engine.Head) { h.Seq++ }, savepoint.ErrCorrupt, "records 4 to 4 are missing"},
-		"a seq too small": {func(h *engine.Head) { h.Seq-- }, engine.ErrContract, "its head is at 2"},
+		"a seq too small": {func(h *engine.Head) { h.Seq-- }, engine.ErrContract, "beyond the head at seq 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &lying{Engine: memory.New()}

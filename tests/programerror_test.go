@@ -58,7 +58,7 @@ func TestProgramError_EachFunction(t *testing.T) {
 					use(t, at, bad, func(s *savepoint.Store[tally]) {
 						for range 2 {
 							_, err := s.Load(ctx, "a")
-							says(t, err, savepoint.ErrProgram, `"a"`, "is broken", "correct the program")
+							says(t, err, savepoint.ErrProgram, `"a"`, "is broken", "fix the application")
 							assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 							assert.NotErrorIs(t, err, savepoint.ErrShape)
 							assert.NotErrorIs(t, err, savepoint.ErrQuarantined)

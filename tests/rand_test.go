@@ -261,6 +261,6 @@ func TestMeta_Rand_Late(t *testing.T) {
 	var program *savepoint.ProgramError
 	require.ErrorAs(t, err, &program)
 	assert.Equal(t, []any{"event", uint64(1)}, []any{program.Part, program.Seq})
-	assert.ErrorContains(t, err, "calls Meta.Rand, and did not when the event was appended")
+	assert.ErrorContains(t, err, "calls Meta.Rand, but did not when the event was appended")
 	t.Log(err)
 }

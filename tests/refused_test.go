@@ -239,7 +239,7 @@ func (r *ruledTest) testVerb(t *testing.T, ctx context.Context, v ruledVerb, fun
 	switch {
 	case function == "Legal":
 		way, f.err, f.refusal, player = function, savepoint.ErrIllegal, true, "that is not possible now"
-		text = fmt.Sprintf(`illegal phase change: %q leads from phase "play" to "nowhere", which Legal does not list`, event)
+		text = fmt.Sprintf(`illegal phase change: %q changes the phase from "play" to "nowhere", which Legal does not list`, event)
 	case strings.HasPrefix(how, "panic"):
 		text = "panic in " + function + ": " + text
 	}

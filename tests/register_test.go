@@ -115,7 +115,7 @@ func TestRegister_Twice_EachFieldCounts(t *testing.T) {
 		f := reflect.ValueOf(&k).Elem().Field(i)
 		f.Set(another(t, f))
 		_, err := savepoint.Register(db, k)
-		says(t, err, nil, `"table"`, "another "+name)
+		says(t, err, nil, `"table"`, "a different "+name)
 	}
 }
 
@@ -278,7 +278,7 @@ func TestRegister_AllReasons(t *testing.T) {
 	_, err := savepoint.Register(open(t, path, o), k)
 	var ke *savepoint.KindError
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `event "dealt"`, `event "played"`, "the database has Seats", `in phase "turn"`)
+	says(t, err, nil, `event "dealt"`, `event "played"`, "the database has the field Seats", `in phase "turn"`)
 	k.Events = savepoint.Events[shorter]{"_x": nil}
 	k.Retention.ArchiveAfter = time.Hour
 	_, err = savepoint.Register(open(t, savepoint.Memory, nil), k)

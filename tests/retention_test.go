@@ -293,7 +293,7 @@ func TestRetention_FailingArchive(t *testing.T) {
 				add(t, s, "good", 20)
 				rep, err := s.Compact(ctx, "bad", savepoint.Latest())
 				require.ErrorIs(t, err, errDisk)
-				require.ErrorContains(t, err, "nothing is removed")
+				require.ErrorContains(t, err, "nothing was removed")
 				assert.Zero(t, rep.Records)
 				all, err := db.Retain(ctx)
 				require.NoError(t, err)

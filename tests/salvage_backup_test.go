@@ -319,7 +319,7 @@ func TestSalvage_OtherDatabase(t *testing.T) {
 		db, err := savepoint.Open(path, o)
 		require.NoError(t, err)
 		_, err = db.BackupFile(t.Context(), daily)
-		assert.ErrorContains(t, err, "not a backup of this one")
+		assert.ErrorContains(t, err, "not a backup of this database")
 		assert.ErrorIs(t, db.Close(), backup.ErrOther)
 	}
 	holds(t, daily, o, 3)

@@ -180,7 +180,7 @@ func restoreWithNew(t *testing.T, at place, st savepoint.Strategy) {
 		}
 		back := savepoint.MigrateOptions{To: v1, Restore: true}
 		rep, err := s.Migrate(ctx, back)
-		says(t, err, nil, "3 machines are of a newer version")
+		says(t, err, nil, "3 machines still have a version newer than")
 		require.Len(t, rep.Failed, 3)
 		for _, err := range rep.Failed {
 			var loss *savepoint.LossError

@@ -333,7 +333,7 @@ func TestStore_RunTimers_Many(t *testing.T) {
 		cancel()
 		<-ran
 		require.NoError(t, db.Close())
-		assert.InDelta(t, 20, strings.Count(log.String(), "and no event"), 10)
+		assert.InDelta(t, 20, strings.Count(log.String(), "but no event"), 10)
 		assert.Regexp(t, `not_logged=\d{4}`, log.String())
 	})
 }

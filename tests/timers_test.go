@@ -290,7 +290,7 @@ func TestStore_RunTimers_Bad(t *testing.T) {
 		all := strings.Join(refused, "\n")
 		mu.Unlock()
 		assert.Equal(t, 2, strings.Count(all, "panic in Timer: no timer"), "once, and again after a minute: %s", all)
-		assert.Equal(t, 2, strings.Count(all, "and no event"), all)
+		assert.Equal(t, 2, strings.Count(all, "but no event"), all)
 		f.set(func() { f.fail = func(int) (bool, error) { return false, errors.New("the disk is gone") } })
 		_, err = s.Append(ctx, "x", alarmSet{})
 		require.Error(t, err)

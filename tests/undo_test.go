@@ -69,7 +69,7 @@ func TestBeforeLast(t *testing.T) {
 	is("[a b]", undo)
 	is("[x]", redo)
 	is("[]", undo, undo, undo)
-	says(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "no event before it")
+	says(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "no earlier event")
 	var no *savepoint.RefusedError
 	require.ErrorAs(t, back(t, s, "g", undo), &no)
 	assert.EqualError(t, no.Why, "there is nothing to undo")
@@ -77,7 +77,7 @@ func TestBeforeLast(t *testing.T) {
 
 	_, err = s.Delete(ctx, "g")
 	require.NoError(t, err)
-	says(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "is no event")
+	says(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "is not an event")
 	_, err = s.Update(ctx, "h", func(m *savepoint.Machine[lobby]) error {
 		require.NoError(t, m.Append(entered{"a"}, entered{"b"}))
 		return m.RevertTo(undo)

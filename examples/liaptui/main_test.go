@@ -195,9 +195,9 @@ func TestRun_Errors(t *testing.T) {
 	}{
 		{"file in use", []string{"-db", used}, 1, []string{used, "in use", "choose another file with -db"}},
 		{"foreign file", []string{"-db", foreign}, 1, []string{foreign, "not a savepoint store", "-db"}},
-		{"empty file", []string{"-db", empty}, 1, []string{"liaptui: savepoint: " + empty + ": corrupt: the file is empty: if it never held anything, remove it\n$"}},
+		{"empty file", []string{"-db", empty}, 1, []string{"liaptui: savepoint: " + empty + ": corrupt: the file is empty: if it never contained data, remove it\n$"}},
 		{"empty file to verify", []string{"-db", empty, "-verify"}, 1, []string{"remove it\n$"}},
-		{"directory", []string{"-db", filepath.Dir(empty)}, 1, []string{"is a directory: name a file in it\n$"}},
+		{"directory", []string{"-db", filepath.Dir(empty)}, 1, []string{"is a directory: specify a file in it\n$"}},
 		{"nothing to verify", []string{"-db", none, "-verify"}, 1, []string{none, "play first"}},
 		{"no directory", []string{"-db", filepath.Join(none, "x.db")}, 1, []string{none, "directory"}},
 		{"no tables", []string{"-tables", "0"}, 2, []string{"-tables is 0: use 1 to"}},

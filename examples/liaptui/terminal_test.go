@@ -38,9 +38,9 @@ func TestTerminal(t *testing.T) {
 	assert.Contains(t, onTerminal("", "NO_COLOR=", "show games.db t0001-g0001"), "\n\x1b[36m  \"Leader\":\x1b[0m ")
 
 	refused := onTerminal("n\n", "NO_COLOR=1", "purge games.db t0001-g0001")
-	assert.Contains(t, refused, "Go on? [y/N]")
+	assert.Contains(t, refused, "Continue? [y/N]")
 	assert.Contains(t, refused, "nothing was changed")
-	assert.Contains(t, onTerminal("y\n", "NO_COLOR=1", "purge games.db t0001-g0001"), "liaptui/t0001-g0001 is removed\n")
+	assert.Contains(t, onTerminal("y\n", "NO_COLOR=1", "purge games.db t0001-g0001"), "liaptui/t0001-g0001 was purged\n")
 	_, left, _ := strings.Cut(onTerminal("", "NO_COLOR=1", "ls games.db"), "\n")
 	require.Equal(t, 1, strings.Count(left, "\n"), left)
 }

@@ -28,8 +28,8 @@
 //   - A hand is weak if none of its pieces is above 9 points. Players with weak hands are offered a
 //     redeal one at a time, in play order from the seat that would otherwise start. That seat is
 //     the player who asked for the last redeal, if the round had one. Otherwise it is the holder of
-//     the red GENERAL in round one, and the winner of the previous round's last turn in later rounds. The first player to ask gets the
-//     redeal, and the rest are not asked.
+//     the red GENERAL in round one, and the winner of the previous round's last turn in later
+//     rounds. The first player to ask gets the redeal, and the rest are not asked.
 //   - A redeal is a new deal: players with weak hands are asked again, including those who declined
 //     before. The last player to ask starts the round, even in round one, regardless of who holds
 //     the red GENERAL.

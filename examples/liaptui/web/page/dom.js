@@ -2,7 +2,8 @@
 
 const svg = new Set(['svg', 'path']);
 
-// el creates an element. Properties that start with "on" are listeners, styles are set one by one, and false values are omitted.
+// el creates an element. Properties that start with "on" are listeners, styles are set one by one,
+// and false values are omitted.
 export function el(name, properties, ...children) {
 	const e = svg.has(name) ? document.createElementNS('http://www.w3.org/2000/svg', name) : document.createElement(name);
 	for (const [key, value] of Object.entries(properties || {})) {

@@ -1,4 +1,5 @@
-// The pieces are wooden discs with carved characters. A piece is represented by its points, 1 to 14; even ones are red.
+// The pieces are wooden discs with carved characters. A piece is represented by its points, 1 to
+// 14; even ones are red.
 import { el } from './dom.js';
 
 const names = ['soldier', 'cannon', 'horse', 'chariot', 'elephant', 'advisor', 'general'];

@@ -6,7 +6,8 @@ const patience = 12000; // The server sends a heartbeat every 5 s.
 
 const notice = at('notice');
 
-// isLocal is true if the server is on this host. Only then is the inspector, which shows all hands, available.
+// isLocal is true if the server is on this host. Only then is the inspector, which shows all hands,
+// available.
 export const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname);
 
 function away(is) {
