@@ -42,7 +42,7 @@ type SalvageReport struct {
 // A SalvagedMachine is a machine that has lost data.
 type SalvagedMachine struct {
 	Kind, ID string // as stored in the file: a renamed kind has its original name
-	Seq      uint64 // the latest known record
+	Seq      uint64 // the latest known record; 0 if only the name is left, and the new file omits the machine
 	Lost     []LostRecords
 	// Head reports that the latest head was lost and was rebuilt from the records. Records after
 	// Seq may have been lost undetectably.

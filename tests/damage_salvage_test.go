@@ -288,7 +288,8 @@ func TestDamage_Salvage(t *testing.T) {
 			if keep := os.Getenv("SAVEPOINT_PAGES_KEEP"); keep != "" {
 				_ = os.WriteFile(filepath.Join(keep, fmt.Sprintf("%d-%d.db", seed, i)), bad, 0o600)
 			}
-			if how.name != "cut off" || len(bad) > 100_000 {
+			// Salvage may reject a file that was cut off so early that none of its data is left.
+			if rejected := got.Records == nil; !rejected || how.name != "cut off" || len(bad) > 100_000 {
 				t.Errorf("seed %d, file %d, %s, clean %v: %s", seed, i, how.name, which == 0, got.Wrong)
 			}
 			continue
@@ -313,6 +314,33 @@ func TestDamage_Salvage(t *testing.T) {
 	}
 	t.Logf("%d of %d whole records: %.2f %%", found, all, 100*float64(found)/float64(max(1, all)))
 	assert.GreaterOrEqual(t, found, all*99/100)
+}
+
+// TestDamage_SalvageOnlyName salvages a file in which only the name of a machine is left, as can
+// happen when a file is truncated. The machine is reported as lost, and is not in the new file.
+func TestDamage_SalvageOnlyName(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	db, s := reopen(t, path, ledgerKind(7), nil)
+	write(t, s, "g", 1, 3)
+	require.NoError(t, db.Close())
+	remains := make([]byte, 64<<10)
+	inFile(t, path, func(tx *bolt.Tx) error {
+		_, name := tx.Bucket([]byte("numbers")).Cursor().First()
+		require.NotZero(t, copy(remains[20_000:], name))
+		return nil
+	})
+	require.NoError(t, os.WriteFile(path, remains, 0o600))
+
+	rep, err := salvage.File(t.Context(), path, path+".new", nil)
+	require.NoError(t, err)
+	assert.Equal(t, []salvage.Machine{{Kind: "ledger", ID: "g"}}, rep.Damaged)
+	assert.Zero(t, rep.Machines)
+
+	_, s = reopen(t, path+".new", ledgerKind(7), nil)
+	for h, err := range s.List(t.Context(), savepoint.ListOptions{}) {
+		t.Errorf("the new file lists %q, error %v", h.ID, err)
+	}
+	write(t, s, "g", 1, 1)
 }
 
 // compareSalvaged counts the records that have an intact copy in the corrupt file, and how many of

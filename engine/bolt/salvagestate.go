@@ -266,6 +266,11 @@ func (m *salvagedMachine) latest() (bool, error) {
 // store puts the events, the snapshots and the head.
 func (m *salvagedMachine) store() error {
 	s := m.s
+	if m.head.seq == 0 { // No record, head or later snapshot is left, so there is no machine to store.
+		m.made, m.keep = false, nil
+		m.report(false)
+		return nil
+	}
 	latest, err := m.latest()
 	if err != nil {
 		return err
