@@ -49,7 +49,7 @@ func TestDir_Names(t *testing.T) {
 	parent := t.TempDir()
 	m := mirror.Dir(filepath.Join(parent, "m"))
 	for _, name := range []string{"", "..", "../x", "/x", "a/../../x", "a/.new-x"} {
-		require.ErrorContains(t, m.Put(t.Context(), name, nil), "below a directory", name)
+		require.ErrorContains(t, m.Put(t.Context(), name, nil), "inside the directory", name)
 		require.Error(t, m.Delete(t.Context(), name))
 		_, err := m.Get(t.Context(), name)
 		require.Error(t, err)
