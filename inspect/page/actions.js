@@ -1,14 +1,15 @@
-// The dialog of the actions: it shows what one would do, asks why, and does it.
+// The actions dialog. It previews an action, asks for a reason, and then performs it.
 import { el, put, number } from './dom.js';
 import { ask, post } from './server.js';
 import { changes, changeList } from './state.js';
 
 const names = { snapshot: 'Snapshot', fork: 'Fork from here', revert: 'Take back to here', mark: 'Mark', rebuild: 'Rebuild' };
 
-// arrow writes a difference as a change, unless a value has the sign too.
+// arrow rewrites "a != b" as "a → b", unless one of the values also contains " != ".
 const arrow = line => (line.split(' != ').length === 2 ? line.replace(' != ', ' → ') : line);
 
-// act offers the actions for a move of a game; without one, a backup. then is called with what was done, once the dialog is closed.
+// act offers the actions for a move of a game, or a backup if no move is given. It calls then with
+// the result once the dialog is closed.
 export function act(move, then) {
 	let action = move ? 'snapshot' : 'backup', asked = 0, head, done, busy = false;
 	const newID = el('input', { name: 'new_id', value: move && `${move.id}-at-${move.at}`, autocomplete: 'off', spellcheck: false, oninput: () => preview() });

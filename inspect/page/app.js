@@ -1,4 +1,4 @@
-// The frame of the page: which view an address shows, the header, and the keys that all views have.
+// The page's shell: routing from URL to view, the header, and the keys that all views share.
 import { el, put, clock } from './dom.js';
 import { ask, address, onSilence } from './server.js';
 import { overview } from './overview.js';
@@ -27,7 +27,7 @@ let shown = {}, leaving;
 
 const asJSON = () => location.pathname + (location.search ? location.search + '&' : '?') + 'json';
 
-// show shows the view of the address.
+// show renders the view for the current URL.
 function show() {
 	const name = location.pathname.slice(location.pathname.lastIndexOf('/') + 1);
 	const query = Object.fromEntries(new URLSearchParams(location.search));
@@ -35,7 +35,7 @@ function show() {
 	document.querySelector('dialog.action')?.remove();
 	leaving?.abort();
 	const { signal } = (leaving = new AbortController());
-	const about = new Promise(done => { ask('', {}, signal).then(done, e => signal.aborted || put(notice, e.message)); }); // never comes for a view that was left
+	const about = new Promise(done => { ask('', {}, signal).then(done, e => signal.aborted || put(notice, e.message)); }); // never resolves if the user has left the view
 	about.then(condition);
 	main.className = name || 'overview';
 	put(main);
@@ -50,7 +50,7 @@ function condition(o) {
 	status.title = o.path + '\n' + (o.health.reasons.map(r => r.text).join('\n') || 'no problems');
 }
 
-// What is live is grey while nothing comes from the server.
+// Live data is greyed out while the server sends no updates.
 onSilence((since, why) => {
 	document.body.classList.toggle('silent', !!since);
 	put(notice, since && [el('i', { class: 'health failing' }), why ? 'No updates since ' + clock(since) + '. The server reports: ' + why : 'The server has not answered since ' + clock(since) + '. This page will resume when it does.']);
@@ -84,7 +84,7 @@ addEventListener('keydown', e => {
 	}
 	if (e.key === '?') help.showModal();
 	else if (e.key === 'g') go(address('machines'));
-	else if (shown.key?.(e)) { /* the view has used it */ } else if (e.key === '/') go(address('machines', { find: 1 }));
+	else if (shown.key?.(e)) { /* the view handled the key */ } else if (e.key === '/') go(address('machines', { find: 1 }));
 	else return;
 	e.preventDefault();
 });

@@ -43,7 +43,7 @@ export function boardOf(path, old, now) {
 	const resized = Array.isArray(old) && old.length > 0 && old.length !== now.length;
 	if (!named && (resized || path.some(p => listName.test(p)))) return null;
 	if (Array.isArray(now[0])) return nestedBoard(now, named);
-	return resized ? null : flatBoard(now, named); // a growing list is square only in passing
+	return resized ? null : flatBoard(now, named); // a growing list is square only temporarily
 }
 
 /**

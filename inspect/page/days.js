@@ -1,4 +1,5 @@
-// How many records each day has, how long they took, and which events, changes of phase and actors are the most frequent.
+// Statistics: the records per day, how long they took, and the most frequent events, phase changes
+// and actors.
 import { el, put, number, count, span, date, dot, eventName, options } from './dom.js';
 import { ask, address, listen } from './server.js';
 import { ceiling } from './plot.js';
@@ -55,13 +56,14 @@ export function days(main, query, { name, condition, about, visit }) {
 	return { end() { unlisten(); asking?.abort(); } };
 }
 
-// everyDay adds the days without records, unless they are too many to be seen.
+// everyDay adds the days without records, unless there are too many to display.
 function everyDay(days) {
 	const last = Date.parse(days.at(-1).name), n = Math.max(leastDays, (last - Date.parse(days[0].name)) / day + 1), known = new Map(days.map(d => [d.name, d]));
 	return n > mostDays ? days : Array.from({ length: n }, (_, i) => dayOf(last - (n - 1 - i) * day)).map(name => known.get(name) || { name });
 }
 
-// figure has a bar for each day. Above it are the values of the day under the pointer or of the arrow keys, otherwise those of all days.
+// figure draws a bar for each day. Above the bars are the values of the day selected with the
+// pointer or the arrow keys, or otherwise those of all days.
 function figure(title, keys, write, days, all, open) {
 	const high = ceiling(Math.max(1e-6, ...days.map(d => d[keys.at(-1)] || 0))), heading = el('h2', {}), values = el('div', { class: 'values' }), last = days.length - 1;
 	let at = last;

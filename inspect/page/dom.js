@@ -1,8 +1,10 @@
-// Elements, and how numbers and times are written. All text becomes text nodes: there is no place where markup could be made of it.
+// DOM helpers, and formatting of numbers and times. All text becomes text nodes, so it can never be
+// interpreted as markup.
 
 const svgNames = new Set(['svg', 'path', 'line', 'circle', 'rect', 'text', 'g']);
 
-// el returns an element. Properties that start with "on" are listeners, class and ARIA names are attributes, others are properties.
+// el creates an element. Names that start with "on" are listeners, class and ARIA names are
+// attributes, and the rest are properties.
 export function el(name, properties, ...children) {
 	const svg = svgNames.has(name);
 	const e = svg ? document.createElementNS('http://www.w3.org/2000/svg', name) : document.createElement(name);
@@ -36,7 +38,7 @@ export function bytes(n) {
 	return (u && n < 10 ? n.toFixed(1) : Math.round(n)) + ' ' + units[u];
 }
 
-// span writes a time in seconds with two or three digits.
+// span formats a duration, given in seconds, with two or three digits.
 export function span(s) {
 	if (s < 0.001) return Math.round(s * 1e6) + ' µs';
 	if (s < 1) return (s < 0.01 ? (s * 1000).toFixed(1) : Math.round(s * 1000)) + ' ms';
@@ -61,7 +63,7 @@ export function clock(t, ms) {
 
 export function date(t) { const d = new Date(t); return d.getDate() + ' ' + months[d.getMonth()] + ' ' + d.getFullYear(); }
 
-// Phases have the colours of their places in the order in which a machine comes through them.
+// Phases are assigned colours in the order in which a machine passes through them.
 const hues = [[0.72, 0.025, 260], [0.79, 0.12, 85], [0.71, 0.13, 40], [0.66, 0.13, 300], [0.67, 0.13, 258], [0.75, 0.095, 190], [0.73, 0.13, 150], [0.66, 0.13, 5], [0.8, 0.12, 120], [0.62, 0.07, 60]];
 
 const colours = [];
@@ -78,15 +80,17 @@ export function soon(fn) {
 	return () => { waits ||= requestAnimationFrame(() => { waits = 0; fn(); }); };
 }
 
-// eventName returns the name of a record's event; that of the library's own ones is in brackets, as in the timeline.
+// eventName returns the name of a record's event. The library's own events are in parentheses, as
+// in the timeline.
 export const eventName = r => (r.event[0] === '_' ? '(' + (r.reason && r.reason !== 'created' ? r.reason : r.event.slice(1)) + ')' : r.event);
 
-// options fills a select with names, after a first entry for all of them. A value that is not among them is added: it still filters.
+// options fills a select with names, after a first entry that stands for all of them. A value that
+// is not among the names is added, because it still acts as a filter.
 export function options(select, all, names, value) {
 	return put(select, all && el('option', { value: '' }, all), [...new Set([...names, value])].filter(Boolean).map(n => el('option', { value: n, selected: n === value }, n)));
 }
 
-// walkLinks moves the focus through the links of a list, and reports whether the key was one for that.
+// walkLinks moves the focus through the links of a list, and reports whether it handled the key.
 export function walkLinks(list, e) {
 	const links = [...list.querySelectorAll('a')], by = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1 }[e.key];
 	if (by) links[Math.max(0, Math.min(links.length - 1, links.indexOf(document.activeElement) + by))]?.focus();

@@ -1,14 +1,15 @@
-// The search for the values of fields, and the moves of a game that it finds.
+// Searches a game's moves by the values of fields.
 import { el, put, number, count } from './dom.js';
 import { ask } from './server.js';
 
-// whereField returns the field that a search is typed into, with examples below it. send is called at Enter, and when the field is emptied.
+// whereField returns the search input, with examples below it. send is called on Enter, and when
+// the input is cleared.
 export function whereField(value, label, send) {
 	let text = value || '';
 	const submit = () => { text = input.value.trim(); element.classList.toggle('sent', !!text); send(); };
 	const input = el('input', { type: 'search', name: 'where', value: text, placeholder: label, 'aria-label': label, 'aria-describedby': 'hint', autocomplete: 'off', spellcheck: false,
 		oninput: () => (input.value ? element.classList.remove('sent') : submit()),
-		onkeydown: e => { if (e.key === 'Enter') submit(); else if (e.key === 'Escape') e.preventDefault(); } }); // Escape leaves the field, and would empty it
+		onkeydown: e => { if (e.key === 'Enter') submit(); else if (e.key === 'Escape') e.preventDefault(); } }); // Escape leaves the input, and must not clear it.
 	const hint = el('dl', { class: 'hint', id: 'hint' }), element = el('div', { class: 'where' }, input, hint);
 	const explain = (field, ...more) => put(hint, [[field + '=3', 'a field has the value; also != < > <= >='], ...more, ['Name~"bot 1"', 'a field contains the text'], ['Enter', 'searches']]
 		.map(([example, what]) => [el('dt', {}, example), el('dd', {}, what)]));
@@ -18,7 +19,8 @@ export function whereField(value, label, send) {
 
 export const noField = names => names?.length > 0 && `No state has a field “${names[0]}”.`;
 
-// Finder searches a game, part by part. runs has the first and the last record of each row of moves that match; it is null without a search.
+// Finder searches a game incrementally. runs holds the first and last record of each run of
+// matching moves, and is null if there is no search.
 export class Finder {
 	runs = null;
 
@@ -35,7 +37,7 @@ export class Finder {
 
 	end() { this.asking?.abort(); this.asking = null; }
 
-	// suggest takes the examples from the fields of a state.
+	// suggest derives the examples from the fields of a state.
 	suggest(state) {
 		if (!state || this.suggested) return;
 		this.suggested = true;
@@ -44,7 +46,7 @@ export class Finder {
 		this.field.explain(first, [other, 'the move changed a field, at any depth'], [`${first}=3 ${other}`, 'both']);
 	}
 
-	// start begins a search. With jump the first move that is found is shown.
+	// start begins a search. If jump is set, it shows the first match.
 	start(jump) {
 		this.end();
 		const query = { where: this.where, ...this.filters() };
@@ -53,7 +55,7 @@ export class Finder {
 		this.more();
 	}
 
-	// more searches the moves that have not been searched.
+	// more searches the moves that have not been searched yet.
 	async more() {
 		this.wanted = true;
 		if (!this.runs || this.asking) return;
@@ -95,10 +97,10 @@ export class Finder {
 		return low;
 	}
 
-	// mark notes in a game which of its records match.
+	// mark flags the records of a game that match.
 	mark(game) { game.match = this.runs && game.seq.map(seq => this.runs[this.runAt(seq)]?.[0] <= seq); }
 
-	// step returns the record that is n matches from seq, or as far as there are any.
+	// step returns the record that is n matches away from seq, stopping at the first or last match.
 	step(seq, n) {
 		for (const d = Math.sign(n); n; n -= d) {
 			const i = this.runAt(seq + d), run = this.runs[i];

@@ -1,7 +1,7 @@
-// A part of a game's history, as the server's timelines tell it.
+// A part of a game's history, built from the server's timeline responses.
 import { number } from './dom.js';
 
-// Game has the records of a game in columns. Gaps are places too.
+// Game stores a game's records as columns. Gaps in the history also have an index.
 export class Game {
 	seq = []; event = []; actor = []; phase = []; time = [];
 	events = []; actors = []; phases = [];
@@ -36,7 +36,7 @@ export class Game {
 		for (const g of gaps) this.gap(g, put, time);
 		this.snapshots.push(...t.snapshots);
 		this.marks.push(...t.marks);
-		if (this.states || (!this.seq.length && t.snapshots.length)) { // a kind that keeps states only
+		if (this.states || (!this.seq.length && t.snapshots.length)) { // a kind that stores only states
 			this.states = true;
 			this.events = ['snapshot']; this.actors = [''];
 			for (const s of t.snapshots) if (!(s <= this.seq.at(-1))) put(s, 0, 0, 0, 0);
@@ -48,7 +48,8 @@ export class Game {
 		put(g.from, 0, 0, this.phase.at(-1) ?? 0, time);
 	}
 
-	// placeOf returns the index of a record: -1 if it is not there, or with near that of the next one.
+	// placeOf returns the index of a record. If the record is missing, it returns -1, or the index
+	// of the next record if near is set.
 	placeOf(seq, near) {
 		let low = 0, high = this.seq.length;
 		while (low < high) { const mid = (low + high) >> 1; this.seq[mid] < seq ? (low = mid + 1) : (high = mid); }

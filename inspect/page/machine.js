@@ -1,4 +1,5 @@
-// A game: its timeline, the state after any move with what that move has changed, and the event.
+// The view of one game: its timeline, the state after any move, what that move changed, and its
+// event.
 import { el, put, number, count, span, clock, date, dot, colour, eventName } from './dom.js';
 import { ask, address, listen, recordAt } from './server.js';
 import { Timeline } from './timeline.js';
@@ -10,8 +11,8 @@ import { Picture } from './picture.js';
 import { report } from './quarantine.js';
 import { state, reveal, changes, changeList, text, unknown } from './state.js';
 
-const speeds = [1, 2, 5, 10, 30, 60]; // moves a second
-const mostHeld = 20000; // records of a game that is followed; then its newest part is read
+const speeds = [1, 2, 5, 10, 30, 60]; // moves per second
+const mostHeld = 20000; // records kept while following a game; beyond that, only its latest part is reloaded
 const maxBatch = 40, batchBytes = 200e3; // limits of one request for states
 const paths = { first: 'M4 3v10M13 3 7 8l6 5z', back: 'M11 3 5 8l6 5z', play: 'M5 3l8 5-8 5z', stop: 'M5 3v10M11 3v10', next: 'M5 3l6 5-6 5z', last: 'M12 3v10M3 3l6 5-6 5z' };
 const icon = name => el('svg', { viewBox: '0 0 16 16', width: 16, height: 16, 'aria-hidden': 'true' }, el('path', { d: paths[name] }));
@@ -19,7 +20,7 @@ const icon = name => el('svg', { viewBox: '0 0 16 16', width: 16, height: 16, 'a
 export function machine(main, query, { name, about, visit }) {
 	const { kind, id } = query;
 	let game, reading, at = -1, base = 0, as = query.as || '', follow = !query.at, speed = 5, timer = 0, unlisten, ended = false, asked = 0, drawn = -99, absent = '';
-	let states = new Map(); // by the number of the record
+	let states = new Map(); // by seq
 	let batch = 2; // how many states to request together, which depends on their size
 
 	const title = el('div', { class: 'title' });
@@ -47,7 +48,8 @@ export function machine(main, query, { name, about, visit }) {
 	about.then(o => { actions.hidden = !o.actions; });
 	offerViews(as ? [as] : []);
 
-	// read reads the part of the history around a record, or the newest, and follows the game from there. It returns false if another part is wanted by then.
+	// read loads the part of the history around a record, or the latest part, and follows the game
+	// from there. It returns false if a different part has been requested in the meantime.
 	async function read(around) {
 		reading?.abort();
 		unlisten?.();
@@ -72,14 +74,15 @@ export function machine(main, query, { name, about, visit }) {
 	function take(t) {
 		if (t.after === game.to && game.seq.length < mostHeld) game.add(t);
 		else game.head = t.head;
-		if (t.events.includes('(rebuilt)')) { again(follow ? undefined : game.seq[at]); return; } // earlier states are others now
+		if (t.events.includes('(rebuilt)')) { again(follow ? undefined : game.seq[at]); return; } // A rebuild changes earlier states.
 		if (!trouble.hidden) diagnose();
 		describe(t);
 		finder.more();
 		follow ? newest() : show();
 	}
 
-	// again forgets what is known of the game, and shows a record, or follows the newest.
+	// again discards the cached data of the game, and then shows a record or follows the latest
+	// one.
 	async function again(seq) {
 		states = new Map();
 		if (!(await read(seq))) return;
@@ -120,7 +123,7 @@ export function machine(main, query, { name, about, visit }) {
 		finder.mark(game);
 	}
 
-	// go shows a record, wherever it is. seek shows a place in the part that is read.
+	// go shows any record, loading it if necessary. seek shows an index in the part that is loaded.
 	async function go(seq, following = false) {
 		if (game && ((game.has(seq) && !reading) || (await read(Math.max(0, Math.min(seq, game.head.seq)))))) seek(game.placeOf(following ? Infinity : seq, true), following);
 	}
@@ -134,7 +137,8 @@ export function machine(main, query, { name, about, visit }) {
 		show();
 	}
 
-	// by goes n moves on, of those that are found if there is a search. It reports whether there was one.
+	// by advances n moves, or n matches during a search. It reports whether there was a move to go
+	// to.
 	function by(n) {
 		if (reading || !game) return true;
 		const now = game.seq[at], beyond = n > 0 ? Math.min(game.head.seq, game.to + at + n - game.seq.length + 1) : Math.max(game.base + 1, now + n);
@@ -159,8 +163,9 @@ export function machine(main, query, { name, about, visit }) {
 	function compare() { pin(base ? 0 : game.seq[at]); }
 	function pin(seq) { base = seq; load(); show(); }
 
-	// get returns the state after a record. It stays what it is, so it is asked for once, together with those after it: the server rebuilds many in a row
-	// in the time of one. An answer that has become too large ends early.
+	// get returns the state after a record. That state does not change, so it is requested only
+	// once, together with the states that follow: the server rebuilds many consecutive states about
+	// as fast as one. The server cuts a response short if it grows too large.
 	async function get(seq, n) { return (await row(seq, n)) || (await row(seq, 1)) || { seq, problem: 'This state is not stored.' }; }
 
 	function row(seq, n) {
@@ -211,7 +216,7 @@ export function machine(main, query, { name, about, visit }) {
 			if (ended) return;
 			drawn = seq;
 			draw(now, old, before);
-			if (now.problem || now.behind || old.behind) states = new Map(); // a server may know better by the next time
+			if (now.problem || now.behind || old.behind) states = new Map(); // The next request may get a better result.
 			else if (stepping && n === asked) prefetch(step);
 		}
 		asked = 0;
@@ -257,7 +262,7 @@ export function machine(main, query, { name, about, visit }) {
 		live.setAttribute('aria-pressed', follow);
 		put(compared, base ? ['Compared with ' + number(base), el('span', {}, '×')] : 'Compare from here');
 		Object.assign(compared, { className: base ? 'on' : '', title: base ? 'Compare with the previous move again (C)' : 'Then go to another move (C)' });
-		clearTimeout(address_); // browsers limit how often an address may change
+		clearTimeout(address_); // browsers limit how often the URL may change
 		address_ = setTimeout(() => { if (!ended) history.replaceState(null, '', address('machine', { kind, id, at: follow ? '' : game.seq[at], from: base || '', where: finder.where, as })); }, 200);
 	}
 
@@ -273,7 +278,7 @@ export function machine(main, query, { name, about, visit }) {
 
 	return {
 		end() { ended = true; reading?.abort(); finder.end(); unlisten?.(); clearInterval(timer); timeline.end(); records.end(); },
-		back() { if (at >= 0) { states = new Map(); load(); diagnose(); } }, // it may be another program now
+		back() { if (at >= 0) { states = new Map(); load(); diagnose(); } }, // The server may be running different code now.
 		download: () => address('download', { kind, id, at: game?.seq[at] }),
 		key(e) {
 			if (!game?.seq.length) return false;

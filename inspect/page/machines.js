@@ -1,4 +1,4 @@
-// The machines of the file: those with the newest records, or those whose ids begin with a text.
+// The list of machines: those with the latest records, or those whose IDs have a given prefix.
 import { el, put, number, ago, date, clock, dot, count, options, walkLinks } from './dom.js';
 import { ask, address, listen } from './server.js';
 import { whereField, noField } from './finder.js';
@@ -32,7 +32,7 @@ export function machines(main, query, { name, condition, about }) {
 		options(phase, 'All phases', [...new Set(kinds.filter(k => !kind.value || k.name === kind.value).flatMap(k => k.phases.map(p => p.name)))], phase.value || query.phase);
 		phase.hidden = phase.options.length < 2;
 	};
-	// more adds a page. A search that takes long comes in parts.
+	// more appends a page of results. A slow search returns its results in parts.
 	const more = async first => {
 		asking?.abort();
 		const mine = (asking = new AbortController());

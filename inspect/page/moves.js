@@ -1,4 +1,5 @@
-// The list of a game's records. Only the rows that can be seen are elements, so that it may have any length.
+// The list of a game's records. Only the visible rows are in the DOM, so the list can be of any
+// length.
 import { el, number, span, colour, soon } from './dom.js';
 
 const height = 26;
@@ -18,10 +19,12 @@ export class Moves {
 
 	end() { this.sizes.disconnect(); }
 
-	// filters returns what is chosen. A name may be empty, so it is in a list.
+	// filters returns the selected filters. Each name is wrapped in a list, because it may be
+	// empty.
 	filters() { return { event: this.events.value && [this.events.value.slice(1)], actor: this.actors.value && [this.actors.value.slice(1)] }; }
 
-	// set shows the records that match, and the one at a place in the middle if it is out of sight.
+	// set shows the matching records, and scrolls the one at index at to the middle if it is out of
+	// view.
 	set(game, at) {
 		for (const [select, names] of [[this.events, game.events], [this.actors, game.actors]]) {
 			const there = new Set([...select.options].map(o => o.value));

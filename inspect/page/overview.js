@@ -1,11 +1,11 @@
-// What the database does now, what it holds, and whether it is well.
+// The overview: the database's current activity, contents and health.
 import { el, put, number, count, bytes, span, ago, dot, colour } from './dom.js';
 import { address, listen } from './server.js';
 import { plot } from './plot.js';
 import { act } from './actions.js';
 import { head, row } from './machines.js';
 
-let samples = []; // they stay while another view is shown
+let samples = []; // kept while another view is shown
 
 export function overview(main, _, { name, condition, about }) {
 	name();
@@ -49,7 +49,8 @@ export function overview(main, _, { name, condition, about }) {
 	}) };
 }
 
-// renew keeps the focus on a link while draw replaces it; if the link is gone, on the one that has its place. A link that is being clicked stays.
+// renew calls draw and keeps the focus on the same link or, if that is gone, on the link in its
+// position. It does not redraw while a link is being clicked.
 function renew(draw) {
 	if (document.querySelector('main a:active')) return;
 	const links = () => [...document.querySelectorAll('main a')], focused = document.activeElement, place = links().indexOf(focused);
@@ -57,7 +58,7 @@ function renew(draw) {
 	if (!focused.isConnected) (links().find(a => a.href === focused.href) || links()[place])?.focus({ preventScroll: true });
 }
 
-// figure is a plot with the newest values above it.
+// figure is a plot with the latest values above it.
 function figure(title, ...names) {
 	const p = plot(title, names.length ? 0.1 : undefined), values = el('div', { class: 'values' }), reason = el('p', { class: 'reason' });
 	return {

@@ -1,10 +1,11 @@
-// A small plot of the last minutes, drawn as SVG.
+// A small plot of the last few minutes, drawn as SVG.
 import { el, put } from './dom.js';
 
 const least = 30, most = 180; // seconds
 
-// plot returns an element and how to draw lines in it: each is a list of values, one a second, the newest last. With low the scale is logarithmic and begins there, so
-// that a peak does not hide what is usual.
+// plot returns an element and a function that draws lines in it. Each line is a list of values, one
+// per second, with the latest last. If low is set, the scale is logarithmic and starts there, so
+// that a peak does not hide the typical values.
 export function plot(label, low) {
 	const w = 600, h = 88;
 	const lines = [0, 1].map(i => el('path', { class: 'line line' + i }));
@@ -29,7 +30,7 @@ export function plot(label, low) {
 	};
 }
 
-// ceiling returns the next of 1, 2 and 5 with zeros.
+// ceiling rounds n up to 1, 2 or 5 times a power of ten.
 export function ceiling(n) {
 	const ten = 10 ** Math.floor(Math.log10(n));
 	return [1, 2, 5, 10].find(f => f * ten >= n * 0.999) * ten;

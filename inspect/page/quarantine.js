@@ -1,4 +1,4 @@
-// The report of a machine whose newest state cannot be rebuilt.
+// The report for a machine whose latest state cannot be rebuilt.
 import { el, number, count, date, clock } from './dom.js';
 
 export function report(d, go) {

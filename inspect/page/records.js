@@ -1,4 +1,4 @@
-// The records of all machines, the newest first.
+// The records of all machines, latest first.
 import { el, put, number, count, date, clock, dot, eventName, options, walkLinks } from './dom.js';
 import { ask, address, listen } from './server.js';
 import { text } from './text.js';

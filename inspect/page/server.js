@@ -1,4 +1,4 @@
-// What the page asks the server, and whether the server answers.
+// Requests to the server, and tracking of whether it responds.
 
 /** @param {number} [ms] */
 const pause = (ms = 1000) => new Promise(done => setTimeout(done, ms));
@@ -6,7 +6,9 @@ const patience = 5000; // milliseconds after which an unanswered poll is reporte
 
 let silent = 0, tell = () => {};
 
-// onSilence sets what is called with a time and a reason, or '', when nothing comes from the server since then, and without them once something comes again.
+// onSilence sets the callback for outages. When the server stops sending updates, fn is called with
+// the time when that began and a reason, which may be ''. When updates resume, it is called without
+// arguments.
 export function onSilence(fn) { tell = fn; }
 
 function lost(why = '', since = Date.now()) { tell((silent ||= since), why); }
@@ -22,7 +24,7 @@ export function address(view, query = {}) {
 	return './' + view + (String(q) ? '?' + q : '');
 }
 
-// ask returns the JSON of an address of the page. It waits for a server that is away.
+// ask fetches the JSON of one of the inspector's URLs. It retries while the server is unreachable.
 export async function ask(view, query = {}, signal) {
 	for (;; await pause()) {
 		let r, text;
@@ -33,12 +35,12 @@ export async function ask(view, query = {}, signal) {
 			if (signal?.aborted) throw e;
 			continue;
 		}
-		if (r.status < 502 || r.status > 504) return answer(r, text); // otherwise its database is closed, or a proxy waits for it too
+		if (r.status < 502 || r.status > 504) return answer(r, text); // Otherwise the database is closed, or a proxy cannot reach the server.
 		try { answer(r, text); } catch (e) { lost(e.message); }
 	}
 }
 
-// post sends an action, once: a second time could do it twice.
+// post sends an action. It never retries, because that could perform the action twice.
 export async function post(action) {
 	let r, text;
 	try {
@@ -50,7 +52,7 @@ export async function post(action) {
 	return answer(r, text);
 }
 
-// recordAt returns the number of the record that an address names, which may name a time.
+// recordAt returns the seq of the record that a URL refers to, either by seq or by time.
 export const recordAt = async (kind, id, at) => (at && !/^\d+$/.test(at) ? (await ask('machine', { kind, id, at })).seq : at);
 
 function answer(r, text) {
@@ -60,17 +62,18 @@ function answer(r, text) {
 	return a;
 }
 
-// read reads JSON. Whole numbers that JavaScript would round, as some ids are, become texts with all their digits.
+// read parses JSON. Integers that JavaScript would round, such as some IDs, become strings with all
+// their digits.
 function read(text) {
 	const exact = (_, v, at) => (typeof v === 'number' && !Number.isSafeInteger(v) && /^-?\d+$/.test(at?.source) ? at.source : v);
 	return JSON.parse(text, /\d{17}|9\d{15}/.test(text) ? exact : undefined);
 }
 
 /**
- * listen polls an address while the page is visible, and calls a function for each event in the
- * answers. It uses no stream, because a browser has only six connections to a server for all of its
+ * listen polls a URL while the page is visible, and calls a function for each event in the
+ * responses. It uses no stream, because a browser has only six connections to a server for all of its
  * windows, and because proxies and middleware often buffer streams.
- * @param {() => string} to returns the address, before each poll
+ * @param {() => string} to returns the URL, before each poll
  * @param {Record<string, (data: any) => void>} events by name
  * @param {number} [every] milliseconds between polls; up to five times as many while nothing happens
  * @returns {() => void} a function that stops polling
@@ -94,7 +97,7 @@ export function listen(to, events, every = 1000) {
 }
 
 /**
- * poll returns the current events of an address, or undefined after it has reported a failure.
+ * poll returns the current events at a URL, or undefined after it has reported a failure.
  * @param {string} to
  * @param {AbortSignal} signal
  * @returns {Promise<[string, any][] | undefined>}

@@ -1,4 +1,5 @@
-// The records of a game on a canvas: a lane for each actor, coloured by phase, and above it the whole game if it is longer than what fits.
+// Draws a game's records on a canvas, with a lane for each actor and a colour for each phase. If
+// the game does not fit, a strip above the lanes shows all of it.
 import { el, number, colour, soon } from './dom.js';
 
 const lane = 17, strip = 12, axis = 20, widths = [1.5, 3, 5, 8, 12, 18], mostLanes = 8;
@@ -35,7 +36,8 @@ export class Timeline {
 
 	end() { this.sizes.disconnect(); this.theme.removeEventListener('change', this.draw); }
 
-	// set shows a game at a place, with the place that it is compared with or -1. Places are indexes of game.seq.
+	// set shows a game at one position, along with the position that it is compared with, or -1.
+	// Positions are indexes into game.seq.
 	set(game, at, base) {
 		const moved = this.at !== at || this.game !== game;
 		if (this.game !== game) this.laned = this.stripOf = this.from = undefined;
@@ -49,7 +51,7 @@ export class Timeline {
 	move(by) { this.from = this.from + by; this.draw(); }
 	long() { return this.game && this.game.seq.length > this.fit; }
 
-	// lanes gives each actor a lane. Those with few records share the last one.
+	// lanes gives each actor a lane. Actors with few records share the last one.
 	lanes() {
 		const g = this.game;
 		if (this.laned === g.seq.length) return;
@@ -95,7 +97,7 @@ export class Timeline {
 		this.cell = widths[this.zoom];
 		if (n * this.cell < inner) this.cell = Math.min(24, inner / n);
 		this.fit = Math.floor(inner / this.cell);
-		if (this.reveal || this.from === undefined) { // the place stays away from the borders
+		if (this.reveal || this.from === undefined) { // Keep the current position away from the edges.
 			const edge = Math.min(20, this.fit / 4);
 			if (this.from === undefined || this.at < this.from + edge || this.at > this.from + this.fit - edge) this.from = this.at - (this.from === undefined || this.at < this.from || this.at > this.from + this.fit ? this.fit / 2 : this.at < this.from + edge ? edge : this.fit - edge);
 			this.reveal = false;
@@ -119,7 +121,7 @@ export class Timeline {
 
 	drawStrip(c, ink, inner) {
 		const g = this.game, n = g.seq.length, x = i => this.gutter + (i / n) * inner, of = n + ' ' + inner;
-		if (this.stripOf !== of) { // it stays while the place moves
+		if (this.stripOf !== of) { // The strip is reused when only the position changes.
 			this.stripOf = of;
 			this.strip = new OffscreenCanvas(inner * 2, 1);
 			const s = this.strip.getContext('2d');
@@ -209,7 +211,7 @@ export class Timeline {
 			c.fillText(l.text, l.left + l.w / 2, y + 8);
 		}
 		c.textAlign = 'left';
-		if (this.at >= 0 && seen(this.at) && !g.problems.has(g.seq[this.at])) { // the record itself lies on the line
+		if (this.at >= 0 && seen(this.at) && !g.problems.has(g.seq[this.at])) { // Draw the current record on top of the line.
 			const w = Math.max(9, this.cell - 1), row = top + this.laneOf[g.actor[this.at]] * lane;
 			c.fillStyle = colour(g.phase[this.at]);
 			c.strokeStyle = ink('--accent');
@@ -218,7 +220,8 @@ export class Timeline {
 	}
 }
 
-// apart moves the labels of two lines so far that both can be read, in the order of their lines.
+// apart moves the labels of two lines apart until both are readable, keeping them in the order of
+// the lines.
 export function apart(lines, right) {
 	const [a, b] = lines.toSorted((a, b) => a.i - b.i);
 	if (!b || a.left + a.w + 2 <= b.left) return;

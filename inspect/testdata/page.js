@@ -1,4 +1,5 @@
-// Runs the parts of the page that need no browser: it follows the server that is named by its argument, and prints what the page would learn.
+// Runs the parts of the page that need no browser. It follows the server given as its argument, and
+// prints what the page would be told.
 import { ask, listen, onSilence, recordAt } from './server.js';
 import { apart } from './timeline.js';
 
@@ -18,7 +19,7 @@ for (const [at, want] of [['0s', 2], ['1', '1'], [undefined, undefined]]) record
 let last;
 onSilence((since, why) => {
 	const now = since ? 'silent: ' + why : 'back';
-	if (now === last) return; // it is said again at each try
+	if (now === last) return; // Each retry reports it again.
 	console.log(last = now);
 	if (since && !why) ask('').then(o => console.log('asked: ' + o.path));
 });

@@ -1,4 +1,4 @@
-// What the tests ask of a page. It runs before the page's own scripts.
+// Helpers that the tests call in a page. This script runs before the page's own.
 window.probe = {
 	all: selector => [...document.querySelectorAll(selector)].filter(e => e.checkVisibility()),
 	text: e => (e.matches('input') ? e.value : e.innerText ?? e.textContent).replace(/\s+/g, ' ').trim(),
@@ -17,13 +17,13 @@ window.probe = {
 		return [x, y];
 	},
 
-	// overlaps names the elements of a selector that lie on one another.
+	// overlaps lists the elements matching a selector that overlap each other.
 	overlaps(selector) {
 		const all = probe.all(selector).map(e => Object.assign(e.getBoundingClientRect(), { name: e.ariaLabel ?? probe.text(e) }));
 		return all.flatMap((a, i) => all.slice(0, i).filter(b => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom).map(b => a.name + ' on ' + b.name));
 	},
 
-	// settled waits until the page is drawn, and no colour or position is on its way to another.
+	// settled waits until the page is drawn and all transitions have finished.
 	async settled() {
 		for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame);
 		for (const a of document.getAnimations()) if (a instanceof CSSTransition) a.finish();
