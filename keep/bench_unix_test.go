@@ -81,8 +81,8 @@ func cpuTime(b *testing.B) time.Duration {
 }
 
 // BenchmarkSave compares the CPU time of saving a small change with the time for json.Marshal of
-// the same struct plus one append of an event to a tiny state. Both write to a file, and take
-// turns. One operation is 100 of each, which includes one snapshot.
+// the same struct plus one append of an event to a tiny state. Both write to a file, and they
+// alternate. One operation is 100 of each, which includes one snapshot.
 func BenchmarkSave(b *testing.B) {
 	const batch = 100
 	for _, size := range []int{10_000, 1_000_000} {

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The files that the first release of this package wrote. They must never be written again, and
-// neither the type museum nor its history may change.
+// These files were written by the first release of this package. They must never be regenerated,
+// and neither the type museum nor its history may change.
 const (
 	storedDatabase = "../testdata/compat/keep-1.db.gz"
 	storedExport   = "../testdata/compat/keep-1.jsonl"

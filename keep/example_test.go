@@ -89,7 +89,7 @@ func ExampleStore_Go() {
 	// Output: broadcast: ann has 1
 }
 
-// A move that cannot be saved is taken back in memory.
+// A move that cannot be saved is rolled back in memory.
 func ExampleStore_Reload() {
 	ctx := context.Background()
 	db := must(savepoint.Open(savepoint.Memory, nil))

@@ -15,7 +15,7 @@ import (
 
 func tempFile(t testing.TB) string { return filepath.Join(t.TempDir(), "games.db") }
 
-// open opens a database that is closed with the test.
+// open opens a database that is closed when the test ends.
 func open(t testing.TB, path string, o *savepoint.Options) *savepoint.DB {
 	t.Helper()
 	if o == nil {
@@ -58,7 +58,7 @@ func load[T any](t testing.TB, s *keep.Store[T], id string) *T {
 	return state.Value
 }
 
-// roundTrip saves a game in a new database, and returns what a load makes of it.
+// roundTrip saves a game in a new database, and loads it again.
 func roundTrip[T any](t testing.TB, k keep.Kind[T], game *T) *T {
 	t.Helper()
 	s := inMemory(t, k)

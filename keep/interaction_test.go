@@ -65,7 +65,7 @@ func clubKind(version uint16) keep.Kind[club] {
 	return k
 }
 
-// A clubServer is a database file that is opened by one program after the other.
+// A clubServer is a database file that successive versions of an application open.
 type clubServer struct {
 	*keep.Store[club]
 	t       *testing.T
@@ -278,11 +278,11 @@ func TestRunTimers_UndoBringsTheDeadlineBack(t *testing.T) {
 		s.options.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
 		c := &club{due: time.Now().Add(time.Second).UTC()}
 		s.start(k).save("g", c)
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // A failed call waits a minute.
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // A failed call is retried only after a minute.
 		defer cancel()
 		var undone atomic.Bool
 		err := s.RunTimers(ctx, func(ctx context.Context, id string) error {
-			time.Sleep(time.Second) // The next call comes after this one has been judged.
+			time.Sleep(time.Second) // The next call comes after this one's result has been evaluated.
 			_, err := s.Save(ctx, id, &club{round: 1})
 			if err == nil && !undone.Swap(true) {
 				_, err = s.Revert(ctx, id, c, savepoint.BeforeLast())

@@ -74,7 +74,7 @@ func TestRegister_ReportsLostAndRetypedFields(t *testing.T) {
 		}
 	}
 
-	// The field that held the shared seat is gone, and the other pointer still leads to it.
+	// The field that held the shared seat is gone, and the other pointer still points to the seat.
 	type newSeat struct {
 		coins int `keep:"gold"`
 		added bool
@@ -188,7 +188,7 @@ func TestMigration_Faulty(t *testing.T) {
 	}
 }
 
-// A new minor version has no migration, and its Phase and Labels still reach the stored games.
+// A new minor version needs no migration, and its Phase and Labels still apply to the stored games.
 func TestMigration_NewFunctions(t *testing.T) {
 	deploy := deploys(t)
 	save(t, register(t, deploy(), keep.Kind[match]{Name: "match"}), "m", &match{phase: "lobby", players: map[string]bool{"ann": true}})

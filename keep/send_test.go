@@ -35,7 +35,7 @@ func (l chanLock) Unlock() { <-l }
 func newStage(t *testing.T, strategy savepoint.Strategy) (*stage, sync.Locker) {
 	s := &stage{Table: newTable("ann", "bob"), faults: savepointtest.NewFaults(nil)}
 	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Engine: s.faults, Strategy: strategy, Logger: slog.New(slog.NewTextHandler(&s.log, nil))}))
-	t.Cleanup(func() { _ = db.Close() }) // It repeats the injected errors.
+	t.Cleanup(func() { _ = db.Close() }) // Close returns the injected errors again.
 	s.store = register(t, db, keep.Kind[Table]{Name: "table"})
 	save(t, s.store, "t", s.Table)
 	return s, make(chanLock, 1)
@@ -84,8 +84,8 @@ func TestSend_WaitsForTheDiskWithoutTheLock(t *testing.T) {
 	}
 }
 
-// Under concurrent moves and saves, messages arrive in order, each after its move is durable, and
-// no state in the history has half a move.
+// With concurrent moves and saves, messages arrive in order, each after its move is durable, and no
+// state in the history contains a partial move.
 func TestSend_Concurrently(t *testing.T) {
 	s, _ := newStage(t, 0)
 	var players, delivered sync.WaitGroup
@@ -129,7 +129,7 @@ func TestSend_AfterAFailedSave(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []int{1}, s.seen(lock))
 
-		// A move that is taken back is never sent, and one that was saved still is.
+		// A move that is rolled back is never sent, but one that was saved still is.
 		s.faults.Inject(savepointtest.Slow(time.Second))
 		s.lockedMove(lock)
 		synctest.Wait()
@@ -146,7 +146,7 @@ func TestSend_AfterAFailedSave(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		require.Equal(t, []int{1, 2}, s.seen(lock))
-		require.NoError(t, s.store.Machines().DB().Close()) // It waits for the log.
+		require.NoError(t, s.store.Machines().DB().Close()) // Close flushes the log.
 		assert.Contains(t, s.log.String(), "its messages are delayed")
 		assert.Contains(t, s.log.String(), "its messages are discarded: restart the server")
 	})
@@ -220,7 +220,7 @@ func TestSend_UnderANewID(t *testing.T) {
 func TestSend_NilGame(t *testing.T) {
 	s, lock := newStage(t, 0)
 	s.store.Send("t", nil, lock, func() { t.Error("a message was sent without a save") })
-	require.NoError(t, s.store.Machines().DB().Close()) // It waits for the log.
+	require.NoError(t, s.store.Machines().DB().Close()) // Close flushes the log.
 	assert.Contains(t, s.log.String(), "the game is nil")
 }
 
@@ -287,7 +287,8 @@ func TestOpen(t *testing.T) {
 	require.NoError(t, s.Machines().DB().Close())
 }
 
-// Whatever happens between the sends, those that are called are in order, and none is left waiting.
+// Whatever happens between calls to Send, the callbacks that run do so in order, and none is left
+// waiting.
 func TestSend_AmongOtherCalls(t *testing.T) {
 	s, _ := newStage(t, 0)
 	var sent int
@@ -356,7 +357,8 @@ func TestSend_ResumesAfterALongFailure(t *testing.T) {
 	}
 }
 
-// Moves that share a save may pass through phases, but not reach one that no legal moves lead to.
+// Moves that share a save may pass through several phases, but may not end in one that legal moves
+// cannot reach.
 func TestSend_ThroughSeveralPhases(t *testing.T) {
 	s, m := inMemory(t, matches), &match{phase: "lobby"}
 	save(t, s, "m", m)

@@ -46,8 +46,8 @@ type war struct {
 	chat     string
 }
 
-// A small change stores under 100 bytes at any size, before and after a restart, and no change
-// stores nothing.
+// A small change stores under 100 bytes whatever the size of the game, before and after a restart.
+// A save without changes stores nothing.
 func TestSave_StoresOnlyTheChange(t *testing.T) {
 	for _, n := range []int{100, 10_000} {
 		s := inMemory(t, keep.Kind[war]{})
@@ -194,8 +194,8 @@ func TestReload_AfterAFailedSave(t *testing.T) {
 	require.Equal(t, []int{1, 5}, []int{got.players[0].score, got.players[1].score})
 }
 
-// A player who takes the seat of another one after a restart must not inherit that one's identity,
-// or an undo would send the other's cards to the new player's connection.
+// A player who takes another player's seat after a restart must not inherit that player's identity.
+// Otherwise an undo would send the previous player's cards to the new player's connection.
 func TestRevert_NeverMovesAConnection(t *testing.T) {
 	s, table := inMemory(t, keep.Kind[Table]{}), connected("ann", "bob")
 	save(t, s, "t", table)
@@ -340,7 +340,7 @@ func TestRunTimers(t *testing.T) {
 		})
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.Equal(t, map[string][]int{"moves": {10, 50, 90}, "fails": {10, 70}, "forgets": {10, 70}, "panics": {10, 70}}, calls)
-		require.NoError(t, s.Machines().DB().Close()) // It waits for the log.
+		require.NoError(t, s.Machines().DB().Close()) // Close flushes the log.
 		assert.Contains(t, log.String(), "it must save the game with a later deadline")
 	})
 }

@@ -138,7 +138,7 @@ func TestRedact_ReportsWhatItCannotReach(t *testing.T) {
 	require.ErrorIs(t, s.Redact(t.Context(), "fork", forgetZebulon), savepoint.ErrCompacted)
 	require.ErrorIs(t, s.Redact(t.Context(), "none", forgetZebulon), savepoint.ErrNotFound)
 
-	// The way out that the error names.
+	// Apply the workaround that the error suggests.
 	r := load(t, s, "fork")
 	require.NoError(t, forgetZebulon(r, new(savepoint.Meta)))
 	save(t, s, "fork", r)

@@ -36,7 +36,7 @@ import (
 
 type holder[V any] struct{ v V }
 
-// same checks that a value comes back deeply equal.
+// same checks that a value is deeply equal after it is saved and loaded.
 func same[V any](t *testing.T, v V) {
 	t.Helper()
 	t.Run(fmt.Sprintf("%T", v), func(t *testing.T) {
