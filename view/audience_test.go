@@ -43,7 +43,7 @@ func TestSee_MutationIsReported(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					games, log := open(t, savepoint.Options{Strategy: strategy})
 					good, bad := view.New(games, func(g *game, _ string) int { return len(g.Hands) }), view.New(games, overwrite)
-					for range 40 { // These use up the first checks of another view.
+					for range 40 { // These use up the initial checks of another view.
 						require.NoError(t, read(t, good))
 					}
 					require.Zero(t, games.DB().Stats().Mutations)

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// BenchmarkWatch is the cost of a move while people watch the game, each under a name of his own,
-// until all have seen it.
+// BenchmarkWatch measures a move until all watchers have seen it. Each watcher has a different
+// name.
 func BenchmarkWatch(b *testing.B) {
 	for _, where := range []string{"memory", "file"} {
 		for _, watchers := range []int{0, 1, 10, 200} {

@@ -63,7 +63,7 @@ func dealt() (*savepoint.DB, *savepoint.Store[Round]) {
 	return db, rounds
 }
 
-// Each player sees his own hand, and how many cards the others have.
+// Each player sees their own hand, and how many cards the others have.
 func ExampleNew() {
 	db, rounds := dealt()
 	defer db.Close()
@@ -73,7 +73,7 @@ func ExampleNew() {
 	// Output: {Hand:[] Others:map[ann:2]} <nil>
 }
 
-// A player sees the game as it is, and again after each move.
+// A player sees the current game, and an update after each move.
 func ExampleView_Watch() {
 	db, rounds := dealt()
 	defer db.Close()

@@ -21,7 +21,8 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// unhurried are options under which SnapshotOnly keeps writes of Go in memory for an hour.
+// unhurried returns options under which SnapshotOnly keeps writes made with Go in memory for an
+// hour.
 func unhurried(strategy savepoint.Strategy) savepoint.Options {
 	return savepoint.Options{Strategy: strategy, Snapshot: savepoint.SnapshotPolicy{Every: time.Hour}}
 }

@@ -50,9 +50,9 @@ func register(t *testing.T, db *savepoint.DB) (*savepoint.Store[game], *view.Vie
 	return games, view.New(games, see)
 }
 
-// TestView_Watch checks that 50 who watch while cards are drawn see only their own, never an older
-// state after a newer one, and at the end the newest; and that a view is the same after the file
-// was opened again.
+// TestView_Watch has 50 viewers watch while cards are drawn. Each sees only their own cards, never
+// sees an older state after a newer one, and ends at the latest state. A view is also unchanged
+// after the file is reopened.
 func TestView_Watch(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	db, err := savepoint.Open(path, nil)
@@ -102,8 +102,8 @@ func TestView_Watch(t *testing.T) {
 	assert.Equal(t, table{Mine: []int{3}, Cards: 4}, past.Value)
 }
 
-// TestView_Watch_Compacted watches slowly: what happened meanwhile has left the log, and the newest
-// state comes all the same.
+// TestView_Watch_Compacted checks that a slow watcher receives the latest state even if the records
+// that it missed have been compacted.
 func TestView_Watch_Compacted(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)

@@ -20,8 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// inMemory calls fn in a bubble with a machine "g" that has one card. Goroutines that are left fail
-// the test.
+// inMemory calls fn in a synctest bubble with a machine "g" that has one card. Leaked goroutines
+// fail the test.
 func inMemory(t *testing.T, kind savepoint.Kind[game], fn func(t *testing.T, games *savepoint.Store[game], tables *view.View[game, table])) {
 	synctest.Test(t, func(t *testing.T) {
 		db, err := savepoint.Open(savepoint.Memory, nil)
@@ -60,10 +60,10 @@ func draw(t *testing.T, games *savepoint.Store[game], player string, card int) {
 	require.NoError(t, err)
 }
 
-// watcher is a loop of a Watch in a goroutine of its own.
+// watcher runs a Watch loop in its own goroutine.
 type watcher struct {
 	mu    sync.Mutex
-	cards []int // of the states that came
+	cards []int // from each state received
 	err   error
 	errs  int
 }
@@ -84,7 +84,7 @@ func watch(ctx context.Context, tables *view.View[game, table], viewer string) *
 	return w
 }
 
-// has waits until nothing moves and compares what has come.
+// has waits until all goroutines are idle, and checks what the watcher has received.
 func (w *watcher) has(t *testing.T, cards []int, err error) {
 	t.Helper()
 	synctest.Wait()
@@ -95,8 +95,8 @@ func (w *watcher) has(t *testing.T, cards []int, err error) {
 	require.Equal(t, err != nil, w.errs == 1)
 }
 
-// TestWatch_Lives watches a machine through all that can happen to one, from several loops: to each
-// comes the newest state or one error, and who watches again begins afresh.
+// TestWatch_Lives watches a machine from several loops through everything that can happen to it.
+// Each loop receives the latest state or a single error, and a new Watch starts afresh.
 func TestWatch_Lives(t *testing.T) {
 	none := savepoint.Kind[game]{}
 	for name, c := range map[string]struct {
@@ -175,8 +175,8 @@ func TestWatch_Lives(t *testing.T) {
 	}
 }
 
-// TestWatch_ReaderLeaves: the watcher that reads for all leaves before the store has answered,
-// again and again, and the last one gets the state.
+// TestWatch_ReaderLeaves repeatedly cancels the watcher that is reading on behalf of all, before
+// the store responds. The last watcher still gets the state.
 func TestWatch_ReaderLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &awayEngine{Engine: memory.New()}
@@ -216,11 +216,11 @@ func TestWatch_ReaderLeaves(t *testing.T) {
 	})
 }
 
-// reader is the key of a watcher's number in its context.
+// reader is the context key for a watcher's number.
 type reader struct{}
 
-// TestWatch_Slow: a slow loop misses states and not the newest one, and one that comes later sees
-// at once what was acknowledged before.
+// TestWatch_Slow checks that a slow loop skips states but never the latest one, and that a loop
+// that starts later immediately sees what was already acknowledged.
 func TestWatch_Slow(t *testing.T) {
 	inMemory(t, savepoint.Kind[game]{}, func(t *testing.T, games *savepoint.Store[game], tables *view.View[game, table]) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -254,7 +254,8 @@ func TestWatch_Slow(t *testing.T) {
 	})
 }
 
-// TestWatch_InCallback: in a callback a Watch has the first value, and no second one.
+// TestWatch_InCallback checks that inside a callback, Watch yields the first value and then fails
+// instead of waiting for a second.
 func TestWatch_InCallback(t *testing.T) {
 	inMemory(t, savepoint.Kind[game]{}, func(t *testing.T, games *savepoint.Store[game], tables *view.View[game, table]) {
 		n := 0
@@ -283,8 +284,8 @@ func TestWatch_InCallback(t *testing.T) {
 	})
 }
 
-// TestView_Panic: a see that panics does so in each call for that viewer, also in a loop, and the
-// others go on.
+// TestView_Panic checks that a panic in see reaches every call for that viewer, including Watch
+// loops, and does not affect other viewers.
 func TestView_Panic(t *testing.T) {
 	inMemory(t, savepoint.Kind[game]{}, func(t *testing.T, games *savepoint.Store[game], _ *view.View[game, table]) {
 		var runs atomic.Int32 // for ann
@@ -317,8 +318,8 @@ func TestView_Panic(t *testing.T) {
 	})
 }
 
-// TestWatch_Unavailable: while the store is away, each who watches gets that error once, and the
-// state again when he comes back afterwards.
+// TestWatch_Unavailable checks that each watcher gets one error while the store is unreachable, and
+// gets the state when it watches again afterwards.
 func TestWatch_Unavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &awayEngine{Engine: memory.New()}
@@ -341,7 +342,7 @@ func TestWatch_Unavailable(t *testing.T) {
 		for _, w := range all {
 			w.has(t, []int{1, 2}, nil)
 		}
-		slow := 0 // it was not there when the store was away
+		slow := 0 // This watcher sleeps through the outage.
 		go func() {
 			for seen, err := range tables.Watch(ctx, "g", "eve") {
 				if err != nil {
@@ -353,7 +354,7 @@ func TestWatch_Unavailable(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		e.awayAfter.Store(true) // with the next write
+		e.awayAfter.Store(true) // The outage starts after the next write.
 		draw(t, games, "ann", 3)
 		for _, w := range all {
 			w.has(t, []int{1, 2}, savepoint.ErrUnavailable)
@@ -368,7 +369,8 @@ func TestWatch_Unavailable(t *testing.T) {
 	})
 }
 
-// TestWatch_Stopped: when writing has ended, who watches a machine that is whole is told so.
+// TestWatch_Stopped checks that when the database stops accepting writes, even the watchers of an
+// intact machine get ErrStopped.
 func TestWatch_Stopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &awayEngine{Engine: memory.New()}
@@ -387,13 +389,13 @@ func TestWatch_Stopped(t *testing.T) {
 	})
 }
 
-// awayEngine cannot be read while it is away, and not be written to when it is broken.
+// awayEngine fails reads while away is set, and writes while broken is set.
 type awayEngine struct {
 	engine.Engine
 	away, awayAfter, broken atomic.Bool
 
-	slow, slowAfter atomic.Pointer[chan struct{}] // a read ends when it is closed; slowAfter is for those after the next write
-	reader          atomic.Int64                  // who waits for that
+	slow, slowAfter atomic.Pointer[chan struct{}] // Reads block until slow is closed. slowAfter replaces it after the next write.
+	reader          atomic.Int64                  // the number of the watcher whose read is blocked
 }
 
 func (e *awayEngine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
@@ -425,8 +427,8 @@ func (e *awayEngine) Commit(ctx context.Context, steps []engine.Step, out []engi
 	return err
 }
 
-// TestWatch_NextProgram: a machine is watched until the database is closed, by a program that was
-// changed since, and while that migrates it.
+// TestWatch_NextProgram watches a machine until the database is closed, then from a newer version
+// of the application, and while that version migrates it.
 func TestWatch_NextProgram(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	kind := savepoint.Kind[game]{Name: "game", Version: savepoint.V(1, 0, 0), Events: savepoint.Events[game]{"drawn": drawn{}}}
