@@ -176,7 +176,7 @@ func TestRun_Resume(t *testing.T) {
 	p.stop()
 	assert.Equal(t, []int{2, 3, 4}, p.points())
 
-	p = launch(t, db, resuming(""), nil) // the results were lost, whatever the database has saved
+	p = launch(t, db, resuming(""), nil) // The results were lost, regardless of the position that the database saved.
 	reach(t, db, "p", add(t, s, "m", 5))
 	p.stop()
 	assert.Equal(t, upTo(6), p.points())

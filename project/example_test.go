@@ -33,7 +33,7 @@ func winnerAfter(r savepoint.AnyRecord) (player string, ok bool) {
 
 // Prizes is the result of the projection. It is a machine in the same database as the games.
 type Prizes struct {
-	Position string            // of the last record that is included
+	Position string            // the position of the last record included
 	Winners  map[string]string // by game
 	Coins    map[string]int    // by player
 }

@@ -70,7 +70,7 @@ type probe struct {
 	done   chan struct{}
 
 	mu      sync.Mutex
-	records []savepoint.AnyRecord // of successful calls
+	records []savepoint.AnyRecord // from successful calls
 	aside   []setAside
 	err     error
 }
@@ -144,7 +144,7 @@ func (p *probe) ended() error {
 	return p.err
 }
 
-// wait returns the result of Run once it has ended by itself.
+// wait waits for Run to return by itself, and returns its result.
 func (p *probe) wait() error {
 	<-p.done
 	return p.ended()

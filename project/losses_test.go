@@ -20,8 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/project"
 )
 
-// catchUp runs a projection until it has handled a new record, and returns what it was told to
-// have lost as "ID/Seq".
+// catchUp runs a projection until it has handled a new record, and returns the records that were
+// reported as lost, as "ID/Seq".
 func catchUp(t *testing.T, s *savepoint.Store[Score], o project.Options) (lost []string) {
 	t.Helper()
 	o.Aside = accepting.Aside
@@ -86,7 +86,7 @@ func TestRun_LossesWithinOneRun(t *testing.T) {
 			synctest.Wait()
 			add(t, s, "m", 1, 2, 3)
 			must(s.Compact(t.Context(), "m", savepoint.Latest()))
-			require.NoError(t, s.Purge(t.Context(), "in hand")) // the handler has its record
+			require.NoError(t, s.Purge(t.Context(), "in hand")) // The handler already has its record.
 			proceed <- struct{}{}
 			synctest.Wait()
 			require.Len(t, p.setAside(), round+1)

@@ -36,7 +36,7 @@ func open(t *testing.T, path string) (*savepoint.DB, *savepoint.Store[Score]) {
 	return db, s
 }
 
-// score appends events that count on from first.
+// score appends n events with consecutive numbers, starting at first.
 func score(t *testing.T, s *savepoint.Store[Score], first, n int) {
 	for i := range n {
 		_, err := s.Append(t.Context(), fmt.Sprint("m", i%3), Scored{first + i})
@@ -58,8 +58,8 @@ func upTo(n int) (all []int) {
 	return all
 }
 
-// TestRun_GoesOn stops a projection and closes its database again and again, while events come. It
-// gets each record once, in their order, and Stats say how far it is.
+// TestRun_GoesOn repeatedly stops a projection and closes its database while events are appended.
+// The projection receives each record once and in order, and Stats reports its progress.
 func TestRun_GoesOn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "scores.db")
 	var seen []int
@@ -90,8 +90,8 @@ func TestRun_GoesOn(t *testing.T) {
 
 var errScore = errors.New("no such score")
 
-// TestRun_Fails: a record that fails comes again after growing pauses, alone, and then ends Run or
-// is set aside. The records around it come once more at most.
+// TestRun_Fails checks that a failing record is retried alone with increasing delays, and then
+// either ends Run or goes to Aside. The records around it are redelivered at most once.
 func TestRun_Fails(t *testing.T) {
 	for name, fail := range map[string]func() error{
 		"error": func() error { return errScore },
@@ -143,7 +143,8 @@ func TestRun_Fails(t *testing.T) {
 	}
 }
 
-// TestRun_Away: while another database is away no record is given up, however long that takes.
+// TestRun_Away checks that no record is discarded while an external database is unreachable,
+// however long the outage lasts.
 func TestRun_Away(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, s := open(t, savepoint.Memory)
@@ -165,7 +166,8 @@ func TestRun_Away(t *testing.T) {
 	})
 }
 
-// TestRun_Compacted: that records were removed before they were read is not passed over in silence.
+// TestRun_Compacted checks that records that were removed before they were read are reported, not
+// silently skipped.
 func TestRun_Compacted(t *testing.T) {
 	db, s := open(t, savepoint.Memory)
 	score(t, s, 0, 9)

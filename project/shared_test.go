@@ -20,7 +20,7 @@ type pair struct {
 	link          *flaky // between the first process and the store
 	one, two      *savepoint.DB
 	first, second *probe
-	scores        *savepoint.Store[Score] // of the second process
+	scores        *savepoint.Store[Score] // the second process's store
 }
 
 func startPair(t *testing.T, first handler) *pair {
@@ -71,7 +71,7 @@ func TestShared_CleanHandover(t *testing.T) {
 	}
 }
 
-// A handler that takes long, even after its context is canceled, keeps the lease.
+// A slow handler keeps the lease, even after its context is canceled.
 func TestShared_SlowHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPair(t, func(context.Context, []savepoint.AnyRecord) error { time.Sleep(5 * time.Minute); return nil })
