@@ -18,14 +18,14 @@ import (
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-// board is a state that programs can use wrongly in many ways.
+// board is a state that an application can misuse in many ways.
 type board struct {
 	Seats map[string]int
 	Order []string
 	N     int64
 }
 
-// act is an event whose Apply does what a test wants.
+// act is an event whose Apply does whatever the test selects.
 type act struct{ What string }
 
 func (e act) Check(b *board, _ savepoint.Meta) error {
@@ -53,7 +53,7 @@ func (e act) Apply(b *board, _ savepoint.Meta) error {
 	return nil
 }
 
-// half is decoded to another value than the encoded one.
+// half decodes to a different value than was encoded.
 type half struct{ A int }
 
 func (half) Apply(*board, savepoint.Meta) error { return nil }
@@ -146,7 +146,7 @@ func TestReplay(t *testing.T) {
 	_, err = s.Delete(t.Context(), "deleted")
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
-	k.Retention.ArchiveAfter = time.Hour // which needs an archive, elsewhere
+	k.Retention.ArchiveAfter = time.Hour // Registering this needs an archive, so Replay supplies an empty one.
 	assert.Empty(t, replay())
 	k.Events["act"] = other{}
 	text := replay()
@@ -159,14 +159,14 @@ func TestReplay(t *testing.T) {
 	assert.Contains(t, replay(), "no such file")
 }
 
-// other is act with another effect.
+// other is act with a different effect.
 type other struct{ What string }
 
 func (other) Apply(b *board, _ savepoint.Meta) error { b.N += 2; return nil }
 
-// TestReplay_ComparesNothing: machines of which nothing is stored to compare with fail the test by
-// name, though others were compared. What an older version wrote does not, and neither does the
-// file once the program has loaded them and closed it.
+// TestReplay_ComparesNothing checks that Replay fails, naming the machines, if some have no stored
+// state to compare with, even if others do. It does not fail for machines that an older version
+// wrote, or once the application has loaded the machines and closed the file.
 func TestReplay_ComparesNothing(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	k := boardKind()
@@ -208,13 +208,13 @@ func TestReplay_ComparesNothing(t *testing.T) {
 	assert.Empty(t, replay())
 }
 
-// A secret is left out by its own encoding.
+// A secret is omitted by its own encoding method.
 type secret struct{ N int }
 
 func (secret) MarshalText() ([]byte, error) { return []byte("?"), nil }
 func (*secret) UnmarshalText([]byte) error  { return nil }
 
-// A bag is encoded in the order of its map.
+// A bag is encoded in map iteration order.
 type bag map[byte]bool
 
 func (b bag) MarshalBinary() ([]byte, error) { return slices.Collect(maps.Keys(b)), nil }

@@ -44,7 +44,7 @@ type hand struct {
 	Next  *hand
 }
 
-func (h *hand) phase() string { return h.Cards[0][0] } // panics on what is made up
+func (h *hand) phase() string { return h.Cards[0][0] } // panics on generated values
 
 type dealt struct {
 	Seats []string
@@ -69,7 +69,7 @@ func golden[S any](k savepoint.Kind[S], samples ...savepoint.Event[S]) func(test
 	return func(t testing.TB) { savepointtest.Golden(t, k, samples...) }
 }
 
-// written changes to a directory with the golden file of handKind.
+// written changes to a directory that contains the golden file of handKind.
 func written(t *testing.T) {
 	t.Helper()
 	t.Chdir(t.TempDir())
@@ -90,7 +90,7 @@ func TestGolden_FileIsNeededAndReadable(t *testing.T) {
 	assert.Contains(t, errorsOf(t, golden(handKind())), "unexpected end")
 }
 
-// The types of a later program.
+// The types of a later version of the application.
 type (
 	dealt2 struct{ Seats []string }
 	dealt3 struct{ Seats string }
@@ -183,7 +183,7 @@ func TestGolden_ChangesThatSurvive(t *testing.T) {
 	assert.Empty(t, errorsOf(t, golden(k)))
 }
 
-// picky refuses to encode made-up values.
+// picky fails to encode generated values.
 type picky struct{ Suit string }
 
 func (p picky) MarshalText() ([]byte, error) {
