@@ -12,14 +12,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// counting is an event of a program, which leaves an int in the state.
+// counting is an application-defined event that leaves an int in the state.
 type counting struct{}
 
 func (counting) Apply(d *savepoint.Doc, _ savepoint.Meta) error { (*d)["n"] = len(*d); return nil }
 
-// TestKind_LiveAsStored merges values that have another form in the file, and values that share
-// memory. Nothing walks through the state after the package's own events, and still it is what
-// would come back from the file; so it is in a kind that has an event of the program, too.
+// TestKind_LiveAsStored merges values that are normalized when stored, and values that share
+// memory. The live state must equal what would be loaded from the file, although it is not
+// traversed after this package's own events. The same holds for a kind that also has an
+// application-defined event.
 func TestKind_LiveAsStored(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	shared := map[string]any{"a": []int{1}}
@@ -61,7 +62,8 @@ func TestKind_LiveAsStored(t *testing.T) {
 	}
 }
 
-// TestKind_EmptyName: a field without a name or a value is not taken for the mark of a nil state.
+// TestKind_EmptyName checks that a field with an empty name and a nil value is not mistaken for the
+// marker of a nil state.
 func TestKind_EmptyName(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
