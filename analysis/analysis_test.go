@@ -50,13 +50,14 @@ func onEach(t *testing.T, o *savepoint.Options, fn func(t *testing.T, s *savepoi
 	}
 }
 
-// called is an event that represents several things.
+// called is an event type that stands for several different actions.
 type called struct{ What string }
 
 func (e called) Apply(*game, savepoint.Meta) error { return nil }
 func (e called) Label() string                     { return e.What }
 
-// TestAnalyze_Labels counts events by their labels, as those of documents by their actions.
+// TestAnalyze_Labels checks that events are counted by label, as document events are counted by
+// action.
 func TestAnalyze_Labels(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
@@ -78,8 +79,8 @@ func TestAnalyze_Labels(t *testing.T) {
 	assert.Equal(t, map[string]int{"deal": 1, "play": 2, "called": 1, "moved": 1}, counts)
 }
 
-// TestAnalyze_SnapshotOnly asks for counts of records where none are kept: it says so, in place of
-// counting none.
+// TestAnalyze_SnapshotOnly checks that for a kind that stores no records, Analyze reports that fact
+// instead of counts of zero.
 func TestAnalyze_SnapshotOnly(t *testing.T) {
 	onEach(t, &savepoint.Options{Strategy: savepoint.SnapshotOnly}, func(t *testing.T, s *savepoint.Store[game]) {
 		_, err := s.Append(t.Context(), "g", moved{To: "turn"})
@@ -91,7 +92,7 @@ func TestAnalyze_SnapshotOnly(t *testing.T) {
 	})
 }
 
-// Analyze counts what the records of a machine, and of all machines of a kind, show.
+// Analyze computes statistics from the records of one machine, and of all machines of a kind.
 func TestAnalyze(t *testing.T) {
 	c := newClock()
 	onEach(t, &savepoint.Options{Now: c.Now}, func(t *testing.T, s *savepoint.Store[game]) {
@@ -109,7 +110,7 @@ func TestAnalyze(t *testing.T) {
 			move("a", "waiting", 20*time.Minute, savepoint.By("system clock"))
 			move("a", "turn", 30*time.Minute, savepoint.By("ann"))
 		}
-		move("a", "turn", 48*time.Hour, savepoint.By("ann")) // stays
+		move("a", "turn", 48*time.Hour, savepoint.By("ann")) // stays in the same phase
 		move("b", "scoring", time.Hour)
 		_, err := s.Delete(ctx, "b")
 		require.NoError(t, err)
@@ -163,7 +164,7 @@ func TestAnalyze(t *testing.T) {
 func pathText(p analysis.PathCount) string   { return fmt.Sprint(p.From, " ", p.To, " ", p.Count) }
 func eventText(e analysis.EventCount) string { return fmt.Sprint(e.Name, " ", e.Count) }
 
-// A clock that jumps a year back changes times, and no count.
+// A clock that jumps back a year affects the times but not the counts.
 func TestAnalyze_BoundedAndClocks(t *testing.T) {
 	c := newClock()
 	s := register(t, savepoint.Memory, &savepoint.Options{Now: c.Now})

@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/analysis"
 )
 
-// How long a light shows each colour.
+// This example measures how long a light shows each colour.
 func Example() {
 	ctx := context.Background()
 	now := time.Date(2026, 5, 1, 9, 0, 0, 0, time.UTC)
