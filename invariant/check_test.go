@@ -16,7 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-// sentences have a state, one after it that keeps them, and one that does not.
+// sentences lists rules, each with an initial state, a next state that satisfies the rule, and one
+// that violates it.
 var sentences = []struct{ rule, first, good, bad, found string }{
 	{"`a.*.n` is 0 to 3", `"a":[]`, `"a":[{"n":3},{"n":null}]`, `"a":{"x":{"n":0},"y":{"n":-1}}`, "`a.y.n` is -1"},
 	{"`a` is at most 0.5", `"a":0`, `"a":0.5`, `"a":"0"`, "`a` is '0'"},
@@ -60,8 +61,8 @@ func TestCheck_Sentences(t *testing.T) {
 	}
 }
 
-// TestParse_Mangled leaves out and doubles each word of each sentence: what is still accepted can
-// be checked, and is named by a sentence.
+// TestParse_Mangled omits and duplicates each word of each rule. Any rule that still parses can be
+// checked, and its violations name a valid rule.
 func TestParse_Mangled(t *testing.T) {
 	db, docs := open(t, document.Kind("doc"))
 	save(t, docs, "a", `"a":[1,{"n":2}],"b":3`, `"a":"x","b":[[]]`)
@@ -111,8 +112,8 @@ func TestParse_Refuses(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-// TestCheck_Breaks: a recovery, a mark, a new life and a fork are no moves, and the moves after
-// them are compared.
+// TestCheck_Breaks checks that a recovery, a mark, a re-creation after Delete and a fork do not
+// count as moves, and that the moves after them are still compared.
 func TestCheck_Breaks(t *testing.T) {
 	ctx := t.Context()
 	db, tables := open(t, tableKind())

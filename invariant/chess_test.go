@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/pgn"
 )
 
-// board has the pieces of each side by their squares: "e1" is "K".
+// board maps squares to pieces for each side, for example "e1" to "K".
 type board struct {
 	White, Black map[string]string
 	Ply          int
@@ -114,8 +114,8 @@ func reaches(own, other map[string]string, from, to string, ahead int, takes boo
 	return ok
 }
 
-// TestChess learns from every other game of the file that SAVEPOINT_PGN names, and measures on the
-// rest. The figures in the manual are those of Magnus Carlsen's games in Carlsen.pgn of
+// TestChess learns from every other game in the file that SAVEPOINT_PGN names, and evaluates on the
+// rest. The figures in the manual come from Magnus Carlsen's games in Carlsen.pgn of
 // github.com/marcel/pawn.
 func TestChess(t *testing.T) {
 	path := os.Getenv("SAVEPOINT_PGN")

@@ -14,7 +14,7 @@ import (
 type Table struct {
 	Chips [3]int
 	Pot   int
-	Seat  int // that is to move
+	Seat  int // the seat to move
 }
 
 type Bet struct{ Chips int }
@@ -58,7 +58,7 @@ func Example() {
 	if rules.Warning != "" {
 		log.Fatal(rules.Warning) // There are too few games to trust the rules.
 	}
-	fmt.Println(rules) // json.MarshalIndent(rules, "", "\t") is the file
+	fmt.Println(rules) // To save them as a file, use json.MarshalIndent(rules, "", "\t").
 
 	must(tables.Append(ctx, "game-7", Bet{500}))
 	for v, err := range rules.Check(ctx, db, savepoint.ListOptions{}) {
@@ -88,12 +88,12 @@ func ExampleWatcher() {
 	tables := must(savepoint.Register(db, tableKind()))
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	go watcher.Run(ctx, db) // from now on violations are in the log and in db.Health()
+	go watcher.Run(ctx, db) // From now on, violations appear in the log and in db.Health().
 
 	for _, chips := range []int{10, 500, 10} {
 		must(tables.Append(ctx, "game-1", Bet{chips}))
 	}
-	for seq := uint64(3); seq > 0; seq-- { // which point is good?
+	for seq := uint64(3); seq > 0; seq-- { // Find a point that violates no rule.
 		r := must(tables.Recover(ctx, "game-1", savepoint.RecoverOptions{To: savepoint.AtSeq(seq), DryRun: true}))
 		fmt.Println(seq, r.Violations)
 	}

@@ -53,8 +53,8 @@ func TestLearn_Refuses(t *testing.T) {
 	assert.ErrorContains(t, err, "more than 1000 combinations")
 }
 
-// TestLearn_UnseenHalf lets each machine in turn be the one that breaks a rule: for half of them
-// the rule is suggested, and dropped.
+// TestLearn_UnseenHalf makes each machine in turn the only one that breaks a rule. In half of the
+// cases, the rule is first proposed and then dropped.
 func TestLearn_UnseenHalf(t *testing.T) {
 	dropped := 0
 	for odd := range 10 {
@@ -80,8 +80,8 @@ func TestLearn_Evidence(t *testing.T) {
 	assert.Regexp(t, "{false `n` is 0 to 3 6 30 at the limit, '\\d+' at 3: `n` is 3}", fmt.Sprint(rules.Rules))
 }
 
-// TestLearn_Cards has cards that are structs, and hands by the names of players. It lists all
-// rules.
+// TestLearn_Cards uses cards that are structs, and hands that are keyed by player name. It lists
+// all the rules.
 func TestLearn_Cards(t *testing.T) {
 	type card struct {
 		Suit string
@@ -170,7 +170,7 @@ func TestLearn_ManyFields(t *testing.T) {
 	assert.Equal(t, []string{`the states have more than 400 paths: 10 are omitted, such as "f400"`}, learn(t, db, "doc").Notes)
 }
 
-// anyValue has the shape that the seed says, and values from r.
+// anyValue returns a value whose structure is determined by seed, with contents drawn from r.
 func anyValue(seed uint64, r *rand.Rand, depth int) any {
 	shape := rand.New(rand.NewPCG(seed, 0))
 	names := []string{"", "*", "a.b", "`", "'", `"`, `\`, "and", "ö ,\n", "phase", "\xff"}
@@ -204,8 +204,8 @@ func anyValue(seed uint64, r *rand.Rand, depth int) any {
 	return object
 }
 
-// TestLearn_AnyShape: whatever the states are, the rules come back from their file, and the states
-// keep them.
+// TestLearn_AnyShape checks that for states of any structure, the learned rules can be saved and
+// parsed again, and the states satisfy them.
 func TestLearn_AnyShape(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 10, 500)) {
 		r := rand.New(rand.NewPCG(seed, 1))

@@ -18,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-// botGame returns the events of a game of bots, each with the state after it. In games with an odd
-// seed one of them joins as a person does, so that the fields for people are in use.
+// botGame returns the events of a game of bots, each with the state after it. If the seed is odd,
+// one bot joins as a person, so that the fields for people are used.
 func botGame(seed uint64) iter.Seq2[game.Event, *game.Game] {
 	return func(yield func(game.Event, *game.Game) bool) {
 		g, r := game.New(), rand.New(rand.NewPCG(seed, 0))
@@ -49,7 +49,7 @@ func botGames(t testing.TB, from uint64, n int) *savepoint.DB {
 	return db
 }
 
-// TestLiapTui learns from 1,000 games, and measures on others.
+// TestLiapTui learns from 1,000 games, and evaluates on others.
 func TestLiapTui(t *testing.T) {
 	n := long.N(t, 12, 1000)
 	rules := learn(t, botGames(t, 0, n), "liaptui")
@@ -98,7 +98,7 @@ func TestLiapTui(t *testing.T) {
 	})
 }
 
-// TestLiapTui_FewGames measures false alarms by the number of games that rules are learned from.
+// TestLiapTui_FewGames measures false alarms as a function of the number of games learned from.
 // Rules that raise many must come with a warning.
 func TestLiapTui_FewGames(t *testing.T) {
 	long.Skip(t, "it plays hundreds of games")
@@ -116,7 +116,7 @@ func TestLiapTui_FewGames(t *testing.T) {
 	}
 }
 
-// leadsTo is an event that has the name of E, and any effect.
+// leadsTo is an event with the name of E and an arbitrary effect.
 type leadsTo[E game.Event] struct{ State game.Game }
 
 func (e leadsTo[E]) Apply(g *game.Game, _ savepoint.Meta) error { *g = e.State; return nil }
@@ -130,8 +130,8 @@ var anyEffect = map[string]interface {
 	"played": leadsTo[game.Played]{}, "turn_scored": leadsTo[game.TurnScored]{}, "round_scored": leadsTo[game.RoundScored]{},
 }
 
-// plant stores the step at which each corruption strikes. It is found if that very step breaks a
-// rule that the right step keeps.
+// plant stores the move at which each corruption occurs. A corruption counts as detected if that
+// move violates a rule that the correct move satisfies.
 func plant(t *testing.T, rules *invariant.Rules, corruptions []corruption, validate func(*game.Game) error) {
 	kind := stored.Kind()
 	kind.Validate, kind.Legal = validate, nil

@@ -48,7 +48,7 @@ func play[S any](t testing.TB, s *savepoint.Store[S], id string, events ...savep
 	require.NoError(t, err)
 }
 
-// learn returns the rules as they come back from their file.
+// learn returns the learned rules after a round trip through their file format.
 func learn(t testing.TB, db *savepoint.DB, kind string) *invariant.Rules {
 	t.Helper()
 	rules, err := invariant.Learn(t.Context(), db, kind, all)
@@ -92,7 +92,7 @@ func check(t testing.TB, r *invariant.Rules, db *savepoint.DB) (found []invarian
 	return found
 }
 
-// alarms returns in how many machines each rule is broken.
+// alarms returns the number of machines that violate each rule.
 func alarms(t testing.TB, r *invariant.Rules, db *savepoint.DB) map[string]int {
 	rules, machines := map[string]int{}, map[string]bool{}
 	for _, v := range check(t, r, db) {

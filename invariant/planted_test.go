@@ -6,8 +6,8 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// corruption is a bug in the Apply of one event. It strikes at the first such event from the third
-// round on at which it changes the state.
+// corruption is a bug in one event's Apply. It is triggered by the first such event, from the third
+// round on, for which it changes the state.
 type corruption struct {
 	name, event string
 	do          func(g *game.Game, past history)
@@ -16,13 +16,13 @@ type corruption struct {
 // history is the states of a game so far.
 type history []game.Game
 
-// round returns the first state of the declaration in a round.
+// round returns the first state of round n's declaration phase.
 func (h history) round(n int) *game.Game {
 	g := h[slices.IndexFunc(h, func(g game.Game) bool { return g.Round == n && g.Phase == game.Declaration })].Clone()
 	return &g
 }
 
-// ago returns the state so many events ago.
+// ago returns the state n events ago.
 func (h history) ago(n int) *game.Game {
 	g := h[len(h)-n].Clone()
 	return &g
@@ -41,8 +41,8 @@ func staleHands(g *game.Game, h history) {
 	}
 }
 
-// plain corruptions pass in a kind without a Validate. That of the example counts every piece and
-// every point, and refuses them.
+// plain corruptions go unnoticed only in a kind without Validate. The example's Validate counts
+// every piece and every point, and rejects them.
 var plain = []corruption{
 	{"a piece twice in a hand", "dealt", func(g *game.Game, _ history) { g.Players[0].Hand[1] = g.Players[0].Hand[0] }},
 	{"a piece in two hands", "declared", func(g *game.Game, _ history) { g.Players[1].Hand[0] = g.Players[2].Hand[0] }},
@@ -69,7 +69,7 @@ var plain = []corruption{
 	{"a hand after the round", "round_scored", func(g *game.Game, h history) { g.Players[3].Hand = h.round(3).Players[3].Hand }},
 }
 
-// subtle corruptions pass the Validate of the example.
+// subtle corruptions pass the example's Validate.
 var subtle = []corruption{
 	{"a piece twice in the last turn", "played", func(g *game.Game, _ history) {
 		if g.Last != nil {

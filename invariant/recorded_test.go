@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 )
 
-// TestRecorded learns from the 17 rooms that the original server of Liap Tui has recorded, imported
-// as a user would.
+// TestRecorded learns from the 17 rooms that the original Liap Tui server recorded, imported as a
+// user would import them.
 func TestRecorded(t *testing.T) {
 	long.Skip(t, "it needs all rooms")
 	events := cmp.Or(os.Getenv("SAVEPOINT_RECORDED"), filepath.Join("..", "..", "shared", "data", "liap-events.jsonl"))
@@ -47,8 +47,8 @@ func TestRecorded(t *testing.T) {
 		assert.Contains(t, rules.String(), fact)
 	}
 
-	// So few rooms leave rules that hold by chance: the last five are compared with those of the
-	// first twelve.
+	// With so few rooms, some rules hold by chance. Check the last five rooms against the rules
+	// learned from the first twelve.
 	early, wrong := must(invariant.Learn(t.Context(), db, "room", savepoint.ListOptions{Limit: 12})), map[string]bool{}
 	for _, v := range check(t, early, db) {
 		wrong[v.ID] = true

@@ -18,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// The clock of these tests is that of package synctest: a watcher's rests do not depend on how busy
-// the machine is.
+// These tests use the fake clock of package synctest, so a watcher's pauses do not depend on the
+// load of the host.
 func settle() {
 	time.Sleep(time.Second)
 	synctest.Wait()
@@ -93,8 +93,8 @@ func (slow) Apply(t *Table, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestWatcher_Behind: a watcher that has more to do than it can keeps to its share, and counts what
-// it skips.
+// TestWatcher_Behind checks that an overloaded watcher stays within its share of the time, and
+// counts what it skips.
 func TestWatcher_Behind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kind := tableKind()
@@ -106,7 +106,7 @@ func TestWatcher_Behind(t *testing.T) {
 		slowed.Store(true)
 		go w.Run(t.Context(), db)
 		time.Sleep(10 * time.Second)
-		checked := w.Stats().Checked // while states take time: afterwards the watcher does all the others in the same instant
+		checked := w.Stats().Checked // Read this while states are slow; afterwards the watcher finishes the rest instantly.
 		slowed.Store(false)
 		assert.Positive(t, checked)
 		assert.LessOrEqual(t, checked, int64(10_000/50))
