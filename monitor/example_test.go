@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/monitor"
 )
 
-// A server has one address for its load balancer and one for Prometheus.
+// This server has one endpoint for its load balancer and one for Prometheus.
 func Example() {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// database is one in the condition that a test wants.
+// database is a fake whose condition the test sets.
 type database struct {
 	path   string
 	health report.Health
@@ -28,7 +28,7 @@ func (d database) Path() string          { return d.path }
 func (d database) Stats() report.Stats   { return d.stats }
 func (d database) Health() report.Health { return d.health }
 
-// ask returns the answer of a handler over a real connection.
+// ask returns a handler's response over a real connection.
 func ask(t *testing.T, h http.Handler, method string) (*http.Response, string) {
 	t.Helper()
 	server := httptest.NewServer(h)
@@ -92,8 +92,8 @@ func TestMetricsHandler(t *testing.T) {
 	assert.Contains(t, body, "savepoint_writing_stopped{database=\"a.db#2\"} 1\n", "the second one of that path")
 }
 
-// TestHandlers_Methods: GET and HEAD have the same status and headers, and other methods are
-// refused.
+// TestHandlers_Methods checks that GET and HEAD return the same status and headers, and that other
+// methods are rejected.
 func TestHandlers_Methods(t *testing.T) {
 	for name, h := range map[string]http.Handler{"health": monitor.HealthHandler(failing), "metrics": monitor.MetricsHandler(good)} {
 		get, body := ask(t, h, http.MethodGet)
