@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDocs_Metrics compares the table of docs/METRICS.md with the metrics, in their order, and
-// their types with what the page says of the ends of names.
+// TestDocs_Metrics checks that the table in docs/METRICS.md lists all metrics in order, and that
+// their types match the name suffixes that the page documents.
 func TestDocs_Metrics(t *testing.T) {
 	page, err := os.ReadFile("../docs/METRICS.md")
 	require.NoError(t, err)
@@ -44,7 +44,7 @@ func TestDocs_Alerts(t *testing.T) {
 	assert.Equal(t, want, got)
 }
 
-// TestDocs_Queries finds each metric that the board and the alerts ask for.
+// TestDocs_Queries checks that every metric that the dashboard and the alerts query exists.
 func TestDocs_Queries(t *testing.T) {
 	checkNames(t, strings.Join(queries(t), "\n"))
 	for _, file := range []string{"grafana.json", "alerts.yml", "alerts_test.yml"} {

@@ -8,7 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// still is a database whose counts do not change.
+// still is a fake database with fixed statistics.
 type still struct {
 	path  string
 	stats report.Stats

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// family is a metric as the text format of Prometheus has it.
+// family is a metric family in the Prometheus text format.
 type family struct {
 	name, help, kind string
 	samples          []sample
@@ -25,7 +25,7 @@ type sample struct {
 	value  float64
 }
 
-// key names the series of a sample, without its label le.
+// key identifies a sample's series, ignoring the le label.
 func (s sample) key() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(s.labels)) {
@@ -43,8 +43,8 @@ var (
 	plain      = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\n`, "\n")
 )
 
-// parse reads the text format strictly: each metric once, with its help, its type and then all of
-// its samples.
+// parse parses the text format strictly. Each metric must appear once, with its help, its type and
+// then all of its samples.
 func parse(text string) ([]family, error) {
 	lines, ends := strings.CutSuffix(text, "\n")
 	if !ends {
@@ -114,7 +114,7 @@ func parseSample(line string) (sample, error) {
 	return s, err
 }
 
-// check compares the samples with the type.
+// check verifies that the samples fit the metric's type.
 func (f *family) check() error {
 	switch f.kind {
 	case "histogram":
@@ -133,10 +133,10 @@ func (f *family) check() error {
 	return fmt.Errorf("the type %q", f.kind)
 }
 
-// checkHistogram wants the buckets of a series in order, none lower than the one before it, then
-// the sum, and then the count, which is that of the last bucket.
+// checkHistogram requires that each series has its buckets in order with nondecreasing counts, then
+// the sum, and then a count that equals the last bucket's.
 func (f *family) checkHistogram() error {
-	bound, count, series, sum := -1.0, 0.0, "", false // a bound of -1 is before the first bucket
+	bound, count, series, sum := -1.0, 0.0, "", false // A bound of -1 means that no bucket has been seen yet.
 	for _, s := range f.samples {
 		if bound < 0 {
 			series = s.key()
@@ -167,7 +167,7 @@ func (f *family) checkHistogram() error {
 	return nil
 }
 
-// TestParse_Refuses holds the parser of these tests against texts that are wrong in one place each.
+// TestParse_Refuses checks that the parser of these tests rejects inputs that have one error each.
 func TestParse_Refuses(t *testing.T) {
 	const good = "# HELP a_seconds Time.\n# TYPE a_seconds histogram\n" +
 		"a_seconds_bucket{le=\"1\"} 2\na_seconds_bucket{le=\"+Inf\"} 3\na_seconds_sum{} 5\na_seconds_count{} 3\n" +

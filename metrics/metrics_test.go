@@ -23,8 +23,8 @@ func metricOf(t *testing.T, s *report.Stats, name string) metrics.Metric {
 	return all[i]
 }
 
-// TestOf_ErrorsFromTheStart: each operation that package savepoint counts has a sample before its
-// first error.
+// TestOf_ErrorsFromTheStart checks that every operation that package savepoint counts has an error
+// sample even before its first error.
 func TestOf_ErrorsFromTheStart(t *testing.T) {
 	source, err := os.ReadFile("../metrics.go")
 	require.NoError(t, err)

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/metrics"
 )
 
-// promtool runs the tool of Prometheus with an input.
+// promtool runs Prometheus's promtool with the given input.
 func promtool(t *testing.T, input string, args ...string) {
 	t.Helper()
 	path, err := exec.LookPath("promtool")
@@ -39,7 +39,8 @@ func TestPromtool_Text(t *testing.T) {
 	promtool(t, text.String(), "check", "metrics")
 }
 
-// TestPromtool_Board checks the queries of the board: as rules, because promtool checks no others.
+// TestPromtool_Board checks the dashboard's queries. It wraps them in rules, because promtool
+// checks only queries in rules.
 func TestPromtool_Board(t *testing.T) {
 	var rules strings.Builder
 	rules.WriteString("groups: [{name: board, rules: [\n")

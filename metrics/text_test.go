@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestWritePrometheus_Valid reads what is written of two databases: all metrics in their order, and
-// each value where it belongs.
+// TestWritePrometheus_Valid parses the output for two databases, and checks that all metrics appear
+// in order with the right values.
 func TestWritePrometheus_Valid(t *testing.T) {
 	a, b := stillOf("a.db", 70), stillOf("C:\\games \"old\"\n{le=\"1\"} 5\\n.db", 3)
 	var text strings.Builder
@@ -50,7 +50,8 @@ func TestWritePrometheus_Valid(t *testing.T) {
 	}
 }
 
-// TestWritePrometheus_NotUTF8 replaces what would make Prometheus refuse the whole text.
+// TestWritePrometheus_NotUTF8 checks that invalid UTF-8 is replaced, because Prometheus would
+// reject the entire scrape.
 func TestWritePrometheus_NotUTF8(t *testing.T) {
 	var text strings.Builder
 	require.NoError(t, metrics.WritePrometheus(&text, still{path: "g\xffames.db"}))

@@ -14,8 +14,8 @@ import (
 	savepointotel "github.com/liap-tui/savepoint/metrics/otel"
 )
 
-// A server passes the metrics of its database to a reader of the SDK. In the place of the
-// ManualReader it has a PeriodicReader with the exporter that it uses, for example one for OTLP.
+// This example passes a database's metrics to an SDK reader. A real server would replace the
+// ManualReader with a PeriodicReader and an exporter, such as one for OTLP.
 func Example_metrics() {
 	db, err := savepoint.Open(savepoint.Memory, nil) // or a file
 	must(err)
@@ -46,8 +46,8 @@ type scored struct{ Points int }
 
 func (s scored) Apply(g *game, _ savepoint.Meta) error { g.Score += s.Points; return nil }
 
-// A server has a span for each write. In the place of the recorder it has the exporter that it
-// uses.
+// This example creates a span for each write. A real server would replace the recorder with an
+// exporter.
 func Example_traces() {
 	spans := tracetest.NewSpanRecorder()
 	provider := trace.NewTracerProvider(trace.WithSpanProcessor(spans))
@@ -57,7 +57,7 @@ func Example_traces() {
 	must(err)
 	_, err = games.Append(context.Background(), "g-1", scored{3})
 	must(err)
-	must(db.Close()) // its last writes have spans too
+	must(db.Close()) // The final writes of Close get spans too.
 	fmt.Println(spans.Ended()[0].Name())
 	must(provider.Shutdown(context.Background()))
 	// Output: append game

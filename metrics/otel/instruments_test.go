@@ -34,8 +34,8 @@ func collect(t *testing.T, r metric.Reader) map[string]metricdata.Metrics {
 	return byName
 }
 
-// TestRegister_AllMetrics reads each metric once, with its type, unit and samples. Two databases
-// have a callback each.
+// TestRegister_AllMetrics checks that each metric is reported once, with its type, unit and
+// samples. Each of two databases has its own callback.
 func TestRegister_AllMetrics(t *testing.T) {
 	a, b := stillOf(t, "a.db", 3), stillOf(t, "b.db", 70)
 	reader := metric.NewManualReader(metric.WithProducer(savepointotel.NewProducer(a, b)))
@@ -75,9 +75,9 @@ func TestRegister_AllMetrics(t *testing.T) {
 	assert.Len(t, collect(t, reader)["savepoint_machines"].Data.(metricdata.Gauge[float64]).DataPoints, 1)
 }
 
-// TestRegister_SameInPrometheus passes the metrics through the exporter for Prometheus: they come
-// out with the names, types, labels and values of WritePrometheus, so that its board and alerts
-// work with them.
+// TestRegister_SameInPrometheus passes the metrics through the Prometheus exporter. They must have
+// the same names, types, labels and values as in WritePrometheus, so that the same dashboard and
+// alerts work.
 func TestRegister_SameInPrometheus(t *testing.T) {
 	a, b := stillOf(t, "a.db", 3), stillOf(t, "b \xff.db", 70)
 	registry := prometheus.NewPedanticRegistry()
@@ -102,8 +102,8 @@ func TestRegister_SameInPrometheus(t *testing.T) {
 	assert.Empty(t, want, "only in the text")
 }
 
-// samplesOf returns the text of each sample, without the bucket that has no bound, which not
-// everybody writes.
+// samplesOf returns the text of each sample. It omits the +Inf bucket, which not every exporter
+// writes.
 func samplesOf(f *dto.MetricFamily) []string {
 	var all []string
 	for _, m := range f.GetMetric() {

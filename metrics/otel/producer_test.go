@@ -57,7 +57,7 @@ func TestProducer_StartTime(t *testing.T) {
 		assert.Equal(t, first, start())
 
 		time.Sleep(time.Minute)
-		db.stats.Uptime = time.Second // The source has opened the database again.
+		db.stats.Uptime = time.Second // The source has reopened the database.
 		assert.Equal(t, time.Now().Add(-time.Second), start())
 	})
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestTraceWrites_OfADatabase writes twice and has a rule refuse a third write. Close then stores
-// what is not stored yet.
+// TestTraceWrites_OfADatabase makes two writes, and a third that a rule refuses. Close then stores
+// whatever is still pending.
 func TestTraceWrites_OfADatabase(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	provider := trace.NewTracerProvider(trace.WithSpanProcessor(spans))
@@ -64,11 +64,12 @@ func TestTraceWrites_OfADatabase(t *testing.T) {
 	assert.Contains(t, ended[2].Status().Description, "-1 is less than 0")
 }
 
-// TestTraceWrites_Start gives a span the length of its write, up to the time when it ended.
+// TestTraceWrites_Start checks that a span lasts as long as its write, and ends when the write
+// ended.
 func TestTraceWrites_Start(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	hooks := savepointotel.TraceWrites(trace.NewTracerProvider(trace.WithSpanProcessor(spans)))
-	ended := time.Now().Add(-time.Minute) // the call of the hook had to wait
+	ended := time.Now().Add(-time.Minute) // The hook was called late.
 	hooks.Committed(report.Write{Kind: "tally", Op: "save", Took: time.Hour, Ended: ended})
 	require.Len(t, spans.Ended(), 1)
 	span := spans.Ended()[0]

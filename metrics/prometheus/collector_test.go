@@ -18,7 +18,7 @@ import (
 	savepointprometheus "github.com/liap-tui/savepoint/metrics/prometheus"
 )
 
-// parse reads the text format: for each name the samples, by their text.
+// parse parses the text format, and returns the text of the samples by metric name.
 func parse(t *testing.T, text []byte) map[string][]string {
 	t.Helper()
 	parser := expfmt.NewTextParser(model.LegacyValidation)
@@ -34,7 +34,7 @@ func parse(t *testing.T, text []byte) map[string][]string {
 	return samples
 }
 
-// gathered returns what a registry with the collectors shows, in the text format.
+// gathered returns the output of a registry with the given collectors, in the text format.
 func gathered(t *testing.T, collectors ...prometheus.Collector) []byte {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
@@ -51,7 +51,7 @@ func gathered(t *testing.T, collectors ...prometheus.Collector) []byte {
 	return text.Bytes()
 }
 
-// TestCollector_SameAsWritePrometheus compares all names, types, helps, labels and values.
+// TestCollector_SameAsWritePrometheus compares all names, types, help texts, labels and values.
 func TestCollector_SameAsWritePrometheus(t *testing.T) {
 	a, b := stillOf(t, "a.db", 3), stillOf(t, "a \"new\" \\ place\nand \xff.db", 70)
 	var text bytes.Buffer
@@ -65,8 +65,8 @@ func TestCollector_SameAsWritePrometheus(t *testing.T) {
 	assert.Empty(t, want, "only in the text")
 }
 
-// TestCollector_OneForEachDatabase registers a database that is opened later with a Collector of
-// its own.
+// TestCollector_OneForEachDatabase registers a separate Collector for a database that is opened
+// later.
 func TestCollector_OneForEachDatabase(t *testing.T) {
 	a, b := stillOf(t, "a.db", 1), stillOf(t, "b.db", 2)
 	together := gathered(t, savepointprometheus.NewCollector(a, b))
@@ -77,15 +77,15 @@ func TestCollector_OneForEachDatabase(t *testing.T) {
 	assert.Error(t, registry.Register(savepointprometheus.NewCollector(a)), "the same database twice")
 }
 
-// TestCollector_Lint holds the names against the rules of Prometheus.
+// TestCollector_Lint checks the names against the Prometheus naming rules.
 func TestCollector_Lint(t *testing.T) {
 	problems, err := testutil.CollectAndLint(savepointprometheus.NewCollector(stillOf(t, "a.db", 3)))
 	require.NoError(t, err)
 	assert.Empty(t, problems)
 }
 
-// TestBounds holds the bounds of the buckets against what a database counts: for each it writes
-// once in an eighth less time, and once in a nanosecond more.
+// TestBounds checks the bucket bounds against a database's counts. For each bound, it makes one
+// write that takes 7/8 of the bound and one that takes a nanosecond longer than the bound.
 func TestBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, err := savepoint.Open(savepoint.Memory, nil)

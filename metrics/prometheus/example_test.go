@@ -15,8 +15,9 @@ import (
 	savepointprometheus "github.com/liap-tui/savepoint/metrics/prometheus"
 )
 
-// A server that already has metrics of its own shows those of its database beside them. One without
-// such metrics needs neither this package nor client_golang: monitor.MetricsHandler is enough.
+// This example adds a database's metrics to those that a server already exports. A server without
+// metrics of its own needs neither this package nor client_golang: monitor.MetricsHandler is
+// enough.
 func Example() {
 	db, err := savepoint.Open(savepoint.Memory, nil) // or a file
 	if err != nil {
@@ -27,7 +28,7 @@ func Example() {
 	registry.MustRegister(savepointprometheus.NewCollector(db))
 	handler := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 
-	answer := httptest.NewRecorder() // Prometheus asks
+	answer := httptest.NewRecorder() // Simulate a scrape.
 	handler.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
 		if strings.Contains(lines.Text(), "writing_stopped") {

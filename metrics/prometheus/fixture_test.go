@@ -27,7 +27,7 @@ func (e added) Apply(t *tally, _ savepoint.Meta) error {
 	return nil
 }
 
-// still is a database whose counts no longer change.
+// still is a fake database with fixed statistics.
 type still struct {
 	path  string
 	stats report.Stats
@@ -36,7 +36,7 @@ type still struct {
 func (s still) Path() string        { return s.path }
 func (s still) Stats() report.Stats { return s.stats }
 
-// stillOf returns the counts of a database after some writes, one of them refused.
+// stillOf returns the statistics of a database after some writes, one of which was refused.
 func stillOf(t *testing.T, path string, writes int) still {
 	t.Helper()
 	db, err := savepoint.Open(savepoint.Memory, nil)
@@ -44,7 +44,7 @@ func stillOf(t *testing.T, path string, writes int) still {
 	require.NoError(t, db.SaveFeedPos(t.Context(), "scores", 0))
 	defer db.Close()
 	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}},
-		Timer: func(*savepoint.State[tally]) (time.Time, savepoint.Event[tally]) { return time.Time{}, nil }}) // for the metrics of timers
+		Timer: func(*savepoint.State[tally]) (time.Time, savepoint.Event[tally]) { return time.Time{}, nil }}) // enables the timer metrics
 	require.NoError(t, err)
 	for range writes {
 		_, err = s.Append(t.Context(), "t-1", added{1})
