@@ -20,8 +20,8 @@ import (
 
 func operator(*http.Request) (string, bool) { return "operator", true }
 
-// post sends the fields of an action as the page does. It is of the machine a, unless they name
-// another.
+// post sends the fields of an action as the page does. The action applies to machine "a" unless the
+// fields name another.
 func post(h http.Handler, fields string, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodPost, "http://localhost/x/action", strings.NewReader(`{"kind":"tables","id":"a",`+fields+`}`))
 	r.RemoteAddr = "127.0.0.1:9"
@@ -40,13 +40,13 @@ type outcome struct {
 	Head        uint64
 }
 
-// everything is what the page shows of all records, and of the snapshots of a.
+// everything returns what the page shows for all records, and for the snapshots of machine "a".
 func everything(db *savepoint.DB) string {
 	h := inspect.Handler(db, inspect.Options{})
 	return get(h, "download").Body.String() + get(h, "timeline", "kind", "tables", "id", "a").Body.String()
 }
 
-// program opens a file as a program whose bets are event. It takes no snapshots.
+// program opens a file as an application that uses event for its bets. It takes no snapshots.
 func program(t testing.TB, path string, event savepoint.Event[Table]) (*savepoint.Store[Table], http.Handler) {
 	db := must(savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced}))
 	t.Cleanup(func() { _ = db.Close() })
@@ -134,7 +134,8 @@ func TestAction_Backup(t *testing.T) {
 	assert.Equal(t, 3, must(restored.Load(t.Context(), "a")).Value.Pot)
 }
 
-// laterBet is Bet in a later program, which counts chips twice and cannot apply a bet of 5.
+// laterBet is Bet in a later version of the application, which counts chips twice and cannot apply
+// a bet of 5.
 type laterBet Bet
 
 func (e laterBet) Apply(t *Table, m savepoint.Meta) error {
@@ -159,8 +160,8 @@ func TestAction_Rebuild(t *testing.T) {
 	assert.Regexp(t, `"actor":"operator".*"because":"new rules"`, everything(s.DB()))
 }
 
-// TestQuarantine reads the report of a game that the program cannot replay, takes the game back to
-// its good prefix, and searches across what was taken back.
+// TestQuarantine reads the report for a game that the application cannot replay, rolls the game
+// back to its last good record, and searches across the discarded records.
 func TestQuarantine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.db")
 	s, _ := program(t, path, Bet{})
@@ -181,8 +182,8 @@ func TestQuarantine(t *testing.T) {
 	assert.Equal(t, 3, f.unread)
 }
 
-// TestHooks shows what the program's hooks have found: in the overview, and before a game is taken
-// back.
+// TestHooks checks that the findings of the application's hooks are shown in the overview, and
+// before a game is rolled back.
 func TestHooks(t *testing.T) {
 	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Hooks: []savepoint.Hooks{{
 		Health: func() []report.HealthReason {
@@ -197,8 +198,8 @@ func TestHooks(t *testing.T) {
 	assert.Contains(t, answer[outcome](t, post(h, `"action":"revert","at":1,"dry_run":true`)).Text, "breaks the rule that Pot is even")
 }
 
-// TestAction_StatesOnly acts on a kind that keeps no records: the reason is in a snapshot, or the
-// preview refuses.
+// TestAction_StatesOnly acts on a kind that stores no records. Either the reason is stored in a
+// snapshot, or the preview rejects the action.
 func TestAction_StatesOnly(t *testing.T) {
 	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Strategy: savepoint.SnapshotOnly}))
 	defer db.Close()

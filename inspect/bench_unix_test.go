@@ -31,7 +31,7 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// size is small with -short, which only shows that a benchmark runs.
+// size returns a small size with -short, which only checks that a benchmark runs.
 func size(n int) int {
 	if testing.Short() {
 		return n / 200
@@ -44,7 +44,7 @@ func inFile(b *testing.B) (*savepoint.Store[Table], http.Handler) {
 	return s, inspect.Handler(db, inspect.Options{})
 }
 
-// measure reports the processor time of a request: the mean and the largest.
+// measure reports the mean and maximum CPU time of a request.
 func measure(b *testing.B, name string, request func() *httptest.ResponseRecorder) {
 	b.Run(name, func(b *testing.B) {
 		var sum, most time.Duration
@@ -59,8 +59,8 @@ func measure(b *testing.B, name string, request func() *httptest.ResponseRecorde
 	})
 }
 
-// BenchmarkJump shows random moves of a long game: a state with the one before it, and the timeline
-// around it.
+// BenchmarkJump requests random moves of a long game: a state, the previous state, and the timeline
+// around them.
 func BenchmarkJump(b *testing.B) {
 	for _, moves := range []int{100_000, 1_000_000} {
 		b.Run(fmt.Sprint("moves=", moves), func(b *testing.B) {
@@ -76,7 +76,7 @@ func BenchmarkJump(b *testing.B) {
 	}
 }
 
-// BenchmarkOverview shows a file with a million machines.
+// BenchmarkOverview requests the overview of a file with a million machines.
 func BenchmarkOverview(b *testing.B) {
 	s, h := inFile(b)
 	for i := range size(1_000_000) {
@@ -89,9 +89,10 @@ func BenchmarkOverview(b *testing.B) {
 	}
 }
 
-// BenchmarkOpenPages is the processor time of a server that appends 20,000 events a second to
-// 10,000 games: alone, with 100 overviews, and with 100 pages that each follow another game. The
-// clients are in the same process and count too. An iteration is a second: use -benchtime 20x.
+// BenchmarkOpenPages measures the CPU time of a server that appends 20,000 events per second to
+// 10,000 games: alone, with 100 open overviews, and with 100 pages that each follow a different
+// game. The clients run in the same process and are included. One iteration takes a second, so use
+// -benchtime 20x.
 func BenchmarkOpenPages(b *testing.B) {
 	for _, view := range []string{"none", "live", "follow"} {
 		b.Run(view, func(b *testing.B) {
@@ -127,8 +128,8 @@ func BenchmarkOpenPages(b *testing.B) {
 	}
 }
 
-// openPage asks what a page asks: it reads a stream, and the newest two states whenever a game has
-// moved.
+// openPage simulates an open page. It reads a stream, and requests the latest two states whenever
+// the game changes.
 func openPage(ctx context.Context, b *testing.B, server *httptest.Server, view string, id int) {
 	open := func(view, query string) io.ReadCloser {
 		r, err := server.Client().Do(must(http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/%s?kind=tables&id=%d%s", server.URL, view, id, query), nil)))

@@ -55,7 +55,7 @@ func ExampleHandler() {
 	server := httptest.NewServer(mux)
 	defer server.Close()
 
-	// A browser gets the page at this address, and a program its JSON.
+	// At this URL, a browser gets the page and other clients get JSON.
 	printField(must(http.Get(server.URL+"/debug/savepoint/machine?kind=round&id=r-1&at=1")), "state")
 	// Output: {"Hands":{"north":[7,9],"south":[2,3]}}
 }
@@ -111,8 +111,8 @@ func ExampleOptions_actions() {
 	db, rounds := dealt()
 	defer db.Close()
 	server := httptest.NewServer(inspect.Handler(db, inspect.Options{
-		// Whoever may look may act: without Allow, that is the user who runs the server. A server
-		// with logins returns the user's name.
+		// Anyone who can view the page may act. Without Allow, that is only the user who runs the
+		// server. A server with logins would return the user's name.
 		Actions:         func(*http.Request) (actor string, ok bool) { return "operator", true },
 		BackupDirectory: "/var/backups/games",
 	}))

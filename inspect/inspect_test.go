@@ -34,7 +34,7 @@ type Table struct {
 	Cards []string
 }
 
-// Bet is an event of it.
+// Bet is an event of Table.
 type Bet struct{ Chips int }
 
 // Apply implements savepoint.Event.
@@ -67,7 +67,7 @@ func bet(t testing.TB, s *savepoint.Store[Table], id string, n int) {
 	}
 }
 
-// get returns the answer of a handler to a request from this machine.
+// get returns a handler's response to a request from this host.
 func get(h http.Handler, view string, query ...string) *httptest.ResponseRecorder {
 	q := url.Values{}
 	for i := 0; i < len(query); i += 2 {
@@ -116,8 +116,8 @@ func TestMachine_EachMoment(t *testing.T) {
 	assert.Len(t, last.Differences, 2)
 }
 
-// TestMachine_AtTime reads times as people type them into an address, and says which moment was
-// taken.
+// TestMachine_AtTime checks that times are parsed as people type them into a URL, and that the
+// response reports the point in time that was used.
 func TestMachine_AtTime(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 2)
@@ -171,7 +171,7 @@ func TestTimeline(t *testing.T) {
 	assert.Equal(t, uint64(3), line.Marks[0].Marked)
 }
 
-// TestMachines_Pages finds each machine once, in pages, whatever is asked for.
+// TestMachines_Pages checks that paging returns each machine exactly once, for any query.
 func TestMachines_Pages(t *testing.T) {
 	db, s := tables(t)
 	for i := range 60 {
@@ -210,7 +210,7 @@ func TestHandler_OnlyThisMachine(t *testing.T) {
 		{"[::1]:9", "[::1]:8080", "", http.StatusOK},
 		{"127.0.0.1:9", "127.0.0.1", "", http.StatusOK},
 		{"10.0.0.7:9", "localhost", "", http.StatusForbidden},
-		{"127.0.0.1:9", "games.example", "", http.StatusForbidden}, // a name that leads here
+		{"127.0.0.1:9", "games.example", "", http.StatusForbidden}, // a name that resolves to this host
 		{"127.0.0.1:9", "localhost.example", "", http.StatusForbidden},
 		{"127.0.0.1:9", "localhost", "X-Forwarded-For", http.StatusForbidden},
 		{"", "localhost", "", http.StatusForbidden},
@@ -245,7 +245,7 @@ func TestHandler_ReadsOnly(t *testing.T) {
 	}
 }
 
-// TestHandler_Mounted follows the streams of a handler that is mounted below a path.
+// TestHandler_Mounted follows the streams of a handler that is mounted under a path.
 func TestHandler_Mounted(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 3)
@@ -268,8 +268,8 @@ func TestHandler_Mounted(t *testing.T) {
 	}
 }
 
-// TestHandler_Shutdown looks at pages while their server shuts down, which waits for all requests:
-// the streams end by themselves.
+// TestHandler_Shutdown keeps pages open while their server shuts down. Shutdown waits for all
+// requests, so the streams must end by themselves.
 func TestHandler_Shutdown(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 3)
@@ -311,8 +311,8 @@ func TestHandler_Closed(t *testing.T) {
 	}
 }
 
-// TestPage_Closed reads the files of the page: nothing in them names another host, or makes markup
-// of a text.
+// TestPage_Closed checks that the page's files neither refer to another host nor turn strings into
+// markup.
 func TestPage_Closed(t *testing.T) {
 	require.NoError(t, fs.WalkDir(os.DirFS("page"), ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -327,8 +327,8 @@ func TestPage_Closed(t *testing.T) {
 	}))
 }
 
-// TestHandler_OtherFiles shows machines that keep states only, and those of a file that hides their
-// ids.
+// TestHandler_OtherFiles shows machines that store only states, and machines in a file that hides
+// their IDs.
 func TestHandler_OtherFiles(t *testing.T) {
 	keys := filepath.Join(t.TempDir(), "keys")
 	require.NoError(t, os.WriteFile(keys, fmt.Appendf(nil, "1 %064x\n", 7), 0o600))
@@ -356,7 +356,7 @@ func TestHandler_OtherFiles(t *testing.T) {
 	}
 }
 
-// zone is a state whose fields are not declared by their names.
+// zone is a state whose fields are not declared in alphabetical order.
 type zone struct {
 	Size  int64
 	Edge  struct{ Y, X int }
@@ -371,8 +371,8 @@ func (e built) Apply(z *zone, _ savepoint.Meta) error {
 	return nil
 }
 
-// TestMachine_Order: a state and an event show their fields as the types declare them, and numbers
-// all their digits, also if nobody knows the types.
+// TestMachine_Order checks that states and events show their fields in declaration order, and
+// numbers with all their digits, even if the types are not registered.
 func TestMachine_Order(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zones.db")
 	db, err := savepoint.Open(path, nil)

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// TestPage_Silence ends the server of an open page, starts it again, and closes its database: the
-// page says so each time, and a question that was asked while the server was away is answered.
+// TestPage_Silence stops the server of an open page, restarts it, and closes its database. The page
+// reports each change, and a request made while the server was down is eventually answered.
 func TestPage_Silence(t *testing.T) {
 	t.Parallel()
 	node, err := exec.LookPath("node")
@@ -42,7 +42,7 @@ func TestPage_Silence(t *testing.T) {
 		return s, l.Addr().String()
 	}
 	server, address := serve("127.0.0.1:0")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // for a page that says nothing
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case the page prints nothing
 	defer cancel()
 	page := exec.CommandContext(ctx, node, filepath.Join(dir, "test.js"), "http://"+address+"/")
 	page.Stderr = os.Stderr

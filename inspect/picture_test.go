@@ -37,7 +37,7 @@ func TestPicture_Mutation(t *testing.T) {
 		defer func() { g.Pot, g.Cards[0] = -100, "changed" }()
 		return svgOf(g.Pot)
 	}))
-	for pots := []int{1, 3, 6}; len(pots) > 0; { // On a slow machine a row ends early.
+	for pots := []int{1, 3, 6}; len(pots) > 0; { // On a slow host, a batch may end early.
 		row := answer[struct{ States []drawnState }](t, get(h, "states", "kind", "tables", "id", "a", "at", fmt.Sprint(4-len(pots)), "n", "3", "picture", "1"))
 		require.NotEmpty(t, row.States)
 		for _, st := range row.States {

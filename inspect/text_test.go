@@ -18,7 +18,7 @@ import (
 type bank struct {
 	Pot  *big.Int
 	From netip.Addr
-	Card net.HardwareAddr // only its type has the text
+	Card net.HardwareAddr // Its text form is known only through its type.
 }
 
 type paid bank

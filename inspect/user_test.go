@@ -18,8 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// TestHandler_OtherUser asks as a proxy does that runs on this machine as a user of its own, and
-// says nothing of whom it asks for.
+// TestHandler_OtherUser sends requests like a proxy that runs on this host as a different user and
+// does not identify its client.
 func TestHandler_OtherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give a connection to another user")
@@ -114,7 +114,7 @@ func TestHandler_RewrittenAddress(t *testing.T) {
 	}
 }
 
-// serveFrom calls h as a server does for a connection with the given ends.
+// serveFrom calls h as a server would for a connection with the given endpoints.
 func serveFrom(t *testing.T, h http.Handler, remote string, local net.Addr) *httptest.ResponseRecorder {
 	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, local)
 	r, w := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/", nil), httptest.NewRecorder()

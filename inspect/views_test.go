@@ -24,7 +24,7 @@ type found struct {
 	unknown []string
 }
 
-// find searches the game a to its end.
+// find searches game "a" to its end.
 func find(t testing.TB, h http.Handler, query ...string) (f found) {
 	for after, more := 0, true; more; {
 		part := answer[struct {
@@ -43,7 +43,7 @@ func find(t testing.TB, h http.Handler, query ...string) (f found) {
 	return f
 }
 
-// longGame plays the game a, which is over from its middle on.
+// longGame plays game "a", which is in its final phase for the second half of the moves.
 func longGame(t testing.TB, s *savepoint.Store[Table], moves int) {
 	var last *savepoint.Ack
 	for i := range moves {
@@ -177,8 +177,8 @@ func TestViews(t *testing.T) {
 	assert.Panics(t, func() { inspect.Handler(db, inspect.Options{Views: []inspect.View{v, v}}) })
 }
 
-// TestLongGame reads a game that is longer than a timeline in its two levels, and follows it from
-// too far behind, and from ahead.
+// TestLongGame reads a game that is too long for one timeline, both as an outline and in detail. It
+// also follows the game from a seq that is too far behind, and from one beyond its head.
 func TestLongGame(t *testing.T) {
 	t.Parallel()
 	db, s := tables(t)
@@ -213,11 +213,11 @@ func TestLongGame(t *testing.T) {
 	}
 }
 
-// TestLive has two pages open: each gets samples, and a machine that is made later.
+// TestLive opens two pages. Each must receive samples, and a machine that is created later.
 func TestLive(t *testing.T) {
 	t.Parallel()
 	db, s := tables(t)
-	for i := range 1001 { // so many that the latest are found by their records
+	for i := range 1001 { // so many that the latest machines are found through their records
 		s.Go(t.Context(), fmt.Sprint(i), Bet{})
 	}
 	server := httptest.NewServer(inspect.Handler(db, inspect.Options{}))

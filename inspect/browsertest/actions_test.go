@@ -16,8 +16,7 @@ import (
 
 func operator(*http.Request) (string, bool) { return "operator", true }
 
-// preview chooses an action for the move that is shown, and waits until the dialog says what it
-// would do.
+// preview chooses an action for the current move, and waits until the dialog shows its effect.
 func (b *tab) preview(action, would string) {
 	b.t.Helper()
 	b.click("button", "Actions")
@@ -25,7 +24,7 @@ func (b *tab) preview(action, would string) {
 	b.sees(".would", would)
 }
 
-// confirm does the action of the open dialog, and closes that.
+// confirm performs the action in the open dialog, and closes the dialog.
 func (b *tab) confirm(reason string) {
 	b.t.Helper()
 	b.fill("[name=reason]", reason)
@@ -98,8 +97,8 @@ func TestPage_Actions(t *testing.T) {
 	assert.EqualValues(t, 2, db.Stats().Machines)
 }
 
-// TestPage_OtherSite: the form of another server cannot act, though what it sends is the JSON of an
-// action.
+// TestPage_OtherSite checks that a form on another site cannot perform an action, even if it sends
+// valid JSON for one.
 func TestPage_OtherSite(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	c.play("game", move(5))
@@ -113,8 +112,8 @@ func TestPage_OtherSite(t *testing.T) {
 	assert.EqualValues(t, 5, c.load("game").Seq)
 }
 
-// TestPage_Example: the page of the example program shows what a player saw, and a move that is
-// taken back there is taken back at the table.
+// TestPage_Example checks that the example's inspector shows what a player saw, and that a move
+// reverted there is also reverted at the table.
 func TestPage_Example(t *testing.T) {
 	player, b, path := newTab(t), newTab(t), newPath(t)
 	address, kill := start(t, "liaptui", "-db", path, "-http", "localhost:0", "-tables", "1", "-games", "1", "-pace", "0", "-turn", "1h")

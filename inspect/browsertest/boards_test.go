@@ -22,8 +22,8 @@ func (b *tab) seesInPane(selector string) {
 	b.until(script(`(r => probe.all(%[1]s)[0].contains(document.elementFromPoint(r.x + r.width / 2, r.y + r.height / 2)))(probe.all(%[1]s)[0].getBoundingClientRect())`, selector))
 }
 
-// illustrate is like review, but runs only if pictures are wanted. It is for views whose kinds of
-// elements another test reviews.
+// illustrate is like review, but runs only if screenshots are requested. It is for views whose
+// kinds of elements another test already reviews.
 func (b *tab) illustrate(name string) {
 	b.t.Helper()
 	if *pictures != "" {

@@ -40,8 +40,8 @@ func TestChanges_Lists(t *testing.T) {
 			.map(li => li.firstChild.textContent + ': ' + (li.querySelector('del') ? '-' : '') + li.lastChild.textContent))`), "%s to %s", c.old, c.now)
 	}
 
-	// However two lists are paired, the entries must contain both, and be no more changes than a
-	// comparison by position gives.
+	// However two lists are paired, the entries must contain both lists, and must have no more
+	// changes than a comparison by position.
 	assert.Empty(t, value[string](b, `import('./diff.js').then(({ entries }) => {
 		let seed = 1;
 		const random = n => (seed = (seed * 48271) % 2147483647) % n, list = () => Array.from({ length: random(12) }, () => random(4));
@@ -155,7 +155,7 @@ func TestPage_LargeStates(t *testing.T) {
 	assert.Equal(t, []string{"45+1", "46+1", "47+1", "48+1", "49+2"}, value[[]string](b, requests))
 }
 
-// TestChanges_Omitted checks that whatever is cut short reports it, and can be expanded.
+// TestChanges_Omitted checks that truncated content is marked as such, and can be expanded.
 func TestChanges_Omitted(t *testing.T) {
 	type nested struct{ Items map[string]int }
 	type long struct {

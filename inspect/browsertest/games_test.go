@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// serveGame stores one game of a kind, and returns the address of its page.
+// serveGame stores one game of a kind, and returns the URL of its page.
 func serveGame[S any](t testing.TB, events savepoint.Events[S], id string, play func(*savepoint.Machine[S])) string {
 	t.Helper()
 	db, err := savepoint.Open(filepath.Join(t.TempDir(), "games.db"), &savepoint.Options{Logger: slog.New(slog.DiscardHandler)})

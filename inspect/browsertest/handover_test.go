@@ -18,7 +18,7 @@ func TestTable_Handover(t *testing.T) {
 	m.checkFile()
 }
 
-// TestNginx_Handover uses the nginx lines of the manual.
+// TestNginx_Handover uses the nginx configuration from the manual.
 func TestNginx_Handover(t *testing.T) {
 	page, err := os.ReadFile("../../docs/DEPLOYING.md")
 	require.NoError(t, err)
@@ -44,7 +44,7 @@ const recordErrors = `(window.errors = []) && ['notice', 'refusal'].map(id => {
 	}).observe(e, { childList: true });
 })`
 
-// playThroughHandovers plays a game while the program is started three more times. Each replaced
+// playThroughHandovers plays a game while the server is started three more times. Each replaced
 // process must exit with status 0, and no page may show an error. It returns the last process.
 func (m *match) playThroughHandovers(url string) *process {
 	t := m.t

@@ -10,12 +10,12 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// sight is what a player reads from the table.
+// sight is what a player can see at the table.
 type sight struct {
 	Step   string
 	Phase  string
 	Mine   bool   // the player is to move
-	Led    int    // how many pieces the turn was begun with
+	Led    int    // the number of pieces that were led
 	Piles  string // a number that may be declared
 	Pieces []string
 }
@@ -42,14 +42,15 @@ func (b *tab) move() {
 	}
 }
 
-// seq returns the latest seq of the tab's table. Players are not told it, so it asks the inspector.
+// seq returns the latest seq of the tab's table. It asks the inspector, because the seq is not sent
+// to players.
 func (b *tab) seq() uint64 {
 	b.t.Helper()
 	return value[uint64](b, `fetch('debug/savepoint/machine' + location.search + '&kind=liaptui').then(r => r.json()).then(m => m.seq)`)
 }
 
-// next returns the player who is to move at a step other than those that are done, or any player
-// who sees that the game is over.
+// next returns the player who is to move at a step that is not in done, or any player who sees that
+// the game is over.
 func next(people []*tab, done ...string) (b *tab, s sight) {
 	people[0].t.Helper()
 	people[0].repeat("to find who is to move", func() bool {
@@ -63,7 +64,7 @@ func next(people []*tab, done ...string) (b *tab, s sight) {
 	return b, s
 }
 
-// TestTable_Kill plays a full game against the example program, which is killed three times in the
+// TestTable_Kill plays a full game against the example server, which is killed three times in the
 // middle of a turn. No page is reloaded, and the file contains exactly the players' moves.
 func TestTable_Kill(t *testing.T) {
 	m := newMatch(t)
@@ -89,7 +90,7 @@ func TestTable_Kill(t *testing.T) {
 		restart(func() { b.picture("table-away-phone") })
 		require.Equal(t, before, b.sight())
 		b.move()
-	}, func(b *tab) { // the player moves without a server
+	}, func(b *tab) { // the player moves while the server is down
 		restart(b.move)
 	}, func(b *tab) { // while a move is in flight
 		b.move()

@@ -23,8 +23,8 @@ var patience = flag.Duration("patience", 2*time.Minute, "how long a test waits f
 
 var (
 	chromium context.Context // nil if it is not installed
-	axe      string          // the script of axe-core; empty if it is not there
-	programs string          // the directory of the programs that the tests build
+	axe      string          // the axe-core script; empty if it is not installed
+	programs string          // the directory of the binaries that the tests build
 )
 
 func TestMain(m *testing.M) {
@@ -55,13 +55,13 @@ func run(m *testing.M) (err error) {
 	return nil
 }
 
-// options are those of a browser that reaches nothing but this machine.
+// options returns the options for a browser that can reach only this host.
 func options(path string) []chromedp.ExecAllocatorOption {
 	return append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path),
 		chromedp.WSURLReadTimeout(*patience),
 		chromedp.DisableGPU,
-		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // as root it does not start otherwise
+		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // Chromium does not start as root otherwise.
 		chromedp.Flag("disable-quic", true),
 		chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("no-proxy-server", true),

@@ -12,16 +12,16 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
-// A match is a game of two people and two bots against the example program.
+// A match is a game of two people and two bots on the example server.
 type match struct {
 	t       *testing.T
-	path    string   // of the file
-	backend string   // the program's address
-	args    []string // the program's arguments
+	path    string   // the database file
+	backend string   // the server's address
+	args    []string // the server's arguments
 	people  []*tab   // the host, then the guest
 	names   map[*tab]string
 	id      string
-	first   uint64            // the seq before the first move of a person
+	first   uint64            // the seq before the first move by a person
 	made    map[uint64]string // who made each move, by seq
 }
 

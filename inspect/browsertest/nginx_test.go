@@ -163,7 +163,7 @@ func TestNginx_Recipe(t *testing.T) {
 	b.reads("h1", "gone")
 }
 
-// The example's table and the inspector reconnect after a 502, and a move that got one is repeated.
+// The example's table and the inspector reconnect after a 502, and a move that got one is retried.
 func TestNginx_Example(t *testing.T) {
 	backend := lastingAddress(t)
 	p, player, operator := newProxy(t, backend), newTab(t), newTab(t)

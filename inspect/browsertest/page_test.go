@@ -19,7 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// page mounts the page below a path, and returns its address.
+// page mounts the inspector under a path, and returns its URL.
 func (c *club) page(opts inspect.Options) string {
 	mux := http.NewServeMux()
 	mux.Handle("/debug/savepoint/", inspect.Handler(c.db, opts))
@@ -35,7 +35,7 @@ func (b *tab) isAt(seq uint64) {
 	b.until(script(`probe.texts('.state h2')[0].replaceAll(',', '').match(/move (\d+)/)[1] == %s`, seq))
 }
 
-// showsMove waits until the page is at a move, with the hands that the library has for it.
+// showsMove waits until the page is at a move and shows the hands that the library returns for it.
 func (b *tab) showsMove(c *club, id string, seq uint64) {
 	b.t.Helper()
 	b.isAt(seq)
@@ -48,8 +48,8 @@ func (b *tab) showsMove(c *club, id string, seq uint64) {
 	b.until(script(`[...probe.find('.tree tr', 'Hand').querySelectorAll('.list > :not(del)')].map(probe.text).join(' ') === %s`, strings.Trim(fmt.Sprintf("%d", hands), "[]")))
 }
 
-// drag drags along the strip at the top of the timeline, which is the whole game, between two parts
-// of its width. It returns the move that this leads to.
+// drag drags along the strip at the top of the timeline, which represents the entire game, between
+// two fractions of its width. It returns the move that ends up selected.
 func (b *tab) drag(from, to float64, least, most uint64) (seq uint64) {
 	b.t.Helper()
 	b.repeat(fmt.Sprint("to drag to a move from ", least, " to ", most), func() bool {
@@ -107,7 +107,7 @@ func TestPage_Game(t *testing.T) {
 	b.fill("input[aria-label=Move]", fmt.Sprint(later.Seq, kb.Enter))
 	b.isAt(later.Seq)
 	b.until(script(`location.search.includes(%s)`, fmt.Sprintf("at=%d&from=%d", later.Seq, middle.Seq)))
-	b.open(value[string](b, `location.href`)) // the address has all of it
+	b.open(value[string](b, `location.href`)) // The URL contains all of this.
 	b.sees(".changes li", fmt.Sprintf("Round %d → %d", middle.Value.Round, later.Value.Round))
 	b.sees(".state", fmt.Sprint("compared with move ", middle.Seq))
 	b.review("page-compare")
@@ -135,7 +135,7 @@ func TestPage_Follow(t *testing.T) {
 	b.click("button", "Back")
 	c.play("game", move(155))
 	b.reads(".controls .of", "of 155")
-	b.showsMove(c, "game", 149) // who looks at a move stays there
+	b.showsMove(c, "game", 149) // A user who is viewing a move stays on it.
 	b.click("button[aria-pressed=false]", "Follow")
 	b.showsMove(c, "game", 155)
 }
@@ -151,7 +151,7 @@ func TestPage_Keyboard(t *testing.T) {
 	b.press("/ga")
 	b.reads(".machines .id", "game")
 	b.sees(".foot", "1 found")
-	b.repeat("to open the game", func() bool { // the list is drawn once more if the two letters came far apart
+	b.repeat("to open the game", func() bool { // The list is redrawn if the two letters were typed far apart.
 		b.tabTo(".machines a", "game")
 		b.press(kb.Enter)
 		return value[bool](b, `location.pathname.endsWith('/machine')`)
@@ -174,7 +174,8 @@ func TestPage_Keyboard(t *testing.T) {
 	b.reads("dialog")
 }
 
-// TestPage_Restart: a page that is open while its server is killed says so, and goes on.
+// TestPage_Restart checks that an open page reports that its server was killed, and resumes after
+// the restart.
 func TestPage_Restart(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	c.play("t0001-g0001", move(30))
@@ -191,8 +192,8 @@ func TestPage_Restart(t *testing.T) {
 	b.until(`!probe.find('.notice', 'server')`)
 }
 
-// TestPage_Command: the verb page shows a file with the types of a program, and without them over
-// the socket of a server that starts meanwhile.
+// TestPage_Command checks that the page command shows a file using an application's types, and
+// without them through the socket of a server that starts in the meantime.
 func TestPage_Command(t *testing.T) {
 	const id = "t0001-g0001"
 	b, c := newTab(t), newClub(t)

@@ -71,7 +71,7 @@ func TestPicture_Errors(t *testing.T) {
 		case 2:
 			return "<html/>"
 		case 3:
-			return web.Picture(g) + web.Picture(g) // Only the browser objects to a second root.
+			return web.Picture(g) + web.Picture(g) // Only the browser rejects a second root element.
 		}
 		return web.Picture(g)
 	})) + gamePath("t"))

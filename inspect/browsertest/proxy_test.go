@@ -39,7 +39,8 @@ func (b *tab) plots() {
 	b.reads(".figure .reason")
 }
 
-// With a bare proxy_pass everything can be watched, and a write names the missing setting.
+// With a bare proxy_pass, everything can be viewed, and a write fails with an error that names the
+// missing setting.
 func TestProxy_Bare(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	address := behindNginx(t, c.site(), "")

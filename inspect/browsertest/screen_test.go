@@ -14,7 +14,7 @@ import (
 )
 
 type screen struct {
-	suffix        string // of its pictures
+	suffix        string // for the names of its screenshots
 	width, height int64
 	scheme        string
 }
@@ -34,8 +34,8 @@ func (b *tab) use(s screen) {
 	b.until(script(`innerWidth === %s`, s.width))
 }
 
-// review checks what the tab shows, light on a desktop and dark on a phone: it fits the width, and
-// axe finds no violation.
+// review checks the tab in light mode on a desktop and in dark mode on a phone. The page must fit
+// the width, and axe must find no violations.
 func (b *tab) review(name string) {
 	b.t.Helper()
 	before, screens := b.screen, []screen{desktop, phone}
@@ -81,7 +81,7 @@ func (b *tab) picture(name string) {
 	require.NoError(b.t, os.WriteFile(filepath.Join(*pictures, name+".png"), png, 0o666))
 }
 
-// TestAxe shows that a review would find something, or says that the reviews go without axe.
+// TestAxe checks that a review can detect a violation, or reports that the reviews run without axe.
 func TestAxe(t *testing.T) {
 	b := newTab(t)
 	if axe == "" {

@@ -19,7 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// TestPage_Search finds a game by a field, and in it who took the last pile of round 3.
+// TestPage_Search finds a game by a field, and then finds who took the last pile of its round 3.
 func TestPage_Search(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	s := c.play("long", func(s *savepoint.State[game.Game]) bool { return s.Value.Round == 3 && s.Value.Phase == game.Scoring })
@@ -48,7 +48,7 @@ func TestPage_Search(t *testing.T) {
 	b.review("page-search")
 }
 
-// TestPage_Days goes from the plot of the days to the records of one day, saves some of them, and
+// TestPage_Days navigates from the plot of days to one day's records, downloads some of them, and
 // opens one.
 func TestPage_Days(t *testing.T) {
 	const day = 24 * time.Hour
@@ -83,7 +83,7 @@ func TestPage_Days(t *testing.T) {
 	b.isAt(4)
 }
 
-// download returns the file that the link Download saves.
+// download returns the file that the Download link saves.
 func (b *tab) download() (data []byte) {
 	b.t.Helper()
 	dir := b.t.TempDir()
@@ -93,7 +93,7 @@ func (b *tab) download() (data []byte) {
 	require.NoError(b.t, err)
 	b.click("a", "Download")
 	b.repeat("to find the file", func() bool {
-		if files, _ := filepath.Glob(filepath.Join(dir, "*.json")); len(files) > 0 { // it has another name until it is whole
+		if files, _ := filepath.Glob(filepath.Join(dir, "*.json")); len(files) > 0 { // The file has a different name until it is complete.
 			data, _ = os.ReadFile(files[0])
 		}
 		return len(data) > 0

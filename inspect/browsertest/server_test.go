@@ -33,7 +33,7 @@ type club struct {
 	db    *savepoint.DB
 	games *savepoint.Store[game.Game]
 	dice  *rand.Rand
-	ago   atomic.Int64 // how far its clock is behind; each move takes some of that
+	ago   atomic.Int64 // how far its clock is behind; each move reduces this
 }
 
 func newClub(t *testing.T) *club {
@@ -60,7 +60,8 @@ func (c *club) open() {
 
 func newPath(t *testing.T) string { return filepath.Join(t.TempDir(), "games.db") }
 
-// play lets bots make all moves of a game, those of people too, until it is as the test wants it.
+// play has bots make all moves of a game, including those of people, until the state satisfies
+// until.
 func (c *club) play(id string, until func(*savepoint.State[game.Game]) bool) savepoint.State[game.Game] {
 	c.t.Helper()
 	s, err := c.games.Load(c.t.Context(), id)
@@ -107,7 +108,7 @@ func (c *club) load(id string) savepoint.State[game.Game] {
 	return s
 }
 
-// serve returns the address of a handler, with a slash at its end.
+// serve serves a handler and returns its URL, with a trailing slash.
 func serve(t testing.TB, h http.Handler) string {
 	server := httptest.NewServer(h)
 	t.Cleanup(func() { _ = server.Config.Close() }) // server.Close would wait for the streams of open tabs
@@ -162,7 +163,7 @@ func start(t *testing.T, program string, args ...string) (address string, kill f
 	return p.address(), p.kill
 }
 
-// verify lets the example program replay the games of a file.
+// verify has the example replay and verify the games in a file.
 func verify(t *testing.T, path string) {
 	t.Helper()
 	out, err := exec.Command(filepath.Join(programs, "liaptui"), "-db", path, "-verify").CombinedOutput()
@@ -172,7 +173,7 @@ func verify(t *testing.T, path string) {
 var ports atomic.Int64
 
 // lastingAddress returns an address for a server that is started several times. Its port is below
-// those that the system hands out, so that nobody gets it in between.
+// the ephemeral range, so that no other process is assigned it between starts.
 func lastingAddress(t *testing.T) string {
 	t.Helper()
 	for tries := 0; ; tries++ {

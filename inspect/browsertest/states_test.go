@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 )
 
-// A tally is a state that takes any text and any number.
+// A tally is a state that can hold any string and any number.
 type tally struct {
 	Text  string
 	Sum   uint64
@@ -32,7 +32,8 @@ func (e added) Apply(s *tally, _ savepoint.Meta) error {
 	return nil
 }
 
-// picky is added in a later program, which cannot replay all that was stored.
+// picky is the event added in a later version of the application, which cannot replay everything
+// that was stored.
 type picky added
 
 func (e picky) Apply(s *tally, m savepoint.Meta) error {
@@ -42,7 +43,7 @@ func (e picky) Apply(s *tally, m savepoint.Meta) error {
 	return added(e).Apply(s, m)
 }
 
-// tallies opens a file without snapshots, and returns the address of its page too.
+// tallies opens a file without snapshots, and also returns the URL of its inspector.
 func tallies(t *testing.T, path string, event savepoint.Event[tally]) (*savepoint.Store[tally], string) {
 	t.Helper()
 	db, err := savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced, Logger: slog.New(slog.DiscardHandler)})
@@ -69,10 +70,10 @@ func count(t *testing.T, s *savepoint.Store[tally], id string, n int) {
 
 func (b *tab) hasSum(n uint64) {
 	b.t.Helper()
-	b.reads(".tree > .pairs > :nth-child(2) > *", "Sum", fmt.Sprint(n)) // the second, as in the struct
+	b.reads(".tree > .pairs > :nth-child(2) > *", "Sum", fmt.Sprint(n)) // the second field, as in the struct
 }
 
-// TestPage_Markup: ids, names, values and addresses are shown as they are in each view, and so is a
+// TestPage_Markup checks that every view shows IDs, names, values and URLs verbatim, as well as a
 // number that JavaScript would round.
 func TestPage_Markup(t *testing.T) {
 	const text, large = `"><img src=x onerror=f()>`, 1<<53 + 1
@@ -129,8 +130,8 @@ func TestPage_Quarantine(t *testing.T) {
 	b.hasSum(4)
 }
 
-// TestPage_LongGame: a page that falls far behind catches up, and reaches each part of a game that
-// is too long for one timeline.
+// TestPage_LongGame checks that a page that falls far behind catches up, and can reach every part
+// of a game that is too long for one timeline.
 func TestPage_LongGame(t *testing.T) {
 	b := newTab(t)
 	s, address := tallies(t, newPath(t), added{})

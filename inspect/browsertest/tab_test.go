@@ -21,16 +21,16 @@ import (
 //go:embed testdata/probe.js
 var probe string
 
-// A tab is the browser of one person, with cookies of its own. Its methods wait until they can do
-// what they say, and end the test if they never can.
+// A tab is one person's browser, with its own cookies. Its methods wait until they can succeed, and
+// fail the test on a timeout.
 type tab struct {
 	t      testing.TB
 	ctx    context.Context
 	screen screen
 }
 
-// newTab skips the test if there is no browser. An exception of a page, or a breach of its content
-// security policy, fails the test.
+// newTab skips the test if there is no browser. An exception in a page, or a violation of its
+// content security policy, fails the test.
 func newTab(t testing.TB) *tab {
 	t.Helper()
 	if chromium == nil {
@@ -83,7 +83,7 @@ func (b *tab) do(steps ...chromedp.Action[chromedp.Void]) {
 	require.NoError(b.t, chromedp.Do(ctx, steps...))
 }
 
-// script puts values into JavaScript, one for each %s.
+// script substitutes values into JavaScript, one for each %s.
 func script(format string, values ...any) string {
 	texts := make([]any, len(values))
 	for i, v := range values {
@@ -96,8 +96,8 @@ func script(format string, values ...any) string {
 	return fmt.Sprintf(format, texts...)
 }
 
-// value returns the value of an expression once it has one: null is none, and a page that is being
-// replaced has none.
+// value waits until an expression has a value, and returns it. It keeps waiting while the value is
+// null or the page is being replaced.
 func value[T any](b *tab, expression string) T {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, *patience)
@@ -117,7 +117,7 @@ func value[T any](b *tab, expression string) T {
 	panic("unreachable")
 }
 
-// fail ends the test with what the page says.
+// fail fails the test, and includes the page's text in the message.
 func (b *tab) fail(format string, args ...any) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, *patience)
@@ -143,31 +143,31 @@ func (b *tab) until(condition string) {
 
 func (b *tab) open(address string) {
 	b.t.Helper()
-	b.until(`window.left = true`) // chromedp.Navigate may take a change of the old page's address for the new page
+	b.until(`window.left = true`) // chromedp.Navigate may mistake a change of the old page's URL for the new page.
 	b.do(command(page.Navigate, page.NavigateParams{URL: address}))
 	b.until(`!window.left && document.readyState === 'complete'`)
 }
 
-// sees waits for a visible element that has a text in it.
+// sees waits for a visible element that contains text.
 func (b *tab) sees(selector, text string) {
 	b.t.Helper()
 	b.until(script(`probe.find(%s, %s)`, selector, text))
 }
 
-// reads waits until the visible elements of a selector have exactly these texts; without texts,
-// until there are none.
+// reads waits until the visible elements matching selector have exactly these texts. Without texts,
+// it waits until there are no such elements.
 func (b *tab) reads(selector string, texts ...string) {
 	b.t.Helper()
 	b.until(script(`JSON.stringify(probe.texts(%s)) === JSON.stringify(%s ?? [])`, selector, texts))
 }
 
-// query returns a parameter of the address.
+// query returns a query parameter of the page's URL.
 func (b *tab) query(name string) string {
 	b.t.Helper()
 	return value[string](b, script(`new URLSearchParams(location.search).get(%s)`, name))
 }
 
-// click clicks the first element of a selector that has a text in it, or in its label.
+// click clicks the first element matching selector whose content or label contains text.
 func (b *tab) click(selector, text string) {
 	b.t.Helper()
 	b.repeat("a click on "+selector, func() bool {
@@ -178,8 +178,8 @@ func (b *tab) click(selector, text string) {
 	})
 }
 
-// press sends each character with its key going down, as a keyboard does. chromedp.KeyEvent would
-// type it even if the page has used the key.
+// press sends each character with its keydown event, as a keyboard does. chromedp.KeyEvent would
+// type the character even if the page had handled the key.
 func (b *tab) press(keys string, with ...kb.Modifier) {
 	b.t.Helper()
 	for _, r := range keys {
@@ -193,7 +193,7 @@ func (b *tab) press(keys string, with ...kb.Modifier) {
 	}
 }
 
-// fill types a text in place of what a field has.
+// fill replaces the content of a field by typing text.
 func (b *tab) fill(selector, text string) {
 	b.t.Helper()
 	b.click(selector, "")
@@ -201,8 +201,7 @@ func (b *tab) fill(selector, text string) {
 	b.press(text)
 }
 
-// choose picks an option of a list. The menu of a list is not part of the page, and takes no
-// clicks.
+// choose picks an option of a select. Its menu is not part of the page, so it cannot be clicked.
 func (b *tab) choose(label, option string) {
 	b.t.Helper()
 	b.until(script(`(list => {

@@ -21,7 +21,7 @@ func (c *club) tables() http.Handler {
 	return web.Handler(c.games, web.Clock{Turn: 45 * time.Second, Pace: time.Second})
 }
 
-// host opens a table with a button of the first page, and returns its id.
+// host opens a table with a button in the lobby, and returns its ID.
 func (b *tab) host(address, name, button string) string {
 	b.t.Helper()
 	b.open(address)
@@ -32,7 +32,7 @@ func (b *tab) host(address, name, button string) string {
 	return b.query("id")
 }
 
-// join takes a seat by the link that the host is shown.
+// join takes a seat using the link that the host is shown.
 func (b *tab) join(host *tab, name string) {
 	b.t.Helper()
 	b.open(value[string](host, `probe.texts('#link')[0]`))
@@ -47,7 +47,8 @@ func (b *tab) shows(selector string, pieces []game.Piece) {
 	b.until(script(`'[' + probe.all(%s).map(e => e.dataset.piece).join(' ') + ']' === %s`, selector+" [data-piece]", fmt.Sprintf("%d", pieces)))
 }
 
-// hostMoves is true when the first seat is to move in a phase, after so many plays of the turn.
+// hostMoves returns a condition that holds when the first seat is to move in a phase, after the
+// given number of plays in the turn.
 func hostMoves(phase string, plays int) func(*savepoint.State[game.Game]) bool {
 	return func(s *savepoint.State[game.Game]) bool {
 		return s.Value.Phase == phase && s.Value.ToMove == 0 && len(s.Value.Plays) == plays
@@ -108,8 +109,8 @@ func TestTable_WithBots(t *testing.T) {
 	b.review("table-none")
 }
 
-// TestTable_Friends: people come by a link, each sees one hand and a spectator none, and their
-// names are shown as they typed them.
+// TestTable_Friends checks that people can join by a link, that each sees only their own hand and a
+// spectator none, and that names are shown as typed.
 func TestTable_Friends(t *testing.T) {
 	const first, second = `<img src=x onerror=f()>`, `"><script>f()</script>`
 	host, guest, spectator, c := newTab(t), newTab(t), newTab(t), newClub(t)
@@ -125,7 +126,7 @@ func TestTable_Friends(t *testing.T) {
 	guest.join(host, second)
 	spectator.sees(".name", second)
 	spectator.press("low")
-	spectator.reads("#name", "Willow") // nobody's typing is disturbed by who sits down meanwhile
+	spectator.reads("#name", "Willow") // Another player joining does not disturb what is being typed.
 
 	host.sees("#actions", "2 seats are free")
 	host.click("button", "Start with bots")
@@ -135,14 +136,15 @@ func TestTable_Friends(t *testing.T) {
 		b.sees("[data-phase=declaration]", "")
 		b.shows("body", hand)
 		b.reads(".name", first, second, "Bot 1", "Bot 2")
-		b.reads("#history") // it would show the other's hand
+		b.reads("#history") // It would reveal the other player's hand.
 	}
 	spectator.sees("#actions", "You are watching.")
 	spectator.open(address)
 	spectator.reads(".players > span", first, second, "Bot 1", "Bot 2")
 }
 
-// TestTable_Screens: nothing on a full table covers anything else, from a small phone to a laptop.
+// TestTable_Screens checks that no elements of a full table overlap, on screens from a small phone
+// to a laptop.
 func TestTable_Screens(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	id := b.host(serve(t, c.tables()), "A name of all 24 letters", "Play with three bots")
@@ -155,7 +157,7 @@ func TestTable_Screens(t *testing.T) {
 			assert.LessOrEqual(t, value[int64](b, `document.documentElement.scrollWidth`), size[0])
 		}
 	}
-	// The pieces are dealt until the starter has a set of five.
+	// Deal until the starter has a set of five.
 	g := c.play(id, phase(game.Preparation)).Value
 	var deal game.Dealt
 	var large game.Played
@@ -205,8 +207,8 @@ func TestTable_Keyboard(t *testing.T) {
 	b.shows(".south", g.Players[0].Hand[7:])
 }
 
-// TestTable_LateAnswer: a player who sees that it is their turn again can move, though the answer
-// to their last move is still on its way.
+// TestTable_LateAnswer checks that a player whose turn has come again can move, even if the
+// response to their last move is still in flight.
 func TestTable_LateAnswer(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	tables := c.tables()
