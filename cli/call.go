@@ -118,7 +118,7 @@ func (c *call) run(ctx context.Context, args []string) error {
 		return nil
 	}
 	if args[0] == "-version" || args[0] == "--version" {
-		args[0] = "version"
+		args = append([]string{"version"}, args[1:]...) // args belongs to the caller
 	}
 	v, rest, err := findCommand(args)
 	if err != nil {
