@@ -289,9 +289,9 @@ func TestSave_RejectsWhatWouldComeBackDifferent(t *testing.T) {
 	rejected(t, []*big.Float{big.NewFloat(0.1)}, bad, "holder.v[0] is a big.Float that could not be loaded again")
 	rejected(t, []time.Time{time.Unix(1<<40, 0)}, bad, "holder.v[0] is a time outside the years")
 	now := time.Now()
-	rejected(t, map[time.Time]int{now: 1, now.Round(0): 2}, bad, "holder.v has two keys that are stored alike")
+	rejected(t, map[time.Time]int{now: 1, now.Round(0): 2}, bad, "holder.v has two keys with the same encoding")
 	type keyed struct{ c chan int }
-	rejected(t, map[keyed]int{{make(chan int)}: 1, {}: 2}, bad, "holder.v has two keys that are stored alike")
+	rejected(t, map[keyed]int{{make(chan int)}: 1, {}: 2}, bad, "holder.v has two keys with the same encoding")
 	rejected(t, time.Unix(0, 0).In(time.FixedZone("", -30)), bad, "holder.v is a time outside")
 	hub := new(sync.Map)
 	hub.Store("other", new(holder[*sync.Map]))

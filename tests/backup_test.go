@@ -181,7 +181,7 @@ func TestBackup_MendsMachine(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, after(25), st.Value)
 	require.NoError(t, db.Close())
-	assert.Contains(t, log.String(), "and a backup does")
+	assert.Contains(t, log.String(), "rebuilt from a backup")
 	assert.NotContains(t, log.String(), "mirror")
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)

@@ -93,7 +93,7 @@ func TestDamage_Recover_Partial(t *testing.T) {
 			for _, r := range []*report.Recover{dry, rep} {
 				assert.Equal(t, report.Partial, r.Status)
 				assert.Equal(t, []uint64{57, 100, 58, 100}, []uint64{r.Seq, r.Head, r.LostFrom, r.LostTo})
-				assert.Contains(t, r.String(), "records 58 to 100 given up")
+				assert.Contains(t, r.String(), "records 58 to 100 discarded")
 			}
 			assert.True(t, dry.DryRun)
 			assert.Zero(t, dry.Restored)

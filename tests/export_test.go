@@ -33,7 +33,7 @@ func (w *world) command(in io.Reader, args ...string) []byte {
 }
 
 // notThere matches the message for machines whose first records are not in the database.
-var notThere = regexp.MustCompile(`savepoint: .* not in the database.*\n`)
+var notThere = regexp.MustCompile(`savepoint: .* (not|no longer) in the database.*\n`)
 
 // TestExport_EqualDatabase exports the databases that random operations produce, imports them into
 // new ones, and compares the two. The operations then continue on the imported database, and reuse

@@ -163,7 +163,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 				require.NoError(t, err)
 			})
 			_, err := tryWith(t, at, savepoint.Options{}, old)
-			says(t, err, nil, "run the newer version again", "SAVEPOINT_ACCEPT_LOST_FIELDS=true")
+			says(t, err, nil, "run the newer ", "SAVEPOINT_ACCEPT_LOST_FIELDS=true")
 			var log bytes.Buffer
 			st, err := tryWith(t, at, savepoint.Options{AcceptLostFields: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, old)
 			require.NoError(t, err)

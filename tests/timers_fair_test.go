@@ -146,7 +146,7 @@ func TestTimers_RejectedIsVisible(t *testing.T) {
 				assert.Contains(t, stats.Error, "it is jammed")
 				stats.Error = ""
 				assert.Equal(t, report.TimerStats{Running: true, Rejected: 4, Stuck: 1, ID: "g", Overdue: 10 * time.Minute}, stats)
-				assert.Contains(t, timerReasons(db), `up to 10m0s overdue; "g"`)
+				assert.Contains(t, timerReasons(db), `up to 10m0s overdue; machine "g"`)
 				fix(t, s)
 				time.Sleep(time.Second)
 				assert.Equal(t, report.Good, db.Health().Status, "%v", db.Health())

@@ -260,7 +260,7 @@ func TestStore_RunTimers_Wrong(t *testing.T) {
 		}, 64 * 6, "would still be due"},
 		"a clock": {func(*savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork]) {
 			return time.Now().Add(time.Minute), ticked{}
-		}, 0, "Timer returns another time for the same state"},
+		}, 0, "Timer returned a different time for the same state"},
 		"never later": {func(s *savepoint.State[clockwork]) (time.Time, savepoint.Event[clockwork]) {
 			return s.Created, ticked{}
 		}, 0, "would still be due after 100000 more events"},

@@ -126,7 +126,7 @@ func TestScrub_InTheBackground(t *testing.T) {
 		assert.Positive(t, got.Passes)
 		assert.EqualValues(t, 1, got.Damaged)
 		assert.Equal(t, []any{"ledger", "b", "event", uint64(4)}, []any{got.Kind, got.ID, got.Part, got.Seq})
-		assert.Contains(t, db.Health().String(), `last event 4 of ledger "b"`)
+		assert.Contains(t, db.Health().String(), `most recently event 4 of ledger "b"`)
 		kept, err := db.Damages(t.Context())
 		require.NoError(t, err)
 		if assert.Len(t, kept, 1) {

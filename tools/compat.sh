@@ -17,7 +17,7 @@ out=$PWD/testdata/compat/$1
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-# The library is that of the release, but the programs that write the databases are the current ones.
+# The library comes from the release, but the programs that write the databases are the current ones.
 git archive "${2:-$1}" | tar -x -C "$tmp"
 mkdir "$out"
 rm -rf "$tmp/internal/compat"

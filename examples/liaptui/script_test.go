@@ -233,7 +233,7 @@ var masks = []struct {
 	{regexp.MustCompile(`"(Bytes|Took|Paused)": \d+`), `"$1": N`},
 	// The second-to-last transaction marks the file as open, unless the journal had grown. In that
 	// case the journal is shrunk after the file is marked as closed.
-	{regexp.MustCompile(`(?m)^(! savepoint: one of the two meta pages is corrupt\b.*\n)! savepoint: the file was not closed\b.*\n`), "$1"},
+	{regexp.MustCompile(`(?m)^(! savepoint: one of the two meta pages is corrupt\b.*\n)! savepoint: file was not closed\b.*\n`), "$1"},
 	{regexp.MustCompile(` {2,}`), "  "},
 	// How events are grouped depends on the timing of checkpoints, and a full copy may come after
 	// the last move.

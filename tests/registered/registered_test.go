@@ -293,7 +293,7 @@ func TestLostTypesAreReportedByRegister(t *testing.T) {
 
 	problems := problemsOf(t, path, kind).Problems
 	require.Len(t, problems, 2)
-	assert.Contains(t, problems[0], `the database has (pawn).Rank (int64)`)
+	assert.Contains(t, problems[0], `the database has the field (pawn).Rank (int64)`)
 	assert.Contains(t, problems[1], `values of type "king", which is not registered: call savepoint.RegisterType`)
 	assert.Contains(t, problems[1], `list "(king)" in Kind.Without`)
 
