@@ -19,7 +19,7 @@ import (
 //
 // An advance describes how far a machine must be moved forward.
 
-// advance is how far a machine goes on.
+// An advance describes how far a transfer moves a machine forward.
 type advance struct {
 	machine  string
 	from, to uint64 // seqs
