@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/offsite"
 )
 
 // continuous holds the -from flag of the commands that use a continuous backup, and the backup that
@@ -128,7 +129,11 @@ func (b *continuous) errEmpty() error {
 	if b.from == "" {
 		return backup.ErrEmpty
 	}
-	return fmt.Errorf("%w in %s", backup.ErrEmpty, b.from)
+	where := b.from
+	if isURL(where) {
+		where = offsite.Location(where)
+	}
+	return fmt.Errorf("%w in %s", backup.ErrEmpty, where)
 }
 
 // restore is backup.Restore with the keys of the settings.

@@ -18,8 +18,6 @@ import (
 // because the source had enough.
 //
 // An advance describes how far a machine must be moved forward.
-
-// An advance describes how far a transfer moves a machine forward.
 type advance struct {
 	machine  string
 	from, to uint64 // seqs
