@@ -89,7 +89,7 @@ func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
 // noteCopy reports a base that was read from its copy, so that it is repaired.
 func (l *loader) noteCopy(seq uint64) {
 	if l.e.checks.bases.add(l.number, seq) {
-		l.e.opt.logger.Warn("base snapshot is corrupt or missing; using its copy until the machine's next write stores it again", "file", l.e.path, "machine", l.key, "seq", seq)
+		l.e.opt.logger.Warn("a machine's base snapshot is corrupt or missing; using its copy until the machine's next write stores it again, so nothing is lost", "file", l.e.path, "machine", l.key, "seq", seq)
 	}
 }
 

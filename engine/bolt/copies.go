@@ -427,7 +427,7 @@ func (o copyOpening) describe() error {
 	})
 	e.report.Copy = &r
 	if !r.Complete {
-		e.opt.logger.Warn("the copy may lack what was written in the seconds before it was made", "file", e.path, "copy", r)
+		e.opt.logger.Warn("this file was copied while the original was in use, and the copy may lack what was written in the seconds before it was made", "file", e.path, "copy", r)
 	}
 	return err
 }

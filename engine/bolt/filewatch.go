@@ -80,7 +80,7 @@ func (n *fileName) lost() error {
 		return fmt.Errorf("%s was renamed to %s", n.path, n.now())
 	}
 	if !n.unseen.Swap(true) {
-		n.log.Warn("cannot stat the file's path; the next Open may not find the file", "file", n.path, "error", err)
+		n.log.Warn("cannot stat the file's path; writing continues, but the next Open may not find the file; check the path and its permissions", "file", n.path, "error", err)
 	}
 	return nil
 }

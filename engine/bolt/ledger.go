@@ -296,7 +296,7 @@ func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
 	if !damaged || w.Expect == 0 {
 		return
 	}
-	l.opt.logger.Warn("replacing a corrupt head with the one from the journal", "file", l.path, "machine", m.key)
+	l.opt.logger.Warn("a machine's stored head is corrupt; replacing it with the newer one from the journal, so no write is lost", "file", l.path, "machine", m.key)
 	m.head = storedHead{number: w.Number, seq: w.Expect, pos: w.Pos - (w.Seq - w.Expect), trims: rand.Uint32(), edits: rand.Uint32()}
 	m.before, m.lost, m.rejection = m.head, false, nil
 }

@@ -188,7 +188,7 @@ func (b *backup) rename(temp string) error {
 		return err
 	}
 	b.report.Kept = b.kept
-	b.e.opt.logger.Warn("kept the previous backup, which may contain records that the database lacks", "file", b.e.path, "backup", b.path, "kept", b.kept)
+	b.e.opt.logger.Warn("kept the previous backup under another name, because it may contain records that the database lacks", "file", b.e.path, "backup", b.path, "kept", b.kept)
 	return nil
 }
 

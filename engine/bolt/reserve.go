@@ -206,7 +206,7 @@ func shrinkJournal(e *Engine) {
 		err = j.openNext(&next)
 	}
 	if err != nil {
-		e.opt.logger.Warn("cannot shrink the journal", "file", e.path, "error", err)
+		e.opt.logger.Warn("cannot shrink the journal while closing the file; nothing is lost, but the file stays larger than necessary", "file", e.path, "error", err)
 	}
 }
 
@@ -216,7 +216,7 @@ func shrinkJournal(e *Engine) {
 // only to close it.
 func releaseSpace(e *Engine) {
 	if err := cutOff(e); err != nil {
-		e.opt.logger.Warn("cannot release the free space at the end of the file", "file", e.path, "error", err)
+		e.opt.logger.Warn("cannot release the free space at the end of the file; nothing is lost, but the file stays larger than necessary", "file", e.path, "error", err)
 	}
 }
 

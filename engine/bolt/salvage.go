@@ -57,7 +57,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.Sa
 	if err != nil {
 		return &s.report, fmt.Errorf("salvage %s: %w", from, err)
 	}
-	s.opt.logger.Info("salvaged", "file", from, "to", to, "report", s.report)
+	s.opt.logger.Info("salvaged the readable data into a new file; the report counts the records that are known to be lost", "file", from, "to", to, "report", s.report)
 	return &s.report, nil
 }
 

@@ -297,7 +297,7 @@ func (p *contentPass) end(tx *txn) (r engine.CheckReport) {
 func judgeContent(e *Engine) (remakeIndex bool, err error) {
 	var lost []string
 	for _, d := range e.report.Content.Differs {
-		e.opt.logger.Error("the file's content differs from what was written to it", "file", e.path, "difference", d.String())
+		e.opt.logger.Error("the file's content differs from what was written to it; acknowledged writes may be lost, unless the affected bucket contains only an index or redundant copies", "file", e.path, "difference", d.String())
 		switch d.Bucket {
 		case string(bucketPositions), string(bucketIndexes), string(bucketNumbers):
 			remakeIndex = true

@@ -221,7 +221,7 @@ func (e *Engine) die(doing string, cause error) error {
 	}
 	err := fmt.Errorf("%w: %w: %s %s: %w: close it and check the file", engine.ErrStopped, engine.ErrCorrupt, doing, e.path, cause)
 	if e.dead.CompareAndSwap(nil, &err) {
-		e.opt.logger.Error("file is corrupt or the disk is failing; all reads and writes have stopped", "file", e.path, "while", doing, "error", cause)
+		e.opt.logger.Error("file is corrupt or the disk is failing; all reads and writes have stopped; close the database, then check the disk and the file", "file", e.path, "while", doing, "error", cause)
 	}
 	e.stopJournal(*e.dead.Load())
 	return *e.dead.Load()
@@ -247,7 +247,7 @@ func (e *Engine) broken(doing string, err error) error {
 // halt permanently stops all writing, including the journal (R6).
 func (e *Engine) halt(err error) {
 	if e.stopped.CompareAndSwap(nil, &err) {
-		e.opt.logger.Error("writing has stopped until the file is reopened", "file", e.path, "error", err)
+		e.opt.logger.Error("writing has stopped until the file is reopened; a write that was in progress may or may not be stored; fix the cause of the error first", "file", e.path, "error", err)
 	}
 	e.stopJournal(err)
 }

@@ -79,7 +79,7 @@ func removeOldVacuum(e *Engine) {
 		err = os.Remove(vacuumName(path))
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		e.opt.logger.Warn("cannot remove the temporary file of an unfinished vacuum", "file", e.path, "error", err)
+		e.opt.logger.Warn("cannot remove the temporary file of an unfinished vacuum; the database is unaffected, but the temporary file takes up disk space", "file", e.path, "error", err)
 	}
 }
 
