@@ -40,7 +40,7 @@ func (w *Write) check() error {
 		return nil
 	}
 	if w.Seq == 0 {
-		return fmt.Errorf("write to machine %q ends at seq 0", w.Machine)
+		return fmt.Errorf("write to machine %q ends at seq 0: Write.Seq must be at least 1", w.Machine)
 	}
 	if w.Seq > MaxSeq {
 		return fmt.Errorf("write to machine %q ends at seq %d: the maximum is %d", w.Machine, w.Seq, uint64(MaxSeq))
@@ -61,7 +61,7 @@ func (w *Write) check() error {
 
 func (w *Write) checkRestore() error {
 	if len(w.Restore) > 0 && w.TrimTo > 0 {
-		return fmt.Errorf("write to machine %q both trims and restores events", w.Machine)
+		return fmt.Errorf("write to machine %q both trims and restores events, which cannot be combined", w.Machine)
 	}
 	var seq, pos uint64
 	for i := range w.Restore {

@@ -103,7 +103,7 @@ func (m *image) saveFreed(w *writtenPages) {
 	if m.lost.Load() != nil {
 		return
 	}
-	err := errors.New("cannot read the free list")
+	err := errors.New("cannot read the file's list of free pages")
 	if !w.unknown {
 		err = m.save(w.pages.Now().FreedSince(m.pages))
 	}

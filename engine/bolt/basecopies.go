@@ -62,7 +62,7 @@ func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h forma
 	id, err := format.DictionaryID(payload)
 	d, ok := b.known.Load(id)
 	if err != nil || !ok {
-		return h, nil, fmt.Errorf("the dictionary for the copy of the base snapshot is missing")
+		return h, nil, fmt.Errorf("the compression dictionary for the copy of the base snapshot is missing")
 	}
 	text, _, err = d.(*format.Dictionary).Decode(nil, payload, h.Raw)
 	return h, text, err

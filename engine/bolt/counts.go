@@ -39,7 +39,7 @@ func parseCounters(b []byte) (c fileCounters, err error) {
 		return c, err
 	}
 	if h.Type != format.TypeCounters || len(payload) < countersLen {
-		return c, fmt.Errorf("value is a %s of %d bytes, not the counters", h.Type, len(payload))
+		return c, fmt.Errorf("value is a %s of %d bytes, not the machine number and position counters", h.Type, len(payload))
 	}
 	if err := format.SkipFields(payload[countersLen:]); err != nil {
 		return c, err

@@ -115,7 +115,7 @@ func (b *dictionaries) get(tx *txn, k []byte) (*format.Dictionary, error) {
 // dictionary is missing.
 func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	if v == nil {
-		return nil, fmt.Errorf("dictionary %x is missing", k)
+		return nil, fmt.Errorf("compression dictionary %x is missing", k)
 	}
 	h, payload, err := format.ParseSealed(v, format.LongestDictionary)
 	if err == nil {
@@ -137,7 +137,7 @@ func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	}
 	d, err := format.NewDictionary(bytes.Clone(text))
 	if err == nil && !b.learn(d) {
-		err = fmt.Errorf("duplicate dictionary ID %08x", d.ID())
+		err = fmt.Errorf("duplicate compression dictionary ID %08x", d.ID())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dictionary %x: %w", k, err)
@@ -192,7 +192,7 @@ func (b *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, new
 			return nil, scratch, err
 		}
 		if d, ok = b.known.Load(id); !ok {
-			return nil, scratch, fmt.Errorf("its dictionary %08x is missing or corrupt", id)
+			return nil, scratch, fmt.Errorf("its compression dictionary %08x is missing or corrupt", id)
 		}
 	}
 	return d.(*format.Dictionary).Decode(scratch, payload, raw)

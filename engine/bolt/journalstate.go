@@ -69,7 +69,7 @@ func parseJournalState(tx *txn) (checkpointed uint64, salt journal.Salt, err err
 		return 0, salt, err
 	}
 	if h.Type != format.TypeJournal || len(payload) < journalStateLen {
-		return 0, salt, fmt.Errorf("value is a %s of %d bytes", h.Type, len(payload))
+		return 0, salt, fmt.Errorf("value is a %s of %d bytes, not the journal's state", h.Type, len(payload))
 	}
 	fields, err := format.Field(payload[journalStateLen:], fieldAhead, fieldOlderSalt)
 	if err != nil {

@@ -95,7 +95,7 @@ func NewHead(r Range, segment int64, id ID) (Head, error) {
 func (h *Head) validate(r Range) error {
 	switch {
 	case h.Length != r.Length:
-		return fmt.Errorf("the head specifies %d bytes, but the range has %d", h.Length, r.Length)
+		return fmt.Errorf("the head specifies %d bytes for the journal, but its range in the file has %d", h.Length, r.Length)
 	case h.Segment < Align || h.Segment > MaxSegment || h.Segment%Align != 0:
 		return fmt.Errorf("invalid segment size of %d bytes", h.Segment)
 	case h.Start < HeadSize || h.Start > h.Length:
@@ -143,7 +143,7 @@ func ReadHead(f io.ReaderAt, r Range) (Head, error) {
 		return Head{}, fmt.Errorf("journal: read head: %w", err)
 	}
 	if string(b[:8]) != headMagic {
-		return Head{}, corruptf("no ring at offset %d", r.Offset)
+		return Head{}, corruptf("no journal header at offset %d", r.Offset)
 	}
 	if crc32.Checksum(b[:60], castagnoli) != binary.BigEndian.Uint32(b[60:]) {
 		return Head{}, corruptf("checksum mismatch in the head at offset %d", r.Offset)
@@ -157,7 +157,7 @@ func ReadHead(f io.ReaderAt, r Range) (Head, error) {
 		ID:       ID(b[40:56]),
 	}
 	if h.Format != formatRing && h.Format != formatPlain {
-		return Head{}, fmt.Errorf("%w: ring format %d", ErrNewer, h.Format)
+		return Head{}, fmt.Errorf("%w: journal format %d", ErrNewer, h.Format)
 	}
 	if err := h.validate(r); err != nil {
 		return Head{}, corruptf("%v", err)
@@ -214,7 +214,7 @@ func readFull(f io.ReaderAt, b []byte, off int64) error {
 		return nil
 	}
 	if err == io.EOF || err == nil {
-		return corruptf("the file ends at %d, inside the ring", off+int64(n))
+		return corruptf("the file is truncated: it ends at %d, inside the journal", off+int64(n))
 	}
 	return err
 }

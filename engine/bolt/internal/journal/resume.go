@@ -17,7 +17,7 @@ import (
 // committed together with the checkpointed LSN of s after s was read.
 func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	if !s.CanResume() || salt.Until != s.Last() || seed(salt.Older) != s.ring.seed {
-		return nil, fmt.Errorf("%w: the ring cannot be resumed with this salt", ErrSaltUsed)
+		return nil, fmt.Errorf("%w: the journal cannot be resumed with this salt", ErrSaltUsed)
 	}
 	rg := s.ring
 	rg.seed, rg.older, rg.until = seed(salt.Own), s.ring.seed, salt.Until
