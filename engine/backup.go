@@ -32,7 +32,8 @@ type BackupOptions struct {
 	Stream io.Writer
 }
 
-// BackupReport describes a backup.
+// BackupReport is the result of [Backuper.Backup]: where the copy is, what it contains, and how
+// long it took to make.
 type BackupReport struct {
 	Path     string
 	Kept     string    // the new name of the backup that was at Path, if it was kept; otherwise ""

@@ -18,7 +18,8 @@ type Vacuumer interface {
 	Vacuum(ctx context.Context, rate int64) (VacuumReport, error)
 }
 
-// VacuumReport describes a vacuum.
+// VacuumReport is the result of [Vacuumer.Vacuum]: the size of the file in bytes before and after
+// it, and how long it took.
 type VacuumReport struct {
 	Before, After int64 // size of the file
 	Took          time.Duration

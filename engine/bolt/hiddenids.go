@@ -72,7 +72,8 @@ func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 	return secret, e.SetNote(ctx, noteIDs, secret)
 }
 
-// Commit implements engine.Engine.
+// Commit implements [engine.Engine]. It stores the steps as [Engine.Commit] does, with the machine
+// IDs encrypted. The errors in out contain the plaintext IDs.
 func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	h.steps, h.writes = h.steps[:0], h.writes[:0]
 	for i := range steps {
@@ -98,7 +99,8 @@ func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engin
 	return err
 }
 
-// Load implements engine.Engine.
+// Load implements [engine.Engine]. It reads one machine as [Engine.Load] does, given its key with
+// the plaintext ID, and returns its head.
 func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	head, err := h.Engine.Load(ctx, h.hide(machine), want, func(it engine.Item) error {
 		it.Err = h.showError(it.Err)
@@ -107,8 +109,9 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 	return head, h.showError(err)
 }
 
-// Scan implements engine.Engine. The prefix must be empty or a kind. Machines are returned in the
-// order of their stored keys.
+// Scan implements [engine.Engine]. It calls fn with each machine's head and its key with the ID
+// decrypted. The prefix must be empty or a kind. Machines are returned in the order of their
+// stored, encrypted keys.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	if kind, id := split(prefix); prefix != "" && (kind != prefix || id != "") {
 		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the IDs: list without a prefix", engine.ErrUnsupported)
@@ -126,17 +129,21 @@ func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, f
 	})
 }
 
-// Feed implements engine.Feeder.
+// Feed implements [engine.Feeder]. It calls fn for the records of all machines after a position, in
+// position order and with the machine IDs decrypted. It returns the position from which a later
+// call can continue.
 func (h *HiddenIDs) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	return h.Engine.Feed(ctx, after, limit, h.shown(fn))
 }
 
-// Query implements engine.Querier.
+// Query implements [engine.Querier]. It calls fn for the records that q selects, with the machine
+// IDs decrypted.
 func (h *HiddenIDs) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return h.Engine.Query(ctx, q, h.shown(fn))
 }
 
-// Scrub implements engine.Scrubber.
+// Scrub implements [engine.Scrubber]. It checks the file for corruption as [Engine.Scrub] does, and
+// decrypts the machine IDs that it reports to p.Found.
 func (h *HiddenIDs) Scrub(ctx context.Context, p engine.Pass) (engine.CheckReport, error) {
 	if found := p.Found; found != nil {
 		p.Found = func(d *engine.Damage, stored []byte) {

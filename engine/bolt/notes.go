@@ -10,7 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// Note reads a note.
+// Note returns the value of a note, which is a small named value that belongs to no machine. It
+// returns nil if the note is not set.
 func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -31,12 +32,13 @@ func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) {
 	return value, nil
 }
 
-// SetNote stores a note in its own transaction.
+// SetNote durably stores a note in its own transaction. A nil value removes the note.
 func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 	return e.storeNote(ctx, name, value, func(*txn) error { return nil })
 }
 
-// SwapNote stores a note in its own transaction if the note's current value is old.
+// SwapNote stores a note in its own transaction if the note's current value is old, and reports
+// whether it did. A nil old means that the note is not set.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
 	errOther := errors.New("the note has a different value")
 	err := e.storeNote(ctx, name, value, func(tx *txn) error {

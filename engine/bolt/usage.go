@@ -12,9 +12,9 @@ import (
 
 var _ engine.Bucketer = (*Engine)(nil)
 
-// Buckets implements engine.Bucketer. It reads the pages of the buckets in many short read
-// transactions, because one long transaction would prevent the reuse of freed pages and make the
-// file grow.
+// Buckets implements [engine.Bucketer]. It returns how much space each bbolt bucket of the file
+// occupies. It reads the pages of the buckets in many short read transactions, because one long
+// transaction would prevent the reuse of freed pages and make the file grow.
 func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) {
 	var u engine.Usage
 	names, err := e.measureFile(ctx, &u)
