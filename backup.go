@@ -164,7 +164,7 @@ func (db *DB) closeContinuous(ctx context.Context) error {
 		err = db.continuous.Close(ctx)
 	}
 	if err != nil {
-		db.log.Warn("the database was closed before its continuous backup caught up", "error", err)
+		db.log.Warn("the database was closed before its continuous backup caught up: the latest writes are in the file, but may be missing from the backup", "error", err)
 	}
 	return err
 }

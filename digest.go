@@ -118,7 +118,7 @@ func (db *DB) keepSums(left []*machine, swept bool) {
 	for _, m := range left {
 		l, err := db.lateSumOf(m)
 		if err != nil {
-			db.log.Warn("cannot compute the state digest of a machine, so none is stored", "kind", m.kind.name, "id", m.id, "error", err)
+			db.log.Warn("cannot compute the state digest of a machine, so none is stored: no data is lost, but Store.Verify has one checksum fewer to compare a replay with", "kind", m.kind.name, "id", m.id, "error", err)
 			continue
 		}
 		s.add(m.key, l)
@@ -133,7 +133,7 @@ func (db *DB) keepSums(left []*machine, swept bool) {
 	db.tasks.Go(func() {
 		err := db.storeSums(db.background)
 		if err != nil && db.background.Err() == nil {
-			db.log.Warn("cannot store state digests", "error", err)
+			db.log.Warn("cannot store state digests (checksums that Store.Verify compares a replay with); no events or states are lost", "error", err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()

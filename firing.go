@@ -56,7 +56,7 @@ func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
 			r.queue.Delayed(c, now, timersPause)
 		default:
 			r.queue.Rejected(c, now, err)
-			r.logFailure("a timer's event was rejected", c.ID, err)
+			r.logFailure("a timer's event was rejected, so the move that Kind.Timer returned was not made", c.ID, err)
 		}
 	}()
 	if f.expire != nil {

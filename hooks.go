@@ -72,7 +72,7 @@ func newHooks(o *Options, log *slog.Logger, machineOf func(string) (string, stri
 	}
 	return &hooks{all: slices.Clone(o.Hooks), log: log, machineOf: machineOf, queue: async.NewQueue(maxHookCalls, func(dropped, failed int64) {
 		if dropped > 0 {
-			log.Warn("hook calls were dropped because the hooks are too slow", "dropped", dropped)
+			log.Warn("hook calls were dropped because the hooks are too slow: stored data is not affected; make the functions in Options.Hooks return sooner", "dropped", dropped)
 		}
 	})}
 }
@@ -172,7 +172,7 @@ func (x *hooks) stopped(why error) {
 func askHook[T any](log *slog.Logger, name string, hook func() []T) []T {
 	defer func() {
 		if v := recover(); v != nil {
-			log.Error("a hook panicked", "hook", name, "panic", v)
+			log.Error("a hook panicked: stored data is not affected; fix the function in Options.Hooks", "hook", name, "panic", v)
 		}
 	}()
 	return hook()
@@ -191,7 +191,7 @@ func callHooks[T any](x *hooks, name string, hook func(*Hooks) func(T), arg T) {
 			defer func() {
 				if !returned {
 					v := recover()
-					x.log.Error("a hook panicked or exited its goroutine", "hook", name, "panic", v)
+					x.log.Error("a hook panicked or exited its goroutine: stored data is not affected; fix the function in Options.Hooks", "hook", name, "panic", v)
 					panic(v) // the queue counts it
 				}
 			}()
@@ -207,7 +207,7 @@ func (x *hooks) flush(ctx context.Context) {
 	}
 	x.queue.Flush(ctx)
 	if n := x.queue.Waiting(); n > 0 {
-		x.log.Warn("the database was closed with hook calls still pending: the hooks are too slow", "waiting", n)
+		x.log.Warn("the database was closed with hook calls still pending: the hooks are too slow; stored data is not affected", "waiting", n)
 	}
 }
 

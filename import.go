@@ -56,7 +56,7 @@ func (d carrier) carry(ctx context.Context) error {
 	}
 	switch {
 	case r.Seq > d.seq+1 && r.Name != replacedName && !r.AfterGap:
-		return fmt.Errorf("record %d follows record %d but does not contain a full state", r.Seq, d.seq)
+		return fmt.Errorf("record %d follows record %d but does not contain a full state, which is required because the records between them are missing", r.Seq, d.seq)
 	case r.Seq > d.seq+1:
 		d.h.Gaps = append(d.h.Gaps, record.Gap{From: d.seq + 1, To: r.Seq - 1})
 		d.seq = r.Seq - 1

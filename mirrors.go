@@ -227,7 +227,7 @@ func (db *DB) closeMirrors(ctx context.Context) {
 		left += o.Flush(ctx)
 	}
 	if left > 0 {
-		db.log.Warn("the database was closed before its mirrors received the latest snapshots", "missing", left)
+		db.log.Warn("the database was closed before its mirrors received the latest snapshots: the database itself has lost nothing, but the mirrors are out of date", "missing", left)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()

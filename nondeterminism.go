@@ -57,7 +57,7 @@ func (d *draft) storeOutcome() {
 	}
 	d.ensureBase()
 	if err := d.snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
-		d.db.log.Warn("the state after a nondeterministic event was not stored", "kind", k.name, "id", d.m.id, "error", err)
+		d.db.log.Warn("the state after a nondeterministic event was not stored: the event is stored without it, so a replay may produce a different state", "kind", k.name, "id", d.m.id, "error", err)
 	}
 }
 

@@ -108,7 +108,7 @@ func (db *DB) listen(l engine.Listener) {
 		if db.background.Err() != nil || errors.Is(err, ErrClosed) {
 			return
 		}
-		db.log.Warn("change notifications from other processes were interrupted; reconnecting", "path", db.path, "error", err)
+		db.log.Warn("change notifications from other processes were interrupted; reconnecting (no data is lost, but watchers and feeds may see writes late)", "path", db.path, "error", err)
 		select {
 		case <-time.After(time.Second):
 		case <-db.background.Done():

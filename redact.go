@@ -202,7 +202,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	case last > stored.Seq:
 		return stored, fmt.Errorf("%w: record %d: the machine is at seq %d", ErrNoPoint, last, stored.Seq)
 	case len(h.Gaps) > 0:
-		return stored, fmt.Errorf("%w: a recovery has discarded records of the machine", ErrUnsupported)
+		return stored, fmt.Errorf("%w: cannot redact a machine whose log has gaps, such as those a recovery leaves", ErrUnsupported)
 	}
 	if r.base, err = log.base(ctx, h.Base); err != nil {
 		return stored, err

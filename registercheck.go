@@ -246,7 +246,7 @@ func (r *kindRegister) checkPhases(ctx context.Context, u *kind, n *kindnote.Not
 	}
 	for phase, n := range stuck {
 		if r.acceptLostFields {
-			r.log.Warn("machines are in a phase that the application does not know", "kind", u.name, "phase", phase, "machines", n)
+			r.log.Warn("machines are in a phase that the application does not know, so they cannot leave it: list the phase in Kind.Legal, or rename it in a state migration", "kind", u.name, "phase", phase, "machines", n)
 			continue
 		}
 		problems = append(problems, fmt.Sprintf("the database has %d machines in phase %q, which Legal does not list, so they could never leave it: list the phase, or add a state migration that renames it", n, phase))

@@ -88,7 +88,7 @@ func (r *rehearser) run(ctx context.Context) error {
 			return err
 		}
 	}
-	r.db.log.Info("rehearsed the machines in play", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
+	r.db.log.Info("rehearsed the machines in play to test this release against the stored data", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
 		"uncompared", r.rep.Uncompared)
 	return nil
 }
@@ -99,7 +99,7 @@ func (r *rehearser) problem(kind, id string, err error) {
 
 func (r *rehearser) skip(kind, id string, err error) {
 	r.rep.Skipped = append(r.rep.Skipped, rehearsal.Problem{Kind: kind, ID: id, Err: err})
-	r.db.log.Warn("the rehearsal skipped a machine that cannot be read", "kind", kind, "id", id, "error", err)
+	r.db.log.Warn("the rehearsal skipped a machine that cannot be read, so this release was not tested against it", "kind", kind, "id", id, "error", err)
 }
 
 // unregistered reports a kind that the application lacks, unless its machines are known to be

@@ -38,7 +38,7 @@ func (db *DB) beginHold(ctx context.Context) (h retentionHold, err error) {
 				*p = enrolledProjection{Name: p.Name, Timeline: p.Timeline}
 			case !p.Expired && now-p.Since > db.opt.RetainUnread:
 				p.Expired, p.At = true, pos
-				db.log.Warn("retention has stopped waiting for a projection, which will lose records", "name", string(p.Name), "position", pos, "waited", now-p.Since)
+				db.log.Warn("retention has stopped waiting for a projection, which will lose records: it has not read them within Options.RetainUnread, so they may now be removed", "name", string(p.Name), "position", pos, "waited", now-p.Since)
 			}
 			if !p.Expired {
 				h.readUpTo = min(h.readUpTo, pos)
@@ -82,7 +82,7 @@ func (db *DB) endHold(ctx context.Context, h *retentionHold) error {
 		for i := range all {
 			if p := &all[i]; p.Goal == 0 && h.positions[string(p.Name)] < h.withheld {
 				p.Goal, p.Since = h.withheld, now
-				db.log.Info("retention is waiting for a projection", "name", string(p.Name), "limit", db.opt.RetainUnread)
+				db.log.Info("retention is waiting for a projection to read old records before they are removed", "name", string(p.Name), "limit", db.opt.RetainUnread)
 			}
 		}
 		return all

@@ -99,7 +99,7 @@ func (d *draft) snapshotDue() (reason string, due bool) {
 		when, err := k.wantsSnapshot(d.value())
 		d.reclaim(before, "SnapshotWhen", "")
 		if err != nil {
-			d.db.log.Warn("SnapshotWhen panicked", "kind", k.name, "id", d.m.id, "error", err)
+			d.db.log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.name, "id", d.m.id, "error", err)
 		}
 		return record.SnapshotAsked, when
 	}

@@ -27,7 +27,7 @@ func (db *DB) recordTimeline(ctx context.Context, imported bool) {
 		}
 		return append(slices.DeleteFunc(all, func(s timelineStart) bool { return s.Imported == imported }), start)
 	}); err != nil {
-		db.log.Warn("projections will not be told that the database was restored or imported", "error", err)
+		db.log.Warn("projections will not be told that the database was restored or imported: their results may no longer match the database, so rebuild them", "error", err)
 	}
 }
 

@@ -109,7 +109,7 @@ func (u *upkeep) start(db *DB, task upkeepTask, run func(context.Context) error)
 				err = run(u.ctx)
 			}
 			if err != nil && u.ctx.Err() == nil && !db.closed.Load() {
-				db.log.Warn("a background task has failed, so the next start may be slower", "task", task.what, "error", err)
+				db.log.Warn("a background task has failed, so the next start may be slower; no data is lost", "task", task.what, "error", err)
 			}
 		}
 	})
@@ -147,7 +147,7 @@ func (db *DB) endUpkeep(ctx context.Context, leaving bool) {
 		return
 	}
 	if err := db.storeUpkeep(ctx); err != nil {
-		db.log.Warn("the list of machines in play was not stored, so the next start may be slower", "error", err)
+		db.log.Warn("the list of machines in play was not stored, so the next start may be slower; no data is lost", "error", err)
 	}
 }
 

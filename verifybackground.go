@@ -57,7 +57,7 @@ func (db *DB) verifyInBackground(ctx context.Context) {
 	for wait := firstVerify; pace.Rest(ctx, wait) == nil; wait = verifyEvery {
 		err := db.verifyAll(ctx, seen, func(worked time.Duration) error { return pace.Rest(ctx, pace.Share(worked, verifyShare)) })
 		if err != nil && ctx.Err() == nil {
-			db.log.Warn("background verification did not finish", "error", err)
+			db.log.Warn("background verification did not finish: some machines were not replayed and compared with their stored states; the check will be retried", "error", err)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func (db *DB) verifyOne(ctx context.Context, k *kind, id string, pause func(time
 	case len(v.rep.Divergences) > 0:
 		db.diverged(k, id, v.rep.Divergences[0])
 	case damaged(err):
-		db.log.Warn("a machine cannot be replayed", "kind", k.name, "id", id, "error", err)
+		db.log.Warn("a machine cannot be replayed because part of its stored history is corrupt: some of its states may be unreadable; see Store.Verify and Store.Recover", "kind", k.name, "id", id, "error", err)
 	case errors.Is(err, ErrProgram) && s.first(k.name):
 		db.log.Error("the application cannot replay a machine of this kind, and possibly others: past states cannot be read until the application is fixed", "kind", k.name, "id", id, "error", err)
 	}

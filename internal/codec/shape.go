@@ -515,7 +515,7 @@ func (p *shapeParser) shape() (s *shape, err error) {
 	case p.take("key("):
 		s.kind = 'k'
 		if s.elem, err = p.shape(); err == nil && !p.take(")") {
-			err = errors.New("no )")
+			err = errors.New("missing closing parenthesis")
 		}
 	case p.take("text("), p.take("binary("):
 		if s, err = p.opaque(s, start); err == nil && s.kind == 'o' {
@@ -530,12 +530,12 @@ func (p *shapeParser) shape() (s *shape, err error) {
 			err = errors.New("missing type")
 		} else if s.name == "bytes" && p.take("[") {
 			if s.len, err = p.number("]"); err == nil && !p.take("]") {
-				err = errors.New("no ]")
+				err = errors.New("missing closing bracket")
 			}
 		}
 	}
 	if err == nil && (s.kind == ']' || s.kind == 'm') && s.elem == nil {
-		err = errors.New("no ]")
+		err = errors.New("missing closing bracket")
 	}
 	s.text = p.text[start:p.i]
 	return s, err
@@ -572,7 +572,7 @@ func (p *shapeParser) fields(s *shape, end byte) error {
 func (p *shapeParser) opaque(s *shape, start int) (*shape, error) {
 	for open := 1; open > 0; p.i++ {
 		if p.i == len(p.text) {
-			return nil, errors.New("no )")
+			return nil, errors.New("missing closing parenthesis")
 		}
 		switch p.text[p.i] {
 		case '(':

@@ -37,7 +37,7 @@ func (s *StateTail) Append(dst []byte) []byte {
 // Parse decodes a StateTail. State and Records alias b.
 func (s *StateTail) Parse(b []byte) error {
 	if !IsStateTail(b) {
-		return errors.New("not an encoded state with a tail of records")
+		return errors.New("the value is not an encoded state followed by the records to replay on it")
 	}
 	r := wire.Reader{B: b[1:]}
 	*s = StateTail{Seq: r.Uvarint(), Version: r.Uvarint(), State: r.Bytes()}
@@ -45,7 +45,7 @@ func (s *StateTail) Parse(b []byte) error {
 		s.Records = append(s.Records, r.Bytes())
 	}
 	if r.Bad {
-		return errors.New("the state's tail of records is truncated")
+		return errors.New("the list of records that is stored with the state is truncated")
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (s *Scrub) Run(ctx context.Context, db Store) {
 	s.mu.Unlock()
 	for ; db.Rest(ctx, max(0, wait)) == nil; wait = db.Every {
 		if err := s.pass(ctx, db); err != nil && ctx.Err() == nil {
-			db.Log.Warn("background scrub of the file did not finish", "error", err)
+			db.Log.Warn("background scrub of the file did not finish: part of the file was not checked for corruption, and the check will be retried", "error", err)
 		}
 	}
 	s.save(context.WithoutCancel(ctx), db, true)
@@ -177,7 +177,7 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 		err = db.Save(ctx, noteDamages, b)
 	}
 	if err != nil {
-		db.Log.Warn("failed to save a copy of the corrupt bytes", "error", err)
+		db.Log.Warn("failed to save a copy of the corrupt bytes for later inspection; this causes no further loss", "error", err)
 	}
 }
 
