@@ -8,7 +8,7 @@ import (
 // that does not apply to a call is ignored, unless the call's documentation says otherwise.
 type WriteOption interface{ set(*writeOptions) }
 
-// By sets the actor of the records.
+// By sets Meta.Actor of the written records: who made the change, such as a player's ID.
 func By(actor string) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.actor = actor })
 }

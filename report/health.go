@@ -32,10 +32,10 @@ const (
 
 func (s HealthStatus) String() string { return [...]string{"good", "degraded", "failing"}[s] }
 
-// MarshalText returns the name.
+// MarshalText returns the name of the status, as [HealthStatus.String] does.
 func (s HealthStatus) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// A HealthReason describes one problem.
+// A HealthReason describes one problem that a health check of the database has found.
 type HealthReason struct {
 	Status HealthStatus
 	What   string // a machine-readable name, such as "write_latency"
