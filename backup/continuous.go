@@ -241,7 +241,7 @@ func (k *Continuous) failed(err error) {
 	if errors.Is(err, engine.ErrLost) {
 		stop()
 	} else if first {
-		k.log.Warn("writing to the continuous backup failed; retrying", "error", err)
+		k.log.Warn("writing to the continuous backup failed; retrying, but the latest changes are not backed up until that succeeds", "error", err)
 	}
 }
 

@@ -94,9 +94,9 @@ func (j *joiner) run(ctx context.Context) {
 		switch log := j.w.k.log; {
 		case err == nil || warned || ctx.Err() != nil:
 		case errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported):
-			log.Warn("the continuous backup is complete, but cannot join its small segments; allow it to delete objects, or restores will get slower as they accumulate", "error", err)
+			log.Warn("the continuous backup is complete, but cannot merge its small log segments; allow it to delete objects, or restores will get slower as the segments accumulate", "error", err)
 		default:
-			log.Warn("joining segments of the continuous backup failed; retrying later", "error", err)
+			log.Warn("merging small log segments of the continuous backup failed; nothing is lost, and it will be retried later", "error", err)
 		}
 		warned = err != nil
 	}

@@ -30,7 +30,7 @@ func (k *Continuous) rejectOther() error {
 	k.stats.OtherDatabase, k.stats.Error = true, err.Error()
 	k.mu.Unlock()
 	if !known {
-		k.log.Error("the continuous backup belongs to another database", "error", err)
+		k.log.Error("the continuous backup belongs to another database, so this database is not being backed up", "error", err)
 	}
 	return err
 }
@@ -135,6 +135,6 @@ func (w *watcher) report(running bool, generation string) {
 		k.log.Warn("a copy of this database stores its changes in the same continuous backup: stop one of the servers, or give it a different backup location",
 			"file", k.path, "other", generation)
 	case was && !running:
-		k.log.Info("the other server no longer writes to the continuous backup; if both have stored records, a restore needs -generation", "file", k.path)
+		k.log.Info("the other server no longer writes to the continuous backup; if both have stored records, choose between their histories with -generation when you run `savepoint restore`", "file", k.path)
 	}
 }

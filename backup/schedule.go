@@ -78,12 +78,12 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 			wait, pause = k.untilCheck(), shipEvery
 			continue
 		case due:
-			k.log.Warn("making a full copy for the continuous backup failed; retrying", "error", err)
+			k.log.Warn("storing a full copy of the database file in the continuous backup failed; the file is not affected; retrying", "error", err)
 			k.mu.Lock()
 			k.stats.FailedCopies++
 			k.mu.Unlock()
 		default:
-			k.log.Warn("checking the continuous backup failed; retrying", "error", err)
+			k.log.Warn("the periodic check of the continuous backup could not be completed; retrying", "error", err)
 			err = fmt.Errorf("check the backup: %w", err)
 		}
 		k.copyFailed(err)

@@ -37,7 +37,7 @@ func (p *process) begin(ctx context.Context) error {
 			if attempts++; !errors.Is(err, errGone) || attempts == maxAttempts {
 				return fmt.Errorf("take over %s: %w", p.Path, err)
 			}
-			p.Logger.Warn("handover: the old process has exited; retrying", "pid", old.pid)
+			p.Logger.Warn("handover: the old process exited during the handover; trying again to start", "pid", old.pid)
 		case locked != nil && time.Now().After(deadline):
 			return fmt.Errorf("%w; that process cannot hand over, so stop it first or raise LockTimeout", locked)
 		default:
@@ -117,7 +117,7 @@ func (p *process) resume(ctx context.Context, db *savepoint.DB) error {
 		return err
 	}
 	if err := p.openControl(); err != nil && !errors.Is(err, errNoSockets) {
-		p.Logger.Warn("handover: there is no handover socket, so this process must be stopped before another can serve", "error", err)
+		p.Logger.Warn("handover: there is no handover socket; this process serves normally, but must be stopped before another can serve", "error", err)
 	}
 	p.serveTerm(t)
 	return nil
@@ -225,7 +225,7 @@ func (p *process) follow(old *peer, finish func()) {
 	// up.
 	_, err := old.awaitWith(p.ended, msgFinished, p.Timeout/2, 3*p.Timeout+closeTimeout, p.adopt)
 	if errors.Is(err, errHung) {
-		p.Logger.Error("handover: the old process has not finished; continuing the backup without it", "error", err)
+		p.Logger.Error("handover: the old process did not finish shutting down in time, so its last changes may not be backed up yet; continuing the backup without it", "error", err)
 	}
 	finish()
 	defer context.AfterFunc(p.ended, old.close)()
@@ -242,7 +242,7 @@ func (p *process) adopt(m message) {
 	defer m.file.Close()
 	c, err := net.FileConn(m.file)
 	if err != nil {
-		p.Logger.Warn("handover: cannot take over an idle connection", "error", err)
+		p.Logger.Warn("handover: cannot take over an idle connection from the old process; its client has to reconnect", "error", err)
 		return
 	}
 	p.front.adopt(c)

@@ -104,7 +104,7 @@ func (p *process) answer(c *net.UnixConn) {
 	case errors.Is(err, errRetired), errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
 		from.close() // A candidate starts again, with whichever process serves by then.
 	default:
-		p.Logger.Warn("handover: a new process did not take over", "pid", from.pid, "reason", err)
+		p.Logger.Warn("handover: a new process did not take over; this process continues as before", "pid", from.pid, "reason", err)
 		from.fail(err)
 	}
 }

@@ -41,7 +41,7 @@ func (p *process) forwarder(successor *peer) *forwarder {
 		ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelDebug),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			if r.Context().Err() == nil {
-				p.Logger.Warn("handover: cannot forward a request to the new process", "error", err)
+				p.Logger.Warn("handover: cannot forward a request to the new process; responding with 502 Bad Gateway", "error", err)
 			}
 			http.Error(w, "the server is restarting", http.StatusBadGateway)
 		},

@@ -20,14 +20,14 @@ func (p *process) handOver(ctx context.Context, next successor) error {
 	p.step("asked")
 	closed, err := p.release(next)
 	if err != nil {
-		p.Logger.Warn("handover: a new process did not take over", "pid", next.pid, "reason", err)
+		p.Logger.Warn("handover: a new process did not take over; this process continues as before", "pid", next.pid, "reason", err)
 		next.fail(err)
 		return nil
 	}
 	defer next.close()
 	limit := next.timeout + killGrace
 	if _, err := next.awaitWith(context.Background(), msgServing, limit, limit, nil); err != nil {
-		p.Logger.Error("handover: the new process failed; reopening the file", "pid", next.pid, "reason", err)
+		p.Logger.Error("handover: the new process failed; reopening the database file to resume serving in this process", "pid", next.pid, "reason", err)
 		next.close()
 		return p.takeBack(ctx, closed, next.timeout)
 	}
@@ -64,7 +64,7 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 				return refused
 			}
 			if err := t.stop(); err != nil {
-				p.Logger.Error("handover: stopping the application failed", "error", err)
+				p.Logger.Error("handover: stopping the application failed; the handover continues", "error", err)
 			}
 			p.step("drained")
 			return nil
@@ -88,7 +88,7 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 			return
 		}
 		if err != nil {
-			p.Logger.Warn("handover: closing the database failed", "error", err)
+			p.Logger.Warn("handover: closing the database in the old process failed; the handover continues", "error", err)
 		}
 		if !released {
 			leaving.Released()
@@ -119,7 +119,7 @@ func (p *process) drain(next successor) (paused time.Time, err error) {
 		late := g.awaitRunning(ctx, p.Drain, limit)
 		if next.gone.Err() == nil && (late == 0 || ctx.Err() != nil) {
 			if late > 0 {
-				p.Logger.Warn("handover: closing the database although requests are still running", "requests", late, "waited", next.timeout)
+				p.Logger.Warn("handover: closing the database although requests are still running; their further writes in this process will fail", "requests", late, "waited", next.timeout)
 			}
 			g.retire()
 			return paused, nil

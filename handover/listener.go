@@ -68,7 +68,7 @@ func (f *front) startAccepting() {
 				f.fail(err)
 				return
 			default:
-				f.log.Warn("handover: cannot accept a connection", "error", err)
+				f.log.Warn("handover: cannot accept a client connection; retrying", "error", err)
 				time.Sleep(acceptRetry)
 			}
 		}

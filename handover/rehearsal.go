@@ -45,7 +45,7 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 		if ctx.Err() != nil || p.Accept == nil || !p.Accept(err) {
 			return err
 		}
-		p.Logger.Warn("handover: taking over despite problems in the rehearsal", "problems", err)
+		p.Logger.Warn("handover: taking over despite problems in the rehearsal (the trial of the new code on stored machines), because Options.Accept allowed it", "problems", err)
 	}
 	return nil
 }

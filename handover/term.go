@@ -101,7 +101,7 @@ func (p *process) tooSlow(what string) error {
 func (p *process) serveTerm(t *term) {
 	p.term = t
 	if err := notifySystemd(); err != nil {
-		p.Logger.Warn("handover: cannot notify systemd", "error", err)
+		p.Logger.Warn("handover: cannot notify systemd that this process is ready and is now the main process; systemd may stop the service", "error", err)
 	}
 	p.front.gate.open(t.handler)
 	p.front.startAccepting()

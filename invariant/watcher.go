@@ -118,7 +118,7 @@ func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
 	}
 	defer w.running.Store(false)
 	if _, err := kindInfo(ctx, db, w.rules.kind); errors.Is(err, savepoint.ErrNotFound) {
-		w.log.Error("cannot watch invariants", "error", err) // callers often ignore a goroutine's result
+		w.log.Error("cannot watch invariants, because the kind of the rules was not found; no states will be checked", "error", err) // callers often ignore a goroutine's result
 		return fmt.Errorf("invariant: watch: %w", err)
 	}
 	p := pacer{since: time.Now()}
@@ -133,7 +133,7 @@ func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
 		} else if err := w.compare(ctx, db, id, r, &p); errors.Is(err, savepoint.ErrClosed) {
 			return err
 		} else if err != nil && ctx.Err() == nil && !errors.Is(err, savepoint.ErrNotFound) {
-			w.log.Warn("some states were not checked against the invariants", "kind", w.rules.kind, "id", id, "error", err)
+			w.log.Warn("some states of a machine were not checked against the invariants; violations in them go unreported", "kind", w.rules.kind, "id", id, "error", err)
 		}
 	}
 	return context.Cause(ctx)

@@ -39,7 +39,7 @@ func Open[T any](path string, k Kind[T]) (_ *Store[T], games map[string]*T, err 
 		case state.ID == "" || errors.Is(err, savepoint.ErrProgram) || errors.Is(err, savepoint.ErrNewer):
 			return nil, nil, errors.Join(err, db.Close())
 		default:
-			bridge.Of(db).Logger().Error("a game cannot be loaded, so the server starts without it", "kind", k.Name, "id", state.ID, "error", err)
+			bridge.Of(db).Logger().Error("a game cannot be loaded, so the server starts without it; the game stays in the database", "kind", k.Name, "id", state.ID, "error", err)
 		}
 	}
 	return s, games, nil

@@ -92,7 +92,7 @@ func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error 
 		}
 		return err
 	case n > 1:
-		r.Logger.Warn("a projection has failed on a batch, and retries its records one at a time", "records", n, "error", err)
+		r.Logger.Warn("a projection's handler failed on a batch; retrying its records one at a time", "records", n, "error", err)
 		f.singly = last.Pos
 		return errReread
 	}
@@ -137,7 +137,7 @@ func (r *run) reject(ctx context.Context, it *item) error {
 	if err := r.setAside(ctx, it.Record, why); err != nil {
 		return err
 	}
-	r.Logger.Warn("a projection has set a record aside", "error", describe(&it.Record.Meta, why))
+	r.Logger.Warn("a projection has set a record aside: it could not process the record, passed it to Options.Aside and continues with the next one", "error", describe(&it.Record.Meta, why))
 	r.source.Report(func(s *projection.Status) { s.SetAside++ })
 	return nil
 }

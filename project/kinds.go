@@ -55,7 +55,7 @@ func (r *run) awaitKind(ctx context.Context, kind string) error {
 		r.absent[kind] = !ready
 	}
 	if r.documents {
-		r.Logger.Warn("no kind is registered, so a projection receives documents instead of typed events")
+		r.Logger.Warn("no kind is registered, so a projection receives documents (generic decoded values) instead of typed events; if it needs typed events, register the kinds before project.Run")
 	}
 	if r.documents || r.source.Registered(kind) {
 		return errReread
@@ -94,7 +94,7 @@ func (r *run) reportEventless(ctx context.Context) error {
 		} else if err := r.setAside(ctx, savepoint.AnyRecord{Meta: savepoint.Meta{Kind: kind}}, why); err != nil {
 			return err
 		}
-		r.Logger.Warn("a projection cannot see a kind", "error", why)
+		r.Logger.Warn("a projection cannot see a kind that stores no events, so its results omit that kind's writes", "error", why)
 		r.eventless[kind] = true
 	}
 	return nil

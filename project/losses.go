@@ -78,11 +78,11 @@ func (r *run) reportTimeline(ctx context.Context, why error) error {
 			return err
 		}
 	}
-	r.countLoss("a projection may repeat or miss records", why)
+	r.countLoss("a projection may repeat or miss records, because the database's history was replaced; results kept outside the database may be wrong", why)
 	return nil
 }
 
-const lostRecords = "a projection has lost records"
+const lostRecords = "a projection has lost records: they were compacted or purged before it read them, so its results omit them"
 
 func (r *run) countLoss(message string, why error) {
 	r.Logger.Warn(message, "error", why)

@@ -61,14 +61,14 @@ func (r *run) untilStopped(ctx context.Context) error {
 			if err := r.source.Lead(ctx, r.lead); !errors.Is(err, lease.ErrLost) {
 				return err
 			}
-			r.Logger.Warn("a projection has lost its lease, and waits to acquire it again")
+			r.Logger.Warn("a projection has lost the lease that lets only one process run it; it pauses in this process until it acquires the lease again")
 		}
 	})
 	if ctx.Err() != nil || errors.Is(err, savepoint.ErrClosed) && r.source.Closed() {
 		r.source.Report(func(s *projection.Status) { s.Error, s.BusySince = "", time.Time{} })
 		return err
 	}
-	r.Logger.Error("a projection has stopped", "error", err)
+	r.Logger.Error("a projection has stopped because of an error; its results are not updated until project.Run is called again", "error", err)
 	r.stalled(err)
 	r.source.Report(func(s *projection.Status) { s.Stopped = true })
 	return err

@@ -54,7 +54,7 @@ func (v *View[S, V]) ServeFunc(w http.ResponseWriter, r *http.Request, id, viewe
 	case errors.Is(err, savepoint.ErrNotFound), errors.Is(err, savepoint.ErrBadID):
 		_ = stream.Send(sse.Append(nil, "gone", nil)) // A client that misses it reconnects.
 	default:
-		log.Error("cannot stream a view", "kind", v.games.Kind(), "id", id, "error", err)
+		log.Error("cannot stream a view of a machine to a client; closing the stream", "kind", v.games.Kind(), "id", id, "error", err)
 	}
 }
 

@@ -113,7 +113,7 @@ func (e *Engine) upgrade(ctx context.Context) {
 			err = fmt.Errorf("open the shard with the role that owns its tables until the indexes have been added: %w", err)
 		}
 		if forbidden || wait == time.Minute && !warned && !errors.Is(err, errUpgradeBusy) {
-			slog.Warn("postgres: cannot add indexes to the shard; queries by time and followers' lists remain slow", "shard", e.shard.name, "error", err)
+			slog.Warn("postgres: cannot add indexes to the shard; the data is not affected, but queries by time, and Store.List in processes that do not own the shard, remain slow", "shard", e.shard.name, "error", err)
 			warned = true
 		}
 		if forbidden {

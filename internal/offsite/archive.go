@@ -53,7 +53,9 @@ func (s *Site) uploadArchive(ctx context.Context) error {
 		return err
 	}
 	var done atomic.Int64
-	defer s.logEvery(func() { s.log.Warn("uploading the archive", "segments", done.Load(), "of", len(names)) })()
+	defer s.logEvery(func() {
+		s.log.Warn("uploading the local archive directory to the backup location", "segments", done.Load(), "of", len(names))
+	})()
 	to := values{s.target, archivePrefix}
 	err = parallel.Do(ctx, uploadWorkers, len(names), func(i int) (struct{}, error) {
 		b, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(names[i])))

@@ -74,7 +74,7 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 			return context.Cause(ctx)
 		}
 	}
-	s.log.Warn("starting without the backup: games continue, but a lost disk would lose them until the store is reachable",
+	s.log.Warn("starting without the backup: the database works, but until the backup is reachable, new changes would be lost if the disk failed",
 		"backup", s.Location(), "error", err)
 	return nil
 }

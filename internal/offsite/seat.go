@@ -41,12 +41,12 @@ func (s *Site) readSeat(database string) string {
 func (s *Site) writeSeat(id, database string) {
 	now := seat{id, s.Location(), database, ownership.PlaceOf(filepath.Dir(s.path))}
 	if err := atomicfile.Write(s.seatPath(), func(w io.Writer) error { return json.NewEncoder(w).Encode(now) }); err != nil {
-		s.log.Warn("cannot write the .lease file next to the database: the next start will require the store to be reachable", "error", err)
+		s.log.Warn("cannot write the .lease file next to the database: no data is affected, but the next start will require the backup to be reachable", "error", err)
 	}
 }
 
 func (s *Site) removeSeat() {
 	if err := atomicfile.Remove(s.seatPath()); err != nil {
-		s.log.Warn("this file has lost the lease, but may start again while the store is down: remove its .lease file", "error", err)
+		s.log.Warn("another server has taken over the backup's lease, but the .lease file next to this database cannot be removed: remove it, or this server could start again with outdated data while the backup is unreachable", "error", err)
 	}
 }

@@ -125,11 +125,11 @@ func (s *Site) keepLease() {
 		case err != nil:
 			wait = min(every/10, time.Second)
 			if _, age := s.lease.state(); !warned && age > s.certainFor() {
-				s.log.Warn("the backup's lease cannot be confirmed", "backup", s.Location(), "error", err)
+				s.log.Warn("the backup's lease cannot be confirmed; until it is, changes are not backed up, and writes are rejected if backup.strict is set", "backup", s.Location(), "error", err)
 				warned = true
 			}
 		case warned:
-			s.log.Warn("the backup's lease is confirmed again", "backup", s.Location())
+			s.log.Warn("the backup's lease is confirmed again; the backup resumes", "backup", s.Location())
 			warned = false
 		}
 	}
