@@ -185,7 +185,7 @@ func (g *generation) readStart(ctx context.Context, c *client) (s startHead, err
 			return err
 		}
 		if s.Opening != g.opening || s.Follows != nil && s.Follows.First == 0 {
-			return fmt.Errorf("%w: the object belongs to a different generation", engine.ErrCorrupt)
+			return fmt.Errorf("%w: the object belongs to a different generation of the backup than its name says", engine.ErrCorrupt)
 		}
 		return nil
 	})

@@ -56,7 +56,7 @@ func appendChange(b []byte, c *engine.Change, at time.Time) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(c.Bytes))), c.Bytes...)
 }
 
-var errChange = errors.New("the change is truncated")
+var errChange = errors.New("a change in the backup's log is truncated")
 
 // cutChange decodes the first change in b, leaving its Number unset, and returns the remaining
 // bytes.

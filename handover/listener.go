@@ -36,7 +36,7 @@ func (f *front) setListener(l net.Listener) error {
 // inheritListener uses the socket that the old process has sent.
 func (f *front) inheritListener(file *os.File) error {
 	if file == nil {
-		return errors.New("the listening socket did not arrive: check the limit on open files")
+		return errors.New("the listening socket did not arrive from the old process: check the limit on open files")
 	}
 	defer file.Close()
 	l, err := net.FileListener(file)

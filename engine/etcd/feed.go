@@ -67,7 +67,7 @@ func (s *store) History(ctx context.Context) (h engine.History, err error) {
 func lastPosition(answer *etcdserverpb.ResponseOp) (uint64, error) {
 	kvs := answer.GetResponseRange().Kvs
 	if len(kvs) == 0 {
-		return 0, fmt.Errorf("%w: the shard's state key is missing", engine.ErrCorrupt)
+		return 0, fmt.Errorf("%w: the shard's state key, which holds the position of the last record, is missing from etcd", engine.ErrCorrupt)
 	}
 	st, err := decodeState(string(kvs[0].Value))
 	return st.pos, err

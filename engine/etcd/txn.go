@@ -133,7 +133,7 @@ func (t *txn) refuse(step *engine.Step) error {
 		}
 		taken := w.Seq - w.Expect
 		if taken > engine.MaxSeq-t.next.pos-positions {
-			return fmt.Errorf("write to machine %q: no positions left", w.Machine)
+			return fmt.Errorf("write to machine %q: no positions left: the store has reached the highest position that a record can have", w.Machine)
 		}
 		positions += taken
 	}
