@@ -173,7 +173,7 @@ func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
-// Backup implements engine.Backuper. The server writes the file, with its own options.
+// Backup implements [engine.Backuper]. The server writes the file, with its own options.
 func (c *Client) Backup(ctx context.Context, path string, _ engine.BackupOptions) (r engine.BackupReport, err error) {
 	if path, err = filepath.Abs(path); err != nil {
 		return r, err

@@ -37,7 +37,8 @@ func (c *Client) SwapNote(context.Context, string, []byte, []byte) (bool, error)
 	return false, engine.ErrReadOnly
 }
 
-// Load implements engine.Engine.
+// Load implements [engine.Engine]. It returns the head of one machine, and calls fn for the
+// snapshots and events that want selects.
 func (c *Client) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	v, err := c.call(ctx, &request{Call: "load", Machine: machine, Load: want}, func(f *frame) error {
 		for _, it := range f.Items {
@@ -55,7 +56,8 @@ func (c *Client) Load(ctx context.Context, machine string, want engine.LoadRange
 	return head, err
 }
 
-// Scan implements engine.Engine.
+// Scan implements [engine.Engine]. It calls fn with the head of each machine whose key starts with
+// prefix and is greater than after, for at most limit machines (0 means no limit).
 func (c *Client) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	_, err := c.call(ctx, &request{Call: "scan", Machine: prefix, After: after, Limit: limit}, func(f *frame) error {
 		for _, h := range f.Heads {
@@ -76,7 +78,8 @@ func unlessStopped(err error) error {
 	return err
 }
 
-// Note implements engine.Engine.
+// Note implements [engine.Engine]. It returns the small value stored under name, or nil if there is
+// none.
 func (c *Client) Note(ctx context.Context, name string) ([]byte, error) {
 	var n note
 	err := c.get(ctx, &request{Call: "note", Machine: name}, &n)
@@ -86,25 +89,28 @@ func (c *Client) Note(ctx context.Context, name string) ([]byte, error) {
 	return n.Bytes, err
 }
 
-// Counts implements engine.Engine.
+// Counts implements [engine.Engine]. It returns the number of machines by kind, schema version and
+// phase.
 func (c *Client) Counts(ctx context.Context) (all []engine.Count, err error) {
 	err = c.get(ctx, &request{Call: "counts"}, &all)
 	return all, err
 }
 
-// Limits implements engine.Engine.
+// Limits implements [engine.Engine]. It returns the engine's capabilities and limits, which never
+// change.
 func (c *Client) Limits() engine.Limits { return c.limits }
 
-// Size implements engine.Engine.
+// Size implements [engine.Engine]. It returns the space that the server's database occupies.
 func (c *Client) Size(ctx context.Context) (s engine.Size, err error) {
 	err = c.get(ctx, &request{Call: "size"}, &s)
 	return s, err
 }
 
-// Close implements engine.Engine. It does nothing, because no connection stays open between calls.
+// Close implements [engine.Engine]. It does nothing, because no connection stays open between
+// calls.
 func (c *Client) Close() error { return nil }
 
-// OpenReport implements engine.Reporter. It returns the report of the server's Open.
+// OpenReport implements [engine.Reporter]. It returns the report of the server's Open.
 func (c *Client) OpenReport() engine.OpenReport { return c.opened }
 
 // passRecords returns a frame handler that calls fn for each record, and tracks the last position
@@ -125,7 +131,9 @@ func passRecords(fn func(engine.Record) error, last *uint64) func(*frame) error 
 	}
 }
 
-// Feed implements engine.Feeder.
+// Feed implements [engine.Feeder]. It calls fn for the events with a position greater than after,
+// in position order, for at most limit events (0 means no limit). It returns the position from
+// which a later call can continue.
 func (c *Client) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	last := after
 	v, err := c.call(ctx, &request{Call: "feed", Pos: after, Limit: limit}, passRecords(fn, &last))
@@ -135,26 +143,30 @@ func (c *Client) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 	return last, unlessStopped(err)
 }
 
-// History implements engine.Feeder.
+// History implements [engine.Feeder]. It returns the information that a reader needs to tell
+// whether a position that it saved belongs to this store.
 func (c *Client) History(ctx context.Context) (h engine.History, err error) {
 	err = c.get(ctx, &request{Call: "history"}, &h)
 	return h, err
 }
 
-// Query implements engine.Querier.
+// Query implements [engine.Querier]. It calls fn for the events that q selects. It may also deliver
+// others, so the caller must test each one.
 func (c *Client) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	var last uint64
 	_, err := c.call(ctx, &request{Call: "query", Query: q}, passRecords(fn, &last))
 	return unlessStopped(err)
 }
 
-// Buckets implements engine.Bucketer.
+// Buckets implements [engine.Bucketer]. It returns the size of each bucket (a section of the
+// database file).
 func (c *Client) Buckets(ctx context.Context) (u engine.Usage, err error) {
 	err = c.get(ctx, &request{Call: "buckets"}, &u)
 	return u, err
 }
 
-// Check implements engine.Checker.
+// Check implements [engine.Checker]. It makes the server compare all stored values with their
+// checksums, and returns the report.
 func (c *Client) Check(ctx context.Context) (r engine.CheckReport, err error) {
 	err = c.get(ctx, &request{Call: "check"}, &r)
 	return r, err
@@ -169,7 +181,7 @@ func (c *Client) KeyUse(ctx context.Context) (all []engine.KeyUse, err error) {
 // Rekey returns ErrReadOnly.
 func (c *Client) Rekey(context.Context) ([]engine.KeyUse, error) { return nil, engine.ErrReadOnly }
 
-// Listen implements engine.Listener. When the server closes the connection, heard is called once
+// Listen implements [engine.Listener]. When the server closes the connection, heard is called once
 // more, so that the next read reports the failure.
 func (c *Client) Listen(ctx context.Context, heard func(machine string)) error {
 	heard("")

@@ -74,7 +74,8 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	return k
 }
 
-// Opened implements engine.Subscriber.
+// Opened implements [engine.Subscriber]. The engine calls it once, before any write, to identify
+// the database whose changes will be backed up.
 func (k *Continuous) Opened(o engine.Origin) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -118,7 +119,7 @@ func storedTime(t time.Time) time.Time {
 	return t
 }
 
-// Committed implements engine.Subscriber. It never blocks.
+// Committed implements [engine.Subscriber]. It never blocks.
 func (k *Continuous) Committed(c engine.Change) {
 	size := int64(len(c.Bytes)) + perChange
 	k.mu.Lock()

@@ -116,7 +116,7 @@ func (p *Patch) UnmarshalMsgpack(b []byte) error {
 	return nil
 }
 
-// Apply implements [savepoint.Event].
+// Apply implements [savepoint.Event]. It applies the patch's edits to d.
 func (p Patch) Apply(d *Document, _ savepoint.Meta) error {
 	edits, _ := p.MarshalMsgpack()
 	b, err := p.outline.Apply(d.bytes(), edits)

@@ -28,7 +28,7 @@ type Fired struct {
 	Metadata map[string]any // all stored metadata, not just the changes
 }
 
-// Apply implements savepoint.Event.
+// Apply implements [savepoint.Event]. It sets the state to f.To and replaces the stored metadata.
 func (f Fired) Apply(s *State, _ savepoint.Meta) error {
 	s.State, s.Metadata = f.To, f.Metadata
 	return nil
@@ -43,7 +43,8 @@ type Noted struct {
 	Metadata map[string]any // all stored metadata, not just the changes
 }
 
-// Apply implements savepoint.Event.
+// Apply implements [savepoint.Event]. It replaces the stored metadata, and leaves the state
+// unchanged.
 func (n Noted) Apply(s *State, _ savepoint.Meta) error {
 	s.Metadata = n.Metadata
 	return nil

@@ -24,7 +24,7 @@ type Fired struct {
 	Args []any
 }
 
-// Apply implements savepoint.Event.
+// Apply implements [savepoint.Event]. It sets the state to f.To.
 func (f Fired) Apply(s *State, _ savepoint.Meta) error {
 	s.State = f.To
 	return nil

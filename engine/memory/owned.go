@@ -37,7 +37,9 @@ func (o *Owned) SetUnsure(unsure bool) {
 	o.fence.Unlock()
 }
 
-// Held implements engine.Owner.
+// Held implements [engine.Owner]. It returns nil while o owns the store. The error matches
+// [engine.ErrLost] after [Owned.TakeOver], and [engine.ErrUnavailable] while [Owned.SetUnsure] is
+// in effect.
 func (o *Owned) Held() error {
 	o.fence.RLock()
 	defer o.fence.RUnlock()
@@ -56,7 +58,7 @@ func (o *Owned) held() error {
 	return nil
 }
 
-// Lost implements engine.Owner.
+// Lost implements [engine.Owner]. It returns a channel that [Owned.TakeOver] closes.
 func (o *Owned) Lost() <-chan struct{} { return o.lost }
 
 // write calls fn unless another engine owns the store.
@@ -69,17 +71,20 @@ func (o *Owned) write(fn func() error) error {
 	return fn()
 }
 
-// Commit implements engine.Engine.
+// Commit implements [engine.Engine]. It is like [Engine.Commit], but fails and stores nothing if
+// [Owned.Held] returns an error.
 func (o *Owned) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	return o.write(func() error { return o.Engine.Commit(ctx, steps, out) })
 }
 
-// SetNote implements engine.Engine.
+// SetNote implements [engine.Engine]. It is like [Engine.SetNote], but fails and stores nothing if
+// [Owned.Held] returns an error.
 func (o *Owned) SetNote(ctx context.Context, name string, value []byte) error {
 	return o.write(func() error { return o.Engine.SetNote(ctx, name, value) })
 }
 
-// SwapNote implements engine.Engine.
+// SwapNote implements [engine.Engine]. It is like [Engine.SwapNote], but fails and stores nothing
+// if [Owned.Held] returns an error.
 func (o *Owned) SwapNote(ctx context.Context, name string, old, value []byte) (swapped bool, err error) {
 	err = o.write(func() error {
 		swapped, err = o.Engine.SwapNote(ctx, name, old, value)

@@ -54,7 +54,8 @@ func (e *Engine) writable(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Commit implements engine.Engine.
+// Commit implements [engine.Engine]. It stores the steps in order, and writes the result of
+// steps[i] to out[i]. A step can be rejected without affecting the others.
 func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	if err := e.writable(ctx); err != nil {
 		return nothingStored(err)
@@ -69,37 +70,42 @@ func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 	return nil
 }
 
-// Load implements engine.Engine.
+// Load implements [engine.Engine]. It returns the head of one machine, and calls fn for the
+// snapshots and events that want selects.
 func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	return e.load(ctx, machine, want, fn)
 }
 
-// Scan implements engine.Engine.
+// Scan implements [engine.Engine]. It calls fn with the head of each machine whose key starts with
+// prefix and is greater than after, for at most limit machines (0 means no limit).
 func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	return e.scan(ctx, prefix, after, limit, fn)
 }
 
-// Heads implements engine.HeadReader.
+// Heads implements [engine.HeadReader]. It calls fn with the head of each of the given machines
+// that exists.
 func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	return e.heads(ctx, machines, fn)
 }
 
-// Changes implements engine.ChangeTracker. The changes are unknown after a new owner has opened the
-// shard, after the server has restarted, and after a write by a release without this method.
+// Changes implements [engine.ChangeTracker]. The changes are unknown after a new owner has opened
+// the shard, after the server has restarted, and after a write by a release without this method.
 func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	return e.changes(ctx, prefix, since)
 }
 
-// Note implements engine.Engine.
+// Note implements [engine.Engine]. It returns the small value stored under name, or nil if there is
+// none.
 func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) { return e.note(ctx, name) }
 
-// SetNote implements engine.Engine.
+// SetNote implements [engine.Engine]. It stores a small value under name. A nil value removes it.
 func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 	_, err := e.setNote(ctx, name, value, false, nil)
 	return err
 }
 
-// SwapNote implements engine.Engine.
+// SwapNote implements [engine.Engine]. It stores value under name only if the current value is old,
+// and reports whether it was.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
 	return e.setNote(ctx, name, value, true, old)
 }
@@ -116,36 +122,43 @@ func (e *Engine) setNote(ctx context.Context, name string, value []byte, swap bo
 	return did, nil
 }
 
-// Counts implements engine.Engine.
+// Counts implements [engine.Engine]. It returns the number of machines by kind, schema version and
+// phase.
 func (e *Engine) Counts(ctx context.Context) ([]engine.Count, error) { return e.counts(ctx) }
 
-// Limits implements engine.Engine.
+// Limits implements [engine.Engine]. It returns the engine's capabilities and limits, which never
+// change.
 func (e *Engine) Limits() engine.Limits { return e.limits }
 
-// Size implements engine.Engine. It does not report the server's free space.
+// Size implements [engine.Engine]. It does not report the server's free space.
 func (e *Engine) Size(ctx context.Context) (engine.Size, error) { return e.size(ctx) }
 
-// Feed implements engine.Feeder.
+// Feed implements [engine.Feeder]. It calls fn for the events with a position greater than after,
+// in position order, for at most limit events (0 means no limit). It returns the position from
+// which a later call can continue.
 func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	return e.feed(ctx, after, limit, fn)
 }
 
-// History implements engine.Feeder.
+// History implements [engine.Feeder]. It returns the information that a reader needs to tell
+// whether a position that it saved belongs to this store.
 func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.history(ctx) }
 
-// Query implements engine.Querier. The terms are evaluated on the server.
+// Query implements [engine.Querier]. The terms are evaluated on the server.
 func (e *Engine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return e.query(ctx, q, fn)
 }
 
-// Buckets implements engine.Bucketer, reporting each table as a bucket. It reads every row, which
+// Buckets implements [engine.Bucketer], reporting each table as a bucket. It reads every row, which
 // is slow in a large shard.
 func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) { return e.buckets(ctx) }
 
-// Notes implements engine.Contents.
+// Notes implements [engine.Contents]. It returns the sorted names of all values stored with
+// SetNote.
 func (e *Engine) Notes(ctx context.Context) ([]string, error) { return e.noteNames(ctx) }
 
-// Written implements engine.Contents.
+// Written implements [engine.Contents]. It returns the kind and schema version of the latest write
+// to a machine, or zeros if the machine does not exist.
 func (e *Engine) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
 	return e.written(ctx, machine)
 }
@@ -159,14 +172,15 @@ func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 	return e.shard.explain(e.writer.inherit(ctx, h.Eras))
 }
 
-// OpenReport implements engine.Reporter.
+// OpenReport implements [engine.Reporter]. It returns what the engine found when it opened the
+// shard.
 func (e *Engine) OpenReport() engine.OpenReport { return e.report }
 
 // closeTime is how long Close waits for reads in progress.
 const closeTime = time.Second
 
-// Close implements engine.Engine. It releases the shard, so that another process need not wait for
-// the lease to expire.
+// Close implements [engine.Engine]. It releases the shard, so that another process need not wait
+// for the lease to expire.
 func (e *Engine) Close() error {
 	e.close.Do(func() {
 		close(e.closed)
@@ -185,13 +199,18 @@ func (e *Engine) Close() error {
 	return nil
 }
 
-// Listen implements engine.Listener.
+// Listen implements [engine.Listener]. It calls heard with the key of each machine that another
+// process writes to, until ctx is done or the engine is closed. An empty key means that any machine
+// may have changed.
 func (s *Shared) Listen(ctx context.Context, heard func(machine string)) error {
 	return s.listen(ctx, heard)
 }
 
-// Held implements engine.Owner.
+// Held implements [engine.Owner]. It returns nil while this process is certain to own the shard.
+// The error matches [engine.ErrUnavailable] while the lease cannot be renewed, and [engine.ErrLost]
+// once ownership is permanently lost.
 func (o *Owned) Held() error { return o.writer.lease.held() }
 
-// Lost implements engine.Owner.
+// Lost implements [engine.Owner]. It returns a channel that is closed when this engine has
+// permanently lost ownership.
 func (o *Owned) Lost() <-chan struct{} { return o.writer.lease.lost }

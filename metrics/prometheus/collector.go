@@ -31,7 +31,8 @@ func NewCollector(databases ...metrics.Source) *Collector {
 	return c
 }
 
-// Describe implements prometheus.Collector.
+// Describe implements [prometheus.Collector]. It sends the descriptions of all metrics of every
+// database to out.
 func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 	for _, db := range c.databases {
 		for _, desc := range db.descs {
@@ -40,7 +41,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. It reads the statistics of each database once.
+// Collect implements [prometheus.Collector]. It reads the statistics of each database once.
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	for _, db := range c.databases {
 		db.collect(out)
