@@ -73,7 +73,7 @@ func (p *process) extract(c *peer, dir string) error {
 			return c.send(message{Type: msgExtracted})
 		}
 		if o.ctx.Err() == nil {
-			return fmt.Errorf("write the extract for the rehearsal (the copy of machines on which the new process tests its code): %w", err)
+			return fmt.Errorf("write the extract (a copy of the active machines) for the new process's rehearsal: %w", err)
 		}
 		_ = os.Remove(path) // Usually it does not exist.
 	}
