@@ -21,20 +21,20 @@ func (db *DB) put(ctx context.Context, kind, id string, r *bridge.Record) (*Ack,
 	}
 	k := kinds[0]
 	db.imported.Do(func() { db.recordTimeline(ctx, true) })
-	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return carrier{d, r}.carry(ctx) })
+	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return importer{d, r}.fill(ctx) })
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // A rollback of the draft does not restore the machine's initial state.
 	}
 	return ack, err
 }
 
-// A carrier fills a draft with a record from another database.
-type carrier struct {
+// An importer fills a draft with a record from another database.
+type importer struct {
 	*draft
 	r *bridge.Record
 }
 
-func (d carrier) carry(ctx context.Context) error {
+func (d importer) fill(ctx context.Context) error {
 	m, k, r := d.m, d.m.kind, d.r
 	if m.seq != r.After {
 		return &ConflictError{Kind: k.name, ID: m.id, Want: r.After, Have: m.seq}
@@ -44,7 +44,7 @@ func (d carrier) carry(ctx context.Context) error {
 		origin: Origin(r.Origin), because: r.Because}
 	switch {
 	case r.Snapshot != nil && r.Seq == r.After:
-		return d.carrySnapshot(ctx, r.Snapshot)
+		return d.importSnapshot(ctx, r.Snapshot)
 	case r.Snapshot != nil:
 		return d.startAt(r.Seq, r.Snapshot)
 	}
@@ -76,7 +76,7 @@ func (d carrier) carry(ctx context.Context) error {
 	if r.From != "" && r.From != env.From {
 		return fmt.Errorf("record %d starts in phase %q, but the machine is in %q: correct the phase or omit it", d.seq+1, r.From, env.From)
 	}
-	if err := d.carryRecord(&env); err != nil {
+	if err := d.importRecord(&env); err != nil {
 		return err
 	}
 	if r.To != "" && r.To != d.h.Phase && r.To != env.To {
@@ -98,22 +98,22 @@ func (d carrier) carry(ctx context.Context) error {
 
 // verbatim reports whether data written by the given version of the kind must be stored unchanged.
 // Replacing it with data of the current version would make it unreadable after a rollback.
-func (d carrier) verbatim(version uint64) bool {
+func (d importer) verbatim(version uint64) bool {
 	k := d.m.kind
 	return k.upcasts(version) || d.r.History && version != k.packed || d.detached()
 }
 
 // detached reports whether the record or snapshot follows missing records, and so cannot be derived
 // from the state in memory.
-func (d carrier) detached() bool { return d.r.AfterGap && d.r.Name != replacedName }
+func (d importer) detached() bool { return d.r.AfterGap && d.r.Name != replacedName }
 
 var errNoStateAfterGap = errors.New("some of its records are missing, and no state follows them")
 
-func (d carrier) carryRecord(env *record.Envelope) error {
+func (d importer) importRecord(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
 	switch {
 	case r.Name == replacedName:
-		return d.carryState(env)
+		return d.importState(env)
 	case d.h.Deleted && !(r.History && r.Name == deletedName):
 		return fmt.Errorf("%w: a record with a full state must come first", ErrDeleted)
 	case r.Unknown != nil && !d.verbatim(env.Version):
@@ -121,16 +121,16 @@ func (d carrier) carryRecord(env *record.Envelope) error {
 	case r.Name == deletedName, r.Name == markedName:
 		return d.add(env)
 	case d.verbatim(env.Version):
-		return d.carryOther(env)
+		return d.importOther(env)
 	case d.seq > 0 && (k.upcasts(d.h.Version) || env.Version != k.packed && env.Version != d.h.Version):
 		return fmt.Errorf("%w: the machine is at version %s: migrate it first", ErrConflict, unpackVersion(d.h.Version))
 	}
-	return d.carryEvent(env)
+	return d.importEvent(env)
 }
 
 // add adds a record other than an event of the current version. It keeps the record's phase if the
 // current version may have a different name for it.
-func (d carrier) add(env *record.Envelope) error {
+func (d importer) add(env *record.Envelope) error {
 	r := d.r
 	d.h.Follow(env, 0)
 	asWritten := d.verbatim(env.Version) && (r.History || r.To != "") ||
@@ -156,7 +156,7 @@ func (d carrier) add(env *record.Envelope) error {
 
 // ownPhase sets the phase in a head of the current version to that version's name for it. A
 // rollback may have stored the newer version's name, which Register would not accept in a new file.
-func (d carrier) ownPhase() (err error) {
+func (d importer) ownPhase() (err error) {
 	if !d.verbatim(d.h.Version) && !d.h.Deleted && !d.m.kind.untyped() {
 		d.h.Phase, err = d.m.kind.phaseOf(d.value())
 	}
@@ -166,7 +166,7 @@ func (d carrier) ownPhase() (err error) {
 // tolerate returns err, a failure to compute a state of the given version, unless the import can do
 // without that state. Like the original database, an import of a history can, provided that a full
 // state follows which the application can read.
-func (d carrier) tolerate(version uint64, err error) error {
+func (d importer) tolerate(version uint64, err error) error {
 	if d.r.History && d.verbatim(version) {
 		d.r.Unknown = err
 		return nil
@@ -175,8 +175,8 @@ func (d carrier) tolerate(version uint64, err error) error {
 	return err
 }
 
-// carryEvent adds an event of this version.
-func (d carrier) carryEvent(env *record.Envelope) error {
+// importEvent adds an event of this version.
+func (d importer) importEvent(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
 	t := k.types[env.Name]
 	if t == nil {
@@ -224,12 +224,12 @@ func (d carrier) carryEvent(env *record.Envelope) error {
 // keepsUnwalked reports whether an event skips its walk, as it did in the database that accepted
 // it. It must not if the state is known not to be normalized, or may just have been stored in that
 // form.
-func (d carrier) keepsUnwalked() bool {
+func (d importer) keepsUnwalked() bool {
 	return d.r.History && d.r.Unwalked && (d.m.walked || !d.m.unwalked)
 }
 
-// carryOther adds an event that another version of the kind has stored.
-func (d carrier) carryOther(env *record.Envelope) error {
+// importOther adds an event that another version of the kind has stored.
+func (d importer) importOther(env *record.Envelope) error {
 	env.Seed, env.Unwalked = d.r.Seed, d.keepsUnwalked()
 	if d.r.Unknown == nil {
 		again := replay{kind: d.m.kind, id: d.m.id, st: d.m.live, seq: d.seq, unwalked: d.m.unwalked}
@@ -242,8 +242,8 @@ func (d carrier) carryOther(env *record.Envelope) error {
 	return d.add(env)
 }
 
-// carryState adds a record that holds the full state.
-func (d carrier) carryState(env *record.Envelope) error {
+// importState adds a record that holds the full state.
+func (d importer) importState(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
 	st, enc, err := d.stateOf(d.seq+1, env.Version, env.Payload)
 	if err != nil {
@@ -292,7 +292,7 @@ func (d carrier) carryState(env *record.Envelope) error {
 
 // stateOf decodes a state stored by the given version, and also returns its encoding in the current
 // version. If it sets Unknown, it returns the state of a new machine as a placeholder.
-func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
+func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
 	k := d.m.kind
 	up := upcaster{kind: k, id: d.m.id}
 	if enc, err = up.state(seq, version, stored); err == nil {
@@ -313,7 +313,7 @@ func (d carrier) stateOf(seq, version uint64, stored []byte) (st any, enc []byte
 }
 
 // startFrom starts the machine with a state other than the one that New returns.
-func (d carrier) startFrom(version uint64) error {
+func (d importer) startFrom(version uint64) error {
 	m, k, r := d.m, d.m.kind, d.r
 	if d.seq != 0 {
 		return errors.New("only a new machine can be given an initial state")
@@ -352,7 +352,7 @@ func (d carrier) startFrom(version uint64) error {
 }
 
 // addFirst adds the snapshot from before record 1.
-func (d carrier) addFirst(version uint64, phase string, created int64, state []byte) {
+func (d importer) addFirst(version uint64, phase string, created int64, state []byte) {
 	s := newSnapshot(d.m, 0, version, &record.Head{Phase: phase, Created: created, Updated: created}, state)
 	s.Time, s.Reason, s.Pinned = created, record.SnapshotBase, true
 	d.addSnapshot(s)
@@ -360,7 +360,7 @@ func (d carrier) addFirst(version uint64, phase string, created int64, state []b
 
 // startAt starts the log of a machine with a state. The machine must have no records, only earlier
 // states.
-func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
+func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	if m.seq != d.h.Base {
 		return fmt.Errorf("%w: the machine already has records", ErrConflict)
@@ -408,8 +408,8 @@ func (d carrier) startAt(seq uint64, s *record.Snapshot) error {
 	return nil
 }
 
-// carrySnapshot stores a snapshot of the latest record.
-func (d carrier) carrySnapshot(ctx context.Context, s *record.Snapshot) error {
+// importSnapshot stores a snapshot of the latest record.
+func (d importer) importSnapshot(ctx context.Context, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	d.now = s.Time
 	if s.State == nil && d.detached() {

@@ -19,7 +19,7 @@ import (
 )
 
 // A machine is in play unless it is deleted or in a phase of Kind.Final. A kind with many finished
-// machines keeps the others in a playSet, and stores their IDs from time to time (inplaynote.go).
+// machines keeps the others in a playSet, and stores their IDs from time to time (inplaystorage.go).
 //
 // The stored IDs are only a hint. They are combined with the machines in the feed since then, and
 // the result is compared with the engine's counts of machines per version and phase. If a machine
