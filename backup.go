@@ -26,9 +26,9 @@ import (
 // The copy is a regular database: [Open] can open it, and it remains a backup if opened with
 // Options.ReadOnly. It appears at path only once it is complete, verified and durable. An existing
 // file at path is replaced only if it is a backup of this database that has not been written to. If
-// it contains records that the database lacks after a rollback, or predates a salvage, it is kept
-// under the name in BackupReport.Kept. On error, no copy is created and the file at path is
-// unchanged.
+// that older backup contains records that the database lacks after a rollback, or predates a
+// salvage (see package salvage), it is kept under the name in BackupReport.Kept. On error, no copy
+// is created and the file at path is unchanged.
 //
 // The error is ErrUnsupported if the database is not in a file.
 func (db *DB) BackupFile(ctx context.Context, path string) (engine.BackupReport, error) {

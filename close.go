@@ -33,12 +33,14 @@ const closeWait = 30 * time.Second
 // snapshots.
 //
 // If ctx is done first, Shutdown returns an error and skips the remaining work. Acknowledged writes
-// are not lost, but other writes from Go may be. The file is closed once the running callbacks and
-// the current commit have finished, and the next Open may find that it was not closed cleanly.
+// are not lost, but writes that [Store.Go] has queued and that are not yet acknowledged may be. The
+// file is closed once the running callbacks and the current commit have finished, and the next Open
+// may find that it was not closed cleanly.
 //
-// With a continuous backup, nil also means that everything can be restored from it. Shutdown waits
-// for the backup's target for at most 5 seconds, after which the error matches backup.ErrBehind:
-// the file is closed and complete, and the next Open completes the backup.
+// With a continuous backup, a nil error also means that every write can be restored from the
+// backup. Shutdown waits for the backup's target for at most 5 seconds, after which the error
+// matches backup.ErrBehind: the file is closed and complete, and the next Open completes the
+// backup.
 //
 // In a callback Shutdown returns ErrNested and does nothing.
 func (db *DB) Shutdown(ctx context.Context) error {

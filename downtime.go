@@ -15,8 +15,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
-// Downtime returns how long no server has run since the given time. Add it in [Kind.Timer], so that
-// a deploy or a crash costs the players none of their time:
+// Downtime returns the total length of the outages since the given time, during which no server was
+// running. Add it to the deadline in [Kind.Timer], so that a deploy or a crash costs the players
+// none of their time:
 //
 //	return s.Updated.Add(30*time.Second + db.Downtime(s.Updated)), Passed{}
 //
@@ -26,8 +27,8 @@ import (
 //
 // When in doubt, the result is too long rather than too short. After a crash, an expired lease or a
 // restore, the outage begins at the server's last record, or when its timers started if it wrote
-// none; kinds under SnapshotOnly have no records. A release of savepoint that lacks Downtime does
-// not count as a server.
+// none; kinds under SnapshotOnly have no records. A process built with a release of savepoint that
+// predates Downtime does not count as a server.
 //
 // Downtime takes no lock and does no I/O, and its result is constant once timers are running.
 // Timer, Check and views may call it. Apply must not, because a replay would get a different
@@ -35,8 +36,8 @@ import (
 //
 // The result is 0 until a kind with a Timer is registered, and always with Options.Shared, where
 // other processes serve while one restarts. With Options.ReadOnly it covers only the outages that
-// had ended by then. It is also 0 if db is nil, so that you can declare a Kind without a database
-// for packages cli and savepointtest.
+// had ended before that registration. It is also 0 if db is nil, so that you can declare a Kind
+// without a database for packages cli and savepointtest.
 func (db *DB) Downtime(since time.Time) time.Duration {
 	if db == nil {
 		return 0

@@ -8,7 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/snapshots"
 )
 
-// Fork creates the machine newID, starting from the state of machine id at a point. The new
+// Fork creates the machine newID, starting from the state of machine id at point p. The new
 // machine's log starts at the point's seq and continues from there; records and idempotency keys
 // are not copied. For deadlines in the state, see Kind.Resume. The new machine is durable when Fork
 // returns.

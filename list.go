@@ -40,10 +40,10 @@ type ListOptions struct {
 // ErrNewer or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
 //
 // The cost of listing a Phase that is not in Kind.Final, such as a lobby, does not depend on the
-// number of finished machines: a kind with 1,000 or more of them keeps an index of the others in
-// the store. Such a List may omit the errors about finished machines. With 25,000 machines or more,
-// it may also omit a finished machine that a new migration reopens, until background work has found
-// the first such machine.
+// number of finished machines: a kind with 1,000 or more of them keeps an index of its unfinished
+// machines in the store. Such a List may omit the errors about finished machines. With 25,000
+// machines or more, it may also omit a finished machine that a new migration moves out of its final
+// phase, until background work has found the first such machine.
 //
 // Any other List with a Label, a Phase, Since or Until uses an in-memory index of all machines. The
 // first such call builds it by reading all heads, which takes a few seconds for a million. The
