@@ -44,7 +44,7 @@ func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uin
 	for i := range ends {
 		switch s, err := u.get(ctx, &ends[i]); {
 		case err == nil:
-			return fmt.Errorf("%w: Options.Archive holds records %d to %d, and Redact cannot delete them from it: implement archive.Lister, or delete that segment and redact again",
+			return fmt.Errorf("%w: Options.Archive holds records %d to %d, and Redact cannot delete them from the archive: implement archive.Lister, or delete the segment with those records and redact again",
 				ErrUnsupported, s.After+1, s.To)
 		case !errors.Is(err, ErrNotFound):
 			return fmt.Errorf("look for the records in Options.Archive: %w", err)

@@ -73,7 +73,7 @@ func (db *DB) correctIfPossible(ctx context.Context, k *kind, id string, s *rebu
 	if !unreadable(err) && !errors.Is(err, ErrCompacted) {
 		return err
 	}
-	db.log.Warn("a state from before a Rebuild cannot be corrected, and is used as it was stored", "kind", k.name, "id", id, "seq", s.seq, "error", err)
+	db.log.Warn("a state from before a Store.Rebuild cannot be recomputed from the log, so it is used as it was stored, without the corrections of that Rebuild", "kind", k.name, "id", id, "seq", s.seq, "error", err)
 	return nil
 }
 

@@ -229,5 +229,5 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 			return events + 1, nil
 		}
 	}
-	return 0, fmt.Errorf("the Timer would still be due after %d more events: Apply must change what it returns, or it must return a later time, such as s.Updated.Add(30 * time.Second)", maxImmediate)
+	return 0, fmt.Errorf("the Timer would still be due after %d more events: Apply must change the state so that Timer returns something else, or Timer must return a later time, such as s.Updated.Add(30 * time.Second)", maxImmediate)
 }

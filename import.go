@@ -115,7 +115,7 @@ func (d importer) importRecord(env *record.Envelope) error {
 	case r.Name == replacedName:
 		return d.importState(env)
 	case d.h.Deleted && !(r.History && r.Name == deletedName):
-		return fmt.Errorf("%w: a record with a full state must come first", ErrDeleted)
+		return fmt.Errorf("%w: after a deletion, the next record must contain a full state", ErrDeleted)
 	case r.Unknown != nil && !d.verbatim(env.Version):
 		return r.Unknown
 	case r.Name == deletedName, r.Name == markedName:

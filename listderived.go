@@ -187,7 +187,7 @@ func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
 	}
 	db.remember(k, id, h, d)
 	if !k.survey.distrust.Swap(true) {
-		db.log.Warn("the phase or the labels of an older machine differ from what another release with the same kind version computed: recomputing them for all older machines",
+		db.log.Warn("the phase or labels of a machine written by an older kind version differ from those that another release stored for the current version: recomputing them for all such machines",
 			"kind", k.name, "id", id)
 		db.startSurvey(k)
 	}
