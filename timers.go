@@ -23,7 +23,8 @@ import (
 // RunTimers fires the timers of the kind's machines until ctx is done, and returns the cause of
 // ctx. Run it in its own goroutine; no timer fires without it. When the time that Kind.Timer
 // returns for a state arrives, RunTimers appends the timer's event with OriginTimeout. Timers that
-// came due while the server was down fire immediately, unless Timer adds [DB.Downtime].
+// came due while the server was down fire immediately, unless Kind.Timer adds [DB.Downtime] to the
+// time that it returns.
 //
 // A timer is not stored but derived from the state, so it survives crashes, and changes with the
 // state after a Recover, a Fork, a RevertTo or a migration. Each event is appended exactly once,
@@ -38,13 +39,15 @@ import (
 // Stats.Timers give the reason, and [DB.Health] is degraded. While the store is unreachable or
 // full, all timers wait for it.
 //
-// When 64 events of a machine have fired back to back, RunTimers applies the next ones to a copy of
-// the state. If they do not end within 100,000 events, it rejects the write.
+// RunTimers guards against a timer that fires endlessly. When 64 events of a machine have fired
+// back to back, it first tries the following ones on a copy of the state. If the timer is still due
+// after 100,000 more events, RunTimers rejects the write.
 //
-// On startup, RunTimers reads the machines that are not in a Final phase, bypassing the cache. If a
-// new migration reopens finished machines of a large kind, it finds those in the background. With
-// Options.Shared, any number of processes may run the timers, but one or two are enough: each reads
-// what the others write (under SnapshotOnly, once a minute).
+// On startup, RunTimers reads the machines that are not in a Final phase, bypassing the cache. A
+// new migration may move finished machines out of their Final phase; in a kind with many machines,
+// those are found later, in the background. With Options.Shared, any number of processes may run
+// the timers, but one or two are enough: each reads what the others write (under SnapshotOnly, once
+// a minute).
 //
 // The error matches ErrUnsupported if the kind has no Timer, ErrBusy if its timers are already
 // running, ErrReadOnly if the database is read-only, and ErrClosed once it is closed. It matches

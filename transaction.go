@@ -35,16 +35,17 @@ type Tx struct {
 // everything that fn appends is stored or nothing is. The write is durable when Update returns.
 //
 // Inside fn, call [Store.In] for each machine to read or write. The machine stays locked until
-// Update has queued the step, so fn must use only the machines of tx, and must not call any method
+// Update has queued its write, so fn must use only the machines of tx, and must not call any method
 // of a Store or of the DB except In. Such a call returns ErrNested if it would block for more than
 // a moment. Machines that fn only reads are not written, but the states that fn saw are durable
 // when Update returns.
 //
 // Updates on different machines run concurrently, and fn may acquire its machines in any order.
-// However, fn must have no side effects outside tx, because it may run again. It does so in the
-// case that [Store.Update] describes, and when this Update has to back off. In then returns an
-// error that matches ErrBusy, and fn should return promptly. Update releases its machines, waits
-// for the one that was in use, and runs fn on the new states. An Update backs off in two cases:
+// However, fn must have no side effects outside tx, because it may run again. It runs again if
+// another process writes to one of the machines, as [Store.Update] describes, and when this Update
+// has to back off. To back off, [Store.In] returns an error that matches ErrBusy, and fn should
+// return promptly. Update releases its machines, waits for the one that was in use, and runs fn on
+// the new states. An Update backs off in two cases:
 //
 //   - It is the younger of two Updates that wait for each other's machines. This cannot happen if
 //     all Updates acquire machines in the same order.
@@ -60,7 +61,7 @@ type Tx struct {
 // the result of the first Update.
 //
 // IfSeq and MustExist are rejected with ErrUnsupported. So is a second machine, if the engine
-// cannot write to several machines in one step. Otherwise, Update returns the same errors as
+// cannot write to several machines atomically. Otherwise, Update returns the same errors as
 // [Store.Append].
 func (db *DB) Update(ctx context.Context, fn func(*Tx) error, opts ...WriteOption) error {
 	_, err := waitForWrite(ctx, func() *Ack {
@@ -75,7 +76,7 @@ func (db *DB) Update(ctx context.Context, fn func(*Tx) error, opts ...WriteOptio
 }
 
 // In adds a machine to tx and returns it with its latest state. The machine stays locked until the
-// Update has queued its step. The options By, Because, Tag, Cause, Correlation and an Origin apply
+// Update has queued its write. The options By, Because, Tag, Cause, Correlation and an Origin apply
 // to the records that tx appends to this machine. IfSeq and MustExist are checked immediately,
 // against the machine as it was before tx. An error fails the entire Update, even if the callback
 // returns nil.

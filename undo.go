@@ -19,9 +19,9 @@ import (
 // apply, so it can reopen a finished game. Call [Machine.Preview] first to decide whether a player
 // may go back. For deadlines in the earlier state, see Kind.Resume.
 //
-// It waits until the machine's earlier writes are durable. Points cannot refer to the records of
-// this Update yet, and Latest is the point before them. Only [BeforeLast] and [BeforeUndo] take
-// them into account.
+// RevertTo waits until the machine's earlier writes are durable. Only [BeforeLast] and [BeforeUndo]
+// take into account the records that this Update has already appended. Other points cannot refer to
+// those records, and Latest is the point before them.
 //
 // RevertTo returns the same errors as [Store.At]. If there is nothing to undo or to redo, the error
 // matches ErrNoPoint and is also a [*RefusedError]. An error fails the entire Update, even if the

@@ -44,8 +44,8 @@ func NoWait() WriteOption {
 
 // Because records the reason for a write, for readers of the history. It sets Meta.Because in the
 // write's records, or SnapshotInfo.Reason for [Store.Snapshot]. Under SnapshotOnly, which keeps no
-// records, it becomes the Reason of the snapshot that the write stores, and a Go with this option
-// is stored immediately.
+// records, it becomes the Reason of the snapshot that the write stores, and a write by [Store.Go]
+// with this option is stored immediately.
 func Because(reason string) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.because = reason })
 }
