@@ -31,14 +31,14 @@ func (db *DB) tag() string { return hex.EncodeToString(db.claim.Tag[:]) }
 // mayBelongToOthers returns why the database must not delete data outside its file, or nil if it
 // may.
 func (db *DB) mayBelongToOthers() error {
-	const only = "if no other database needs it, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat the call"
+	const only = "if no other database needs the data, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat the call"
 	switch {
 	case db.opt.OnlyUser:
 		return nil
 	case db.claim.Other != "":
-		return fmt.Errorf("this database is a copy, and %s may need it: %s", db.claim.Other, only)
+		return fmt.Errorf("this database is a copy, and %s may need the data: %s", db.claim.Other, only)
 	}
-	return fmt.Errorf("it was stored by the first released version, which did not record the database that it belongs to: %s", only)
+	return fmt.Errorf("the data was stored by the first released version of savepoint, which did not record which database owns it: %s", only)
 }
 
 // readClaim reads the claim, which identifies the data outside the file that belongs to this
@@ -57,7 +57,7 @@ func (db *DB) readClaim() {
 	}
 	if err != nil {
 		db.claim.Other = "another database"
-		db.log.Warn("cannot record which data outside the file belongs to this database, so existing data there will not be deleted", "error", err)
+		db.log.Warn("cannot record which data in the key store, archive and mirrors belongs to this database, so existing data there will not be deleted", "error", err)
 	}
 	if db.erasure != nil {
 		db.erasure.Belong(erasure.Owner{Tag: db.claim.Tag, Refuses: db.mayBelongToOthers})

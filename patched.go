@@ -145,7 +145,7 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 			return err
 		}
 		if _, doc = patch.SplitOrigin(enc); doc == nil {
-			return fmt.Errorf("it is a patch of version %s, but the state before it has a different version", unpackVersion(e.Version))
+			return fmt.Errorf("the record holds changes saved by version %s, but the state that they apply to has a different version", unpackVersion(e.Version))
 		}
 	}
 	doc, err := patch.Apply(doc, e.Payload)

@@ -29,7 +29,7 @@ func (db *DB) reportPassed(ctx context.Context, k *kind, id string, records []ar
 		if marked, err := feed.Feed(ctx, first-1, 1, func(engine.Record) error { return nil }); err != nil || marked == first {
 			return err
 		}
-		db.log.Error("a projection skipped records while they were archived, and will not receive them: rebuild it unless it had read them before",
+		db.log.Error("a projection skipped records because they were in the archive, and will not receive them when they are unarchived: rebuild the projection, unless it read them before they were archived",
 			"name", name, "kind", k.name, "id", id, "from_seq", records[0].Seq)
 		db.metrics.feeds.update(name, func(s *projection.Status) { s.Losses++ })
 	}

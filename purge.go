@@ -138,7 +138,7 @@ func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHi
 		}
 	}
 	if left > 0 {
-		return fmt.Errorf("the archive still has %d segments under the machine's name: %w", left, db.mayBelongToOthers())
+		return fmt.Errorf("%d segments with this machine's kind and ID were left in the archive on purpose, because they may belong to another database: %w", left, db.mayBelongToOthers())
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (db *DB) forgetMirroredBefore(ctx context.Context, key string, h *outsideHi
 		}
 	}
 	if left > 0 {
-		return fmt.Errorf("mirrors still have snapshots under the machine's name, %d in all: %w", left, db.mayBelongToOthers())
+		return fmt.Errorf("snapshots with this machine's kind and ID (%d in all) were left in the mirrors on purpose, because they may belong to another database: %w", left, db.mayBelongToOthers())
 	}
 	return nil
 }
@@ -263,7 +263,7 @@ func (db *DB) forgetDamagesOf(ctx context.Context, k *kind, id string) error {
 		return nil
 	}
 	if err := db.scrub.ForgetMachine(ctx, store, k.stored, id); err != nil {
-		return fmt.Errorf("corrupt bytes of the machine are still kept: call DB.ForgetDamages: %w", err)
+		return fmt.Errorf("the list that DB.Damages returns may still contain copies of the machine's corrupt data: call DB.ForgetDamages: %w", err)
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn 
 // reasonRedacted is the reason of an event that Redact has changed.
 const reasonRedacted = record.Redacted
 
-var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records: save a state, and delete the snapshots before it", ErrUnsupported)
+var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", ErrUnsupported)
 
 // redactor changes records of one machine.
 type redactor struct {

@@ -51,7 +51,7 @@ func (a *ages) load(ctx context.Context, db *DB) error {
 	var n ageNote
 	if b != nil {
 		if err := codec.Unmarshal(b, &n); err != nil {
-			db.log.Warn("cannot read the record ages for retention, so no record is treated as older than this process: nothing is lost, but old records are kept longer", "error", err)
+			db.log.Warn("cannot read the record ages for retention, so the age of every record starts again from zero: nothing is lost, but old records are kept longer", "error", err)
 			n = ageNote{}
 		}
 	}

@@ -196,7 +196,7 @@ func (m *Migration) down(d Doc) (_ Doc, err error) {
 	return notNil(m.Down(d))
 }
 
-var errNilDoc = errors.New("it returned a nil document")
+var errNilDoc = errors.New("the migration returned a nil document")
 
 func notNil(d Doc, err error) (Doc, error) {
 	if err == nil && d == nil {
@@ -307,7 +307,7 @@ func (u *upcaster) fieldDifferences(version uint64, now []byte) (lines []string,
 // checkSame returns an error if a and b, two results of migrating the same state, differ.
 func (u *upcaster) checkSame(seq, version uint64, a, b []byte) error {
 	if how := u.kind.stateDifferences(a, b); len(how) > 0 {
-		return u.failed(seq, version, "", fmt.Errorf("it is not deterministic: %s", strings.Join(how, "; ")))
+		return u.failed(seq, version, "", fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; ")))
 	}
 	return nil
 }
