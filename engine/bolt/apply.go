@@ -14,17 +14,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// Apply applies changes, which an engine.Subscriber received, to a copy of the file made by
-// [Engine.Backup]. The first change must be the one after BackupReport.Change.
+// Apply updates the copy at path, which [Engine.Backup] made, with changes that an
+// [engine.Subscriber] received from the original. The first change must be the one after
+// BackupReport.Change.
 //
-// If until is above 0, Apply stops right after the step that took that position, so later steps
-// that took none, such as a purge, are not applied. If until is in the middle of a step, Apply
-// stops before that step, and the report's Pos is less than until.
+// If until is above 0, it is the position of the last record to apply. Apply stops right after the
+// [engine.Step] (an atomic batch of writes) that was assigned that position. Later steps are not
+// applied, even those that were assigned no position, such as a purge. If until is in the middle of
+// a step, Apply stops before that step, and the report's Pos is less than until.
 //
-// Each step keeps its original machine numbers and positions. Apply finishes by verifying all
-// values in the copy. The copy is then a backup with a new era, because anything written to it
-// later is not in the original. After an error the copy must not be used. Only the Keys, Version,
-// Logger and NoCompression fields of opts are used.
+// Machines and records get the same machine numbers and positions as in the original. Apply
+// finishes by verifying all values in the copy. The copy is then a backup with a new [engine.Era],
+// so that readers of the feed can tell the records later written to it from those of the original.
+// After an error the copy must not be used. Only the Keys, Version, Logger and NoCompression fields
+// of opts are used.
 func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[engine.Change, error], until uint64) (engine.BackupReport, error) {
 	began := time.Now()
 	var o Options

@@ -7,8 +7,9 @@ import (
 )
 
 // Close releases the file. Unless writing has stopped, it first checkpoints the journal, marks the
-// file as closed, and truncates the free pages at the end of the file. It waits for calls that are
-// inside bbolt. The error matches engine.ErrStopped if the path no longer refers to the file.
+// file as closed, and truncates the free pages at the end of the file. It waits for bbolt
+// transactions that are in progress. The error matches engine.ErrStopped if the path no longer
+// refers to the file.
 func (e *Engine) Close() error {
 	e.vacuums.stop()
 	e.writing.Lock()

@@ -26,10 +26,14 @@ const restoredLockWait = 3 * time.Second
 // restoredFrom identifies the change whose state a restored file has. The zero value means unknown.
 type restoredFrom struct{ opening, change uint64 }
 
-// MarkRestored begins a new era in a closed copy that [Engine.Backup] or [Apply] has written, and
-// records that the copy has exactly the state after a change of an opening. The next opening for
-// writing reports both in its [engine.Origin], so that its subscriber can continue from that
-// change. If change is 0, only the era is begun. An encrypted copy needs no keys.
+// MarkRestored begins a new [engine.Era] in a closed copy that [Engine.Backup] or [Apply] has
+// written, and records which state of the original the copy contains. The arguments identify that
+// state: opening is the ID of one period from Open to Close of the original (Origin.Opening), and
+// change is the Number of the last [engine.Change] of that period that is in the copy.
+//
+// When the copy is next opened for writing, its [engine.Subscriber] receives the two values as
+// Before and Restored in [engine.Origin], and can continue from that change. If change is 0,
+// MarkRestored only begins the era. It needs no keys, even if the copy is encrypted.
 func MarkRestored(path string, opening, change uint64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
