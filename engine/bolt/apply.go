@@ -91,7 +91,7 @@ const applyBatchBytes = 32 << 20
 func (a *applier) add(c *engine.Change) error {
 	a.report.Change, a.report.Time = c.Number, c.Time
 	if len(c.Bytes) == 0 {
-		return fmt.Errorf("%w: the change cannot be applied to a copy", engine.ErrUnsupported)
+		return fmt.Errorf("%w: the change has no data because the engine could not encode it, so it cannot be applied to a copy", engine.ErrUnsupported)
 	}
 	a.bytes += len(c.Bytes)
 	switch rest := c.Bytes[1:]; c.Bytes[0] {

@@ -53,7 +53,7 @@ func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h forma
 	case err != nil:
 		return h, nil, err
 	case h.Type != format.TypeSnapshot || h.Number != number || h.Seq != seq:
-		return h, nil, fmt.Errorf("the copy of the base snapshot is a %s %d of machine number %d", h.Type, h.Seq, h.Number)
+		return h, nil, fmt.Errorf("the copy of the base snapshot has the header of another value: type %s, seq %d, machine number %d", h.Type, h.Seq, h.Number)
 	case h.Codec != format.Shared:
 		text, _, err = format.Decode(nil, h.Codec, payload, h.Raw)
 		return h, bytes.Clone(text), err

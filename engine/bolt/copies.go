@@ -438,5 +438,5 @@ func (o copyOpening) explain(err error) error {
 	if !o.e.opt.adoptCopy && (!o.found.copied || ofJournal) || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("%w (the file is a copy: copying took longer than the original retained its pages, or spanned a restart; copy the original again, with Backup if it is in use)", err)
+	return fmt.Errorf("%w (the file is a copy: the original reused its pages before the copying finished, or was reopened during the copying; copy the original again, with Backup if it is in use)", err)
 }

@@ -126,7 +126,7 @@ func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 		return nil, fmt.Errorf("dictionary %x: %w", k, err)
 	case h.Type != format.TypeDictionary || h.Flags != 0 || len(k) != dictionaryKeyLen ||
 		h.Kind != binary.BigEndian.Uint32(k) || h.Seq != uint64(binary.BigEndian.Uint32(k[4:])):
-		return nil, fmt.Errorf("dictionary %x: the value is %s %d of kind %d", k, h.Type, h.Seq, h.Kind)
+		return nil, fmt.Errorf("dictionary %x: the stored value has an unexpected header: type %s, seq %d, kind %d", k, h.Type, h.Seq, h.Kind)
 	}
 	text, _, err := format.Decode(nil, h.Codec, payload, h.Raw)
 	if err != nil {

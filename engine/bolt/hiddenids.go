@@ -58,7 +58,7 @@ const noteIDs = record.NoteIDs
 
 func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 	if e.opt.keys == nil {
-		return nil, fmt.Errorf("%w: the file is not encrypted", engine.ErrUnsupported)
+		return nil, fmt.Errorf("%w: HideIDs requires encryption, and the file is not encrypted", engine.ErrUnsupported)
 	}
 	size, err := e.Size(ctx)
 	if err != nil {

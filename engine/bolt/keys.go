@@ -112,7 +112,7 @@ func (f *fileIdentity) addKey(key encryption.Key) (added bool, err error) {
 	case at >= 0:
 		return false, nil
 	case len(f.keys) == maxKeys:
-		return false, fmt.Errorf("%w %d would be the file's key number %d, which exceeds the limit: re-encrypt the data that uses older keys", encryption.ErrKey, check.id, maxKeys+1)
+		return false, fmt.Errorf("%w %d cannot be added: the file would have %d keys, which exceeds the limit: re-encrypt the data that uses older keys", encryption.ErrKey, check.id, maxKeys+1)
 	}
 	f.keys = append(f.keys, check)
 	return true, nil

@@ -177,7 +177,7 @@ func (l *ledger) checkSizes(s *engine.Step) error {
 		}
 		n := w.Seq - w.Expect + 1 // apply may give a machine without a position a new one
 		if n > left {
-			return fmt.Errorf("%w: machine %q: a write from seq %d to %d exceeds the largest position", engine.ErrTooLarge, w.Machine, w.Expect, w.Seq)
+			return fmt.Errorf("%w: machine %q: a write from seq %d to %d would need positions beyond the largest position allowed", engine.ErrTooLarge, w.Machine, w.Expect, w.Seq)
 		}
 		left -= n
 	}

@@ -54,7 +54,7 @@ func quiesce(ctx context.Context, e *Engine) (since time.Time, resume func(), er
 // that need the entire store in the file.
 func errInMemory(e *Engine) error {
 	if e.journal == nil && e.memtable != nil {
-		return fmt.Errorf("%w: the file was not closed, and the journal's records are served from memory: open it for writing once", engine.ErrReadOnly)
+		return fmt.Errorf("%w: the file was not closed cleanly, so its latest writes are only in the journal: open it for writing once to recover them", engine.ErrReadOnly)
 	}
 	return nil
 }

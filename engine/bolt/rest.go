@@ -69,7 +69,7 @@ func (s *shortener) start(e *Engine, next uint64) {
 		if err := s.shorten(e, next); err == nil {
 			s.busy.Store(false)
 		} else if e.vacuums.ending.Err() == nil {
-			e.opt.logger.Info("skipping automatic vacuum; the file keeps its free space until it is closed", "file", e.path, "reason", err)
+			e.opt.logger.Info("skipping automatic vacuum; unused space in the file is not returned to the disk until the file is closed", "file", e.path, "reason", err)
 		}
 	}()
 }

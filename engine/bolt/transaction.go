@@ -147,7 +147,7 @@ func (e *Engine) findable() error {
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("%w: writes since then are lost unless the file is put back", err)
+	err = fmt.Errorf("%w: writes made since this happened are lost unless the original file is put back", err)
 	e.halt(err)
 	return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 }

@@ -47,7 +47,7 @@ func Field(b []byte, numbers ...uint64) ([]byte, error) {
 		return nil, err
 	}
 	if r.Bad || len(r.B) > 0 {
-		return nil, fmt.Errorf("%d bytes of fields do not match their length", len(b))
+		return nil, fmt.Errorf("the list of fields at the end of the value (%d bytes) is truncated or has trailing bytes", len(b))
 	}
 	return found, nil
 }

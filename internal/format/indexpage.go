@@ -137,7 +137,7 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 	}
 	count, terms := r.Uvarint(), r.Uvarint()
 	if r.Bad || count > MaxPageEntries || terms > count {
-		return dst, fmt.Errorf("index page of %d entries with %d terms", count, terms)
+		return dst, fmt.Errorf("index page has a truncated or invalid header: it specifies %d entries and %d sets of query terms", count, terms)
 	}
 	hashes, width := r.Take(terms*termsLen), uint64(1)
 	if terms > 256 {

@@ -84,7 +84,7 @@ func (k *Keyring) Key(id uint32) (encryption.Key, error) {
 	}
 	key, err := ask(func() (encryption.Key, error) { return k.source.Key(id) })
 	if err == nil && key.ID() != id {
-		err = fmt.Errorf("%w %d: the key source returned %v", ErrKey, id, key)
+		err = fmt.Errorf("%w %d: the key source returned a key with a different ID: %v", ErrKey, id, key)
 	}
 	if err == nil {
 		k.known.Store(id, key)

@@ -375,7 +375,7 @@ func (e element) check(at, length int64) error {
 	case e.key == 0 || e.key > longestKey || e.value > longestValue:
 		return fmt.Errorf("lengths %d and %d", e.key, e.value)
 	case e.pos != at || at+e.key+e.value > length:
-		return fmt.Errorf("key of %d bytes and value of %d bytes at %d should be at %d of %d bytes", e.key, e.value, e.pos, at, length)
+		return fmt.Errorf("key of %d bytes and value of %d bytes start at offset %d; they should be at offset %d and fit in the page of %d bytes", e.key, e.value, e.pos, at, length)
 	}
 	return nil
 }
