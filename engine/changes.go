@@ -2,9 +2,10 @@ package engine
 
 import "context"
 
-// A ChangeTracker is an Engine that can report which machines have been written to, by any
-// process. It lets a process that shares or follows a store keep its index for List up to date.
-// Without it, each List in such a process reads all heads of the kind.
+// A ChangeTracker is an Engine that can report which machines have been written to, by any process.
+// A process that reads a store to which other processes write uses it to keep the index behind
+// savepoint.Store.List up to date. Without a ChangeTracker, each List in such a process reads the
+// heads of all machines of the kind.
 type ChangeTracker interface {
 	// Changes returns the machines whose key starts with prefix and that were written to after
 	// the call that returned the mark since. Every write counts, including one that adds no

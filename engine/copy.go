@@ -5,8 +5,14 @@ import (
 	"time"
 )
 
-// CopyHolds describes the pages that an engine preserves for other programs that copy its file
-// while it is being written. Only the bbolt engine on Linux does this.
+// CopyHolds contains statistics about holds, which let another program, such as cp, copy the
+// engine's file while it is being written. Such a program reads the file over a period of time,
+// during which the engine would normally reuse pages that the copy still needs. So when another
+// program opens the file, the engine starts a hold: it does not reuse the pages that are in use at
+// that time until the program closes the file. A hold is released early if, for example, it lasts
+// too long, keeps too many bytes, or the disk is full.
+//
+// Only the bbolt engine on Linux has holds.
 type CopyHolds struct {
 	Now     int   // programs that have the file open and for which pages are preserved
 	Bytes   int64 // approximate size of the pages that cannot be reused until they close it

@@ -31,8 +31,8 @@ func (c Count) Compare(o Count) int {
 const OtherPhases = "\x00"
 
 // Versions returns the number of machines of a kind, by the schema version of their latest write.
-// Deleted machines are counted only if their version is at most newest, because a reader of that
-// version never needs the others. The caller owns the map.
+// Deleted machines with a version above newest are not counted, because an application whose schema
+// version is newest never needs to read them. The caller owns the map.
 func Versions(ctx context.Context, e Engine, kind uint32, newest uint64) (map[uint64]int64, error) {
 	counts, err := e.Counts(ctx)
 	if err != nil {

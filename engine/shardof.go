@@ -2,10 +2,11 @@ package engine
 
 import "hash/fnv"
 
-// ShardOf returns which of n shards a machine belongs to, from 0 to n-1. For a given kind, id and
-// n, the result is the same in every process and every version of the library. When n grows, the
-// only machines that move are those assigned to the new shards. Moving machines requires a copy,
-// however, so a fleet should start with more shards than it will have processes.
+// ShardOf assigns a machine to one of n shards (separate stores), and returns the shard's number,
+// from 0 to n-1. For a given kind, id and n, the result is the same in every process and every
+// version of the library. When n grows, the only machines that change shards are those assigned to
+// the new ones. Their data must then be copied, however, so start with more shards than you expect
+// to have server processes.
 func ShardOf(kind, id string, n int) int {
 	h := fnv.New64a()
 	h.Write([]byte(kind))

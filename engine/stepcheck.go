@@ -4,7 +4,7 @@ import "fmt"
 
 // Check returns an error if the step breaks a rule documented on Step or Write, which makes it
 // invalid for every engine regardless of what is stored. Engines reject such a step without
-// affecting the rest of its group.
+// affecting the other steps in the same call to Commit.
 func (s Step) Check() error {
 	for i := range s.Writes {
 		if err := s.Writes[i].check(); err != nil {
@@ -74,9 +74,10 @@ func (w *Write) checkRestore() error {
 	return nil
 }
 
-// Conflict returns a *Conflict unless the write is based on a head with the given seq and token.
-// Both are zero if the machine does not exist. If the stored token is corrupt, the engine passes
-// Was as the token.
+// Conflict compares w.Expect and w.Was with the seq and token of the machine's stored head, and
+// returns a *Conflict if they differ. A zero w.Was matches any token. The engine passes a zero seq
+// and token if the machine does not exist, and passes w.Was as the token if the stored one is
+// corrupt.
 func (w *Write) Conflict(seq uint64, token [16]byte) error {
 	other := w.Was != token && w.Was != [16]byte{}
 	if w.Expect == seq && !other {

@@ -13,8 +13,8 @@ type Subscriber interface {
 	Committed(Change)
 }
 
-// Origin describes the state of the store before the first Change. An opening is the period from
-// one Open of the store to its Close.
+// Origin describes the state of the store before the first Change that a [Subscriber] receives. In
+// the descriptions of its fields, an opening is the period from one Open of the store to its Close.
 type Origin struct {
 	Store   [16]byte // the store's ID, which its copies share
 	Opening uint64   // a random ID for this opening

@@ -37,8 +37,8 @@ type Usage struct {
 }
 
 // Reserved returns the number of bytes in the file beyond its pages. This disk space is allocated
-// in advance for data that is still only in the journal, and for deletes on a full disk. Closing
-// the file releases it.
+// in advance, so that data that is still only in the journal has room, and so that deletes work on
+// a full disk. Closing the file releases the space.
 func (u *Usage) Reserved() int64 { return max(0, u.FileBytes-u.Pages*u.PageBytes) }
 
 // Moved returns the size in bytes of the pages that were missed or counted twice because of commits
@@ -62,8 +62,9 @@ type Bucket struct {
 	Pages      int64  // number of pages; 0 for a small bucket stored inline in the list of buckets
 }
 
-// JournalUsage describes the data that a checkpoint will move from the journal to the buckets. The
-// journal's own space is counted in its bucket, whether the journal is full or empty.
+// JournalUsage describes the data that is in the journal (the write-ahead log) and has yet to be
+// moved to the buckets by a checkpoint. The space that the journal itself occupies is reported as
+// one of Usage.Buckets, whether the journal is full or empty.
 type JournalUsage struct {
 	Records int64 // number of events
 	Bytes   int64 // uncompressed size of the writes, including their events, snapshots and heads

@@ -2,8 +2,8 @@ package report
 
 import "time"
 
-// TimerStats describe the timers of one kind. Only Stopped and the totals are set while
-// Store.RunTimers is not running.
+// TimerStats describe the timers of one kind. While Store.RunTimers is not running, only Stopped,
+// Fired and Rejected are set.
 type TimerStats struct {
 	Running bool          // Store.RunTimers is running in this process
 	Stopped time.Duration // for how long it has not been running

@@ -37,8 +37,9 @@ func (f Fired) Apply(s *State, _ savepoint.Meta) error {
 // Label returns the name of the FSM event. Package analysis counts transitions by this label.
 func (f Fired) Label() string { return f.Event }
 
-// Noted is the event that records a change of metadata without a transition, or after one. It is
-// registered as "noted".
+// Noted is the event that records a change of metadata that was not stored with a transition,
+// because there was none or because a callback made the change after it. It is registered as
+// "noted".
 type Noted struct {
 	Metadata map[string]any // all stored metadata, not just the changes
 }

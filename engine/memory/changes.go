@@ -9,7 +9,8 @@ import (
 
 var _ engine.ChangeTracker = (*Engine)(nil)
 
-// Changes implements [engine.ChangeTracker]. The mark is the number of writes so far.
+// Changes implements [engine.ChangeTracker]. The Mark of the result, which the caller passes as
+// since in the next call, is the number of writes so far.
 func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	if err := e.rlock(ctx); err != nil {
 		return engine.Changes{}, err

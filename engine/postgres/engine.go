@@ -36,8 +36,8 @@ type Engine struct {
 	close      sync.Once
 }
 
-// Shared is an engine for a shard that several processes write to, or a read-only engine. It learns
-// of the writes of other processes.
+// Shared is an engine for a shard that several processes write to, or a read-only engine.
+// [Shared.Listen] reports the writes of other processes.
 type Shared struct{ *Engine }
 
 // Owned is an engine for a shard that this process owns.
@@ -88,8 +88,9 @@ func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine s
 	return e.heads(ctx, machines, fn)
 }
 
-// Changes implements [engine.ChangeTracker]. The changes are unknown after a new owner has opened
-// the shard, after the server has restarted, and after a write by a release without this method.
+// Changes implements [engine.ChangeTracker]. It sets Unknown in the result, meaning that any
+// machine may have changed, after a new owner has opened the shard, after the server has restarted,
+// and after a write by an older release of this package that does not track changes.
 func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	return e.changes(ctx, prefix, since)
 }
@@ -144,7 +145,7 @@ func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 // whether a position that it saved belongs to this store.
 func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.history(ctx) }
 
-// Query implements [engine.Querier]. The terms are evaluated on the server.
+// Query implements [engine.Querier]. The PostgreSQL server filters the events.
 func (e *Engine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return e.query(ctx, q, fn)
 }

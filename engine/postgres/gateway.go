@@ -9,16 +9,17 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A RowQuerier is a pgx connection or pool, which a gateway uses to look up owners.
+// A RowQuerier is a pgx connection or pool, through which [OwnerOf] looks up the owner of a shard.
 type RowQuerier interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-// OwnerOf returns the Options.Addr of the process that owns a shard, and the time, by the caller's
-// clock, at which its lease expires unless it is renewed. If until is in the past, the owner may
-// have died. Both results are zero if no process owns the shard. A gateway can cache the result
-// until the lease expires, and should call OwnerOf again if the process at addr does not respond or
-// has lost the shard.
+// OwnerOf returns the Options.Addr of the process that owns a shard, so that a gateway can route
+// players to that process. It also returns the time, by the caller's clock, at which the owner's
+// lease expires unless it is renewed. If until is in the past, the owner may have died. Both
+// results are zero if no process owns the shard. A gateway can cache the result until the lease
+// expires, and should call OwnerOf again if the process at addr does not respond or has lost the
+// shard.
 //
 // The error matches fs.ErrNotExist if there is no such shard.
 func OwnerOf(ctx context.Context, db RowQuerier, shardName string) (addr string, until time.Time, err error) {

@@ -10,8 +10,9 @@ import (
 )
 
 // Digest returns the SHA-256 of an engine's entire contents: its machines in key order, with their
-// heads, kinds, versions, positions, snapshots and records, and its notes. Two engines with the
-// same digest have the same contents. Machine numbers and eras are not included.
+// heads, kinds, versions, positions, snapshots and records, and the values stored with SetNote. Two
+// engines with the same digest have the same contents. The digest does not cover the numbers that
+// an engine gives its machines (engine.Head.Number), or engine.History.
 func Digest(ctx context.Context, e Source) (sum [32]byte, err error) {
 	d := digest{sha256.New()}
 	var machines []string
