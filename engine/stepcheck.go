@@ -31,7 +31,7 @@ func (s Step) checkMachines() error {
 
 func (w *Write) check() error {
 	if w.Machine == "" {
-		return fmt.Errorf("write to a machine without a key")
+		return fmt.Errorf("write to a machine without a key: Write.Machine is empty")
 	}
 	if w.Expect == 0 && w.Was != [16]byte{} {
 		return fmt.Errorf("write to machine %q: the token must be zero for a machine that does not exist yet", w.Machine)
@@ -67,7 +67,7 @@ func (w *Write) checkRestore() error {
 	for i := range w.Restore {
 		o := &w.Restore[i]
 		if o.Seq <= seq || o.Pos <= pos || o.Seq > w.Expect {
-			return fmt.Errorf("write to machine %q after seq %d: event %d at position %d cannot be restored after event %d at position %d", w.Machine, w.Expect, o.Seq, o.Pos, seq, pos)
+			return fmt.Errorf("write to machine %q after seq %d: event %d at position %d cannot be restored after event %d at position %d: in Write.Restore, seqs and positions must ascend, and no seq may exceed Write.Expect", w.Machine, w.Expect, o.Seq, o.Pos, seq, pos)
 		}
 		seq, pos = o.Seq, o.Pos
 	}
