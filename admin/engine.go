@@ -181,8 +181,9 @@ func (c *Client) KeyUse(ctx context.Context) (all []engine.KeyUse, err error) {
 // Rekey returns ErrReadOnly.
 func (c *Client) Rekey(context.Context) ([]engine.KeyUse, error) { return nil, engine.ErrReadOnly }
 
-// Listen implements [engine.Listener]. When the server closes the connection, heard is called once
-// more, so that the next read reports the failure.
+// Listen implements [engine.Listener]. It calls heard with "", which means that any machine may
+// have changed, at the start and whenever the server reports a change. When the connection ends, it
+// calls heard once more, so that the caller reads again and learns of the failure.
 func (c *Client) Listen(ctx context.Context, heard func(machine string)) error {
 	heard("")
 	_, err := c.call(ctx, &request{Call: "changes"}, func(f *frame) error {

@@ -282,9 +282,11 @@ func (k *Continuous) Stats() report.ContinuousStats {
 	return s
 }
 
-// Run stores the store's changes and full copies until ctx is done, or until the target reports
-// engine.ErrLost. The chunks of a copy that the target lacks wait in a temporary file next to the
-// database. rate limits how many bytes a second are copied; 0 means no limit.
+// Run backs up the changes and full copies of store until ctx is done, or until the target reports
+// engine.ErrLost because another server has taken over the backup. A full copy is split into
+// chunks, and the chunks that the target does not have yet are kept in a temporary file next to the
+// database until they are uploaded. rate limits how many bytes a second are copied; 0 means no
+// limit.
 func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64) {
 	tempParent := filepath.Dir(k.path)
 	atomicfile.RemoveTemp(tempParent)

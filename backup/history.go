@@ -13,8 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// History is a timeline of the database. A backup contains several if a copy of the database, or a
-// restored one, was written to while the backup held later records.
+// History is one timeline of the database. The timeline forks if a copied or restored database file
+// is written to although the backup already holds later records than that file. The backup then
+// contains several histories.
 type History struct {
 	Newest Moment // pass its Generation to select this history
 	// Common has the last position that this history shares with another one. Its Time is not that

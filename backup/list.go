@@ -37,8 +37,8 @@ type Gap struct {
 	Changes uint64
 }
 
-// List returns the generations of a backup, oldest first. It works from the object names and the
-// start object of each generation.
+// List returns the generations of a backup, oldest first. It works only from the object names and
+// from the small object that records the start of each generation; use [Check] to verify the data.
 func List(ctx context.Context, t Target) ([]Generation, error) {
 	f, err := newFinder(ctx, newClient(t))
 	if err != nil {

@@ -13,18 +13,20 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Moment is a state of the database in a backup. In a call, it selects a state as follows:
+// Moment identifies a state of the database in a backup. As an argument, it selects a state as
+// follows:
 //
 //   - The zero Moment is the latest state.
 //   - Moment{Time: t} is the state after the last change stored no later than t, by the server's
 //     clock and regardless of the times in the records. If t is after the end of the backup
 //     ([Restored].Newest), it is the latest state. Writes between that end and t, such as the last
 //     ones before a crash, are then not included, and the backup cannot tell if there were any.
-//   - Moment{Pos: p} is the state right after the write that took position p. It excludes later
-//     changes that took no position, such as a Purge, Redact, Compact or Snapshot. If the only
-//     way to p is a full copy at that position, it may contain later snapshots and feed positions.
-//   - With both, it is the state at p including such changes up to t. A Moment returned by this
-//     package therefore selects the state that it describes.
+//   - Moment{Pos: p} is the state right after the write that stored the record at position p. It
+//     excludes later changes that have no position of their own, such as a Purge, Redact, Compact
+//     or Snapshot. However, if p can be restored only from a full copy made at that position, the
+//     state may contain snapshots and feed positions that were saved after the write.
+//   - Moment{Pos: p, Time: t} is the state at p, plus the changes without a position that followed
+//     it up to t. A Moment returned by this package therefore selects the state that it describes.
 type Moment struct {
 	// Generation names the generation that contains the state. In a call, the search covers that
 	// generation and those that it continues. "" selects the latest generation that contains the

@@ -25,15 +25,16 @@ type Pruned struct {
 	Busy bool
 }
 
-// Prune removes the full copies that are not among the latest keep and are older than keepFor,
-// measured from the latest one, together with everything that only they need. Copies older than a
-// day are thinned to one a day if the log can reconstruct the others. It also removes segments of
-// the log that are duplicated in a longer one. Objects that are not part of the log or of a full
-// copy, such as an archive or a lease, are never removed.
+// Prune removes old full copies from a backup, together with the objects that only those copies
+// need. The parameter keep is the number of latest copies that always stay. Any other copy is
+// removed once it is older than keepFor, measured from the time of the latest copy. Copies older
+// than a day are thinned to one a day if the log can reconstruct the others. Prune also removes log
+// segments whose changes are duplicated in a longer segment. Objects that are not part of the log
+// or of a full copy, such as an archive or a lease, are never removed.
 //
-// The latest keep copies of every history (see [HistoriesError]) stay until it has not been
-// continued for 30 days, and so do the last ones before a salvage. A continuous backup prunes once
-// in each period of Options.Every.
+// Each history (see [HistoriesError]) also retains its own latest keep copies, until 30 days after
+// its last change, or keepFor if that is longer. The same holds for the last copies made before the
+// database was salvaged. A continuous backup prunes once in each period of Options.Every.
 func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy must be kept", keep)

@@ -62,8 +62,9 @@ func Kind[S any](k savepoint.Kind[S]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, typedKind[S]{k}) }
 }
 
-// KeepKind adds a kind of package keep. The command can show, export and import such games without
-// it; it is needed to migrate them, and to change games of an earlier version.
+// KeepKind adds a kind of package keep. The commands can show, export and import the games of such
+// a kind without this option, but need it to migrate them, and to change games of an earlier
+// version.
 func KeepKind[T any](k keep.Kind[T]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, keepRegistrar(k.Name, k)) }
 }

@@ -16,9 +16,10 @@ import (
 	"github.com/liap-tui/savepoint/engine/transfer"
 )
 
-// Shards opens a shard on a database server for the command that [Copies] creates. place is the URL
-// that the user gave, and name is the name of the shard, or "" if none was given. If write is
-// false, a running server may have the shard open.
+// Shards is a function that opens a shard, which is one savepoint database stored on a database
+// server, for the command that [Copies] creates. place is the URL that the user gave, and name is
+// the name of the shard, or "" if none was given. If write is false, the shard is only read, and
+// may be in use by a running server.
 type Shards func(ctx context.Context, place, name string, write bool) (transfer.Target, error)
 
 // Copies turns the binary into a single-purpose command that copies a database from a file to a

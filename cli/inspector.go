@@ -17,9 +17,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// Picture makes the page command draw the games whose state has the type S, as described at
-// [inspect.PictureOf]. Their kind must be added too. While a server has the file open, pictures
-// appear only in that server's own inspector.
+// Picture makes the "page" command, which serves the web inspector, draw the games whose state has
+// the type S, as described at [inspect.PictureOf]. The kind of those games must also be added, with
+// [Kind] or [KeepKind]. While a server has the file open, pictures appear only in that server's own
+// inspector.
 func Picture[S any](draw func(state *S) string) Option {
 	return func(p *program) { p.views = append(p.views, inspect.PictureOf(draw)) }
 }

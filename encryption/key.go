@@ -14,11 +14,11 @@ var ErrKey = errors.New("savepoint: encryption key")
 
 // Keys supplies a database's encryption keys.
 //
-// Its methods are called, in the caller's goroutine, by DB.Rekey and by the functions that open a
-// file: savepoint.Open, backup.Restore, salvage.File, and Store.Recover when it restores a backup.
-// The only other calls that wait for them are those that read archive or mirror data encrypted with
-// an earlier key, and only the first time. The methods may therefore be slow. A panic is returned
-// as an error that matches ErrKey.
+// Its methods may be slow, because few operations wait for them. DB.Rekey calls them in the
+// caller's goroutine, and so do the functions that open a file: savepoint.Open, backup.Restore,
+// salvage.File, and Store.Recover when it restores a backup. Otherwise, only a read of archive or
+// mirror data that is encrypted with an earlier key waits for them, and only the first time. A
+// panic in a method is returned as an error that matches ErrKey.
 type Keys interface {
 	// Current returns the key that new values are encrypted with.
 	Current() (Key, error)

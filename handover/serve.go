@@ -59,10 +59,11 @@ type Options struct {
 // Serve returns nil when a successor has taken over, or after a graceful shutdown when ctx is done.
 // The database is closed by then, and the program should exit.
 //
-// register registers the kinds and must do nothing else, because it is also called for the
-// rehearsal, with a read-only database. start starts background work, which must stop when its
-// context is done, and returns the handler. Requests wait while both run, and both are called again
-// if a successor fails after the file was closed for it.
+// The function register registers the kinds and must do nothing else, because it is also called
+// with a read-only database for the rehearsal, which tests the new release on the stored games
+// before it takes over. The function start starts background work, which must stop when its context
+// is done, and returns the handler. Requests wait while register and start run. Both are called
+// again if this process has closed the file for a successor, and the successor then fails.
 //
 // If the handler implements [io.Closer], Close is called after the last request and the
 // cancellation of start's context, while the database still accepts writes. Use it to save state

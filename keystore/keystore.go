@@ -44,8 +44,8 @@ var ErrNoKey = errors.New("savepoint: machine key unavailable")
 // at most 10 seconds for each call. They may be called concurrently. A panic is treated as an
 // error.
 //
-// A name has the form kind/xx/id. It consists of at most 244 letters, digits, and the characters -
-// _ % and /.
+// A name has the form kind/xx/id, where xx is two hexadecimal digits that spread the names over
+// subdirectories. It consists of at most 244 letters, digits, and the characters - _ % and /.
 type Store interface {
 	// Put stores a key durably, replacing any key with that name. The slice is valid only until Put
 	// returns.

@@ -27,12 +27,13 @@ import "context"
 // A Mirror stores values by name. The database calls its methods in separate goroutines and never
 // waits for a Put, so a Mirror may be slow, fail or panic. At most one Put or Delete runs at a
 // time, concurrently with up to 8 calls of Get. The ctx times out after 5 seconds for Get, and
-// after 30 seconds for the other methods. A call must return when ctx is done, because the Mirror's
-// next value waits for it.
+// after 30 seconds for the other methods. A call must return when ctx is done, because a call that
+// hangs holds up the values that are queued for the Mirror.
 //
-// A name has the form kind/xx/id. It consists of at most 244 lowercase letters, digits, and the
-// characters - _ % and /. Uppercase letters appear only after a %. A value is a snapshot with its
-// checksum. The database verifies the checksum when it uses the value, so a Mirror need not.
+// A name has the form kind/xx/id, where xx is two hexadecimal digits that spread the names over
+// subdirectories. It consists of at most 244 lowercase letters, digits, and the characters - _ %
+// and /. Uppercase letters appear only after a %. A value is a snapshot with its checksum. The
+// database verifies the checksum when it uses the value, so a Mirror need not.
 type Mirror interface {
 	// Put stores a value durably, replacing any value with that name. The slice is valid only until
 	// Put returns.
