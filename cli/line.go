@@ -96,18 +96,18 @@ func (l *importedLine) check() error {
 	case l.Name == "":
 		return errors.New(`missing field "event"`)
 	case l.tail && l.Name != record.Replaced && l.Name != snapshotName:
-		return errors.New("tail is allowed only on a _replaced or _snapshot event")
+		return errors.New(`field "tail" is allowed only on a _replaced or _snapshot event`)
 	case l.first != nil && l.Seq > 1:
 		return errors.New("initial is allowed only on record 1")
 	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // this reason is displayed for a first record, but not stored
 		l.Reason = ""
 	case (l.Revision != 0 || l.RevisionName != "") && l.Name != record.Replaced:
-		return errors.New("revision is allowed only on a _replaced event")
+		return errors.New(`field "revision" is allowed only on a _replaced event`)
 	case l.Name == snapshotName:
 		l.Snapshot = &record.Snapshot{Version: l.Version, Time: l.Time, Reason: l.Reason, Tags: l.Tags}
 	case l.Name != record.Replaced || l.Reason != baseReason:
 		if l.Snapshot != nil {
-			return errors.New("snapshot is allowed only on a _replaced event with the reason base")
+			return errors.New(`field "snapshot" is allowed only on a _replaced event whose reason is "base"`)
 		}
 	default:
 		if l.Snapshot == nil { // printed by an older version of export
@@ -356,7 +356,7 @@ func (l *importedLine) encode() (err error) {
 	}
 	if l.tail {
 		if l.Payload, err = statedoc.EncodeTail(l.event); err != nil {
-			return fmt.Errorf("data is not the tail of a state: %w", err)
+			return fmt.Errorf(`field "tail" is set, but "data" is not an earlier state with the events after it: %w`, err)
 		}
 	} else if l.event != nil {
 		l.Payload, err = codec.Marshal(l.event)

@@ -38,7 +38,7 @@ func (c *orderChecker) check(l *importedLine) error {
 	case l.Seq == g.seq, l.Seq == g.firstSeq:
 		return errTwice(l)
 	case l.Seq < g.seq:
-		return fmt.Errorf("seq %d of %s/%s follows seq %d on line %d: sort the lines by seq, lowest first, or add a field to the id if they are two histories",
+		return fmt.Errorf("seq %d of %s/%s follows seq %d on line %d: sort the lines by seq, lowest first, or, if the lines belong to different machines, add a field that tells them apart to the mapping's id",
 			l.Seq, l.kind, l.id, g.seq, g.seqLine)
 	}
 	g.firstSeq = cmp.Or(g.firstSeq, l.Seq)

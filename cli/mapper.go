@@ -112,7 +112,7 @@ func (r *row) fill(l *importedLine) error {
 		r.reportGaps(!codec.DocumentsOnly[t])
 		return r.err
 	}
-	return errors.New("no entry in the mapping file matches this line: add one, and omit its \"event\" to skip such lines")
+	return errors.New("no entry in the mapping file matches this line: add an entry for it; an entry without \"event\" skips the lines that it matches")
 }
 
 // eventType returns the Go type of the row's event, or nil if it is unknown.

@@ -49,7 +49,7 @@ func (p *process) begin(ctx context.Context) error {
 				return err
 			}
 			if locked == nil {
-				p.Logger.Info("handover: waiting for a process that cannot hand over to close the file", "error", err)
+				p.Logger.Info("handover: waiting for a process that cannot hand over; it has the database file locked, and must close the file before this process can start", "error", err)
 			}
 			locked = err
 		}
@@ -99,7 +99,7 @@ func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 	}
 	if addressInUse(err) {
 		path, _ := filepath.Abs(p.Path) // It fails only without a working directory.
-		err = fmt.Errorf("%w; no server has %s open, so to take over from the one on that address, use its Path", err, cmp.Or(path, p.Path))
+		err = fmt.Errorf("%w; no server has %s open, so the address is used by some other server: to take over from that server, use its Path", err, cmp.Or(path, p.Path))
 	}
 	if err == nil {
 		err = p.resume(ctx, db)
@@ -162,7 +162,7 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	inherit := p.Addr == welcome.Addr || p.Addr == welcome.Local
 	if !inherit {
 		if err := p.listen(); err != nil {
-			return fmt.Errorf("the address has changed from %q to %q: %w; if they overlap, stop the old process first", welcome.Addr, p.Addr, err)
+			return fmt.Errorf("the address has changed from %q to %q: %w; if the two addresses overlap, stop the old process first", welcome.Addr, p.Addr, err)
 		}
 	}
 	accepted, err := old.call(ctx, message{Type: msgTake, Socket: inherit}, msgAccepted, extractTimeout)

@@ -186,10 +186,10 @@ func (j *joining) check(ctx context.Context) error {
 		return err
 	}
 	if !j.file.Chosen.After(left.Time) {
-		return fmt.Errorf("%w, up to %v: move the file aside and the next start restores them, "+
-			"or, to continue this file instead, replace it with a copy made by `savepoint backup`", backup.ErrStale, left.Text)
+		return fmt.Errorf("%w, up to %v: move the file aside and the next start restores those changes, "+
+			"or, to keep this file's data and go on without those changes, replace the file with a copy of it made by `savepoint backup`", backup.ErrStale, left.Text)
 	}
-	j.log.Warn("this file replaces the history in the backup, which can still be restored by specifying its generation",
+	j.log.Warn("this file replaces the history in the backup: changes that this file lacks will be missing from later restores, but stay in the backup until they are pruned; to get them back, run `savepoint restore` with -generation set to the replaced generation",
 		"file", j.path, "replaced", left.Text)
 	return nil
 }
