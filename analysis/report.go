@@ -11,7 +11,8 @@ import (
 
 // A Report holds the statistics of one machine, or of all machines of a kind, for a time range. Its
 // lists are sorted by count and then by name, and are truncated to Options.Top entries. Each list
-// tracks at most 1,000 distinct names or paths; records with any further ones are counted in Other.
+// tracks at most 1,000 distinct names or paths (changes from one phase to another); records with
+// any further ones are counted in Other.
 type Report struct {
 	Kind, ID string // ID is empty in a report from All
 	Machines int    // machines with records in the time range
@@ -41,15 +42,16 @@ type NameCount struct {
 	Count int
 }
 
-// PathCount reports how often machines changed from one phase to another, and the time since the
-// previous record.
+// PathCount reports how often machines changed from one phase to another. Took summarizes the time
+// between each such change and the previous record of the same machine.
 type PathCount struct {
 	From, To string
 	Count    int
 	Took     report.Latency
 }
 
-// EventCount reports how often an event occurred, and the time since the previous record.
+// EventCount reports how often an event occurred. Took summarizes the time between each occurrence
+// and the previous record of the same machine.
 type EventCount struct {
 	Name  string
 	Count int

@@ -88,5 +88,7 @@ func (a Anomaly) String() string {
 	return fmt.Sprintf("%s %q at %d: %s %d times %s", a.Kind, a.ID, a.Seq, a.What, a.Count, a.Path)
 }
 
-// Stats counts the anomalies detected so far.
+// Stats counts the anomalies detected so far, with one field for each value of Anomaly.What. Every
+// field counts anomalies, not writes: Writes, for example, is the number of times that a machine
+// exceeded Options.Writes.
 type Stats struct{ Loops, Refused, Illegal, Writes int64 }

@@ -36,10 +36,10 @@ type Options struct {
 	Views []View
 }
 
-// Handler returns the inspector of a database, for any path that ends in a slash. It shows every
-// state of the registered kinds, and the stored states of other kinds. It does no work while no
-// page is open. Handler panics if Options.Views contains two views of one kind, or two pictures of
-// one type.
+// Handler returns the web inspector of a database. It can be mounted at any URL path that ends in a
+// slash. It shows every state of the registered kinds, and the stored states of other kinds. It
+// does no work while no page is open. Handler panics if Options.Views contains two views of one
+// kind, or two pictures of one type.
 func Handler(db *savepoint.DB, opts Options) http.Handler {
 	h := &handler{db: db, admit: guardOf(opts.Allow), actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, maxStreams)}
 	// All views are names in one directory, so neither the handler nor a proxy in front of it needs

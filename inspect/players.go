@@ -27,9 +27,9 @@ type View struct {
 }
 
 // ViewOf returns a View for [Options.Views] that shows what v shows to players, encoded with
-// encoding/json. viewers returns the players who can be selected at a state, as a map from the name
-// that the inspector lists to the viewer that is passed to v. It must not change the state, and it
-// runs concurrently.
+// encoding/json. For a given state, viewers returns the players whose view can be selected in the
+// inspector. Each key of the map is a name to display, and its value is the viewer string to pass
+// to v. viewers must not change the state, and may be called concurrently.
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {

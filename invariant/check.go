@@ -111,8 +111,8 @@ func (c *checker) advice() string {
 // still part of the history, and are checked too. The kind must be registered.
 //
 // You can continue the loop after an error for a single machine. If the rules are for a different
-// version than the machines, an optional field that occurs in no state may have been renamed; a
-// final error lists such fields.
+// version of the kind than the latest, a final error lists any fields of Rules.Optional that
+// occurred in no state, because they may have been renamed.
 func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOptions) iter.Seq2[Violation, error] {
 	return func(yield func(Violation, error) bool) {
 		c, err := r.compile()
@@ -170,16 +170,16 @@ func (c *checking) machine(ctx context.Context, id string) bool {
 	return true
 }
 
-// Validator returns a function for k.Validate. It calls the existing k.Validate, and then rejects a
-// state that breaks a rule. It sees a single state, so rules about the event or the previous state
-// do not apply.
+// Validator returns a function to assign to k.Validate. The function calls the existing k.Validate,
+// and then rejects a state that breaks a rule. It sees a single state, so rules about the event or
+// the previous state do not apply.
 //
-// The write's error names the rule and the values that break it, and is meant for the log. Its
-// [savepoint.RefusedError].Why contains neither, and is safe to send to a player.
+// The error of a rejected write names the rule and the values that break it, and is meant for the
+// log. Its [savepoint.RefusedError].Why contains neither, and is safe to send to a player.
 //
 // Validate also checks rebuilt states, so a stored machine that breaks a rule can no longer be
 // loaded: run [Rules.Check] first. Validator returns an error for rules of another kind or version,
-// and for rules about fields that a new state lacks.
+// and for rules about fields that the kind's initial state lacks.
 func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 	c, err := r.compile()
 	if err != nil {

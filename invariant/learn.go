@@ -33,16 +33,17 @@ var errCells = fmt.Errorf("more than %d combinations of an event with the phases
 // Learn infers the rules that hold in every state of the machines that o selects. The kind must be
 // registered. Under SnapshotOnly, Learn reads only the latest state of each machine.
 //
-// Half of the machines suggest rules, and the other half decides which are kept. Rules that follow
-// directly from others are omitted, and core rules come first. The result is deterministic. Learn
-// assumes that the machines are correct: a rule that one of them breaks is not learned.
+// Learn derives candidate rules from half of the machines, and tests them on the other half to
+// decide which to keep. Rules that follow directly from others are omitted, and those most likely
+// to be rules of the game (see Rule.Core) come first. The result is deterministic. Learn assumes
+// that the machines are correct: a rule that one of them breaks is not learned.
 //
 // Use several hundred machines. Learn returns [ErrTooFew] for fewer than ten, and sets
 // [Rules.Warning] if there are too few to rule out frequent false alarms.
 //
 // Learn uses all processors, and its memory does not grow with the histories. It reads at most
-// 100,000 machines and 400 paths into their states, and skips what it cannot read; [Rules.Notes]
-// reports any such omission.
+// 100,000 machines and 400 field paths (such as Players.*.Score) in their states, and skips what it
+// cannot read; [Rules.Notes] reports any such omission.
 func Learn(ctx context.Context, db *savepoint.DB, kind string, o savepoint.ListOptions) (*Rules, error) {
 	l := &learner{db: db, rules: &Rules{Kind: kind}, unread: map[string]bool{}, optional: map[*term]bool{}}
 	if err := l.run(ctx, o); err != nil {

@@ -45,7 +45,8 @@ type Rule struct {
 
 const maxFile = 4 << 20
 
-// Parse parses a rules file of at most 4 MiB. Unknown keys and invalid sentences are errors.
+// Parse parses a rules file of at most 4 MiB. It returns an error for an unknown JSON key, or for a
+// rule whose text does not follow the syntax in the package documentation.
 func Parse(file []byte) (*Rules, error) {
 	if len(file) > maxFile {
 		return nil, fmt.Errorf("invariant: a rules file may be at most %d MiB", maxFile>>20)
@@ -85,7 +86,7 @@ func lineOf(file []byte, err error) string {
 }
 
 // String returns a readable report: a summary, the warning and notes, and a line for each rule.
-// If there are core rules, they come first under their own heading.
+// Any rules with Rule.Core set come first under their own heading.
 func (r *Rules) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %d rules from %d machines, %d states; the unseen half dropped %d", r.Kind, len(r.Rules), r.Machines, r.States, r.Dropped)

@@ -62,9 +62,10 @@ func NewWatcher(r *Rules, log *slog.Logger) (*Watcher, error) {
 	return &Watcher{rules: rules, log: cmp.Or(log, slog.Default()), wake: make(chan struct{}, 1), waiting: map[string]savepoint.EventRange{}}, nil
 }
 
-// Hooks returns the watcher's hooks. They notify it of writes, degrade DB.Health while
-// [Watcher.List] is not empty, and tell Store.Recover which single-state rules the recovered state
-// breaks. The last of these works without Run.
+// Hooks returns the watcher's hooks. They notify the watcher of writes, and make DB.Health report
+// degraded health while [Watcher.List] is not empty. They also tell Store.Recover which rules the
+// recovered state breaks, even if Run is not running. That check omits rules about the event or the
+// previous state.
 func (w *Watcher) Hooks() savepoint.Hooks {
 	return savepoint.Hooks{Committed: w.committed, Health: w.health, Violations: w.violations}
 }

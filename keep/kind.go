@@ -17,7 +17,8 @@ import (
 
 // A Kind describes the games of the struct type T. Only Name is required.
 //
-// Skip and Without name a field by its struct type and its own name, as in "Player.token".
+// In the lists Skip and Without, a field is written as the name of its struct type and the name of
+// the field, as in "Player.token".
 type Kind[T any] struct {
 	// Name is stored with the games, so it must not change. See savepoint.Kind.Name.
 	Name string

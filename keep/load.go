@@ -13,15 +13,15 @@ import (
 
 // Load returns a new copy of a game as it was last saved. It waits until that save is durable.
 //
-// A game that does not fit T is an error that names the field and matches savepoint.ErrShape. The
-// other errors are the same as for [savepoint.Store.Load].
+// If the stored game cannot be decoded into T, the error names the field and matches
+// savepoint.ErrShape. The other errors are the same as for [savepoint.Store.Load].
 func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], error) {
 	return s.game(s.machines.Load(ctx, id))
 }
 
 // At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are
-// the same as for Load and [savepoint.Store.At]. There is no game before the first save:
-// ErrNoPoint.
+// the same as for Load and [savepoint.Store.At]. For a point before the first save, the error is
+// savepoint.ErrNoPoint.
 func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepoint.State[*T], error) {
 	return s.game(s.machines.At(ctx, id, p))
 }
@@ -66,10 +66,11 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // Reload resets a game in memory to its last durable state, for example after a save has failed.
 // Hold the game's lock during the call.
 //
-// The skipped fields of *game keep their values, so its lock stays locked. A struct that has
-// skipped fields and is held by pointer, such as a player with a connection, stays the same object
-// and keeps them too. Everything else is replaced by new values, so look up other pointers into the
-// game again. Then Kind.Attach is called.
+// The fields of *game that are not stored (see [Store.Skipped]) keep their values, so its lock
+// stays locked. A struct that has skipped fields and is held by pointer, such as a player with a
+// connection, stays the same object and keeps the values of those fields too. Everything else is
+// replaced by new values, so any other pointer that you hold into the game is stale and must be
+// looked up again. Then Kind.Attach is called.
 //
 // The errors are the same as for Load, and leave the game unchanged. After a failed sync
 // (savepoint.ErrInDoubt) the durable state is unknown until the database is opened again.
@@ -93,11 +94,12 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 // Revert sets a game back to the state that it had at a point, both on disk and, as Reload does, in
 // memory. Pass [savepoint.BeforeLast] to undo the latest save, and [savepoint.BeforeUndo] to redo
 // it. Hold the game's lock during the call. The history stays; see [savepoint.Machine.RevertTo].
-// The first save cannot be undone. Going back within a version that a migration has since converted
-// may create new objects for all players, which Kind.Attach then has to reconnect.
+// The first save cannot be undone. Reverting to a state that was saved by an older version of the
+// kind, and so has to be migrated, may create new objects for all players, which Kind.Attach then
+// has to reconnect.
 //
-// A step of undo is a save, and [Store.Send] may save several moves at once, or may not have saved
-// the latest yet. To undo single moves, call Save after each.
+// Revert undoes saves, not moves: [Store.Send] may store several moves in one save, or may not have
+// saved the latest move yet. To undo single moves, call Save after each.
 func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.Point, opts ...savepoint.WriteOption) (savepoint.Head, error) {
 	if game == nil {
 		return savepoint.Head{}, s.errorf("revert", id, errNilGame)

@@ -26,7 +26,7 @@ import (
 // copy of the old types, and suits changes to plain fields.
 //
 // The functions may modify their argument. They run each time an old state is read, so they must
-// depend on nothing else, such as a clock or the order of a map.
+// depend only on their argument, and not on a clock or map iteration order, for example.
 type Migration struct {
 	From, To savepoint.Version
 	// Up converts a game of version From to version To.

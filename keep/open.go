@@ -13,11 +13,11 @@ import (
 //
 // The database has Options.Admin set, so that the savepoint command can read it while the server
 // runs, and takes its other settings from the environment; see [savepoint.FromEnv]. Every save is
-// durable, so it need not be closed; Machines().DB() returns it. For other options or several
-// kinds, use [savepoint.Open] and [Register].
+// durable, so the database need not be closed. To get the database, call Machines().DB() on the
+// Store. For other options or several kinds, use [savepoint.Open] and [Register].
 //
-// A game whose stored data is corrupt, or whose key is missing, is logged and omitted. Open fails
-// if the cause lies in your code, as with a failing migration.
+// A game whose stored data is corrupt, or whose encryption key is missing, is logged and omitted.
+// If a game cannot be loaded because of your code, such as a failing migration, Open fails instead.
 func Open[T any](path string, k Kind[T]) (_ *Store[T], games map[string]*T, err error) {
 	options, err := savepoint.FromEnv(&savepoint.Options{Admin: path != savepoint.Memory})
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 
 // Redact rewrites the history of a game, to remove a player's name, for example. It calls fn with a
 // copy of the game after each record, oldest first, and with the record's metadata. fn may change
-// the game, except for its phase, and the metadata as [savepoint.Store.Redact] describes. All
-// patches are then recomputed, so what fn removes from every state is gone from them too.
+// the game, except for its phase, and the metadata as [savepoint.Store.Redact] describes. The
+// stored changes between states (see [Patch]) are then recomputed, so what fn removes from every
+// state is gone from those too.
 //
 // If the game is in memory, hold its lock during the call and [Store.Reload] it afterwards.
 // Otherwise its next save stores the name again. Kind.Attach is not called for the copies.

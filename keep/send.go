@@ -12,10 +12,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// Send saves a game as soon as lock is free, and calls send once that is durable. It returns
-// immediately. Put it into the function that writes to your players: then no player sees a move
-// that a crash could lose, and no move is saved half done, even if your rules send in the middle of
-// it.
+// Send saves a game as soon as lock is free, and calls send once the save is durable. Send returns
+// immediately. Call it from the function that sends messages to your players, and do the actual
+// sending in send: then no player sees a move that a crash could lose, and no move is saved half
+// done, even if your rules send in the middle of it.
 //
 // lock is the one that guards the game. You may hold it or not when you call Send. It is taken to
 // read the game and to call send, so send must not take it; it is not held while the disk is busy.
@@ -27,10 +27,10 @@ import (
 // send, so do not end the game with sends still waiting. With or without a lock, Save calls the
 // sends that were waiting for it before it returns, unless an earlier send is still running.
 //
-// If a save fails, the error is logged, the sends keep waiting, and the save is retried. They are
-// discarded by Reload and Revert, when the database has stopped or is closed, and beyond 65,536 for
-// one game. Send does not save a game that has been deleted, even if a new game has taken its ID,
-// but its sends are still called.
+// If a save fails, the error is logged, the sends keep waiting, and the save is retried. Waiting
+// sends are discarded by Reload and Revert, and when the database has stopped or is closed. At most
+// 65,536 sends can wait for one game; any more are discarded. Send does not save a game that has
+// been deleted, even if a new game has taken its ID, but its sends are still called.
 //
 // On a nil Store, Send calls send immediately, so that the tests of your rules need no database.
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {

@@ -30,9 +30,9 @@ type Store[T any] struct {
 
 // Register makes a kind known to the database and returns its Store.
 //
-// It returns a *savepoint.KindError with every field that cannot be stored, and with everything
-// that the stored games may contain and T cannot hold, such as a field that was removed or retyped.
-// The other errors are the same as for [savepoint.Register].
+// If there are problems with T, it returns a *savepoint.KindError that lists every field that
+// cannot be stored, and everything that the stored games may contain and T cannot hold, such as a
+// field that was removed or retyped. The other errors are the same as for [savepoint.Register].
 func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	g, err := k.compile()
 	if err != nil {
@@ -67,7 +67,8 @@ func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 //
 // The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq] the save fails
 // if another one came first. With a [savepoint.Key] that an earlier save had, nothing is stored and
-// Head.Repeated is set; call [Store.Reload] then, to take the repeated move back in memory too.
+// Head.Repeated is set; call [Store.Reload] then, because the game in memory still contains the
+// repeated move.
 //
 // A value that cannot be stored is an error that names the field and matches savepoint.ErrBadEvent,
 // or savepoint.ErrTooLarge for a limit. The other errors are the same as for Append. After an error

@@ -71,7 +71,7 @@ const maxBatch = 100_000
 // Run calls the handler fn with batches of records in the order in which they were stored, and then
 // with new records as they arrive. It always returns an error: the cause of ctx, ErrClosed, or the
 // reason why it cannot continue. Start it in a goroutine and check the result. The error matches
-// [savepoint.ErrBusy] if the name is already running on db.
+// [savepoint.ErrBusy] if a projection with this name is already running on db.
 //
 // After each batch, Run saves its position in the database under name. A new name starts with the
 // oldest record. Delivery is at least once: the last batch may come again after a crash. For
@@ -87,15 +87,17 @@ const maxBatch = 100_000
 // ErrStopped and a HistoryError end Run without skipping the record.
 //
 // Events have the types of their registered kinds; Run waits for a kind that is not registered yet.
-// Only a program that registers no kind at all receives documents, after a wait of 5 seconds. An
-// undo arrives as a [*savepoint.Replaced] event with the restored state.
+// Only if the application registers no kind at all does fn receive events as generic decoded values
+// (documents), after a wait of 5 seconds. An undo arrives as a [*savepoint.Replaced] event with the
+// restored state.
 //
-// With Options.Shared, one process at a time runs a name and the others wait. One of them takes
-// over as soon as Run returns, or 10 seconds after a crash. The context of fn is canceled if its
-// process loses that right.
+// With Options.Shared, only one process at a time runs the projection with a given name, and the
+// others wait. One of them takes over as soon as Run returns, or 10 seconds after a crash. The
+// context of fn is canceled if its process loses the right to run the projection.
 //
-// Retention waits for the saved position (see savepoint.Options.RetainUnread). DB.Stats and
-// DB.Health report a projection that lags, is stuck or has stopped.
+// A retention policy does not remove records after the saved position until the projection has read
+// them, or savepoint.Options.RetainUnread has passed. DB.Stats and DB.Health report a projection
+// that lags, is stuck or has stopped.
 func Run(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
 	return fmt.Errorf("project %.60q: %w", name, start(ctx, db, name, fn, o))
 }

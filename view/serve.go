@@ -38,8 +38,9 @@ func (v *View[S, V]) Serve(w http.ResponseWriter, r *http.Request, id, viewer st
 }
 
 // ServeFunc is like [View.Serve], but sends the result of message in place of the view, for example
-// to add the time left on a turn clock. The view still determines when a message is sent. Whatever
-// message takes from the head can reveal hidden moves. A nil message sends the view.
+// to add the time left on a turn clock. The view still determines when a message is sent. If
+// message includes parts of the Head, such as the sequence number, the viewer may detect moves that
+// the view hides. If message is nil, the view is sent.
 func (v *View[S, V]) ServeFunc(w http.ResponseWriter, r *http.Request, id, viewer string, message func(savepoint.State[V]) any) {
 	stream := sse.Open(w, r, heartbeat)
 	defer stream.Close()

@@ -18,8 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// A View shows the machines of a Store. V is what a viewer gets. Make it a separate type, so that a
-// field that you add to the state later stays hidden. A View is safe for concurrent use.
+// A View shows the machines of a Store. V is the part of a state that a viewer, such as a player,
+// may see. Make V a different type from the state S, so that a field that you add to the state
+// later stays hidden. A View is safe for concurrent use.
 type View[S, V any] struct {
 	games  *savepoint.Store[S]
 	see    func(*S, string) V
@@ -31,15 +32,16 @@ type View[S, V any] struct {
 	watched map[string]*table[S, V] // by id
 }
 
-// New returns a View. see returns what a viewer may see of a state. The viewer is the string that
-// you pass to the methods: take it from a login, not from a request parameter. Package view has no
-// list of players, so see must handle unknown names, as state.Hands[viewer] does.
+// New returns a View of games. The function see returns what a viewer may see of a state. The
+// viewer is the string that you pass to the methods: take it from a login, not from a request
+// parameter. Package view has no list of players, so see must handle unknown names, as
+// state.Hands[viewer] does.
 //
 // see runs concurrently and must not modify the state or keep it, except in its result. A sample of
 // its calls is checked, and a modification is reported in the log, Stats.Mutations and Health; it
 // never reaches the stored state. The result may share memory with the state and must not be
-// modified either, because several watchers may receive it. If see panics, so does the call or loop
-// of that viewer only.
+// modified either, because several watchers may receive it. If see panics, the panic reaches only
+// the method call or Watch loop of the viewer for whom see was called.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	return &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
 }

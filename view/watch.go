@@ -10,12 +10,13 @@ import (
 
 // Watch yields what a viewer may see of a machine now, and again after each write or redaction. A
 // slow loop skips states, but never the latest. The state is read once for all who watch the same
-// machine, and see is called once per viewer.
+// machine, and the see function passed to [New] is called once per viewer.
 //
-// The cost of a move follows the size of the views, not of the state. If a state of more than 4 KiB
-// changes quickly, the watchers share a replica, to which each event is applied a second time, and
-// get deep copies of what see returns. That requires a view without functions, channels, and
-// pointers, slices or maps in unexported fields; otherwise each move copies the state.
+// The cost of a move depends on the size of the views, not of the state. If a state of more than 4
+// KiB changes quickly, the watchers share one copy of it, which is kept current by applying each
+// event a second time, and they get deep copies of what see returns. That requires that V contain
+// no functions or channels, and that its unexported fields contain no pointers, slices or maps;
+// otherwise each move copies the state.
 //
 // Watch also yields after a move that did not change the viewer's Value. To keep such moves secret
 // use [View.Serve], or send only the encoded Value, and only if it differs from the previous one.
@@ -26,7 +27,7 @@ import (
 //
 // The last value is an error: one of [savepoint.Store.Load], such as ErrNotFound for a machine that
 // does not exist yet or was deleted or purged; the cause of ctx; ErrClosed; ErrStopped when writing
-// has stopped; or, inside a callback, ErrNested in place of the second value. A new Watch starts
+// has stopped; or, inside a callback, ErrNested after the first state. A new Watch starts
 // from the current state. If a machine is purged and immediately created again, the new one may
 // follow without an error in between.
 func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[savepoint.State[V], error] {
