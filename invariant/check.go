@@ -44,7 +44,7 @@ func (r *Rules) compile() (*checker, error) {
 	for i, rule := range r.Rules {
 		claims, err := parseSentence(c.terms, rule.Text)
 		if err != nil {
-			return nil, fmt.Errorf("invariant: rule %d, %.80q: %w; the documentation of package invariant lists the sentences", i+1, rule.Text, err)
+			return nil, fmt.Errorf("invariant: rule %d, %.80q: %w; the documentation of package invariant lists the sentences that a rule may use", i+1, rule.Text, err)
 		}
 		for _, one := range claims {
 			c.claims, c.texts = append(c.claims, one), append(c.texts, one.String())

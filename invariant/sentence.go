@@ -179,7 +179,7 @@ func parseSentence(ts *terms, text string) ([]*claim, error) {
 			one := c
 			one.terms = append([]*term{t}, c.terms...)
 			if p.err == nil && c.form == formEqual && !pairable(t, c.terms[0]) {
-				return nil, fmt.Errorf("%s must be one number, or lie below the same * as %s", c.terms[0], t)
+				return nil, fmt.Errorf("%s must be one number, or its path must go through the same * as that of %s", c.terms[0], t)
 			}
 			claims = append(claims, &one)
 		}

@@ -225,7 +225,7 @@ func onlyMeta(p []byte) bool {
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {
 	if s.typ.Deadline == nil || expire == nil {
-		return bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a function", s.typ.Name, savepoint.ErrUnsupported)
+		return bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
 	}
 	return bridge.Of(s.machines.DB()).RunTimers(ctx, s.typ.Name, expire)
 }

@@ -46,7 +46,7 @@ func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) er
 	}
 	removed := removal{max(base, first.Seq), head.(savepoint.Head).Pos}
 	why := fmt.Errorf("%w: the machine's records up to %d were removed before the projection had read them all; "+
-		"accept the loss in Options.Aside, or see docs/PROJECTIONS.md for Store.Unarchive", savepoint.ErrCompacted, removed.lastSeq)
+		"to accept the loss, return nil from Options.Aside; to restore archived records with Store.Unarchive, see docs/PROJECTIONS.md", savepoint.ErrCompacted, removed.lastSeq)
 	if err := r.setAside(ctx, first, why); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func NewTempDir(parent string) (*TempDir, error) {
 }
 
 // errTaken means that another process removed the directory before it was locked.
-var errTaken = errors.New("the new directory was removed")
+var errTaken = errors.New("another process removed the new temporary directory before it could be locked")
 
 func newTempDir(parent string) (*TempDir, error) {
 	path, err := os.MkdirTemp(parent, tempPrefix+"*")

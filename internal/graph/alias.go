@@ -96,7 +96,7 @@ func (e *encoder) failOverlap(n, other *node) {
 func (e *encoder) checkContainers() {
 	for _, n := range e.nodes.list {
 		if n.within != nil && n.within.shared && !n.within.visited {
-			e.fail(n.home, errors.New("points into a value that the game reaches only through such inner pointers: keep a pointer to the outer value in the game too"))
+			e.fail(n.home, errors.New("points to a part of a value, such as a field or an element, that the game reaches only through such inner pointers: keep a pointer to the outer value in the game too"))
 		}
 	}
 }

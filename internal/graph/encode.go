@@ -441,7 +441,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case (ct == nil || ct.plan.external) && isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
 		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
-		e.fail(a, errors.New("holds a game, so the path probably leads through a server that holds all games: name the pointer to it in Kind.External, or list that field in Kind.Skip"))
+		e.fail(a, errors.New("holds a game, so the path probably leads through a server that holds all games: name the pointer to the server in Kind.External, or list the field that holds that pointer in Kind.Skip"))
 	case ct == nil:
 		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
 	case ct.builtin && ct.name == "bool":

@@ -103,7 +103,7 @@ func (c *Codec) Losses(stored string) ([]Loss, error) {
 	if invalid(0) || slices.ContainsFunc(cmp.old.Types, func(t shapeType) bool {
 		return invalid(t.Key) || invalid(t.Elem) || slices.ContainsFunc(slices.Collect(maps.Values(t.Fields)), invalid)
 	}) {
-		return nil, errors.New("it refers to a type that it does not contain")
+		return nil, errors.New("the stored description of the game's types refers to a type that is missing from the description")
 	}
 	for _, name := range cmp.old.External {
 		if _, ok := c.external[name]; !ok {

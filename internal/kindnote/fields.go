@@ -231,6 +231,6 @@ func (f *Fields) ignore(kind, field string) {
 		return
 	}
 	if f.ignored = append(f.ignored, field); len(f.ignored) == 1 {
-		f.Log.Warn("ignoring fields of old records that no later version of the application has declared: the records date from file format 1, and are read without these fields", "kind", kind, "first", field)
+		f.Log.Warn("ignoring fields of old records: the records were written in file format 1, and contain fields that no later version of the application has declared, so they are read without these fields", "kind", kind, "first", field)
 	}
 }

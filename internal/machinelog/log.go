@@ -228,7 +228,7 @@ func (w *walk) parseSnapshot(it *engine.Item) error {
 		return err
 	}
 	if kind, id, _ := record.SplitMachineKey(w.key); s.Kind != kind || s.ID != id || s.Seq != it.Seq {
-		return fmt.Errorf("it is snapshot %d of %s %q", s.Seq, s.Kind, s.ID)
+		return fmt.Errorf("the snapshot is stored under the wrong key: it is snapshot %d of %s %q", s.Seq, s.Kind, s.ID)
 	}
 	return nil
 }

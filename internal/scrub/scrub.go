@@ -135,7 +135,7 @@ func (s *Scrub) pass(ctx context.Context, db Store) error {
 		return err
 	}
 	for _, d := range rep.Differs {
-		db.Log.Error("the file does not contain what was written to it: the disk has lost or misplaced writes; an earlier backup contains them", "difference", d.String())
+		db.Log.Error("the file does not contain what was written to it: the disk has lost or misplaced writes; an earlier backup contains those writes", "difference", d.String())
 	}
 	s.mu.Lock()
 	s.progress.Found.Lost += int64(len(rep.Differs))
