@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20261227091512-f91e95b28714
+	github.com/liap-tui/savepoint v0.0.0-20261227094334-81bec04dc41d
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/protobuf v1.36.8
 )
