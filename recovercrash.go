@@ -17,7 +17,7 @@ func (db *DB) checkAfterCrash(ctx context.Context, k *kind) {
 	start := time.Now()
 	switch checked, err := c.run(ctx); {
 	case err != nil && ctx.Err() == nil && !db.closed.Load():
-		db.log.Warn("not all machines were rebuilt after an unclean close: the check for corrupt machines stopped early, which loses no data; DB.RecoverAll checks them all", "kind", k.name, "error", err)
+		db.log.Warn("the check for corrupt machines after an unclean close stopped early; no data is lost, but some machines are unchecked: call DB.RecoverAll to check them all", "kind", k.name, "error", err)
 	case err == nil && checked:
 		db.log.Info("rebuilt all machines after an unclean close", "kind", k.name, "machines", c.rep.Machines,
 			"failed", len(c.rep.Failed), "took", time.Since(start))

@@ -49,7 +49,7 @@ func (k *Keyring) UnpackGroup(b []byte, limit int64) ([]byte, error) {
 // allocated memory. If b is not compressed, it returns b.
 func UnpackGroup(b []byte, limit int64) ([]byte, error) {
 	if len(b) > 0 && b[0] == sealedShape {
-		return nil, fmt.Errorf("%w: the group of writes is still encrypted, so it cannot be decompressed", ErrKey)
+		return nil, fmt.Errorf("%w: a journal entry is encrypted where a decrypted one was expected", ErrKey)
 	}
 	if len(b) == 0 || b[0] != packedShape {
 		return b, nil

@@ -99,7 +99,7 @@ func SecretOfHead(b []byte) (id SecretID, ok bool) {
 // ParseSecret reads a secret.
 func ParseSecret(b []byte) (*Secret, error) {
 	if len(b) != 1+secretIDLen+secretKeyLen || b[0] != 1 {
-		return nil, fmt.Errorf("its %d bytes are not in a key format that this version supports", len(b))
+		return nil, fmt.Errorf("unrecognized key format (%d bytes)", len(b))
 	}
 	block, err := aes.NewCipher(b[1+secretIDLen:])
 	if err != nil {
