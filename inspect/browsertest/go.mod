@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20261227094334-81bec04dc41d
+	github.com/liap-tui/savepoint v0.0.0-20261227094953-2e565a5760d3
 	github.com/stretchr/testify v1.12.1
 )
 
