@@ -101,7 +101,7 @@ func TestParse_Refuses(t *testing.T) {
 		rule("`a` is 1 or 2"):         `expected the end at "or 2"`,
 		rule("`a` is NaN"):            "expected a number",
 		rule("`a..b` is 1"):           "each dot",
-		rule("`a.*` equals `b.*`"):    "below the same *",
+		rule("`a.*` equals `b.*`"):    "through the same *",
 		rule("`a` adds up to `b.*`"):  "`b.*` must be one number",
 		rule("`a` sometimes changes"): "expected a verb",
 	} {
