@@ -79,6 +79,10 @@ func (b bridged) LogStart(ctx context.Context, kind, id string) ([]byte, uint64,
 	return b.db.logStart(ctx, b.db.kinds.any(kind), id)
 }
 
+func (b bridged) RedactFrom(ctx context.Context, kind, id string, from uint64, fn func(any) error) error {
+	return b.db.redact(ctx, b.db.kinds.any(kind), id, []uint64{from}, true, func(rec *AnyRecord) error { return fn(rec) })
+}
+
 // The methods of bridge.Views.
 
 func (b bridged) Subscribe(kind, id string) bridge.Subscription {

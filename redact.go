@@ -38,7 +38,7 @@ import (
 // for a machine with records from another version of the kind, and for one with records that a
 // recovery has discarded.
 func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func(*Record[S]) error) error {
-	return s.db.redact(ctx, s.kind, id, seqs, func(rec *AnyRecord) error {
+	return s.db.redact(ctx, s.kind, id, seqs, false, func(rec *AnyRecord) error {
 		typed := recordOf[S](*rec)
 		err := fn(&typed)
 		*rec = AnyRecord{typed.Meta, typed.Event}
@@ -46,8 +46,9 @@ func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func
 	})
 }
 
-func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, fn func(*AnyRecord) error) error {
-	r := redactor{db: db, kind: k, id: id, seqs: slices.Sorted(slices.Values(seqs))}
+// redact implements [Store.Redact]. If toEnd is set, it also redacts all records after seqs.
+func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, toEnd bool, fn func(*AnyRecord) error) error {
+	r := redactor{db: db, kind: k, id: id, seqs: slices.Sorted(slices.Values(seqs)), toEnd: toEnd}
 	r.change = func(seq, pos uint64, env *record.Envelope) error {
 		rec, err := (&upcaster{kind: k, id: id}).record(seq, pos, env)
 		if err == nil {
@@ -86,6 +87,7 @@ type redactor struct {
 	kind   *kind
 	id     string
 	seqs   []uint64
+	toEnd  bool // read extends seqs to the latest record, while the machine is locked
 	change func(seq, pos uint64, env *record.Envelope) error
 
 	head    *record.Head
@@ -203,6 +205,9 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 		return stored, fmt.Errorf("%w: record %d: the machine is at seq %d", ErrNoPoint, last, stored.Seq)
 	case len(h.Gaps) > 0:
 		return stored, fmt.Errorf("%w: cannot redact a machine whose log has gaps, such as those a recovery leaves", ErrUnsupported)
+	}
+	for seq := last + 1; r.toEnd && seq <= stored.Seq; seq++ {
+		r.seqs = append(r.seqs, seq)
 	}
 	if r.base, err = log.base(ctx, h.Base); err != nil {
 		return stored, err

@@ -38,11 +38,13 @@ func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta 
 			return s.errorf("redact", id, fmt.Errorf("%w: the state at record %d, where the log starts, would change: call Unarchive first, or save the redacted game and Compact it without an archive", savepoint.ErrCompacted, base))
 		}
 	}
-	var seqs []uint64
-	for seq := base + 1; seq <= latest; seq++ {
-		seqs = append(seqs, seq)
+	if latest == base {
+		return s.machines.Redact(ctx, id, nil, nil) // There is no record to rewrite.
 	}
-	return s.machines.Redact(ctx, id, seqs, r.record)
+	// Saves since LogStart must be rewritten too, because each patch depends on the state before it.
+	return bridge.Of(s.machines.DB()).RedactFrom(ctx, s.typ.Name, id, base+1, func(rec any) error {
+		return r.record(rec.(*savepoint.AnyRecord))
+	})
 }
 
 // A redaction follows the stored and the redacted history of a game side by side.
@@ -55,8 +57,8 @@ type redaction[T any] struct {
 }
 
 // record rewrites the next record.
-func (r *redaction[T]) record(rec *savepoint.Record[Document]) error {
-	if err := rec.Event.Apply(&r.stored, rec.Meta); err != nil {
+func (r *redaction[T]) record(rec *savepoint.AnyRecord) error {
+	if err := rec.Event.(savepoint.Event[Document]).Apply(&r.stored, rec.Meta); err != nil {
 		return err
 	}
 	doc, _, err := r.redact(&rec.Meta)

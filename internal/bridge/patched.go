@@ -55,4 +55,7 @@ type Keep interface {
 	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does
 	// for a kind without a log.
 	LogStart(ctx context.Context, kind, id string) (state []byte, base, latest uint64, err error)
+	// RedactFrom is like Store.Redact, for record from and all later records that exist when the
+	// game is locked. It passes a *savepoint.AnyRecord to fn.
+	RedactFrom(ctx context.Context, kind, id string, from uint64, fn func(rec any) error) error
 }
