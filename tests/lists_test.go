@@ -336,7 +336,7 @@ func TestStore_List_Older(t *testing.T) {
 	assert.Equal(t, []string{"cid"}, found(t, s, savepoint.ListOptions{Label: "room", Phase: "phase of 1.1"}))
 	assert.Equal(t, []string{"ann", "bob"}, found(t, s, savepoint.ListOptions{Phase: "waiting"}))
 	require.NoError(t, db.Close())
-	lines := slices.DeleteFunc(strings.Split(log.String(), "\n"), func(line string) bool { return !strings.Contains(line, "labels") })
+	lines := slices.DeleteFunc(strings.Split(log.String(), "\n"), func(line string) bool { return !strings.Contains(line, "compute the labels") })
 	slices.Sort(lines)
 	require.Len(t, lines, 2)
 	for _, words := range [][]string{{"kind=lobby", "id=ann", "panic in Labels: who is ann?"}, {"kind=lobby", "id=bob", "Labels returned the invalid label", "control character"}} {
