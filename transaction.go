@@ -118,7 +118,7 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (*Ack, error) {
 	if err := db.reserveAcross(tx.ctx, tx.opt.noWait); err != nil {
 		return nil, err
 	}
-	db.queue.Lend() // fn may wait for a machine, and holding a queue slot meanwhile would block writes to others.
+	db.queue.Lend() // fn may wait for a machine, and holding a queue slot during that wait would block writes to others.
 	defer db.queue.Reclaim()
 	var ack *Ack
 	queued := false

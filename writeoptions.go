@@ -31,7 +31,7 @@ func MustExist() WriteOption {
 // content. A machine remembers its last 256 keys. For writes to several machines, see [DB.Update].
 //
 // Deleting a machine resets its keys: after a Delete, a write with an earlier key creates the
-// machine anew, unless it has [MustExist]. Only the key of the Delete itself is remembered, so that
+// machine again, unless it has [MustExist]. Only the key of the Delete itself is remembered, so that
 // a late retry of the Delete does not delete the new machine.
 func Key(key string) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.key = key })

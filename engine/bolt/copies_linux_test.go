@@ -193,7 +193,7 @@ func TestCopyHold_Remap(t *testing.T) {
 
 // TestPause checks that a copy of a paused file is exact, opens without AdoptCopy, and contains
 // everything that was committed. Writers wait during the pause, even if the function panics, and
-// canceling ctx ends the wait.
+// canceling ctx stops the wait.
 func TestPause(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e, err := openWith(path, config{journalBytes: 1 << 20})
