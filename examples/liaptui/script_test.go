@@ -240,7 +240,7 @@ var masks = []struct {
 	{regexp.MustCompile(`[\d,]+ (values|states compared|snapshots)s?\b`), "N $1"},
 	{regexp.MustCompile(`\d+ full cop(y|ies)\b`), "N full copies"},
 	{regexp.MustCompile(`(?m)^(\w+|  \d)  [\d,]+  SIZE`), "$1  N  SIZE"},
-	{regexp.MustCompile(`(?m)^\(reserved to grow\)  SIZE\n`), ""}, // on some file systems
+	{regexp.MustCompile(`(?m)^\(preallocated\)  SIZE\n`), ""}, // on some file systems
 	{regexp.MustCompile(`(?m)^(GENERATION  TIME  \d+  full copy|a full copy is in progress.*)\n`), ""},
 }
 
