@@ -75,7 +75,7 @@ func (b bridged) RunTimers(ctx context.Context, kind string, expire func(context
 	return b.db.runTimers(ctx, b.db.kinds.any(kind), expire)
 }
 
-func (b bridged) LogStart(ctx context.Context, kind, id string) ([]byte, uint64, uint64, error) {
+func (b bridged) LogStart(ctx context.Context, kind, id string) ([]byte, uint64, error) {
 	return b.db.logStart(ctx, b.db.kinds.any(kind), id)
 }
 

@@ -83,31 +83,31 @@ func (k *kind) checkSaved(st any) error {
 }
 
 // logStart implements the LogStart method of [bridge.Keep].
-func (db *DB) logStart(ctx context.Context, k *kind, id string) (state []byte, base, latest uint64, err error) {
+func (db *DB) logStart(ctx context.Context, k *kind, id string) (state []byte, base uint64, err error) {
 	if !k.strategy.keepsEvents() {
-		return nil, 0, 0, errNothingToRedact
+		return nil, 0, errNothingToRedact
 	}
 	if _, err := db.awaitDurable(ctx, k, id); err != nil {
-		return nil, 0, 0, err
+		return nil, 0, err
 	}
 	snaps := map[uint64]*record.Snapshot{} // One read, because a compaction may move the base.
-	stored, h, err := db.logOf(k, id).read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+	_, h, err := db.logOf(k, id).read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
 		if e.Snapshot != nil {
 			snaps[e.Seq] = e.KeepSnapshot()
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, 0, 0, err
+		return nil, 0, err
 	}
 	if snaps[h.Base] == nil {
-		return nil, 0, 0, corrupt(k, id, "snapshot", h.Base, machinelog.ErrMissing)
+		return nil, 0, corrupt(k, id, "snapshot", h.Base, machinelog.ErrMissing)
 	}
 	r := replay{kind: k, id: id}
 	if err = r.start(snaps[h.Base]); err == nil {
 		state, err = k.encode(k.value(r.st))
 	}
-	return state, h.Base, stored.Seq, err
+	return state, h.Base, err
 }
 
 // patchedState runs a course of migrations on the stored state b. The result has b as its origin.

@@ -46,7 +46,8 @@ func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func
 	})
 }
 
-// redact implements [Store.Redact]. If toEnd is set, it also redacts all records after seqs.
+// redact implements [Store.Redact]. If toEnd is set, seqs is the first record to redact, and all
+// later ones are redacted too. That record does not have to exist yet.
 func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, toEnd bool, fn func(*AnyRecord) error) error {
 	r := redactor{db: db, kind: k, id: id, seqs: slices.Sorted(slices.Values(seqs)), toEnd: toEnd}
 	r.change = func(seq, pos uint64, env *record.Envelope) error {
@@ -80,6 +81,9 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, toE
 const reasonRedacted = record.Redacted
 
 var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", ErrUnsupported)
+
+// errNoRecords ends a redaction to the end of the log that finds no record there.
+var errNoRecords = errors.New("there are no records to redact")
 
 // redactor changes records of one machine.
 type redactor struct {
@@ -128,6 +132,10 @@ func (r *redactor) run(ctx context.Context) error {
 		m.forget()
 		return db.pushHead(m, r.head, w, ack), nil
 	}})
+	if errors.Is(err, errNoRecords) {
+		r.head = nil
+		return nil
+	}
 	if err == nil {
 		db.log.Info("records were redacted", "kind", k.name, "id", r.id, "records", r.seqs)
 	}
@@ -201,6 +209,8 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	switch {
 	case first <= h.Base:
 		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, call Unarchive first", ErrCompacted, first, h.Base)
+	case last > stored.Seq && r.toEnd:
+		return stored, errNoRecords
 	case last > stored.Seq:
 		return stored, fmt.Errorf("%w: record %d: the machine is at seq %d", ErrNoPoint, last, stored.Seq)
 	case len(h.Gaps) > 0:

@@ -25,7 +25,7 @@ import (
 // passed to fn; call Unarchive first to rewrite them too. The other errors and limits are the same
 // as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
-	state, base, latest, err := bridge.Of(s.machines.DB()).LogStart(ctx, s.typ.Name, id)
+	state, base, err := bridge.Of(s.machines.DB()).LogStart(ctx, s.typ.Name, id)
 	if err != nil {
 		return s.errorf("redact", id, err)
 	}
@@ -37,9 +37,6 @@ func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta 
 		} else if changed {
 			return s.errorf("redact", id, fmt.Errorf("%w: the state at record %d, where the log starts, would change: call Unarchive first, or save the redacted game and Compact it without an archive", savepoint.ErrCompacted, base))
 		}
-	}
-	if latest == base {
-		return s.machines.Redact(ctx, id, nil, nil) // There is no record to rewrite.
 	}
 	// Saves since LogStart must be rewritten too, because each patch depends on the state before it.
 	return bridge.Of(s.machines.DB()).RedactFrom(ctx, s.typ.Name, id, base+1, func(rec any) error {

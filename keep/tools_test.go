@@ -134,24 +134,31 @@ func TestRedact_RemovesANameFromTheFile(t *testing.T) {
 // TestRedact_IncludesAConcurrentSave saves a game after Redact has read the extent of its log, but
 // before it has locked the game.
 func TestRedact_IncludesAConcurrentSave(t *testing.T) {
-	path, _ := playedRoom(t)
-	s := register(t, open(t, path, nil), rooms)
-	require.NoError(t, s.Redact(t.Context(), "r", forgetZebulon))
-	must(s.Machines().Fork(t.Context(), "r", savepoint.Latest(), "fork"))
-	r := load(t, s, "fork")
-	r.players[1].score++
-	save(t, s, "fork", r)
+	for name, saves := range map[string]int{"empty log": 0, "one record": 1} {
+		t.Run(name, func(t *testing.T) {
+			path, _ := playedRoom(t)
+			s := register(t, open(t, path, nil), rooms)
+			require.NoError(t, s.Redact(t.Context(), "r", forgetZebulon))
+			must(s.Machines().Fork(t.Context(), "r", savepoint.Latest(), "fork"))
+			must(s.Machines().Compact(t.Context(), "fork", savepoint.Latest()))
+			r := load(t, s, "fork")
+			for range saves {
+				r.players[1].score++
+				save(t, s, "fork", r)
+			}
 
-	saved := false
-	require.NoError(t, s.Redact(t.Context(), "fork", func(game *room, meta *savepoint.Meta) error {
-		if !saved { // The first call is for the state at which the log starts, without the lock.
-			saved, r.players[1].name = true, "zebulon"
-			save(t, s, "fork", r)
-		}
-		return forgetZebulon(game, meta)
-	}))
-	require.NotEqual(t, "zebulon", load(t, s, "fork").players[1].name)
-	require.Empty(t, must(s.Machines().Verify(t.Context(), "fork")).Divergences)
+			saved := false
+			require.NoError(t, s.Redact(t.Context(), "fork", func(game *room, meta *savepoint.Meta) error {
+				if !saved { // The first call is for the state at which the log starts, without the lock.
+					saved, r.players[1].name = true, "zebulon"
+					save(t, s, "fork", r)
+				}
+				return forgetZebulon(game, meta)
+			}))
+			require.NotEqual(t, "zebulon", load(t, s, "fork").players[1].name)
+			require.Empty(t, must(s.Machines().Verify(t.Context(), "fork")).Divergences)
+		})
+	}
 }
 
 func TestRedact_ReportsWhatItCannotReach(t *testing.T) {

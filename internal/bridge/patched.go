@@ -52,10 +52,10 @@ type Keep interface {
 	// deadline.
 	RunTimers(ctx context.Context, kind string, expire func(ctx context.Context, id string) error) error
 	// LogStart returns the encoded state at which the log of a game starts, even if the game was
-	// deleted there, with the seq of that state and the latest seq. It fails as Store.Redact does
-	// for a kind without a log.
-	LogStart(ctx context.Context, kind, id string) (state []byte, base, latest uint64, err error)
+	// deleted there, and the seq of that state. It fails as Store.Redact does for a kind without a
+	// log.
+	LogStart(ctx context.Context, kind, id string) (state []byte, base uint64, err error)
 	// RedactFrom is like Store.Redact, for record from and all later records that exist when the
-	// game is locked. It passes a *savepoint.AnyRecord to fn.
+	// game is locked. There may be none. It passes a *savepoint.AnyRecord to fn.
 	RedactFrom(ctx context.Context, kind, id string, from uint64, fn func(rec any) error) error
 }
