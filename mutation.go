@@ -219,10 +219,10 @@ func (db *DB) mutated(k *kind, id, by, field string) {
 
 // mutationLog counts the mutations of a database.
 type mutationLog struct {
-	mu    sync.Mutex
-	stats report.Mutations
-	again report.Nondeterminism
-	told  map[string]bool // by kind and function
+	mu     sync.Mutex
+	stats  report.Mutations
+	again  report.Nondeterminism
+	logged logOnce // by kind and function
 }
 
 // add counts a mutation and reports whether it is that function's first.
@@ -232,21 +232,7 @@ func (l *mutationLog) add(k *kind, id, by, field string) (first bool) {
 	function, source, _ := strings.Cut(by, " (") // see inSource
 	l.stats.Kind, l.stats.ID, l.stats.Function, l.stats.Source, l.stats.Field = k.name, id, function, strings.TrimSuffix(source, ")"), field
 	l.mu.Unlock()
-	return l.first(k.name + "/" + by)
-}
-
-// first reports whether what has not been logged yet, and marks it as logged.
-func (l *mutationLog) first(what string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.told[what] {
-		return false
-	}
-	if l.told == nil {
-		l.told = map[string]bool{}
-	}
-	l.told[what] = true
-	return true
+	return l.logged.first(k.name + "/" + by)
 }
 
 func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {

@@ -22,7 +22,6 @@ const (
 	verifyShare    = 50          // a pass works for one part in this many of the time
 	verifyMachines = 64          // how many heads are read at a time
 	verifyBytes    = 16 << 20    // how many bytes of a machine's latest snapshots are compared
-	maxTold        = 1000        // how many machines with a difference are logged
 )
 
 // verification is the state of the background verification. It replays one machine after another,
@@ -34,7 +33,7 @@ type verification struct {
 	cancel context.CancelFunc
 	ended  chan struct{} // closed when the task has ended
 	stats  report.VerifyStats
-	told   map[string]bool // already logged: diverged machines by key, and kinds that cannot be replayed by name
+	logged logOnce // diverged machines by key, and kinds that cannot be replayed by name
 }
 
 // begin starts the verification, unless it has begun.
@@ -155,7 +154,7 @@ func (db *DB) verifyOne(ctx context.Context, k *kind, id string, pause func(time
 		db.diverged(k, id, v.rep.Divergences[0])
 	case damaged(err):
 		db.log.Warn("a machine cannot be replayed because part of its stored history is corrupt: some of its states may be unreadable; see Store.Verify and Store.Recover", "kind", k.name, "id", id, "error", err)
-	case errors.Is(err, ErrProgram) && s.first(k.name):
+	case errors.Is(err, ErrProgram) && s.logged.first(k.name):
 		db.log.Error("the application cannot replay a machine of this kind, and possibly others: past states cannot be read until the application is fixed", "kind", k.name, "id", id, "error", err)
 	}
 	return v.pause()
@@ -181,7 +180,7 @@ func (db *DB) checkLoaded(m *machine, r *rebuiltState) {
 // once.
 func (db *DB) diverged(k *kind, id string, d report.Divergence) {
 	v := &db.verification
-	first := v.first(k.keyOf(id))
+	first := v.logged.first(k.keyOf(id))
 	v.mu.Lock()
 	if first {
 		v.stats.Diverged++
@@ -192,20 +191,6 @@ func (db *DB) diverged(k *kind, id string, d report.Divergence) {
 		db.log.Error("a replay of a machine differs from what is stored: an Apply or Phase was changed, or is not deterministic; give a changed event a new name or the kind a new version, and see Store.Verify and Store.Rebuild",
 			"kind", k.name, "id", id, "record", d.Seq, "difference", d.What)
 	}
-}
-
-// first reports whether key has not been logged yet, and marks it as logged.
-func (v *verification) first(key string) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.told[key] || len(v.told) >= maxTold {
-		return false
-	}
-	if v.told == nil {
-		v.told = map[string]bool{}
-	}
-	v.told[key] = true
-	return true
 }
 
 func (v *verification) snapshot() report.VerifyStats {
