@@ -223,14 +223,27 @@ func (s *search) fromRecords(cursor string) (next string, err error) {
 		if err != nil {
 			return "", err
 		}
+		var heads []savepoint.Head
 		for i := range page.Records {
 			r := &page.Records[i]
 			if key := r.Kind + "\x00" + r.ID; !seen[key] {
 				seen[key] = true
 				if head, ok := s.handler.head(s.ctx, r.Kind, r.ID); ok && head.Seq == r.Seq && !head.Deleted {
-					s.found = append(s.found, jsonform.Head(nil, &head, nil))
+					heads = append(heads, head)
 				}
 			}
+		}
+		// The query cannot filter corrupt records, so the heads of their machines are filtered here.
+		for _, err := range page.Damaged {
+			if c, ok := errors.AsType[*savepoint.CorruptError](err); ok && c.Part == "event" && (s.kind == "" || c.Kind == s.kind) {
+				if head, ok := s.handler.head(s.ctx, c.Kind, c.ID); ok && head.Seq == c.Seq && !head.Deleted && s.matches(&head) {
+					heads = append(heads, head)
+				}
+			}
+		}
+		slices.SortFunc(heads, func(a, b savepoint.Head) int { return cmp.Compare(b.Pos, a.Pos) })
+		for i := range heads {
+			s.found = append(s.found, jsonform.Head(nil, &heads[i], nil))
 		}
 		if cursor = page.Next; cursor == "" {
 			return "", nil
