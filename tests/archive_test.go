@@ -323,6 +323,23 @@ func TestUnarchive_RecordedGames(t *testing.T) {
 	t.Logf("%d records of %d bytes, %d in the archive", gone, bytes, packed)
 }
 
+// TestLimits_Bytes checks that the error for a write that is too large for the engine reports a
+// size above the limit, even if only the head takes the write past it.
+func TestLimits_Bytes(t *testing.T) {
+	const limit = 512
+	_, s := openOn(t, memory.NewLimited(engine.Limits{AtomicAcross: true, MaxStep: limit}), savepoint.Options{})
+	var err error
+	for n := 0; err == nil && n <= limit; n++ {
+		_, err = s.Append(t.Context(), "g", added{N: 1}, savepoint.Because(strings.Repeat("x", n)))
+	}
+	require.ErrorIs(t, err, savepoint.ErrTooLarge)
+	_, text, _ := strings.Cut(err.Error(), "the write has ")
+	var size int
+	_, scanErr := fmt.Sscan(text, &size)
+	require.NoError(t, scanErr, err)
+	assert.Greater(t, size, limit)
+}
+
 // TestLimits_Items uses an engine that allows few items per step. A write with more items is
 // rejected and changes nothing, and a long log is archived and restored in segments that fit.
 func TestLimits_Items(t *testing.T) {

@@ -51,8 +51,11 @@ func (h *hand) steps() *contender {
 		}
 		defer tx.Rollback(ctx)
 		tag, err := tx.Exec(ctx, update, id, version, benchEvent.What)
-		if err != nil || tag.RowsAffected() != 1 {
-			return fmt.Errorf("version %d: %w", version, err)
+		if err != nil {
+			return err
+		}
+		if tag.RowsAffected() != 1 {
+			return fmt.Errorf("machine %s is not at version %d", id, version)
 		}
 		if _, err := tx.Exec(ctx, insert, id, version+1, benchEvent.What); err != nil {
 			return err
