@@ -20,15 +20,19 @@ import (
 
 // BackupFile writes a consistent copy of the database to the file at path. The copy contains every
 // write that was acknowledged before the call, and each later write either entirely or not at all.
-// Writes continue during the backup, except for one pause while the contents of the journal are
-// stored. Options.BackupRate limits the copy rate.
+// Writes continue during the backup, except for one pause while the journal is checkpointed.
+// Options.BackupRate limits the copy rate.
 //
-// The copy is a regular database: [Open] can open it, and it remains a backup if opened with
-// Options.ReadOnly. It appears at path only once it is complete, verified and durable. An existing
-// file at path is replaced only if it is a backup of this database that has not been written to. If
-// that older backup contains records that the database lacks after a rollback, or predates a
-// salvage (see package salvage), it is kept under the name in BackupReport.Kept. On error, no copy
-// is created and the file at path is unchanged.
+// The copy is a regular database that [Open] can open. Use Options.ReadOnly to look at the copy
+// without modifying it. The copy appears at path only once it is complete, verified and durable. On
+// error, no copy is created and any file at path is unchanged.
+//
+// An existing file at path is replaced only if it is an unmodified backup of this database. In two
+// cases that older backup may hold data that the database has lost, so it is kept under another
+// name, given in BackupReport.Kept:
+//
+//   - The database was rolled back, and lacks records that the older backup contains.
+//   - The database was rescued with package salvage after the older backup was made.
 //
 // The error is ErrUnsupported if the database is not in a file.
 func (db *DB) BackupFile(ctx context.Context, path string) (engine.BackupReport, error) {
@@ -59,8 +63,9 @@ func (db *DB) BackupFile(ctx context.Context, path string) (engine.BackupReport,
 	return report, outward(err)
 }
 
-// Backup is like [DB.BackupFile], but writes the copy to w. So that a slow w blocks nothing, the
-// copy is first written next to the database file, which needs that much free space.
+// Backup is like [DB.BackupFile], but writes the copy to w. It first writes the copy to a temporary
+// file next to the database file, so that a slow w does not block the database. That disk must have
+// enough free space for the copy.
 func (db *DB) Backup(ctx context.Context, w io.Writer) (engine.BackupReport, error) {
 	if _, err := db.backuper(); err != nil {
 		return engine.BackupReport{}, err
@@ -184,9 +189,9 @@ func (db *DB) countContinuous(s *report.Stats) {
 	}
 }
 
-// Pause keeps the file unchanged while fn runs, so that any tool can copy it. The file contains
-// every acknowledged write, and nothing is written to it. [Open] treats such a copy like a file
-// after a crash: it checks the entire file and finds nothing missing.
+// Pause keeps the database file unchanged while fn runs, so that any tool can copy the file. A copy
+// made during fn contains every acknowledged write. Because the copy was not closed cleanly, [Open]
+// checks all of it, as after a crash, but no data is missing.
 //
 // Writes block until fn returns, so fn should take no longer than players can wait. Reads continue.
 // Canceling ctx stops the wait for fn to start, but does not interrupt fn. Pause returns the error
@@ -224,16 +229,17 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 // cp, rsync or tar made while the original was open for writing. Copies from [DB.BackupFile] do not
 // need AdoptCopy.
 //
-// The database resumes from the latest point in time for which the copy is complete, and the report
-// identifies that point. The entire contents are checked against what was written. A copy that
-// fails the check is left unchanged, and the error matches ErrCorrupt. On success, the file is an
-// ordinary closed database. Options.AdoptCopy does the same as part of [Open].
+// Such a copy may have missed writes that were made during the copying. The database resumes from
+// the latest point in time for which the copy is complete, and the report identifies that point.
+// AdoptCopy checks the entire contents for corruption. A copy that fails the check is left
+// unchanged, and the error matches ErrCorrupt. On success, the file is an ordinary closed database.
+// Options.AdoptCopy does the same as part of [Open].
 //
 // If the database is encrypted, pass the keys from its Options.Encryption. Without them, the error
 // matches [ErrKey] and the copy is left unchanged.
 //
-// Never call AdoptCopy on the original file: data lost by a disk is indistinguishable from data
-// that a copy missed.
+// Never call AdoptCopy on the original file. AdoptCopy cannot tell data that a faulty disk lost
+// from data that a copy missed, so it could accept the loss without an error.
 func AdoptCopy(path string, keys ...encryption.Keys) (engine.CopyReport, error) {
 	if path == "" {
 		return engine.CopyReport{}, errors.New("savepoint: adopt copy: the path is empty: name a file")

@@ -22,15 +22,17 @@ func (db *DB) Close() error {
 // closeWait is how long Close waits for queued writes.
 const closeWait = 30 * time.Second
 
-// Shutdown makes all writes durable, stores the snapshots that the kinds' policies require at
-// close, and closes the file. It takes snapshots only of machines in memory. For any other machine
-// that was written to, it stores a digest of the state, which [Store.Verify] compares. Shutdown may
-// be called more than once.
+// Shutdown makes all writes durable, stores final snapshots, and closes the file. A machine gets a
+// final snapshot if it is in memory and its kind's [SnapshotPolicy] requires one at close. For any
+// other machine that was written to, Shutdown stores a checksum of the state, so that
+// [Store.Verify] can later check a replay against that checksum. Shutdown may be called more than
+// once.
 //
-// Shutdown does most of this work while reads and writes still succeed. It spends at most half of
-// ctx's time that way, however busy the writers are, and then rejects new calls with ErrClosed and
-// stores the rest. A machine that is written to in the meantime can get up to three closing
-// snapshots.
+// Shutdown works in two stages. The first does most of the work while the database still accepts
+// reads and writes. It takes at most half of the time until ctx's deadline, however busy the
+// writers are. The second stage rejects new calls with ErrClosed and stores the rest. A machine
+// that is written to during the first stage may need another snapshot, and can get up to three in
+// all.
 //
 // If ctx is done first, Shutdown returns an error and skips the remaining work. Acknowledged writes
 // are not lost, but writes that [Store.Go] has queued and that are not yet acknowledged may be. The
@@ -38,9 +40,9 @@ const closeWait = 30 * time.Second
 // may find that it was not closed cleanly.
 //
 // With a continuous backup, a nil error also means that every write can be restored from the
-// backup. Shutdown waits for the backup's target for at most 5 seconds, after which the error
-// matches backup.ErrBehind: the file is closed and complete, and the next Open completes the
-// backup.
+// backup. Shutdown waits at most 5 seconds for the backup to catch up. If that is not enough, the
+// error matches backup.ErrBehind. The database file is still closed and complete, and the next Open
+// brings the backup up to date.
 //
 // In a callback Shutdown returns ErrNested and does nothing.
 func (db *DB) Shutdown(ctx context.Context) error {

@@ -15,9 +15,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
-// Downtime returns the total length of the outages since the given time, during which no server was
-// running. Add it to the deadline in [Kind.Timer], so that a deploy or a crash costs the players
-// none of their time:
+// Downtime returns how long no server was running between the given time and now. Each such period
+// is called an outage. Add it to the deadline in [Kind.Timer], so that a deploy or a crash costs
+// the players none of their time:
 //
 //	return s.Updated.Add(30*time.Second + db.Downtime(s.Updated)), Passed{}
 //
@@ -25,19 +25,21 @@ import (
 // an outage. An outage begins when a server stops its timers or closes the database, and ends at
 // the next server's first RunTimers. Times come from Options.Now.
 //
-// When in doubt, the result is too long rather than too short. After a crash, an expired lease or a
-// restore, the outage begins at the server's last record, or when its timers started if it wrote
-// none; kinds under SnapshotOnly have no records. A process built with a release of savepoint that
-// predates Downtime does not count as a server.
+// If the start of an outage is unknown, the result is too long rather than too short. That happens
+// after a server crashes or loses its lease (its lock on shared storage), and after a backup is
+// restored. The outage is then counted from the last record that the server wrote. If the server
+// wrote no records, as with the strategy SnapshotOnly, the outage is counted from when the server
+// started its timers. A process built with a release of savepoint that predates Downtime does not
+// count as a server.
 //
 // Downtime takes no lock and does no I/O, and its result is constant once timers are running.
 // Timer, Check and views may call it. Apply must not, because a replay would get a different
 // result: pass the duration in the event instead. For package keep, see its Store.RunTimers.
 //
-// The result is 0 until a kind with a Timer is registered, and always with Options.Shared, where
-// other processes serve while one restarts. With Options.ReadOnly it covers only the outages that
-// had ended before that registration. It is also 0 if db is nil, so that you can declare a Kind
-// without a database for packages cli and savepointtest.
+// The result is 0 until a kind with a Timer is registered. With Options.ReadOnly, the result covers
+// only the outages that had ended before that registration. With Options.Shared, the result is
+// always 0, because other processes keep serving while one restarts. It is also 0 if db is nil, so
+// that you can declare a Kind without a database for packages cli and savepointtest.
 func (db *DB) Downtime(since time.Time) time.Duration {
 	if db == nil {
 		return 0

@@ -26,9 +26,9 @@ func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
 // file no longer needs any key that is not listed there. If Rekey fails or ctx is done, call it
 // again to resume.
 //
-// Archives and mirrors are not re-encrypted and still need the earlier keys. Freed pages and the
-// journal still hold old data until they are reused, or until [DB.Vacuum]. A backup contains none
-// of that old data.
+// Archives and mirrors are not re-encrypted and still need the earlier keys. Free pages and the
+// journal still hold data in its earlier form, until that space is reused or you call [DB.Vacuum].
+// These leftovers are not copied into backups.
 //
 // The error matches ErrKey if Options.Encryption is not set or has no current key, and
 // ErrUnsupported if the engine does not support encryption.

@@ -10,11 +10,12 @@ import (
 
 // Fork creates the machine newID, starting from the state of machine id at point p. The new
 // machine's log starts at the point's seq and continues from there; records and idempotency keys
-// are not copied. For deadlines in the state, see Kind.Resume. The new machine is durable when Fork
-// returns.
+// are not copied. If the state contains deadlines, [Kind.Resume] can move them forward. The new
+// machine is durable when Fork returns.
 //
-// Fork returns a *ConflictError unless newID has never existed or has been purged. Otherwise, it
-// returns the same errors as [Store.At] and [Store.Append].
+// Fork returns a *ConflictError if the machine newID already exists. A deleted machine counts as
+// existing until [Store.Purge] removes it. Other errors are the same as for [Store.At] and
+// [Store.Append].
 func (s *Store[S]) Fork(ctx context.Context, id string, p Point, newID string, opts ...WriteOption) (Head, error) {
 	return s.db.fork(ctx, s.kind, id, p, newID, opts)
 }

@@ -20,36 +20,39 @@ import (
 // and counted in Stats.Hooks. Close waits up to a second for pending calls and logs how many
 // remain.
 //
-// Health and Violations are different: they are called synchronously and may run concurrently. If
-// one panics, it contributes no result.
+// The hooks Health and Violations are different: they are called synchronously and may run
+// concurrently. If either panics, it is treated as having returned nothing.
 //
 // There is no hook for records that compaction or retention removes. To see every record, read
 // [DB.Feed].
 type Hooks struct {
 	// Committed is called for each machine in a write, once the write is durable.
 	Committed func(report.Write)
-	// Refused is called for each machine in a write that a rule or a condition rejected, or that
-	// was queued but not stored. Err gives the reason, and matches ErrInDoubt if the write may have
-	// been stored. Refused is not called for a write that fails before it reaches its machine, for
-	// example because the queue is full.
+	// Refused is called for each machine in a write that failed. Either a rule of the game or a
+	// condition such as [IfSeq] rejected the write, or the write was queued but could not be
+	// stored. The argument's Err field gives the reason, and matches ErrInDoubt if the write may
+	// have been stored. Refused is not called for a write that fails before it reaches its machine,
+	// for example because the queue is full.
 	Refused func(report.Write)
 	// Snapshot is called for each snapshot, once it is durable.
 	Snapshot func(report.Snapshot)
 	// Recovered is called after [Store.Recover] or [DB.RecoverAll] has rolled a machine back or
 	// found that it cannot. It is not called after a dry run.
 	Recovered func(report.Recover)
-	// Quarantined is called once when a machine is found that cannot be rebuilt. why is a
-	// [*QuarantineError], or matches ErrProgram if the machine's data is intact.
+	// Quarantined is called once when the library finds that a machine cannot be rebuilt. If the
+	// machine's data is corrupt, why is a [*QuarantineError]. If the data is intact but the
+	// application's code fails on it, why matches ErrProgram.
 	Quarantined func(kind, id string, why error)
 	// Stopped is called with the reason when the database permanently stops writing.
 	Stopped func(why error)
 
-	// Health returns additional reasons for [DB.Health] to report. It is called by that method and
-	// must not call it.
+	// Health returns problems that the application wants to add to the report of [DB.Health].
+	// DB.Health calls this hook, so the hook must not call DB.Health.
 	Health func() []report.HealthReason
-	// Violations returns the rules that a state violates, for the report of [Store.Recover],
-	// including a dry run. It does not reject anything. Recover calls it while the machine is
-	// locked, so it must not use the database. Package invariant provides an implementation.
+	// Violations returns the rules that a state violates. [Store.Recover] calls it for the state to
+	// be restored, even in a dry run, and lists the result in its report. A violation does not
+	// prevent the recovery. The machine is locked during the call, so Violations must not use the
+	// database. Package invariant provides an implementation.
 	Violations func(State[Doc]) []string
 }
 

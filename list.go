@@ -32,18 +32,21 @@ type ListOptions struct {
 }
 
 // List returns the heads of the kind's machines in byte order of their IDs (unless IDs are hidden;
-// see Options.HideIDs). It reads what is on disk, so it sees writes that have returned but not
+// see Options.HideIDs). List reads what is on disk, so it sees writes that have returned but not
 // those that are still queued.
 //
-// A machine whose head cannot be read yields an error and a Head with only Kind and ID set,
-// regardless of the filters, and the list continues. That error is a *CorruptError, or matches
-// ErrNewer or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
+// If a machine's head cannot be read, List yields an error and a Head with only Kind and ID set,
+// regardless of the filters, and then continues. That error is a *CorruptError, or matches ErrNewer
+// or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
 //
-// The cost of listing a Phase that is not in Kind.Final, such as a lobby, does not depend on the
-// number of finished machines: a kind with 1,000 or more of them keeps an index of its unfinished
-// machines in the store. Such a List may omit the errors about finished machines. With 25,000
-// machines or more, it may also omit a finished machine that a new migration moves out of its final
-// phase, until background work has found the first such machine.
+// A machine is finished if its phase is in Kind.Final. Listing any other Phase, as a lobby does,
+// stays fast however many machines are finished, because a kind with 1,000 or more finished
+// machines stores an index of its unfinished ones. Such a List may omit errors about finished
+// machines.
+//
+// A new migration may reopen finished machines, by moving them to a phase that is not final. In a
+// kind with 25,000 machines or more, listing that phase may omit the reopened machines until a
+// background scan has found one of them.
 //
 // Any other List with a Label, a Phase, Since or Until uses an in-memory index of all machines. The
 // first such call builds it by reading all heads, which takes a few seconds for a million. The
@@ -52,12 +55,12 @@ type ListOptions struct {
 // first reads the heads that they have changed, or all heads if the engine is not an
 // [engine.ChangeTracker].
 //
-// List reports the phase and labels that the current version of the kind computes. It therefore
-// rebuilds a machine that an older version wrote, if it needs values that the version change may
-// have affected. For a kind with 1,000 machines or more, the results are computed in the background
-// beforehand and stored; otherwise each process computes them once. If Kind.Phase or Kind.Labels
-// changes without a new version, List uses the stored values; [Store.Verify] and [DB.Health] report
-// that.
+// List reports the phase and labels that the current version of the kind computes. If an older
+// version wrote a machine, List may have to rebuild the machine to recompute these values. For a
+// kind with 1,000 machines or more, the values are recomputed in the background and stored. For a
+// smaller kind, each process recomputes them once. If Kind.Phase or Kind.Labels changes without a
+// new version, List uses the stored values, and [Store.Verify] and [DB.Health] report that they are
+// stale.
 func (s *Store[S]) List(ctx context.Context, o ListOptions) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) { s.db.list(ctx, s.kind, o, yield) }
 }
