@@ -84,7 +84,7 @@ func (db *DB) statesOfServer(ctx context.Context, server statesServer, k *kind, 
 			return err
 		}
 		if head.Deleted && head.Behind == 0 {
-			return fmt.Errorf("%w: at this point", ErrDeleted)
+			return fmt.Errorf("%w: the machine was in the deleted state at this point in its history", ErrDeleted)
 		}
 		return give(&head, st.Encoded)
 	})

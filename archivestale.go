@@ -105,7 +105,7 @@ func (db *DB) deleteIfStale(ctx context.Context, k *kind, s *archive.Segment) er
 			return deleteSegments(ctx, d, s.Kind, s.ID)
 		}
 	}
-	db.log.Warn("the archive holds a segment with records that were redacted or purged, and is not an archive.Lister: delete the segment yourself",
+	db.log.Warn("the archive still holds a segment (a range of records) with data that Redact or Purge removed from the database: delete the segment yourself, because the library can do so only if the archive implements archive.Lister",
 		"kind", k.name, "id", s.ID, "to", s.To, "digest", s.Digest)
 	return nil
 }
@@ -153,7 +153,7 @@ func (u *unarchiver) digestAt(ctx context.Context, base *record.Snapshot, seq ui
 			return "", err
 		}
 		if base.Seq >= s.To {
-			return "", fmt.Errorf("%w: the segment that ends at record %d starts at %d", ErrCorrupt, s.To, base.Seq)
+			return "", fmt.Errorf("%w: the archive segment that ends at record %d starts at %d, which is not before its end", ErrCorrupt, s.To, base.Seq)
 		}
 		log = log.in(&machinelog.Copy{Records: s.Records})
 	}

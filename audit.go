@@ -240,7 +240,7 @@ func (k *kind) confirmUndecodable(value any, found []codec.Finding) error {
 		return nil
 	}
 	f := found[i]
-	return fmt.Errorf("%s is a %v that does not survive %s and %s: %w; use a value that they accept, or a nil pointer until there is one",
+	return fmt.Errorf("%s is a %v that does not survive %s and %s: %w; use a value that these methods can encode and decode, or use a nil pointer until the field has such a value",
 		pathIn(k.state, f.Path), f.Type, f.Encode, f.Decode, f.Err)
 }
 

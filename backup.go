@@ -164,7 +164,7 @@ func (db *DB) closeContinuous(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, closeWaitBackup)
 	defer cancel()
-	err := fmt.Errorf("%w: the previous server has not finished its part of the backup", backup.ErrBehind)
+	err := fmt.Errorf("%w: the previous server, from which this one took over, has not finished backing up its own writes", backup.ErrBehind)
 	if db.awaitTurn(ctx) {
 		err = db.continuous.Close(ctx)
 	}

@@ -79,7 +79,7 @@ func (db *DB) backupError(err error) error {
 // it an ordinary file. See offsite.File.
 func (db *DB) noteChosen(ctx context.Context) {
 	if err := db.setNote(ctx, noteChosen, []byte(db.modified.UTC().Format(time.RFC3339Nano))); err != nil {
-		db.log.Warn("cannot record when the database file was restored, so Open may reject the file with backup.ErrStale if the backup at Options.Backup.URL has records that the file lacks: if that happens and you want to keep this file, replace it with a copy made by `savepoint backup`", "error", err)
+		db.log.Warn("cannot record when the database file was restored, so a later Open may mistake the file for an outdated one and fail with backup.ErrStale; to keep this file's data in that case, copy the file with `savepoint backup` and use the copy instead", "error", err)
 	}
 }
 

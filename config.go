@@ -212,7 +212,7 @@ var configurable = []setting{
 			return nil
 		}
 		if err := durationSetting(time.Second, func(o *Options) *time.Duration { return &o.Backup.Lease })(o, text); err != nil {
-			return fmt.Errorf("%w, or off", err)
+			return fmt.Errorf("%w, or off for no lease", err)
 		}
 		return nil
 	}},
@@ -402,7 +402,7 @@ func (c *configuration) recoveryStrategies(s *settings.Setting) error {
 		case i < 0:
 			return fmt.Errorf("%q is not one of %q; to recover to another point, call Store.Recover from the application", name, order)
 		case i <= at:
-			return fmt.Errorf("the order is always %q: move %q accordingly", order, name)
+			return fmt.Errorf("the order is always %q: move %q to its place in that order, and list it only once", order, name)
 		}
 		at = i
 	}

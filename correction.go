@@ -57,7 +57,7 @@ func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) 
 	}
 	// A compaction may have removed the records from which the Rebuild computed this state.
 	if c.states[s.seq] == nil || c.head.Base > 0 && c.stale {
-		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, and the records needed to correct it are gone", ErrCompacted, s.seq, rebuilt)
+		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, so it may contain mistakes that Store.Rebuild corrected, and the records needed to recompute it have been removed", ErrCompacted, s.seq, rebuilt)
 	}
 	st, err := k.decode(c.states[s.seq])
 	if err == nil {
@@ -73,7 +73,7 @@ func (db *DB) correctIfPossible(ctx context.Context, k *kind, id string, s *rebu
 	if !unreadable(err) && !errors.Is(err, ErrCompacted) {
 		return err
 	}
-	db.log.Warn("a state from before a Store.Rebuild cannot be recomputed from the log, so it is used as it was stored, without the corrections of that Rebuild", "kind", k.name, "id", id, "seq", s.seq, "error", err)
+	db.log.Warn("an earlier state of a machine cannot be recomputed from the log, so it is used as it was stored: it may still contain mistakes that a later Store.Rebuild corrected", "kind", k.name, "id", id, "seq", s.seq, "error", err)
 	return nil
 }
 
@@ -111,7 +111,7 @@ func (c *correction) readLog(ctx context.Context, log storedLog) error {
 		c.latestKept = s.Seq
 	}
 	if !found {
-		return corrupt(c.kind, c.id, "snapshot", h.Base, errors.New("the base of the log is corrupt: the next write to the machine repairs it, if that is possible"))
+		return corrupt(c.kind, c.id, "snapshot", h.Base, errors.New("the base of the log (the snapshot that the log starts with) is corrupt: the next write to the machine tries to repair that snapshot"))
 	}
 	return nil
 }

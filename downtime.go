@@ -125,7 +125,7 @@ func (db *DB) readDowntimeNote(ctx context.Context) (note downtimeNote, err erro
 		err = codec.Unmarshal(value, &note)
 	}
 	if err != nil {
-		db.log.Warn("earlier outages cannot be read, so Downtime counts only the time since the last record", "error", err)
+		db.log.Warn("the stored list of earlier outages cannot be read, so DB.Downtime counts only the time since the last record: timers that add Downtime may fire earlier than they should", "error", err)
 		note = downtimeNote{}
 	}
 	if !db.opt.ReadOnly {
@@ -236,7 +236,7 @@ func (db *DB) beginOutage(ctx context.Context) {
 	db.tasks.Go(func() { // A commit that hangs must not keep Shutdown beyond its deadline.
 		defer cancel()
 		if err := db.storeDowntime(ctx); err != nil {
-			db.log.Warn("the time of the shutdown was not stored, so Downtime will count from the last record", "error", err)
+			db.log.Warn("the time of the shutdown was not stored, so DB.Downtime will count this outage from the last record: timers that add Downtime may give players extra time", "error", err)
 		}
 	})
 	<-ctx.Done()

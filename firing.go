@@ -85,7 +85,7 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	deadline, called := f.overdue, f.db.opt.Now()
 	allowed := f.queue.Allowed(f.ID, maxExpires)
 	if allowed == 0 {
-		return fmt.Errorf("each of the last %d calls left a deadline that had already passed: set a later deadline, or none", maxExpires)
+		return fmt.Errorf("each of the last %d calls of the RunTimers callback left a deadline that had already passed: set a later deadline, or none", maxExpires)
 	}
 	if err := f.expire(ctx, f.ID); err != nil {
 		return err
@@ -98,7 +98,7 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	case next.IsZero(), next.After(deadline) && next.Before(called): // The game waits, or is catching up.
 		allowed = 0
 	case next.Equal(deadline) && !f.replaced.Load():
-		return fmt.Errorf("the deadline %s is still stored after the RunTimers callback returned: it must save the game with a later deadline, or none", deadline)
+		return fmt.Errorf("the deadline %s is still stored after the RunTimers callback returned: before the callback returns, it must save the game with a later deadline, or none", deadline)
 	}
 	if f.queue.Allow(f.ID, allowed-1); !f.overdue.IsZero() {
 		f.queue.Set(f.ID, f.Timer)
@@ -229,5 +229,5 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 			return events + 1, nil
 		}
 	}
-	return 0, fmt.Errorf("the Timer would still be due after %d more events: Apply must change the state so that Timer returns something else, or Timer must return a later time, such as s.Updated.Add(30 * time.Second)", maxImmediate)
+	return 0, fmt.Errorf("the timer would fire endlessly, as it would still be due after %d more events: Apply must change the state so that Timer returns something else, or Timer must return a later time, such as s.Updated.Add(30 * time.Second)", maxImmediate)
 }

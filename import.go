@@ -107,7 +107,7 @@ func (d importer) verbatim(version uint64) bool {
 // from the state in memory.
 func (d importer) detached() bool { return d.r.AfterGap && d.r.Name != replacedName }
 
-var errNoStateAfterGap = errors.New("some of its records are missing, and no state follows them")
+var errNoStateAfterGap = errors.New("the machine cannot be replayed: some of its records are missing, and no state follows them")
 
 func (d importer) importRecord(env *record.Envelope) error {
 	k, r := d.m.kind, d.r

@@ -187,7 +187,7 @@ func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
 	}
 	db.remember(k, id, h, d)
 	if !k.survey.distrust.Swap(true) {
-		db.log.Warn("the phase or labels of a machine written by an older kind version differ from those that another release stored for the current version: recomputing them for all such machines",
+		db.log.Warn("the phase or labels that List has stored for a migrated machine are out of date, probably because Phase, Labels or a migration changed without a new Kind.Version: recomputing them in the background for all machines that an older version wrote",
 			"kind", k.name, "id", id)
 		db.startSurvey(k)
 	}

@@ -268,7 +268,7 @@ func proveChain(ctx context.Context, a *attempt) error {
 	err := r.run(ctx, a.log, r.upTo(a.stored.Seq).Raw(), r.pass)
 	switch {
 	case damaged(err):
-		return fmt.Errorf("%w: because of this corruption, the snapshot cannot be verified to belong to this machine", err)
+		return fmt.Errorf("%w: because of this corruption, the snapshot from the mirror or backup cannot be verified to belong to this machine", err)
 	case err == nil && r.chain.At() != a.out.latest.Digest:
 		return a.corrupt("chain", r.seq, errors.New("the snapshot belongs to a different machine, or to an earlier one with the same ID"))
 	}

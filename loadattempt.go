@@ -216,7 +216,7 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	case e.Err != nil:
 		return a.log.lost(e)
 	case a.limit > 0 && out.replayed >= a.limit:
-		return fmt.Errorf("%s %q: more than %d records would have to be replayed: raise the limit or take a snapshot", a.kind.name, a.id, a.limit)
+		return fmt.Errorf("%s %q: more than %d records would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.kind.name, a.id, a.limit)
 	case e.Seq < fullSeq:
 		err = a.replay.pass(e)
 	default:
@@ -316,7 +316,7 @@ func (a *attempt) setStored(head engine.Head) error {
 	}
 	err := a.out.latest.Parse(head.Bytes, a.log.Key)
 	if err == nil && !record.IsHeadToken(head.Token, a.out.latest.Digest) {
-		err = fmt.Errorf("its token %x does not match the digest of its records, %x", head.Token, a.out.latest.Digest)
+		err = fmt.Errorf("the head is inconsistent: its token %x (a value derived from the digest) does not match the digest of the machine's records, %x", head.Token, a.out.latest.Digest)
 	}
 	if err != nil {
 		return a.corrupt("head", head.Seq, err)
@@ -590,7 +590,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 		return nil, a.corrupt("state", 0, err)
 	}
 	if !bytes.Equal(enc, again) && len(k.stateDifferences(enc, again)) > 0 {
-		return nil, a.corrupt("snapshot", 0, errors.New("the initial state is lost: New returns a different state each time"))
+		return nil, a.corrupt("snapshot", 0, errors.New("the initial state is lost, and Kind.New cannot recreate it because New returns a different state each time"))
 	}
 	if err := a.replay.begin(0, enc); err != nil {
 		return nil, err
@@ -618,7 +618,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 	case got.stop == stopFailed:
 		return nil, got.err
 	case a.assumedSeq > 0:
-		return nil, a.corrupt("chain", a.out.seq, errors.New("without the head, there is no way to verify that New still returns the same initial state"))
+		return nil, a.corrupt("chain", a.out.seq, errors.New("cannot replay from the start of the log: without the head, there is no way to verify that New still returns the machine's original initial state"))
 	}
 	if h.StateSeq == a.out.seq {
 		if err := a.compareState(h.State); err != nil {
@@ -635,14 +635,14 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 // before is the replay's phase before the record.
 func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 	if a.kind.upcasts(e.Version) {
-		return fmt.Errorf("it was written by version %s, so there is no way to verify that New still returns the same initial state", unpackVersion(e.Version))
+		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version", unpackVersion(e.Version))
 	}
 	after, err := a.db.phaseOfRebuilt(a.kind, a.id, &a.replay.st)
 	if err != nil {
 		return err
 	}
 	if e.From != before || e.To != after {
-		return fmt.Errorf("a replay from the state that New returns goes from phase %q to %q, but the record goes from %q to %q", before, after, e.From, e.To)
+		return fmt.Errorf("in a replay from the state that New returns, this event goes from phase %q to %q, but it originally went from %q to %q", before, after, e.From, e.To)
 	}
 	return a.compareState(e.State)
 }
@@ -658,7 +658,7 @@ func (a *attempt) compareState(stored record.StateSum) error {
 		return err
 	}
 	if sum, err := sumState(a.kind, enc); err != nil || sum != stored {
-		return errors.Join(errors.New("a replay from the state that New returns does not match the stored state digest"), err)
+		return errors.Join(errors.New("a replay from the state that New returns does not match the stored state digest (a checksum of the original state)"), err)
 	}
 	return nil
 }
