@@ -13,17 +13,17 @@ import (
 )
 
 // PositionText encodes a record's position as a string, for readers that store it outside this
-// file, such as in the database of a read model. The string also identifies the history in which
-// the position was assigned, so that [DB.ParsePosition] can detect that the file has since been
-// replaced, for example by a backup.
+// file, such as in the database of a read model. Restoring a backup causes positions to be reused
+// for different records. The string therefore also identifies the file's current history, so that
+// [DB.ParsePosition] can detect that the file has since been restored or replaced.
 func (db *DB) PositionText(pos uint64) string {
 	return base64.RawURLEncoding.EncodeToString(db.appendPosition(nil, pos))
 }
 
 // ParsePosition decodes a string from [DB.PositionText] and returns the position from which
 // [DB.Feed] continues. The error is a [*HistoryError] if this file has different records up to that
-// position, because a backup has been restored or the string comes from another file. It matches
-// ErrBadCursor if the string is invalid.
+// position, because a backup has been restored or the string comes from another file. The error
+// matches ErrBadCursor if the string is invalid.
 func (db *DB) ParsePosition(ctx context.Context, text string) (uint64, error) {
 	if db.closed.Load() {
 		return 0, ErrClosed
@@ -42,15 +42,16 @@ func (db *DB) ParsePosition(ctx context.Context, text string) (uint64, error) {
 	return pos, nil
 }
 
-// A HistoryError reports that a reader's saved position belongs to a different history of the file,
-// as happens after a backup is restored. The records that the reader saw after Common do not exist
-// in this file, and their positions are used for other records.
+// A HistoryError reports that a reader's saved position is no longer valid, because this file does
+// not contain the same records that the reader saw up to that position. This happens after a backup
+// is restored. The records that the reader saw after Common do not exist in this file, and their
+// positions are used for other records.
 type HistoryError struct {
 	// At is the reader's saved position.
 	At uint64
-	// Common is the last position that the two histories share. Undo whatever was built from later
-	// records, and resume reading from there. If Common is 0, it is unknown, and you must rebuild
-	// from the start.
+	// Common is the last position up to which this file still contains the records that the reader
+	// saw. Undo whatever was built from later records, and resume reading from there. If Common is
+	// 0, that position is unknown, and you must read again from the start.
 	Common uint64
 }
 

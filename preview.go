@@ -9,24 +9,29 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A Reversal describes what [Machine.RevertTo] would do, so that the rules of a game can judge an
-// undo. Maintenance, undos and redos are not moves, and are not listed.
+// A Reversal describes what [Machine.RevertTo] would do, so that a game can decide whether to allow
+// an undo. It lists only moves: it omits the records of undos, redos and maintenance such as
+// migrations.
 type Reversal[S any] struct {
 	// Undone lists the moves that would be reverted, latest first. For [BeforeLast] there is
-	// exactly one. See Meta.Actor, Meta.Drew and Meta.Joint.
+	// exactly one. To decide whether a move may be undone, look at who made it (Meta.Actor),
+	// whether it drew random numbers (Meta.Drew), and whether its transaction also wrote to another
+	// machine (Meta.Joint).
 	Undone []Record[S]
-	// Redone lists the moves that would take effect again, latest first, as after [BeforeUndo].
+	// Redone lists the moves that would take effect again, latest first. For example, reverting to
+	// [BeforeUndo] redoes the move that was last undone.
 	Redone []Record[S]
-	// To is the state that the machine would return to, before Kind.Resume, and its phase.
+	// To is the state that the machine would return to, with its phase. Kind.Resume, which adjusts
+	// the deadlines in a restored state, has not been applied to it.
 	To State[S]
 }
 
 // Preview returns what RevertTo(p) would do if it were called now, and changes nothing. The result
 // belongs to the caller.
 //
-// The errors are the same as for [Machine.RevertTo], but they reject the Update only if the
-// callback returns them. Under SnapshotOnly, which keeps no records, the error matches
-// ErrUnsupported.
+// Preview returns the same errors as [Machine.RevertTo]. Unlike an error from RevertTo, an error
+// from Preview fails the Update only if the callback returns it. Under SnapshotOnly, which keeps no
+// records, the error matches ErrUnsupported.
 func (m *Machine[S]) Preview(p Point) (r Reversal[S], err error) {
 	if err := m.usable(); err != nil {
 		return r, err

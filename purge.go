@@ -17,18 +17,19 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Purge removes a machine completely, including its records, snapshots and keys. The removal is
-// durable when Purge returns. A later write to the ID creates a new machine, which starts at seq 1.
-// The space is reused, or reclaimed by [DB.Vacuum]. Until then the bytes remain readable in the
-// file, unless Options.VacuumAtPurge is set. A quarantined machine can be purged. Purge returns
-// ErrNotFound if the machine does not exist.
+// Purge removes a machine completely, including its records, snapshots and idempotency keys. The
+// removal is durable when Purge returns. A later write to the ID creates a new machine, which
+// starts at seq 1. The space is reused, or reclaimed by [DB.Vacuum]. Until then the bytes remain
+// readable in the file, unless Options.VacuumAtPurge is set. A quarantined machine can be purged.
+// Purge returns ErrNotFound if the machine does not exist.
 //
 // The machine is also removed from Options.Mirrors, and from Options.Archive if that is an
 // archive.Deleter. If the archive fails, the error reports it and you can call Purge again.
 //
-// Backups still contain the machine. If its kind is [Kind.Erasable], Purge deletes its key before
-// removing anything from the file, which makes the backed-up copies unreadable. If the key store
-// fails, the error matches keystore.ErrNoKey and the machine is not removed.
+// Backups still contain the machine. If the kind sets [Kind.Erasable], Purge first deletes the
+// machine's encryption key, which makes the backed-up copies unreadable, and only then removes the
+// machine from the file. If the key store fails, the error matches keystore.ErrNoKey and the
+// machine is not removed.
 func (s *Store[S]) Purge(ctx context.Context, id string) error {
 	return s.db.purgeCompletely(ctx, s.kind, id)
 }

@@ -14,8 +14,8 @@ import (
 // in a machine created by Fork or after a RevertTo.
 //
 // As with everything else that Apply does, the numbers that it draws and their order must not
-// change in later releases. If the history should show the outcome, such as the cards dealt, draw
-// it before you create the event and store it in a field.
+// change in later releases. If the history should show the outcome, such as the cards dealt,
+// generate the outcome before you create the event, and store it in a field of the event.
 //
 // Outside a running Apply, each call returns new numbers. That is the case in Check, for a record
 // that you have read, and in a test that calls Apply directly. Rand panics during the replay of a

@@ -20,16 +20,17 @@ import (
 // their seq, position and time, and those that contain one of the kind's events get the Reason
 // "redacted". Later states are recomputed from the changed events.
 //
-// The redaction is one atomic write. It also removes all snapshots from the first of these records
-// on, including tagged ones, and recomputes the digest of the machine's records. A record that
-// contains a full state, such as a saved or restored one, includes data from the records before it,
-// so list it in seqs too. Records up to the base of the log cannot be redacted; the error matches
-// ErrCompacted.
+// The redaction is one atomic write. It also removes all snapshots at or after the first redacted
+// record, including tagged ones, and recomputes the digest of the machine's records. A record that
+// contains a full state, such as a saved or restored one, may repeat the data that you are erasing
+// from earlier records, so list that record in seqs too. Records up to the base of the log cannot
+// be redacted; the error matches ErrCompacted.
 //
-// To redact archived records, call [Store.Unarchive] first. Redact then deletes their segments from
-// Options.Archive, so a backup from before the call can no longer unarchive them. If that fails,
-// the error says so and Redact can be called again. An archive that is not an archive.Lister cannot
-// delete single segments: if Redact finds one, it returns ErrUnsupported and changes nothing.
+// To redact archived records, call [Store.Unarchive] first. Redact then deletes the segments
+// (batches of records) that hold them from Options.Archive, so a backup from before the call can no
+// longer unarchive them. If the deletion fails, Redact returns an error and can be called again.
+// Only an archive that implements archive.Lister can delete single segments. If a segment would
+// have to be deleted from any other archive, Redact returns ErrUnsupported and changes nothing.
 //
 // As after [Store.Purge], the old bytes remain in the file's free space, and in backups.
 //

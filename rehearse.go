@@ -23,21 +23,23 @@ import (
 // and compares its history as [Store.Verify] does. It writes nothing, bypasses the cache,
 // quarantines nothing, and uses at most half of the processors.
 //
-// If it finds problems, the error matches ErrProgram, counts them, and lists the first ten with
-// their machines and records. These are problems:
+// If Rehearse finds problems, it returns an error that matches ErrProgram. The error gives the
+// number of problems, and lists the first ten with their machines and records. The following count
+// as problems:
 //
 //   - a function of the kind or a migration fails or panics, or an event type is missing;
 //   - a replay differs from a stored snapshot, digest or phase, or from the stored labels;
 //   - the migrations of a state and of its events disagree;
 //   - a kind with machines in play is not registered.
 //
-// A corrupt machine is skipped with a warning in the log, and so is an erasable machine whose key
-// is missing. But if most keys of a kind are missing, that is a problem, and if the key store
-// fails, the error matches keystore.ErrNoKey.
+// A corrupt machine is skipped, and a warning is logged. So is a machine whose encryption key (see
+// [Kind.Erasable]) is missing, unless most keys of the kind are missing, which counts as a problem.
+// If the key store fails, the error matches keystore.ErrNoKey.
 //
 // Events that are known to be nondeterministic are not compared. In a backup of a running server,
-// or after a crash, the moves since a machine's latest snapshot or digest are replayed but not
-// compared; the log counts those machines. Check is not called.
+// or after a crash, a machine may have records after its latest snapshot or stored state hash.
+// Those records are replayed, but there is nothing to compare the result with; the number of such
+// machines is logged. The Check methods of events are not called.
 func (db *DB) Rehearse(ctx context.Context) error {
 	if db.closed.Load() {
 		return ErrClosed

@@ -25,9 +25,9 @@ const (
 	// version. The minor number increases when the saved state has different fields or map keys
 	// than the previous state, and the patch number when only values differ.
 	SemanticRevisions
-	// TimestampRevisions are named after the time of the Save, in UTC with microseconds. If the
-	// clock has not advanced past the previous revision's name, the name is one microsecond later
-	// than that one.
+	// TimestampRevisions are named after the time of the Save, in UTC with microseconds. If that
+	// time is not later than the time in the previous revision's name, the previous time plus one
+	// microsecond is used instead.
 	TimestampRevisions
 	// HashedRevisions are named after the first 128 bits of the SHA-256 hash of the content, as 32
 	// hex digits. Equal content gets the same name, regardless of the order in which maps were
@@ -35,10 +35,10 @@ const (
 	HashedRevisions
 )
 
-// Revisions returns the revisions of a machine, oldest first. Each is the head that the machine had
-// after the Save. A revision exists as long as its record does, or while it is the base of the log;
-// use [Store.At] to read its state. Only the Versioned strategy creates revisions. The errors are
-// the same as for [Store.Events].
+// Revisions returns the revisions of a machine, oldest first. Each revision is described by the
+// head that the machine had after the Save; use [Store.At] to read its state. A revision disappears
+// when compaction removes its record, unless its state has become the base of the log. Only the
+// Versioned strategy creates revisions. The errors are the same as for [Store.Events].
 func (s *Store[S]) Revisions(ctx context.Context, id string) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) { s.db.revisions(ctx, s.kind, id, yield) }
 }

@@ -11,19 +11,21 @@ import (
 // snapshots a machine keeps. In each field, 0 selects the default, and a negative number means
 // "never" or "no limit".
 type SnapshotPolicy struct {
-	// Events stores a snapshot when this many records follow the latest one.
+	// Events is the number of records after the latest snapshot at which a new snapshot is stored.
 	//
-	// The default is 100 for a state of up to 16 KiB. For a larger one it adapts: one record for
-	// every 32 to 64 bytes of the state, or fewer if they would take more than about 25 ms to
-	// replay (per MiB above 1 MiB, or as long as encoding the state took).
+	// The default is 100 for a state of up to 16 KiB. A larger state costs more to store, so its
+	// default interval grows with its size: one record for every 32 to 64 bytes of state, such as
+	// 16,384 records for 1 MiB. The snapshot is stored sooner if replaying the records would take
+	// more than about 25 ms, or 25 ms per MiB for a state above 1 MiB. If encoding the state takes
+	// longer than that, the time limit rises to the encoding time, but at most doubles.
 	Events int
-	// Every stores a snapshot with the first write that comes this long after the latest snapshot
-	// was stored, as measured by Options.Now. Setting the clock back by as much also triggers one.
-	// Under SnapshotOnly, it is also how long a write made by Go may stay in memory only. Default 5
-	// minutes.
+	// Every is the time between snapshots, as measured by Options.Now. The first write after this
+	// time has passed since the latest snapshot stores a new one. So does a write after the clock
+	// has been set back by as much. Under SnapshotOnly, Every is also how long a write made by
+	// [Store.Go] may stay in memory without being stored. Default 5 minutes.
 	Every time.Duration
-	// OnPhase stores a snapshot with each write that changes the phase, even if the write ends in
-	// the phase in which it began. Default Off.
+	// OnPhase stores a snapshot with each write in which a record changes the phase, even if a
+	// later record of the same write changes the phase back. Default Off.
 	OnPhase Switch
 	// OnError stores a snapshot with each error mark; see [Store.Mark]. Default Off.
 	OnError Switch
@@ -34,16 +36,19 @@ type SnapshotPolicy struct {
 	// count: tagged ones, the base of the log, and the last one of each earlier schema version.
 	//
 	// By default, the latest 10 are kept. If events are stored, older snapshots are also kept at
-	// growing intervals, so that old states can be rebuilt quickly: one per 1,024 records at first,
-	// then eight more whenever the log doubles, which is fewer than 50 in all for 100,000 records.
-	// Of the snapshots that a large state gets because its Apply is slow, the latest 64 are kept,
-	// and about 32 more whenever the log doubles. If you set Keep, only the latest snapshots are
-	// kept.
+	// growing intervals, so that old states can be rebuilt quickly: at first one per 1,024 records,
+	// and then eight more each time the log doubles in length. A log of 100,000 records keeps fewer
+	// than 50 snapshots in all.
+	//
+	// A large state with a slow Apply gets extra snapshots to shorten replays (see Events). By
+	// default, the latest 64 of these are kept, plus about 32 each time the log doubles in length.
+	//
+	// If you set Keep, these older snapshots are not kept, only the latest Keep.
 	Keep int
 	// MaxAge prunes snapshots that are older than this, as measured by Options.Now, but never the
-	// latest one. Default: no limit. If events are stored, pruning loses no state. Under
-	// SnapshotOnly it does, so prefer Keep there: a clock that jumps ahead makes all snapshots look
-	// old.
+	// latest one. Default: no limit. If events are stored, a pruned state can still be rebuilt.
+	// Under SnapshotOnly, a pruned state is lost, so prefer Keep with that strategy: a clock that
+	// jumps ahead makes all snapshots look old.
 	MaxAge time.Duration
 }
 

@@ -20,13 +20,15 @@ import (
 // each later record. The entire sequence costs one replay. If you need only the first state, break
 // out of the loop.
 //
-// Each state is returned as the stored document, with its fields by name, so code that lacks the
-// kind's types, such as package inspect, can display it. An error ends the iteration; ErrDeleted
-// comes with the machine's head. No lock is held while the loop body runs.
+// Each state is returned as a [Doc], a map from field names to values, so code that lacks the
+// kind's types, such as package inspect, can display it. An error ends the iteration; if the error
+// is ErrDeleted, the State that is yielded with it still contains the machine's head. No lock is
+// held while the loop body runs.
 //
-// Rebuilding a state requires the kind's functions. If the kind is not registered, States returns
-// only stored states, starting with the latest one at or before the point. Its Head.Seq identifies
-// the record that it belongs to, and Head.Behind is nonzero if more records follow up to the point.
+// Rebuilding a state requires the kind's functions. If the kind is not registered, States therefore
+// returns only the states that are stored in full, starting with the latest one at or before the
+// point. That first state may be older than the point: its Head.Seq is the record that it belongs
+// to, and its Head.Behind is the number of records from there to the point.
 func (db *DB) States(ctx context.Context, kind, id string, p Point) iter.Seq2[State[Doc], error] {
 	return func(yield func(State[Doc], error) bool) {
 		if h, err := db.states(ctx, db.kinds.any(kind), id, p, yield); err != nil && !errors.Is(err, engine.Stop) {

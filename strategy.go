@@ -16,11 +16,11 @@ const (
 	// EventSourced stores each event, but no automatic snapshots; call [Store.Snapshot] to store
 	// one. The state at any point in the log can be read.
 	EventSourced
-	// SnapshotOnly stores no events. Append and Save store the full state as a snapshot. Go changes
-	// the state in memory only. The state is then stored by a later write, at the end of the
-	// snapshot interval, or by Flush or Close, which resolves the Acks of all earlier changes. A
-	// crash loses any change whose Ack has not resolved. The only past states that can be read are
-	// the snapshots that the policy keeps; other points return ErrNoPoint.
+	// SnapshotOnly stores no events. Append and Save store the full state as a snapshot. [Store.Go]
+	// changes the state in memory only. The state is then stored by a later write, at the end of
+	// the snapshot interval, or by Flush or Close. Storing the state resolves the Acks of all
+	// earlier changes. A crash loses any change whose Ack has not resolved. The only past states
+	// that can be read are the snapshots that the policy keeps; other points return ErrNoPoint.
 	SnapshotOnly
 	// Versioned is like Hybrid, but each Save also creates a revision, which has its own number and
 	// snapshot; see [RevisionNaming].

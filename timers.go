@@ -30,28 +30,32 @@ import (
 // state after a Recover, a Fork, a RevertTo or a migration. Each event is appended exactly once,
 // because Timer is called again while the machine is locked. A timer may be a few milliseconds
 // late, but is never early according to Options.Now. If that clock jumps ahead by more than a
-// minute, as it does after a computer has slept, nothing fires for a minute. Machines that are
-// catching up on missed ticks take turns with each other and with machines that are on time.
+// minute, as it does after a computer has slept, nothing fires for a minute. A machine with many
+// overdue events does not hold up the others: machines take turns firing.
 //
 // A rejected event is retried after a minute, then at growing intervals of up to an hour, and
 // whenever a write makes the timer due again. The same applies to a machine that cannot be read,
-// for example because its key is missing; other timers are not affected. The log, Hooks.Refused and
-// Stats.Timers give the reason, and [DB.Health] is degraded. While the store is unreachable or
-// full, all timers wait for it.
+// for example because its key is missing; other timers are not affected. The reason is logged and
+// reported to Hooks.Refused and in Stats.Timers, and [DB.Health] reports a degraded status. While
+// the engine is unreachable or the disk is full, all timers wait.
 //
-// RunTimers guards against a timer that fires endlessly. When 64 events of a machine have fired
-// back to back, it first tries the following ones on a copy of the state. If the timer is still due
-// after 100,000 more events, RunTimers rejects the write.
+// RunTimers guards against a timer that fires endlessly. When a machine's timer has fired 64 times
+// back to back, RunTimers simulates the following events on a copy of the state before it stores
+// more. If the timer is still due after 100,000 simulated events, RunTimers rejects the write.
 //
-// On startup, RunTimers reads the machines that are not in a Final phase, bypassing the cache. A
-// new migration may move finished machines out of their Final phase; in a kind with many machines,
-// those are found later, in the background. With Options.Shared, any number of processes may run
-// the timers, but one or two are enough: each reads what the others write (under SnapshotOnly, once
-// a minute).
+// On startup, RunTimers finds the pending timers by reading the machines that are not in a phase of
+// Kind.Final, bypassing the cache. A new migration may move a finished machine back to an
+// unfinished phase; in a kind with many machines, the timers of such machines are found later, in
+// the background.
+//
+// With Options.Shared, any number of processes may call RunTimers, but one or two are enough,
+// because each process also sees the writes of the others. Under SnapshotOnly, it looks for those
+// writes once a minute.
 //
 // The error matches ErrUnsupported if the kind has no Timer, ErrBusy if its timers are already
 // running, ErrReadOnly if the database is read-only, and ErrClosed once it is closed. It matches
-// ErrStopped once writing has stopped, which includes another process taking over the store.
+// ErrStopped once the database has stopped accepting writes, for example because another process
+// has taken over.
 func (s *Store[S]) RunTimers(ctx context.Context) error { return s.db.runTimers(ctx, s.kind, nil) }
 
 const (

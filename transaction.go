@@ -43,22 +43,23 @@ type Tx struct {
 // Updates on different machines run concurrently, and fn may acquire its machines in any order.
 // However, fn must have no side effects outside tx, because it may run again. It runs again if
 // another process writes to one of the machines, as [Store.Update] describes, and when this Update
-// has to back off. To back off, [Store.In] returns an error that matches ErrBusy, and fn should
-// return promptly. Update releases its machines, waits for the one that was in use, and runs fn on
-// the new states. An Update backs off in two cases:
+// has to back off, that is, release its machines and start over. In that case [Store.In] returns an
+// error that matches ErrBusy, and fn should return promptly. Update then releases its machines,
+// waits for the one that was in use, and runs fn on the new states. An Update backs off in two
+// cases:
 //
-//   - It is the younger of two Updates that wait for each other's machines. This cannot happen if
-//     all Updates acquire machines in the same order.
-//   - In has waited for more than a second while tx holds other machines. This ensures that a stuck
-//     callback blocks only the callers that need its machines.
+//   - Two Updates are deadlocked, each waiting for a machine of the other, and this one started
+//     later. This cannot happen if all Updates acquire machines in the same order.
+//   - A call of [Store.In] has waited for more than a second while tx holds other machines. This
+//     ensures that a stuck callback blocks only the callers that need its machines.
 //
-// If fn writes to more than one machine, its records have Meta.Joint set, so that an undo rule can
-// decline to revert one side of a trade.
+// If fn writes to more than one machine, its records have Meta.Joint set, so that your code can
+// reject an undo that would revert only one side of a trade.
 //
 // The options By, Because, Tag, Cause, Correlation, NoWait and an Origin apply to all machines. So
-// does a [Key], which every machine that is written to remembers. If a later Update with the same
-// key acquires one of those machines, In returns an error, nothing is stored, and Update returns
-// the result of the first Update.
+// does a [Key]: every machine that the Update writes to remembers the key. If a later Update with
+// the same key acquires one of those machines, In returns an error, nothing is stored, and Update
+// returns the result of the first Update.
 //
 // IfSeq and MustExist are rejected with ErrUnsupported. So is a second machine, if the engine
 // cannot write to several machines atomically. Otherwise, Update returns the same errors as

@@ -17,11 +17,11 @@ import (
 //
 // RevertTo does not apply the rules of the game: Check is not called, and Kind.Legal does not
 // apply, so it can reopen a finished game. Call [Machine.Preview] first to decide whether a player
-// may go back. For deadlines in the earlier state, see Kind.Resume.
+// may go back. Kind.Resume can adjust the deadlines in the earlier state.
 //
 // RevertTo waits until the machine's earlier writes are durable. Only [BeforeLast] and [BeforeUndo]
 // take into account the records that this Update has already appended. Other points cannot refer to
-// those records, and Latest is the point before them.
+// those records, so [Latest] means the state at the start of the Update.
 //
 // RevertTo returns the same errors as [Store.At]. If there is nothing to undo or to redo, the error
 // matches ErrNoPoint and is also a [*RefusedError]. An error fails the entire Update, even if the

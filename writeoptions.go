@@ -13,8 +13,9 @@ func By(actor string) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.actor = actor })
 }
 
-// IfSeq makes the write fail with a *ConflictError unless the machine is at seq, including queued
-// writes. IfSeq(0) requires that the machine does not exist.
+// IfSeq makes the write fail with a *ConflictError unless the machine's latest record has this seq.
+// Records that are queued but not yet durable count too. IfSeq(0) requires that the machine does
+// not exist.
 func IfSeq(seq uint64) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.ifSeq, o.hasIfSeq = seq, true })
 }
@@ -27,12 +28,13 @@ func MustExist() WriteOption {
 
 // Key makes the write idempotent. A second write to the machine with the same key and the same
 // content stores nothing, and returns the result of the first with Head.Repeated set. If the
-// content differs, the write fails with ErrKeyReused. All Update callbacks count as the same
-// content. A machine remembers its last 256 keys. For writes to several machines, see [DB.Update].
+// content differs, the write fails with ErrKeyReused. Update callbacks cannot be compared, so a
+// second Update with the same key always counts as a repeat of the first. A machine remembers its
+// last 256 keys. For writes to several machines, see [DB.Update].
 //
 // Deleting a machine resets its keys: after a Delete, a write with an earlier key creates the
-// machine again, unless it has [MustExist]. Only the key of the Delete itself is remembered, so that
-// a late retry of the Delete does not delete the new machine.
+// machine again, unless it has [MustExist]. Only the key of the Delete itself is remembered, so
+// that a late retry of the Delete does not delete the new machine.
 func Key(key string) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.key = key })
 }
@@ -44,8 +46,8 @@ func NoWait() WriteOption {
 
 // Because records the reason for a write, for readers of the history. It sets Meta.Because in the
 // write's records, or SnapshotInfo.Reason for [Store.Snapshot]. Under SnapshotOnly, which keeps no
-// records, it becomes the Reason of the snapshot that the write stores, and a write by [Store.Go]
-// with this option is stored immediately.
+// records, the reason becomes the Reason of the snapshot that the write stores. With that strategy,
+// this option also makes [Store.Go] store its snapshot immediately instead of later.
 func Because(reason string) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.because = reason })
 }
