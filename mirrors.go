@@ -60,7 +60,7 @@ func (db *DB) openMirrors() error {
 		return err
 	}
 	if err := codec.Unmarshal(b, &x.owed); err != nil {
-		return fmt.Errorf("%w: the list of purged machines to remove from mirrors: %w", ErrCorrupt, err)
+		return fmt.Errorf("%w: cannot decode the list of purged machines to remove from mirrors: %w", ErrCorrupt, err)
 	}
 	for _, key := range x.owed { // If the machine was recreated since, the mirror gets its next snapshot.
 		for _, o := range x.all {

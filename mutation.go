@@ -212,7 +212,7 @@ func (db *DB) mutated(k *kind, id, by, field string) {
 		k.mutations.epoch.Add(1)
 	}
 	if db.metrics.mutations.add(k, id, by, field) {
-		db.log.Error(fmt.Sprintf("%s changes %s of a %s, which only events may change: the change was undone; make the change in the Apply of an event instead", by, cmp.Or(field, "the state"), k.name),
+		db.log.Error(fmt.Sprintf("%s changes %s of a %s, but only events may change the state: the change was undone; make the change in the Apply of an event instead", by, cmp.Or(field, "the state"), k.name),
 			"kind", k.name, "id", id)
 	}
 }

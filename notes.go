@@ -12,7 +12,7 @@ import (
 // readNotes reads the metadata that earlier processes stored.
 func (db *DB) readNotes(ctx context.Context) error {
 	if err := db.readEras(); err != nil {
-		return fmt.Errorf("read the timeline of the database: %w", err)
+		return fmt.Errorf("read the metadata that identifies the database's history of record positions: %w", err)
 	}
 	if db.report.Identity.Backup && db.report.ReadOnly == nil && db.writable() == nil {
 		db.recordTimeline(db.background, false)
@@ -88,7 +88,7 @@ const longestFeedName = 255
 
 func feedNoteName(name string) (string, error) {
 	if name == "" || len(name) > longestFeedName {
-		return "", fmt.Errorf("%w: the name of a feed position has %d bytes, but must have 1 to %d", ErrBadID, len(name), longestFeedName)
+		return "", fmt.Errorf("%w: the name under which a feed position is saved has %d bytes, but must have 1 to %d", ErrBadID, len(name), longestFeedName)
 	}
 	return noteFeed + name, nil
 }

@@ -78,7 +78,7 @@ func (db *DB) claimNewFile() {
 		_, err = db.eng.SwapNote(ctx, noteClaim, old, b)
 	}
 	if err != nil {
-		db.log.Warn("cannot record the identity of the vacuumed file: it will be treated as a copy if it is moved before it is next opened", "path", db.path, "error", err)
+		db.log.Warn("cannot record that the new file written by Vacuum is the original database: do not move the file before it is next opened, or it will be treated as a copy, and Purge will not delete its existing data from the key store, archive and mirrors", "path", db.path, "error", err)
 	}
 }
 

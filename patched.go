@@ -193,7 +193,7 @@ func (a *attempt) catchUp() error {
 // the version that wrote them.
 func foldPatches(t *record.StateTail) error {
 	if record.IsStateTail(t.State) {
-		return errors.New("the state was written by a kind with events")
+		return errors.New("the state was written by a kind with events, so the changes saved by package keep cannot be applied to it")
 	}
 	err := codec.Scan(t.State, codec.Limits{})
 	for ; err == nil && len(t.Records) > 0; t.Records = t.Records[1:] {
@@ -235,7 +235,7 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 			}
 			losses, err := u.patched.Losses(s.Text, from, to)
 			if err != nil {
-				return nil, fmt.Errorf("%w: the stored schema of the games: %w", ErrCorrupt, err)
+				return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", ErrCorrupt, err)
 			}
 			for _, loss := range losses {
 				switch {

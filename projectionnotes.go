@@ -74,7 +74,7 @@ func readList[T any](ctx context.Context, db *DB, note string) (list []T, stored
 		return nil, nil, err
 	}
 	if err != nil {
-		db.log.Error("discarding corrupt bookkeeping of projections; restart them, and rebuild those that were behind; the machines' records are not affected", "note", note, "error", err)
+		db.log.Error("discarding corrupt metadata that tracks projections: restart the projections, and rebuild any that had not read all records yet; the machines' records are not affected", "note", note, "error", err)
 		return nil, nil, db.setNote(ctx, note, nil)
 	}
 	return list, stored, nil

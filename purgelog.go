@@ -100,7 +100,7 @@ func (db *DB) purgedFrom(ctx context.Context, records []engine.Record, after, up
 		items = append(items, projection.Item[AnyRecord]{
 			Record: AnyRecord{Meta: Meta{Kind: kind, Seq: p.Seq, Pos: p.Pos}},
 			State:  projection.Purged,
-			Err:    outwardf("%w: %w: Purge removed unread records of %s of kind %q", ErrCompacted, ErrNotFound, what, kind),
+			Err:    outwardf("%w: %w: Purge removed records of %s of kind %q before the projection had read them", ErrCompacted, ErrNotFound, what, kind),
 		})
 	}
 	return items, err

@@ -93,7 +93,7 @@ func (c *crashCheck) begin(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	db.log.Info("rebuilt the machines in play after an unclean close; the others follow in the background", "kind", k.name,
+	db.log.Info("rebuilt the machines in play after an unclean close, to check them for corruption; the finished machines will be checked in the background", "kind", k.name,
 		"machines", c.rep.Machines, "failed", len(c.rep.Failed))
 	err = pace.Rest(ctx, firstVerify)
 	return err == nil, err

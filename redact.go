@@ -141,7 +141,7 @@ func (r *redactor) run(ctx context.Context) error {
 		db.log.Info("records were redacted", "kind", k.name, "id", r.id, "records", r.seqs)
 	}
 	if err == nil && r.rerun {
-		db.log.Error("the redaction has removed the stored results of nondeterministic events, so the state may differ from what the players saw: check it, and Save the right one", "kind", k.name, "id", r.id)
+		db.log.Error("the redaction has removed the stored results of nondeterministic events, so the state may differ from what the players saw: check the machine's state, and if it is wrong, store the correct state with Store.Save", "kind", k.name, "id", r.id)
 	}
 	return err
 }
@@ -213,7 +213,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	case last > stored.Seq && r.toEnd:
 		return stored, errNoRecords
 	case last > stored.Seq:
-		return stored, fmt.Errorf("%w: record %d: the machine is at seq %d", ErrNoPoint, last, stored.Seq)
+		return stored, fmt.Errorf("%w: record %d does not exist: the machine is at seq %d", ErrNoPoint, last, stored.Seq)
 	case len(h.Gaps) > 0:
 		return stored, fmt.Errorf("%w: cannot redact a machine whose log has gaps, such as those a recovery leaves", ErrUnsupported)
 	}
@@ -233,7 +233,7 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 func (r *redactor) next(ctx context.Context, ev *machinelog.Entry) error {
 	k, env := r.kind, *ev.Record
 	if env.Version != k.packed {
-		return fmt.Errorf("%w: it was written by version %s, but Redact requires all records to be of version %s: Compact without an archive to remove the earlier records, or Purge the machine", ErrUnsupported, unpackVersion(env.Version), k.version)
+		return fmt.Errorf("%w: the record was written by version %s, but Redact requires all records to be of version %s: Compact without an archive to remove the earlier records, or Purge the machine", ErrUnsupported, unpackVersion(env.Version), k.version)
 	}
 	_, asked := slices.BinarySearch(r.seqs, ev.Seq)
 	if asked {
@@ -281,7 +281,7 @@ func redactRecord(k *kind, rec *AnyRecord, env *record.Envelope, fn func(*AnyRec
 		return err
 	}
 	if rec.Actor != env.Actor && rec.Actor != "" {
-		return errors.New("the actor can be removed but not replaced: the query index would not find the new one")
+		return errors.New("the actor can be removed but not replaced: the query index is not updated, so a query for the new actor would miss the record")
 	}
 	env.Actor, env.Because, env.Cause, env.Correlation, env.Tags, env.Error = rec.Actor, rec.Because, rec.Cause, rec.Correlation, rec.Tags, rec.Error
 	switch ev := rec.Event.(type) {

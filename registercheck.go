@@ -114,7 +114,7 @@ func (r *kindRegister) nextNumber(ctx context.Context) (uint32, error) {
 		}
 		if old != nil {
 			if err := codec.Unmarshal(old, &n); err != nil {
-				return 0, fmt.Errorf("%w: the counter of kinds: %w", ErrCorrupt, err)
+				return 0, fmt.Errorf("%w: cannot decode the stored counter that assigns numbers to kinds: %w", ErrCorrupt, err)
 			}
 		}
 		n++

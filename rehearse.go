@@ -90,7 +90,7 @@ func (r *rehearser) run(ctx context.Context) error {
 			return err
 		}
 	}
-	r.db.log.Info("rehearsed the machines in play to test this release against the stored data", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
+	r.db.log.Info("rehearsal finished: this release was tested against the stored data of the unfinished machines", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
 		"uncompared", r.rep.Uncompared)
 	return nil
 }

@@ -26,7 +26,7 @@ func (d *draft) noteSave(enc []byte) {
 		return
 	}
 	if tally(count, similar(m.encoded.state, enc), wastefulSaves) {
-		d.db.log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: package %s stores only the changes, and so do events", len(enc), k.name, codec.KeepPackage),
+		d.db.log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead", len(enc), k.name, codec.KeepPackage),
 			"kind", k.name, "id", m.id)
 	}
 }

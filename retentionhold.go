@@ -38,7 +38,7 @@ func (db *DB) beginHold(ctx context.Context) (h retentionHold, err error) {
 				*p = enrolledProjection{Name: p.Name, Timeline: p.Timeline}
 			case !p.Expired && now-p.Since > db.opt.RetainUnread:
 				p.Expired, p.At = true, pos
-				db.log.Warn("retention has stopped waiting for a projection, which will lose records: it has not read them within Options.RetainUnread, so they may now be removed", "name", string(p.Name), "position", pos, "waited", now-p.Since)
+				db.log.Warn("retention has stopped waiting for a projection, which will lose records: the projection did not read some old records within Options.RetainUnread, so retention may now remove them", "name", string(p.Name), "position", pos, "waited", now-p.Since)
 			}
 			if !p.Expired {
 				h.readUpTo = min(h.readUpTo, pos)

@@ -100,7 +100,7 @@ func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange
 		return p, err
 	}
 	c.Restored, c.TakenBack, c.Deleted = p.seq, p.later, p.state == nil
-	why := fmt.Errorf("they were written by version %s", m.kind.version)
+	why := fmt.Errorf("the records were written by version %s", m.kind.version)
 	if c.Deleted {
 		why = fmt.Errorf("no state of version %s is kept, so the machine would be deleted", m.opt.To)
 	}

@@ -147,7 +147,7 @@ func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuil
 		case e.gap != nil:
 			return e.gap
 		case e.env.Name == deletedName:
-			return fmt.Errorf("%w: by record %d", ErrDeleted, e.seq)
+			return fmt.Errorf("%w: record %d deleted the machine", ErrDeleted, e.seq)
 		}
 		if err := stored.apply(ctx, &r, e.seq, &e.env); err != nil {
 			return err
@@ -235,7 +235,7 @@ func (r *storedReader) first() error {
 	case r.lost != nil:
 		return r.lost
 	case head.Deleted && head.Behind == 0:
-		return fmt.Errorf("%w: at this point", ErrDeleted)
+		return fmt.Errorf("%w: the machine was deleted at or before the requested point", ErrDeleted)
 	}
 	return r.give(&head, r.enc)
 }
@@ -268,7 +268,7 @@ func (r *storedReader) next(ctx context.Context, e *logEntry) error {
 	case !r.given:
 		return nil
 	case r.head.Deleted:
-		return fmt.Errorf("%w: by record %d", ErrDeleted, e.seq)
+		return fmt.Errorf("%w: record %d deleted the machine", ErrDeleted, e.seq)
 	}
 	return r.give(&r.head, r.enc)
 }

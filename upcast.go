@@ -190,7 +190,7 @@ func (m *Migration) up(d Doc) (_ Doc, err error) {
 // down calls Down and converts a panic to an error.
 func (m *Migration) down(d Doc) (_ Doc, err error) {
 	if m.Down == nil {
-		return nil, fmt.Errorf("%w: it has no Down", ErrNoMigration)
+		return nil, fmt.Errorf("%w: the migration has no Down function", ErrNoMigration)
 	}
 	defer guard("Down", &err)
 	return notNil(m.Down(d))

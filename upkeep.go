@@ -147,7 +147,7 @@ func (db *DB) endUpkeep(ctx context.Context, leaving bool) {
 		return
 	}
 	if err := db.storeUpkeep(ctx); err != nil {
-		db.log.Warn("the list of machines in play was not stored, so the next start may be slower; no data is lost", "error", err)
+		db.log.Warn("the list of unfinished machines was not stored at shutdown, so the next start may be slower; no data is lost", "error", err)
 	}
 }
 

@@ -54,7 +54,7 @@ func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call f
 	see.Caught.Store(true)
 	by, field := "the see function of a view"+inSource(see.Func), changedField(k, before, after)
 	if db.metrics.mutations.add(k, id, by, field) {
-		db.log.Error(fmt.Sprintf("%s changes %s of a %s, which can show one viewer the data of another: copy slices and maps before you modify them",
+		db.log.Error(fmt.Sprintf("%s changes %s of a %s, so one viewer may be shown the data of another: copy slices and maps before you modify them",
 			by, cmp.Or(field, "the state"), k.name), "kind", k.name, "id", id)
 	}
 }

@@ -186,7 +186,7 @@ func (s *viewSource) advance(in *viewInput) error {
 			return err
 		}
 		if changed(k, in.encoded, shown) {
-			return fmt.Errorf("%s differs", cmp.Or(changedField(k, in.encoded, shown), "the state"))
+			return fmt.Errorf("%s differs between the machine and the copy that is shown to watchers", cmp.Or(changedField(k, in.encoded, shown), "the state"))
 		}
 	} else if s.compare == nil {
 		key := k.keyOf(s.at.id)
