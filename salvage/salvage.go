@@ -1,19 +1,23 @@
 // Package salvage builds a new database from a corrupt one.
 //
 // It is the last resort for a file that savepoint.Open rejects, when there is no sufficiently
-// recent backup. File reads each page independently, and needs neither the page tree nor the pages
-// that point to it. It can therefore read a file that is truncated, contains garbage, or has lost
-// its first pages. Each stored value has its own checksum, and identifies its machine and its place
-// in the log. Recently written data is often found more than once: in the journal, and in freed
-// pages that have not been reused yet.
+// recent backup. [File] reads each page of the corrupt file on its own, without following bbolt's
+// tree of pages. It can therefore read a file that is truncated, contains garbage, or has lost its
+// first pages. Each stored value has its own checksum, and identifies its machine and its place in
+// the log. Recently written data is often found more than once: in the journal, and in freed pages
+// that have not been reused yet.
 //
 // The new file contains the same machines, records, positions and snapshots, and you open it like
 // any other. The report lists every machine that has lost data.
 //
-// The new file is the same database. Move it to the path of the corrupt file before you open it: at
-// any other path it counts as a copy, which does not own the archive, mirrors and key store.
-// Backups then continue. The continuous backup keeps its last state from before the salvage for 30
-// days, and DB.BackupFile keeps the previous backup under another name.
+// The new file keeps the ID of the corrupt database, so that it can take that database's place.
+// Move the new file to the path of the corrupt file before you open it. At any other path,
+// savepoint treats it as a copy, which does not own the original's data in the archive, mirrors and
+// key store. Purge, for example, would then not delete that data.
+//
+// Backups continue with the new file, but earlier backups remain available.
+// The continuous backup keeps its last state from before the salvage for 30 days, and DB.BackupFile
+// keeps the previous backup under another name.
 package salvage
 
 import (
@@ -39,14 +43,16 @@ type LostRecords = engine.LostRecords
 // Options configure a salvage. A nil *Options, or the zero value of a field, selects the defaults.
 type Options struct {
 	Logger *slog.Logger // receives the report; by default nothing is logged
-	// Encryption supplies the keys of an encrypted file. Without them, its machines are copied as
-	// they are: neither duplicates of lost records nor writes that exist only in the journal are
-	// used. The keys are required after a crash during a checkpoint; without them, the error then
-	// matches savepoint.ErrKey. Default none.
+	// Encryption supplies the keys of an encrypted file. Without the keys, File copies each
+	// machine's encrypted data unchanged. It then cannot replace a lost record with a duplicate
+	// from elsewhere in the file, or recover writes that exist only in the journal. If the database
+	// crashed during a checkpoint, the keys are required, and File fails without them with an error
+	// that matches savepoint.ErrKey. Default none.
 	Encryption encryption.Keys
-	// KeyStore supplies the keys of machines whose kind sets savepoint.Kind.Erasable. Without them,
-	// these machines are also copied as they are. The report lists what is lost, and a recovery
-	// with RecoverOptions.Partial turns it into a gap. Default none.
+	// KeyStore supplies the per-machine encryption keys of kinds that set savepoint.Kind.Erasable.
+	// Without these keys, File copies the encrypted data of such machines unchanged. The report
+	// still lists their lost records. To turn those records into a gap in the log, call
+	// Store.Recover with RecoverOptions.Partial on the new database. Default none.
 	KeyStore keystore.Store
 	// Progress is called periodically, from a single goroutine, with the amount of work done and
 	// the total. Each byte of the corrupt file counts twice: once when it is read, and once when
@@ -57,20 +63,21 @@ type Options struct {
 // File reads the corrupt file at from, and writes everything that is intact to a new file at to.
 //
 // The corrupt file is not modified. If a process has it open for writing, the error matches
-// savepoint.ErrLocked. The path to must not exist. The new file is written under a temporary name
+// savepoint.ErrLocked. No file may exist at to yet. The new file is written under a temporary name
 // in the same directory, opened once as a check, synced, and then renamed. If File fails or ctx is
 // done, no file is created at to. The directory needs free space for three times the size of the
 // corrupt file.
 //
-// Purged machines and records that were removed from a log do not reappear, provided that the
-// latest transaction is found (Report.Tree). Otherwise a recently purged machine may reappear.
-// Nothing is invented: a record is kept only if its bytes are exactly those that were written.
+// If File finds the latest transaction of the corrupt file, it sets Report.Tree, and deleted data
+// stays deleted: neither purged machines nor records that were removed from a log reappear.
+// Otherwise a recently purged machine may reappear. Nothing is invented: a record is kept only if
+// its bytes are exactly those that were written.
 //
-// If records in the middle of a log are lost but a later snapshot survives, the machine is at its
-// latest state, and the lost records become a gap in its history, as after a recovery with
-// RecoverOptions.Partial. Otherwise Machine.Newest is false. Store.Recover with Partial then rolls
-// the machine back to its last state before the loss, and DB.RecoverAll with Partial does so for
-// all such machines.
+// A machine may have lost records in the middle of its log. If a later snapshot survives, the
+// machine keeps its latest state, and the lost records become a gap in its history. If none
+// survives, the latest state cannot be rebuilt, and the machine's entry in the report has Newest
+// set to false. Call Store.Recover with RecoverOptions.Partial to roll such a machine back to its
+// last state before the loss, or DB.RecoverAll with Partial to roll back all such machines.
 //
 // File uses at most about 300 MB of memory for a file of any size, plus 150 bytes for each stored
 // value of the largest machine. The report is never nil.

@@ -14,18 +14,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// Apply updates the copy at path, which [Engine.Backup] made, with changes that an
-// [engine.Subscriber] received from the original. The first change must be the one after
-// BackupReport.Change.
+// Apply brings a backup up to date. path is a copy of a database file, made by [Engine.Backup].
+// changes are the later commits to the original file, as an [engine.Subscriber] received them. They
+// must start with the change that follows the last one in the backup (BackupReport.Change).
 //
 // If until is above 0, it is the position of the last record to apply. Apply stops right after the
-// [engine.Step] (an atomic batch of writes) that was assigned that position. Later steps are not
-// applied, even those that were assigned no position, such as a purge. If until is in the middle of
-// a step, Apply stops before that step, and the report's Pos is less than until.
+// [engine.Step] (an atomic batch of writes) that contains that record. No later step is applied,
+// not even a step without records, such as a purge. If the record is not the last one of its step,
+// Apply stops before that step, and the report's Pos is less than until.
 //
 // Machines and records get the same machine numbers and positions as in the original. Apply
-// finishes by verifying all values in the copy. The copy is then a backup with a new [engine.Era],
-// so that readers of the feed can tell the records later written to it from those of the original.
+// finishes by verifying all values in the copy. It also marks the copy as a backup and starts a new
+// [engine.Era] in it. The era lets readers of the feed distinguish records that are later written
+// to the copy from records that are written to the original.
+//
 // After an error the copy must not be used. Only the Keys, Version, Logger and NoCompression fields
 // of opts are used.
 func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[engine.Change, error], until uint64) (engine.BackupReport, error) {

@@ -6,10 +6,10 @@ import (
 	"os"
 )
 
-// Close releases the file. Unless writing has stopped, it first checkpoints the journal, marks the
-// file as closed, and truncates the free pages at the end of the file. It waits for bbolt
-// transactions that are in progress. The error matches engine.ErrStopped if the path no longer
-// refers to the file.
+// Close closes the file, after waiting for bbolt transactions that are in progress. It first
+// checkpoints the journal, marks the file as cleanly closed, and truncates the free pages at the
+// end of the file. It skips these three actions if an earlier failure has stopped all writing. If
+// the file was removed, renamed or replaced while it was open, the error matches engine.ErrStopped.
 func (e *Engine) Close() error {
 	e.vacuums.stop()
 	e.writing.Lock()

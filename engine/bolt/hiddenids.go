@@ -15,9 +15,9 @@ import (
 // that an ID can be looked up. It uses a per-file secret, which is stored as a note and encrypted
 // like all notes.
 //
-// The kind in a machine's key is not encrypted, so the machines of a kind can still be scanned,
-// though in a meaningless order. A Scan for an ID prefix fails with an error that matches
-// engine.ErrUnsupported.
+// A machine's key consists of its kind and its ID, and only the ID is encrypted. Scan can therefore
+// still list the machines of one kind, though not in the order of their IDs. A Scan for an ID
+// prefix fails with an error that matches engine.ErrUnsupported.
 type HiddenIDs struct {
 	*Engine
 	cipher *siv.Cipher
@@ -28,10 +28,12 @@ type HiddenIDs struct {
 	writes []engine.Write    // scratch
 }
 
-// HideIDs returns an engine that wraps e and hides IDs, if want is set or the file already has
-// hidden IDs. Otherwise it returns e itself. It must be called before e is used. If want is set and
-// the file has machines with readable IDs, the file is left unchanged and the error matches
-// engine.ErrUnsupported.
+// HideIDs returns a [HiddenIDs] that wraps e and encrypts machine IDs, if want is true or if the
+// IDs in the file are already encrypted. Otherwise it returns e itself. HideIDs must be called
+// before e is used.
+//
+// Existing IDs cannot be encrypted later. If want is true and the file has machines with plaintext
+// IDs, the file is left unchanged and the error matches engine.ErrUnsupported.
 func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	ctx := context.Background()
 	secret, err := e.Note(ctx, noteIDs)
@@ -99,8 +101,8 @@ func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engin
 	return err
 }
 
-// Load implements [engine.Engine]. It reads one machine as [Engine.Load] does, given its key with
-// the plaintext ID, and returns its head.
+// Load implements [engine.Engine]. It reads one machine as [Engine.Load] does, and returns the
+// machine's head. The argument machine is the machine's key, with the ID in plaintext.
 func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	head, err := h.Engine.Load(ctx, h.hide(machine), want, func(it engine.Item) error {
 		it.Err = h.showError(it.Err)
@@ -109,9 +111,10 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 	return head, h.showError(err)
 }
 
-// Scan implements [engine.Engine]. It calls fn with each machine's head and its key with the ID
-// decrypted. The prefix must be empty or a kind. Machines are returned in the order of their
-// stored, encrypted keys.
+// Scan implements [engine.Engine]. It calls fn with the key and the head of each machine. The ID in
+// the key is decrypted, but the machines are visited in the order of their encrypted keys. prefix
+// must be empty, or be the part of a key that encodes the kind; it cannot include any part of an
+// ID.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	if kind, id := split(prefix); prefix != "" && (kind != prefix || id != "") {
 		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the IDs: list without a prefix", engine.ErrUnsupported)

@@ -37,8 +37,9 @@ func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 	return e.storeNote(ctx, name, value, func(*txn) error { return nil })
 }
 
-// SwapNote stores a note in its own transaction if the note's current value is old, and reports
-// whether it did. A nil old means that the note is not set.
+// SwapNote is a compare-and-swap. It sets the named note to value if the note's current value
+// equals old, and reports whether it did so. Pass nil as old to require that the note is not set.
+// SwapNote runs in its own transaction.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
 	errOther := errors.New("the note has a different value")
 	err := e.storeNote(ctx, name, value, func(tx *txn) error {

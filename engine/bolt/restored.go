@@ -26,14 +26,18 @@ const restoredLockWait = 3 * time.Second
 // restoredFrom identifies the change whose state a restored file has. The zero value means unknown.
 type restoredFrom struct{ opening, change uint64 }
 
-// MarkRestored begins a new [engine.Era] in a closed copy that [Engine.Backup] or [Apply] has
-// written, and records which state of the original the copy contains. The arguments identify that
-// state: opening is the ID of one period from Open to Close of the original (Origin.Opening), and
-// change is the Number of the last [engine.Change] of that period that is in the copy.
+// MarkRestored records in a restored backup which state of the original database it contains, so
+// that continuous backup can resume from that state. The file at path must have been written by
+// [Engine.Backup] or [Apply], and must not be open.
 //
-// When the copy is next opened for writing, its [engine.Subscriber] receives the two values as
-// Before and Restored in [engine.Origin], and can continue from that change. If change is 0,
-// MarkRestored only begins the era. It needs no keys, even if the copy is encrypted.
+// Two arguments identify the state. Each time the original is opened, it gets a random ID,
+// [engine.Origin].Opening, and it numbers its commits as [engine.Change] values. change is the
+// Number of the last Change that the backup contains. opening is the ID that the original had when
+// it made that Change. When the backup is next opened for writing, its [engine.Subscriber] receives
+// opening as Origin.Before and change as Origin.Restored.
+//
+// MarkRestored also begins a new [engine.Era] in the file. If change is 0, it does nothing else. It
+// needs no encryption keys, even if the file is encrypted.
 func MarkRestored(path string, opening, change uint64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

@@ -29,16 +29,21 @@ import (
 
 // SalvageOptions are the options of [Salvage]. Package salvage documents them.
 type SalvageOptions struct {
-	Keys     encryption.Keys // if nil, the values of an encrypted file are copied unchanged
-	KeyStore keystore.Store  // for machines of erasable kinds; if nil, their values are copied unchanged
+	// Keys supplies the keys of an encrypted file. If it is nil, encrypted values are copied
+	// without being decrypted.
+	Keys encryption.Keys
+	// KeyStore supplies the per-machine encryption keys of kinds that set savepoint.Kind.Erasable.
+	// If it is nil, the values of those machines are copied without being decrypted.
+	KeyStore keystore.Store
 	Logger   *slog.Logger
 	Progress func(done, total int64)
 }
 
-// Salvage reads a corrupt file and creates a new one at the path to, which must not exist. The new
-// file receives all intact data that is found, including data in leaf pages that are no longer
-// reachable, in freed pages, and in the journal. The corrupt file is neither modified nor passed to
-// bbolt. Applications should call it through package salvage.
+// Salvage reads the corrupt file at the path from, and creates a new file at the path to, which
+// must not exist. The new file receives all intact data that Salvage finds, including data in freed
+// pages, in the journal, and in leaf pages that bbolt's tree no longer points to. Salvage does not
+// modify the corrupt file, and reads it without using bbolt. Applications should call Salvage
+// through package salvage.
 func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.SalvageReport, error) {
 	s := &salvage{from: from, to: to, opt: config{logger: o.Logger, keys: format.NewKeyring(o.Keys)}.withDefaults(), progress: o.Progress, started: time.Now()}
 	s.dictionaries.keys = s.opt.keys
