@@ -173,7 +173,7 @@ func (v *storedValue) apply(tx *txn) error {
 	case v.bucket == sumHistory:
 		t, prefix = &tx.history, nil
 	case v.bucket != sumMeta || v.op != opClear && !bytes.HasPrefix(v.key, prefix):
-		return fmt.Errorf("%w: unknown change to bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
+		return fmt.Errorf("%w: cannot apply an unknown change to bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
 	}
 	switch v.op {
 	case opPut:

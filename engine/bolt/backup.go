@@ -221,7 +221,7 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 	}
 	chunk, from := b.buf[:int64(end-at)*b.size], int64(at)*b.size
 	if _, err := b.e.file.ReadAt(chunk, from); err != nil {
-		return at, fmt.Errorf("read %s at %d: %w", b.e.path, from, err)
+		return at, fmt.Errorf("read %s at offset %d: %w", b.e.path, from, err)
 	}
 	for id := at; id < end; id++ {
 		if pages.Free(id) || b.inRing(id) {
@@ -272,7 +272,7 @@ func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
 	metas := pagecheck.ReadMetas(b.e.file)
 	meta := metas.Newest()
 	if meta == nil || meta.Tx != tx.id() {
-		return nil, fmt.Errorf("%w: the meta page of transaction %d is not in the file", engine.ErrCorrupt, tx.id())
+		return nil, fmt.Errorf("%w: the meta page of transaction %d is not in the file, although that transaction is the latest one committed", engine.ErrCorrupt, tx.id())
 	}
 	c, err := parseCounters(tx.counters.get(countersLast))
 	b.report.Pos, b.report.Machines = c.pos, int64(c.machines)

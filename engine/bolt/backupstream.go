@@ -122,7 +122,7 @@ func (m *image) save(ids iter.Seq[uint64]) error {
 		}
 		run, at := b.buf[:int64(end-first)*b.size], int64(first)*b.size
 		if _, err := b.e.file.ReadAt(run, at); err != nil {
-			return fmt.Errorf("read %s at %d: %w", b.e.path, at, err)
+			return fmt.Errorf("read %s at offset %d: %w", b.e.path, at, err)
 		}
 		if _, err := b.e.opt.seams.writeCopy(m.overlay, run, at); err != nil {
 			return err
@@ -194,7 +194,7 @@ func (m *image) readFile(p []byte, at int64) error {
 		return err
 	}
 	if _, err := m.read(p, at); err != nil {
-		return fmt.Errorf("read %s at %d: %w", e.path, at, err)
+		return fmt.Errorf("read %s at offset %d: %w", e.path, at, err)
 	}
 	if lost := m.lost.Load(); lost != nil {
 		return fmt.Errorf("save the pages that changed during the backup: %w", *lost)

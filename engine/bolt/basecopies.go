@@ -45,7 +45,7 @@ func (d *corruptBases) take(number uint64) []uint64 {
 // readBase reads the copy of a pinned snapshot. The caller owns the result.
 func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h format.Header, text []byte, err error) {
 	if !tx.bases.there() {
-		return h, nil, fmt.Errorf("the base snapshot has no copy")
+		return h, nil, fmt.Errorf("the spare copy of the base snapshot is missing")
 	}
 	var j format.Joiner
 	h, payload, err := joinPieces(&tx.bases, &j, number, seq, limit)
@@ -89,7 +89,7 @@ func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
 // noteCopy reports a base that was read from its copy, so that it is repaired.
 func (l *loader) noteCopy(seq uint64) {
 	if l.e.checks.bases.add(l.number, seq) {
-		l.e.opt.logger.Warn("a machine's base snapshot is corrupt or missing; using its copy until the machine's next write stores it again, so nothing is lost", "file", l.e.path, "machine", l.key, "seq", seq)
+		l.e.opt.logger.Warn("a machine's base snapshot is corrupt or missing; using its copy, so nothing is lost; the machine's next write will store the snapshot again", "file", l.e.path, "machine", l.key, "seq", seq)
 	}
 }
 

@@ -222,7 +222,7 @@ func aheadIn(payload []byte) (a ahead, err error) {
 		return a, err
 	}
 	if len(b) != aheadLen && len(b) != aheadLen+olderSaltLen {
-		return a, fmt.Errorf("the state of the partial checkpoint has an invalid length of %d bytes", len(b))
+		return a, fmt.Errorf("the saved progress of an unfinished checkpoint has an invalid length of %d bytes", len(b))
 	}
 	return ahead{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, nil
 }

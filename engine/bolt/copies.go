@@ -311,7 +311,7 @@ func (h *copyHold) abandon(n int, why string) {
 		return
 	}
 	h.counts.GivenUp += int64(n)
-	h.e().opt.logger.Warn("no longer retaining old pages for another program that has the file open; if it is copying the file, the copy may be rejected when it is opened; use Backup or Pause to copy it",
+	h.e().opt.logger.Warn("another program has the file open and may be copying it; no longer retaining the old pages that such a copy needs, so the copy may be unusable; use Backup or Pause to copy the file",
 		"file", h.e().path, "reason", why, "bytes", h.counts.Bytes)
 	h.release(n)
 }
@@ -427,7 +427,7 @@ func (o copyOpening) describe() error {
 	})
 	e.report.Copy = &r
 	if !r.Complete {
-		e.opt.logger.Warn("this file was copied while the original was in use, and the copy may lack what was written in the seconds before it was made", "file", e.path, "copy", r)
+		e.opt.logger.Warn("this file was copied while the original was in use, so it may lack the writes of the last few seconds before the copying began", "file", e.path, "copy", r)
 	}
 	return err
 }
@@ -438,5 +438,5 @@ func (o copyOpening) explain(err error) error {
 	if !o.e.opt.adoptCopy && (!o.found.copied || ofJournal) || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("%w (the file is a copy: the original reused its pages before the copying finished, or was reopened during the copying; copy the original again, with Backup if it is in use)", err)
+	return fmt.Errorf("%w (the file is a copy, and is inconsistent because the original reused its pages, or was reopened, before the copying finished; copy the original again, using Backup if the original is in use)", err)
 }

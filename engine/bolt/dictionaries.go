@@ -192,7 +192,7 @@ func (b *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, new
 			return nil, scratch, err
 		}
 		if d, ok = b.known.Load(id); !ok {
-			return nil, scratch, fmt.Errorf("its compression dictionary %08x is missing or corrupt", id)
+			return nil, scratch, fmt.Errorf("the snapshot needs compression dictionary %08x, which is missing or corrupt", id)
 		}
 	}
 	return d.(*format.Dictionary).Decode(scratch, payload, raw)

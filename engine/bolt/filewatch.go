@@ -71,7 +71,7 @@ func (n *fileName) lost() error {
 	case err == nil && os.SameFile(at, open): // through a bind mount or a descriptor
 		return fmt.Errorf("%s was removed", n.path)
 	case err == nil && linked:
-		return fmt.Errorf("%s is now a different file; the open file is at %s", n.path, n.now())
+		return fmt.Errorf("%s is now a different file; the database file that is in use was moved to %s", n.path, n.now())
 	case err == nil:
 		return fmt.Errorf("%s was replaced by another file", n.path)
 	case !linked:

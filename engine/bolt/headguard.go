@@ -176,5 +176,5 @@ func (g *headGuard) err() error {
 	if g == nil || g.lost.Load() == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: machines may be missing", *g.lost.Load())
+	return fmt.Errorf("%w: machines may be missing from the file, so a machine that was not found may have existed", *g.lost.Load())
 }

@@ -48,7 +48,7 @@ func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	}
 	c, err := siv.New(secret)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the secret for the IDs in %s: %w", engine.ErrCorrupt, e.path, err)
+		return nil, fmt.Errorf("%w: the secret that encrypts the machine IDs in %s is invalid: %w", engine.ErrCorrupt, e.path, err)
 	}
 	e.hidden.Store(true)
 	return &HiddenIDs{Engine: e, cipher: c, stored: map[string]string{}}, nil

@@ -45,7 +45,7 @@ func (s *journalState) read(tx *txn, clean bool) (err error) {
 		return fmt.Errorf("%w: journal state: %w", engine.ErrNewer, err)
 	case err != nil && s.there && !clean:
 		return fmt.Errorf("%w: journal state: %w: the file was not closed, so the journal may contain acknowledged writes, "+
-			"and without its state they cannot be distinguished from older ones: %w", engine.ErrCorrupt, err, advice.ErrSalvage)
+			"and without the journal state those writes cannot be distinguished from older ones that are already checkpointed: %w", engine.ErrCorrupt, err, advice.ErrSalvage)
 	case !s.there && tx.counters.get(countersJournal) != nil && !clean:
 		return fmt.Errorf("%w: the journal's bucket is missing, and the file was not closed: the journal may contain acknowledged writes: %w", engine.ErrCorrupt, advice.ErrSalvage)
 	case err != nil && s.there:

@@ -45,7 +45,7 @@ func appendKeys(b []byte, keys []keyCheck) []byte {
 func parseKeys(b []byte) (keys []keyCheck, err error) {
 	all, err := format.Field(b, fieldKeys)
 	if err == nil && len(all)%keyCheckLen != 0 {
-		err = fmt.Errorf("the key list has an invalid length of %d bytes", len(all))
+		err = fmt.Errorf("the list of encryption keys has an invalid length of %d bytes", len(all))
 	}
 	if err != nil {
 		return nil, err

@@ -177,7 +177,7 @@ func (l *ledger) checkSizes(s *engine.Step) error {
 		}
 		n := w.Seq - w.Expect + 1 // apply may give a machine without a position a new one
 		if n > left {
-			return fmt.Errorf("%w: machine %q: a write from seq %d to %d would need positions beyond the largest position allowed", engine.ErrTooLarge, w.Machine, w.Expect, w.Seq)
+			return fmt.Errorf("%w: machine %q: the database has too few unused record positions left for a write from seq %d to %d", engine.ErrTooLarge, w.Machine, w.Expect, w.Seq)
 		}
 		left -= n
 	}
@@ -369,7 +369,7 @@ func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 	}
 }
 
-var errWritesEnd = errors.New("no more writes are wanted")
+var errWritesEnd = errors.New("the callback stopped the iteration over the group's writes")
 
 // eachWrite calls fn for each write of a group. If fn returns false, it stops and returns
 // errWritesEnd.

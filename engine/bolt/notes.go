@@ -41,7 +41,7 @@ func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 // equals old, and reports whether it did so. Pass nil as old to require that the note is not set.
 // SwapNote runs in its own transaction.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
-	errOther := errors.New("the note has a different value")
+	errOther := errors.New("the note's current value is not the expected one")
 	err := e.storeNote(ctx, name, value, func(tx *txn) error {
 		b := tx.meta.get(noteKey(name))
 		if b == nil || old == nil {
@@ -71,7 +71,7 @@ func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allow
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
 	if len(name) > maxKey || len(value) > e.opt.maxStep {
-		return fmt.Errorf("%w: %w: note of %d bytes with a name of %d bytes", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name))
+		return fmt.Errorf("%w: %w: a note of %d bytes with a name of %d bytes exceeds the size limits", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name))
 	}
 	return exclusively(e, func() error {
 		var stored []byte
@@ -113,9 +113,9 @@ func parseNote(tx *txn, b []byte, name string, limit int) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w: note %q: %w", engine.ErrCorrupt, name, err)
 	case h.Type != format.TypeNote || len(payload) < 4:
-		return nil, fmt.Errorf("%w: note %q is a %s of %d bytes", engine.ErrCorrupt, name, h.Type, len(payload))
+		return nil, fmt.Errorf("%w: the value stored for note %q is not a valid note: it is a %s of %d bytes", engine.ErrCorrupt, name, h.Type, len(payload))
 	case payload[0] != byte(sum>>24) || payload[1] != byte(sum>>16) || payload[2] != byte(sum>>8) || payload[3] != byte(sum):
-		return nil, fmt.Errorf("%w: the value of note %q belongs to another name", engine.ErrCorrupt, name)
+		return nil, fmt.Errorf("%w: the value stored for note %q belongs to a note with another name", engine.ErrCorrupt, name)
 	}
 	return payload[4:], nil
 }

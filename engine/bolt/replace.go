@@ -165,7 +165,7 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	if err == nil && before.id == old.id && before.made == old.made && hasAll(&old.history, &before.history) {
 		return nil
 	}
-	return fmt.Errorf("the existing backup contains records that the database lacks, and an earlier backup is already kept at %s: move one of them, or choose another path", b.kept)
+	return fmt.Errorf("the existing backup contains records that the database lacks, so it must be kept under another name, but an earlier backup is already kept at %s: move one of the two backups, or choose another path", b.kept)
 }
 
 // rename moves the new backup to its final path. If the existing file must be kept, it gets another

@@ -57,7 +57,7 @@ type shortener struct {
 const restSlack = 8 << 20
 
 // errKeepFreePages aborts an automatic vacuum.
-var errKeepFreePages = errors.New("the file has corrupt values, and its free pages may contain intact copies of them")
+var errKeepFreePages = errors.New("the file has corrupt values, and a vacuum would discard free pages that may contain intact copies of those values")
 
 // start checks and vacuums the file in a new goroutine, because a vacuum needs the checkpointer.
 // next is the LSN of the next group.
@@ -84,7 +84,7 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 		return err
 	}
 	if hasAttributes(e.file) {
-		return errors.New("the file has extended attributes or an access control list, which a new file would lack")
+		return errors.New("the file has extended attributes or an access control list, which a vacuum would not copy to the new file")
 	}
 	v := vacuum{e: e, rate: s.rate, unasked: true}
 	if _, err = v.make(ctx); err == nil && s.done != nil {

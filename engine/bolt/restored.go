@@ -74,7 +74,7 @@ func (r restoredFrom) put(tx *txn) error {
 		return err
 	}
 	if parseMark(tx.meta.get(metaMark)) != markBackup {
-		return errors.New("the file is not a backup, or has been opened for writing")
+		return errors.New("the file is not a backup, or has been opened for writing since the backup was made")
 	}
 	counters, err := parseCounters(tx.counters.get(countersLast))
 	if err != nil {

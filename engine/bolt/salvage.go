@@ -291,7 +291,7 @@ func (s *salvage) rename(dir, temp string) error {
 		return err
 	}
 	if err = atomicfile.Rename(temp, s.to); errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s was created in the meantime: choose another path", s.to)
+		return fmt.Errorf("%s was created in the meantime, while the salvage was running: choose another path", s.to)
 	}
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 
 // errLocked means that a machine's data cannot be read, because its secret is missing or a newer
 // version wrote it.
-var errLocked = errors.New("the machine cannot be read")
+var errLocked = errors.New("the machine cannot be read: its encryption key is missing, or a newer version wrote its data")
 
 // learnIDs finds the secret that hides the IDs of machines, if they are hidden.
 func (s *salvage) learnIDs() error {

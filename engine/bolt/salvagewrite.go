@@ -278,7 +278,7 @@ func (s *salvage) decodeShared(payload []byte, raw uint32) ([]byte, error) {
 	}
 	d, ok := s.dictionaries.known.Load(id)
 	if !ok {
-		return nil, errors.New("its compression dictionary is lost")
+		return nil, errors.New("the snapshot's compression dictionary is lost")
 	}
 	b, _, err := d.(*format.Dictionary).Decode(nil, payload, raw)
 	return b, err

@@ -205,4 +205,4 @@ func cutStoredValue(b []byte) (v storedValue, rest []byte, err error) {
 	return v, b, nil
 }
 
-var errValues = errors.New("the values are truncated")
+var errValues = errors.New("the change's list of keys and values is truncated")

@@ -74,7 +74,7 @@ const directBlock = 4096
 // system that does not support this it returns an error.
 func readDisk(f *os.File, at int64, b []byte) (err error) {
 	if at%directBlock != 0 || len(b) > directBlock {
-		return fmt.Errorf("read %d bytes at %d bypassing the page cache: %w", len(b), at, errors.ErrUnsupported)
+		return fmt.Errorf("read %d bytes at offset %d bypassing the page cache: %w", len(b), at, errors.ErrUnsupported)
 	}
 	block, err := syscall.Mmap(-1, 0, directBlock, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
 	if err != nil {

@@ -147,7 +147,7 @@ func (e *Engine) findable() error {
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("%w: writes made since this happened are lost unless the original file is put back", err)
+	err = fmt.Errorf("%w: writes made since the file was moved or altered are lost unless the original file is put back at its path", err)
 	e.halt(err)
 	return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 }
@@ -247,7 +247,7 @@ func (e *Engine) broken(doing string, err error) error {
 // halt permanently stops all writing, including the journal (R6).
 func (e *Engine) halt(err error) {
 	if e.stopped.CompareAndSwap(nil, &err) {
-		e.opt.logger.Error("writing has stopped until the file is reopened; a write that was in progress may or may not be stored; fix the cause of the error first", "file", e.path, "error", err)
+		e.opt.logger.Error("writing has stopped until the file is reopened; a write that was in progress may or may not be stored; fix the cause of the error, then reopen the file", "file", e.path, "error", err)
 	}
 	e.stopJournal(err)
 }

@@ -33,7 +33,7 @@ func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) {
 
 // errNewerMeta means that later commits have overwritten the transaction's meta page. The
 // measurement is then retried.
-var errNewerMeta = errors.New("later commits have replaced the meta page that was being measured: retry the measurement")
+var errNewerMeta = errors.New("later commits overwrote the meta page while the file's space usage was being measured: retry the measurement")
 
 // measureFile fills in u except the buckets, whose names it returns.
 func (e *Engine) measureFile(ctx context.Context, u *engine.Usage) (names []string, err error) {

@@ -429,7 +429,7 @@ func closedWithin(c chan struct{}, d time.Duration) bool {
 
 // errSumsDiffer means that the new file's values differ from those that were written to the old
 // one.
-var errSumsDiffer = fmt.Errorf("%w: the copied data differs from what was written to the file: nothing was changed", engine.ErrCorrupt)
+var errSumsDiffer = fmt.Errorf("%w: the data that the vacuum copied does not match the original file's checksums: nothing was changed", engine.ErrCorrupt)
 
 // swap replaces the old file with the new one.
 func (v *vacuum) swap(ctx context.Context) error {
@@ -469,7 +469,7 @@ func (v *vacuum) swap(ctx context.Context) error {
 		e.memtable.release(generations)
 	}
 	if err := syncDirectory(filepath.Dir(v.path), &e.opt); err != nil {
-		err = fmt.Errorf("the new file is in use, but a power failure may undo its rename: %w", err)
+		err = fmt.Errorf("the vacuumed file has replaced the old one, but syncing the directory failed, so a power failure may undo the replacement: %w", err)
 		e.halt(err)
 		return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 	}

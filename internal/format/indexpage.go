@@ -169,7 +169,7 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 		return dst[:at], fmt.Errorf("index page: %w", err)
 	}
 	if r.Bad || len(r.B) > 0 {
-		return dst[:at], fmt.Errorf("index page of %d bytes does not hold its %d entries", len(b), count)
+		return dst[:at], fmt.Errorf("index page of %d bytes is malformed: it does not contain the %d entries that its header specifies", len(b), count)
 	}
 	return dst, nil
 }
@@ -224,7 +224,7 @@ func (c *PageSummary) Parse(b []byte) error {
 		return fmt.Errorf("page summary: %w", err)
 	}
 	if r.Bad || len(r.B) > 0 {
-		return fmt.Errorf("page summary of %d bytes does not hold its %d terms and %d actors", len(b), terms, actors)
+		return fmt.Errorf("page summary of %d bytes is malformed: it does not contain the %d sets of query terms and %d actors that it declares", len(b), terms, actors)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func (k *Keyring) UnpackGroup(b []byte, limit int64) ([]byte, error) {
 	}
 	group, err := k.open(&Header{Type: typeGroup}, bytes.Clone(b[1:]))
 	if err != nil {
-		return nil, fmt.Errorf("encrypted group: %w", err)
+		return nil, fmt.Errorf("decrypt journal group: %w", err)
 	}
 	return UnpackGroup(group, limit)
 }
@@ -63,7 +63,7 @@ func UnpackGroup(b []byte, limit int64) ([]byte, error) {
 		group, _, err = Decode(nil, Snappy, b[1:], uint32(n))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("packed group: %w", err)
+		return nil, fmt.Errorf("decompress journal group: %w", err)
 	}
 	return group, nil
 }

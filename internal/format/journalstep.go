@@ -264,7 +264,7 @@ func appendBytes(b, v []byte) []byte {
 	return append(b, v...)
 }
 
-var errStep = errors.New("step: its fields do not match its length")
+var errStep = errors.New("a step in the journal is malformed: its fields do not match its length")
 
 // The first byte of a group is its shape. The numbers are part of the format and are never reused.
 // In shape 1, which format 1 files use, neither the header nor the writes end with extension

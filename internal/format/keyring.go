@@ -255,7 +255,7 @@ func (k *Keyring) derive(key encryption.Key, prefix [encryption.PrefixLen]byte) 
 	return d
 }
 
-var errTag = errors.New("authentication failed: the data was modified, or belongs to a different value")
+var errTag = errors.New("authentication failed: the encrypted data was modified, or was copied from a different stored value")
 
 // open decrypts a payload in place, so the result aliases sealed. After an error the contents of
 // sealed are unusable.

@@ -86,7 +86,7 @@ func NewHead(r Range, segment int64, id ID) (Head, error) {
 		h.Segments = (r.Length - h.Start) / segment
 	}
 	if err := h.validate(r); err != nil {
-		return Head{}, fmt.Errorf("journal: lay out: %w", err)
+		return Head{}, fmt.Errorf("journal: divide the range into segments: %w", err)
 	}
 	return h, nil
 }
@@ -95,11 +95,11 @@ func NewHead(r Range, segment int64, id ID) (Head, error) {
 func (h *Head) validate(r Range) error {
 	switch {
 	case h.Length != r.Length:
-		return fmt.Errorf("the head specifies %d bytes for the journal, but its range in the file has %d", h.Length, r.Length)
+		return fmt.Errorf("the head specifies a journal length of %d bytes, but the journal's range in the file has %d", h.Length, r.Length)
 	case h.Segment < Align || h.Segment > MaxSegment || h.Segment%Align != 0:
 		return fmt.Errorf("invalid segment size of %d bytes", h.Segment)
 	case h.Start < HeadSize || h.Start > h.Length:
-		return fmt.Errorf("invalid record area offset %d in %d bytes", h.Start, h.Length)
+		return fmt.Errorf("invalid start offset %d for the records in a journal of %d bytes", h.Start, h.Length)
 	case h.Segments < 2 || h.Segments > (h.Length-h.Start)/h.Segment:
 		return fmt.Errorf("invalid layout: %d segments of %d bytes in %d bytes", h.Segments, h.Segment, h.Length-h.Start)
 	}

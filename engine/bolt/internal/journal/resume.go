@@ -22,7 +22,7 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	rg := s.ring
 	rg.seed, rg.older, rg.until = seed(salt.Own), s.ring.seed, salt.Until
 	if !rg.aligned(r) {
-		return nil, fmt.Errorf("%w: it starts at offset %d, and the page size is %d", ErrMisaligned, rg.base, r.page())
+		return nil, fmt.Errorf("%w: the journal's records start at offset %d, and the page size is %d", ErrMisaligned, rg.base, r.page())
 	}
 	latest := &s.intact[len(s.intact)-1]
 	var stamp [stampSize]byte

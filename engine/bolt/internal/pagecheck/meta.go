@@ -121,11 +121,11 @@ func (m *Metas) pick() (*Meta, error) {
 	case best == nil:
 		return nil, fmt.Errorf("%w: both meta pages are corrupt", ErrDamaged)
 	case best.Version != Version:
-		return nil, fmt.Errorf("%w: bbolt format %d", ErrDamaged, best.Version)
+		return nil, fmt.Errorf("%w: the file has unsupported bbolt format %d", ErrDamaged, best.Version)
 	case m[0].Sound && m[1].Sound && m[0].PageSize != m[1].PageSize:
-		return nil, fmt.Errorf("%w: the meta pages have page sizes of %d and %d bytes", ErrDamaged, m[0].PageSize, m[1].PageSize)
+		return nil, fmt.Errorf("%w: the two meta pages disagree: they specify page sizes of %d and %d bytes", ErrDamaged, m[0].PageSize, m[1].PageSize)
 	case best.At != 0 && best.At != int64(best.PageSize):
-		return nil, fmt.Errorf("%w: the meta page at offset %d has a page size of %d bytes", ErrDamaged, best.At, best.PageSize)
+		return nil, fmt.Errorf("%w: the second meta page must start one page into the file, but it is at offset %d and has a page size of %d bytes", ErrDamaged, best.At, best.PageSize)
 	}
 	return best, nil
 }

@@ -371,9 +371,9 @@ func readElement(page []byte, i int) element {
 func (e element) check(at, length int64) error {
 	switch {
 	case e.flags > flagBucket:
-		return fmt.Errorf("flags %#x", e.flags)
+		return fmt.Errorf("invalid flags %#x", e.flags)
 	case e.key == 0 || e.key > longestKey || e.value > longestValue:
-		return fmt.Errorf("lengths %d and %d", e.key, e.value)
+		return fmt.Errorf("invalid key length %d or value length %d", e.key, e.value)
 	case e.pos != at || at+e.key+e.value > length:
 		return fmt.Errorf("key of %d bytes and value of %d bytes start at offset %d; they should be at offset %d and fit in the page of %d bytes", e.key, e.value, e.pos, at, length)
 	}
