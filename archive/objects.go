@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Objects is a store of named values, such as a bucket. A name consists of letters, digits and the
-// characters - _ % . and /. The methods may be called from several goroutines.
+// Objects is a store of named values, such as an S3 bucket. A name consists of letters, digits and
+// the characters "-", "_", "%", "." and "/". The methods may be called concurrently.
 type Objects interface {
 	// Put stores an object durably, replacing any object with that name.
 	Put(ctx context.Context, name string, data []byte) error
@@ -22,8 +22,9 @@ type Objects interface {
 	Delete(ctx context.Context, name string) error
 }
 
-// In returns an Archive that stores each segment as an object. Names and contents are the same as
-// in a [Dir], so either can be copied into the other. The Archive is a [Deleter] and a [Lister].
+// In returns an Archive that stores each segment as an object in store. The objects have the same
+// names and contents as the files of a [Dir], so you can move an archive between a directory and an
+// object store by copying. The Archive is a [Deleter] and a [Lister].
 func In(store Objects) Archive { return objects{store} }
 
 type objects struct{ store Objects }

@@ -27,9 +27,11 @@ const (
 	perChange   = 32               // bytes of overhead per change
 )
 
-// Continuous keeps a backup of an open store. [savepoint.Open] runs one if Options.Backup has a
-// target. If you open package engine/bolt directly, pass a Continuous as the Subscriber, call Run
-// in a goroutine, and call Close at the end.
+// Continuous keeps a continuous backup of an open database. [savepoint.Open] creates and runs one
+// if Options.Backup names a location, so most applications do not use this type.
+//
+// If you open the file with package engine/bolt instead, create a Continuous with [New] and pass it
+// as the engine's Subscriber option. Then call Run in a goroutine, and call Close at the end.
 //
 // [savepoint.Open]: https://pkg.go.dev/github.com/liap-tui/savepoint#Open
 type Continuous struct {
@@ -61,8 +63,9 @@ type Continuous struct {
 	started chan struct{} // closed once the generation exists in the target
 }
 
-// New returns a Continuous for the database file at path. The file must then be opened with the
-// Continuous as its Subscriber.
+// New returns a Continuous for the database file at path. The caller must then open the file with
+// package engine/bolt, and pass the Continuous as the Subscriber option so that it receives every
+// change.
 func New(path string, o Options, log *slog.Logger) *Continuous {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -90,14 +93,16 @@ func (k *Continuous) opened() bool {
 	return k.origin.Opening != 0
 }
 
-// Restore is like the function [Restore], with the same keys and errors, but always selects the
-// history of the open database. That holds even if the backup contains other histories, or nothing
-// has been stored since Open. It restores the state at the given time, or the latest state if the
-// time is zero. Changes that have not reached the target yet are not included.
+// Restore restores the database that k backs up to a new file at path. It restores the state at the
+// given time, or the latest state if the time is zero. Changes that have not reached the target yet
+// are not included. The keys and the errors are the same as for the function [Restore].
 //
-// If Opened was not called, as for a read-only file, the history is unknown; if the backup then
-// contains several, the error wraps a [*HistoriesError]. Restore may be called from any goroutine,
-// even while Run is running.
+// If the backup contains several histories (see [History]), Restore selects the history of the open
+// database, even if nothing has been backed up since the database was opened. Restore learns that
+// history from the engine's call to Opened, which does not happen for a read-only file. Without
+// that call, a backup with several histories results in an error that wraps a [*HistoriesError].
+//
+// Restore may be called from any goroutine, even while Run is running.
 func (k *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
 	r := restorer{c: newClient(k.opt.Target), when: Moment{Time: at}}
 	k.mu.Lock()
@@ -119,7 +124,7 @@ func storedTime(t time.Time) time.Time {
 	return t
 }
 
-// Committed implements [engine.Subscriber]. It never blocks.
+// Committed implements [engine.Subscriber]. It queues the change for upload, and never blocks.
 func (k *Continuous) Committed(c engine.Change) {
 	size := int64(len(c.Bytes)) + perChange
 	k.mu.Lock()
@@ -282,11 +287,13 @@ func (k *Continuous) Stats() report.ContinuousStats {
 	return s
 }
 
-// Run backs up the changes and full copies of store until ctx is done, or until the target reports
-// engine.ErrLost because another server has taken over the backup. A full copy is split into
-// chunks, and the chunks that the target does not have yet are kept in a temporary file next to the
-// database until they are uploaded. rate limits how many bytes a second are copied; 0 means no
-// limit.
+// Run uploads the database's changes to the target, and periodically makes full copies of store. It
+// returns when ctx is done, or when the target returns engine.ErrLost, which means that another
+// server has taken over the backup.
+//
+// While a full copy is in progress, the chunks that still have to be uploaded are kept in a
+// temporary file next to the database. The parameter rate limits the speed of a full copy, in bytes
+// per second; 0 means no limit.
 func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64) {
 	tempParent := filepath.Dir(k.path)
 	atomicfile.RemoveTemp(tempParent)
@@ -305,18 +312,19 @@ func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64)
 	k.writer.run(ctx)
 }
 
-// ErrBehind is matched by the error of Close if the backup cannot be restored up to the last
-// change. The database itself has lost nothing. The backup catches up after the next Open, once the
-// target accepts writes.
+// ErrBehind means that [Continuous.Close] could not bring the backup up to date, so a restore would
+// lack the latest changes. The database itself has lost nothing. The backup catches up after the
+// next Open, once the target accepts writes.
 var ErrBehind = errors.New("the continuous backup is missing changes (the database file is complete)")
 
 // maxCopyAtClose is the size of the largest file that Close makes a full copy of. A larger one
 // would delay shutdown too long.
 const maxCopyAtClose = 512 << 20
 
-// Close stores the remaining changes. It also stores a full copy if the last change cannot be
-// restored from an existing one. Call it after Run has returned and the store has stopped accepting
-// changes, but before the store is closed. Any error matches [ErrBehind].
+// Close uploads the remaining changes. It also makes a full copy if the latest state could not be
+// restored otherwise, for example because the backup has no full copy yet. Call Close after Run has
+// returned and the database has stopped accepting writes, but before the engine is closed. Any
+// error matches [ErrBehind].
 func (k *Continuous) Close(ctx context.Context) error {
 	if !k.opened() {
 		return nil

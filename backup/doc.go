@@ -1,74 +1,127 @@
 // Package backup keeps a continuous backup of a database, with point-in-time recovery.
 //
-// Options.Backup in package savepoint enables it. Each change is stored within a second, so losing
-// the host costs at most that second. Full copies are stored in content-addressed chunks, so a copy
-// uploads only the chunks that have changed. Any point in time since the oldest full copy can be
-// restored.
+// Options.Backup in package savepoint enables it. The backup consists of occasional full copies of
+// the database file, and a log of all changes. Each change is uploaded within a second, so losing
+// the host loses at most a second of writes. A restore downloads a full copy and replays the log on
+// it, so any point in time since the oldest full copy can be restored.
 //
-// A full copy reads the entire file, so it is postponed while few changes have followed the last
-// one, and an idle database needs none; see [Options].Every. Once per period the backup checks
-// itself: it lists the objects that a restore needs, and reads back its own changes and a sample of
-// the chunks. A full copy follows immediately if anything is missing or corrupt.
+// A full copy reads the entire file, but uploads only the parts that have changed. It is postponed
+// while there are few changes, and an idle database needs none; see [Options].Every.
+//
+// The backup checks itself, by default once an hour. It verifies that the objects that a restore
+// needs exist, and reads back the new part of the log and a sample of the latest full copy. If
+// anything is missing or corrupt, it makes a full copy immediately.
+//
+// These functions work on a stored backup:
 //
 //	Restore  writes the database as of a point in time to a new file
 //	List     reports which points in time are available
 //	Check    reads every object and verifies it
 //	Prune    removes old full copies and the objects that only they need
 //
-// The changes written between one Open and the matching Close form a generation of the backup. A
-// generation continues the previous one if no change was lost in between, which includes a file
-// that was restored to the latest state. Any other file starts with a new full copy.
+// # Terms
+//
+//   - target: the place where the backup is stored, such as a directory or an S3 bucket; see
+//     [Target].
+//   - object: a named value in the target, such as a file in the directory.
+//   - change: one commit of the database. The changes of a generation are numbered from 1.
+//   - segment: an object that contains consecutive changes. The segments form the log.
+//   - chunk: an object that contains a piece of a full copy. It is named after a hash of its
+//     content, so full copies share the chunks that have not changed.
+//   - manifest: the object that lists the chunks of a full copy.
+//   - generation: the part of the backup that is written between one Open of the database and the
+//     matching Close. If the opened file has the state with which the previous generation ended,
+//     the new generation continues the previous one and needs no full copy. Otherwise it starts
+//     with a full copy.
+//   - history: one timeline of the database. Writing to an outdated copy of the file starts a
+//     second history in the same backup; see [History].
+//   - lease: a lock with an expiry time, which is stored in the target so that only one server at a
+//     time uses the backup; see [Options].Lease.
 //
 // # Format
 //
-// The notation is defined in docs/FORMAT.md. A generation is named after its number and the ID of
-// its era.
-//   - generations/000012-9f3c5a1200b7d4e8/start: the ID of the file, the position, and which change
-//     of which generation this one continues. "next" is the LSN of the first group after that
-//     change, "term" is the term of the writer's lease, "copied" is the time of the full copy
-//     before that change, and "made" is the file's creation time, which a salvage changes. One line
-//     per era follows, with its ID and the last position before it.
-//   - generations/.../log/FIRST-LAST-pPOSITION-TIME-TIME: a segment, which contains the changes
-//     FIRST to LAST. The name also gives the position after them, and their earliest and latest
-//     time.
-//   - generations/.../copies/CHANGE-pPOSITION-TIME: the manifest of a full copy, with its last
-//     change, position and time, followed by one line per chunk with its ID. Concatenating the
-//     chunks yields the file. "tail" is "edit" if something was removed or rewritten since the
-//     copy's position was assigned, "record" if not, and absent if that is unknown. "lsn", if
-//     present, is the LSN of the copy's last change, from which the next generation can continue.
-//     "edited", if present, is the time of the first copy after the latest such edit; earlier
-//     copies may contain purged data.
-//   - unedited/000012-9f3c5a1200b7d4e8: optional, written by Close. It states that none of the
-//     generation's changes from "first" to "last" is an edit.
+// This section is needed only to read a backup without this package. It uses these further terms:
+//
+//   - era: the range of positions that is assigned during one Open of the database. Each era has an
+//     ID.
+//   - LSN: log sequence number, the number of a group in the database's journal.
+//   - edit: a change that removes or rewrites data without adding a record, such as a purge.
+//
+// A generation is named after its number and the ID of its era, as in 000012-9f3c5a1200b7d4e8. The
+// target contains these objects:
+//
+//   - generations/NAME/start: the start of a generation. The header gives the ID of the database
+//     file, its position, and the generation and change that this generation continues. "next" is
+//     the LSN of the first group after that change. "copied" is the time of the full copy before
+//     that change. "term" is the sequence number of the lease that the server held. "made" is the
+//     time at which the file was created, or last rescued by package salvage. The body has one line
+//     per era, with the era's ID and the last position before the era.
+//   - generations/NAME/log/FIRST-LAST-pPOSITION-TIME-TIME: a segment with the changes FIRST to
+//     LAST. POSITION is the position after the last change. The two times are those of the earliest
+//     and the latest change.
+//   - generations/NAME/copies/CHANGE-pPOSITION-TIME: the manifest of a full copy. The header gives
+//     the copy's last change, position and time. "tail" is "edit" if an edit followed the copy's
+//     last record, "record" if no edit did, and absent if that is unknown. "lsn", if present, is
+//     the LSN of the copy's last change; the next generation can continue from there. "edited", if
+//     present, is the time of the first copy after the latest edit; earlier copies may contain
+//     purged data. The body has one line per chunk, with the chunk's ID. Concatenating the chunks
+//     yields the file.
+//   - unedited/NAME: an optional object that Close writes. It states that none of the generation's
+//     changes from "first" to "last" is an edit, which spares the next generation a full copy.
 //   - chunks/9f/9f86...: a chunk of at most 131,072 bytes, named by its ID.
-//   - writer: the name of the generation that last wrote this object. Servers without a lease use
-//     it to detect each other.
-//   - busy/9f3c5a1200b7d4e8: the time, in RFC 3339, at which a full copy began. No chunks are
-//     removed for a day after that time.
+//   - writer: the name of a generation. Each server that has no lease writes the name of its own
+//     generation here. If it later reads a different name, another server is using the same backup.
+//   - busy/9f3c5a1200b7d4e8: a marker for a full copy in progress. It contains the time at which
+//     the copy began, in RFC 3339. The marker keeps Prune from removing chunks for up to a day.
 //
-// The first four consist of a line of JSON, a body, a newline, and a line with "sha256 " and the
-// SHA-256 of everything before that newline. The field "object" contains the type and the format,
-// as in "savepoint backup copy 2". An unknown format is reported as ErrNewer. Segments and
-// manifests are written in format 2, and read in formats 1 and 2.
+// Start objects, segments, manifests and unedited objects have the same layout: a header, which is
+// one line of JSON; a body; a newline; and a checksum line. The checksum line is "sha256 " followed
+// by the SHA-256 of the header line and the body. The header's field "object" gives the object's
+// type and format, as in "savepoint backup copy 2". An unknown format is reported as
+// engine.ErrNewer. Segments and manifests are written in format 2, and read in formats 1 and 2.
 //
-// A chunk's ID determines how it is stored:
-//   - The SHA-256 of its content: the object is the content. A manifest of format 1 lists only such
-//     chunks, and later copies reuse them.
-//   - The SHA-256 of the 32 bytes of that hash: if the object has the length that the manifest
-//     implies, it is the content. Otherwise it is shorter, and consists of the byte d (DEFLATE) or
-//     s (Snappy's block format) and the compressed content.
+// A chunk has one of two kinds of ID, which determines how the chunk is stored:
 //
-// A full-size chunk that contains only zeros has the first kind of ID, and need not be stored. A
-// release that cannot read a manifest removes no chunks, so an older release never destroys any.
+//   - If the ID is SHA-256(content), the object is the uncompressed content. A manifest of format 1
+//     lists only such chunks, and later copies reuse them.
+//   - If the ID is SHA-256(SHA-256(content)), the object may be compressed. It is uncompressed if
+//     it has the chunk length that follows from the manifest. A shorter object consists of the byte
+//     d (DEFLATE) or s (Snappy's block format), followed by the compressed content.
 //
-// In format 1, the body of a segment is its changes. In format 2, the JSON has only the field
-// "object", and the body is the byte d or s followed by the compressed form of: uv first change, uv
-// last change, uv LSN, uv position, v earliest time, v latest time, and the changes. Times are in
-// microseconds. Each change is: v time, uv LSN, uv position, bytes. The first of these bytes is:
-//   - g: a group, encoded as in the journal. Groups that bypass the journal are included.
-//   - v: values of the buckets meta (notes only) and history, each as: operation 1 (0 remove all, 1
-//     put, 2 remove), number of the bucket 1, bytes key, bytes value. Without any values, it means
-//     that the file was re-encrypted.
+// A full-size chunk that contains only zeros has the first kind of ID, and need not be stored.
+// Prune removes no chunks if it cannot read a manifest, so an older release of savepoint never
+// removes the chunks of a newer format.
 //
-// A change that cannot be expressed in this format is followed by a full copy.
+// In format 1, the body of a segment is the sequence of its changes. In format 2, the header has
+// only the field "object", and the body is the byte d or s followed by compressed data. That data
+// consists of:
+//
+//	uvarint  number of the first change
+//	uvarint  number of the last change
+//	uvarint  LSN
+//	uvarint  position
+//	varint   earliest time, in microseconds
+//	varint   latest time, in microseconds
+//	...      the changes
+//
+// Each change consists of:
+//
+//	varint   time, in microseconds
+//	uvarint  LSN
+//	uvarint  position
+//	uvarint  length of the payload
+//	...      the payload
+//
+// The first byte of the payload says what follows:
+//
+//   - g: a group, encoded as in the journal (see docs/FORMAT.md). Groups that bypassed the journal
+//     are stored in this form too.
+//   - v: updates of the bbolt bucket "history" and of the notes in the bucket "meta". Each update
+//     consists of one byte for the operation (0 remove all, 1 put, 2 remove), one byte for the
+//     number of the bucket, the key, and the value. The key and the value are each preceded by
+//     their length as a uvarint. A payload without any updates means that the file was
+//     re-encrypted.
+//
+// A change that cannot be encoded in this format is omitted from the log, and a full copy is made
+// instead.
 package backup

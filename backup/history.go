@@ -13,22 +13,28 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// History is one timeline of the database. The timeline forks if a copied or restored database file
-// is written to although the backup already holds later records than that file. The backup then
-// contains several histories.
+// A History is one timeline of the database. A backup normally contains a single history. A second
+// one begins if an outdated file, such as an old copy or a restore of an earlier state, receives
+// new writes. For example, if the backup ends at position 100 and you write to a file that was
+// restored to position 80, the backup contains two histories that differ from position 81 on.
 type History struct {
-	Newest Moment // pass its Generation to select this history
-	// Common has the last position that this history shares with another one. Its Time is not that
-	// of the position, but of a segment or full copy that precedes the history's own records. It is
-	// zero if there is none.
+	// Newest is the latest point in time of this history. To restore from this history, set the
+	// Generation of the Moment that you pass to [Restore] to Newest.Generation.
+	Newest Moment
+	// Common is the point at which this history branched off. Common.Pos is the last position that
+	// this history shares with another one. Common.Time is only a lower bound for the time of the
+	// branch: it is the time of a log segment or full copy that was stored before the branch, or
+	// zero if there is no such object.
 	Common Moment
-	// Records is the number of records written after Common. It excludes the positions that a
-	// salvage skipped.
+	// Records is the number of records that this history contains after Common.Pos. It can be less
+	// than the difference between the positions, because the rescue of a corrupt file (package
+	// salvage) may skip positions.
 	Records uint64
 }
 
-// HistoriesError is the Why of a [MomentError] if several histories contain the requested point in
-// time. Set Moment.Generation to select one.
+// A HistoriesError reports that a restore is ambiguous, because several histories (see [History])
+// contain the requested point in time. It is returned in the field Why of a [MomentError]. To
+// select a history, set Moment.Generation and restore again.
 type HistoriesError struct {
 	Histories []History // most recently started first
 }

@@ -18,27 +18,32 @@ import (
 // A Generation is the part of a backup that was written between one Open of the database and the
 // matching Close.
 type Generation struct {
-	Name    string
-	Follows string   // the generation that it continues; "" if it starts with its own full copy
+	Name string
+	// Follows is the name of the earlier generation that this generation continues. It is "" if
+	// this generation starts with its own full copy instead.
+	Follows string
 	Copies  []Moment // the full copies, oldest first
-	Newest  *Moment  // its latest point in time; nil if there is none yet
-	// Gaps lists the parts of the log that are missing because the target failed for too long.
-	// Points in time between the first gap and the next full copy cannot be restored.
+	Newest  *Moment  // the generation's latest point in time; nil if there is none yet
+	// Gaps lists the ranges of changes that are missing from the generation's log because the
+	// target failed for too long. Points in time between the first gap and the next full copy
+	// cannot be restored.
 	Gaps []Gap
-	// Database is the Identity.ID, as in the OpenReport, of the database that wrote the generation.
-	// It is "" if the generation's start object is corrupt.
+	// Database is the ID of the database that wrote the generation. DB.OpenReport returns the same
+	// ID as Identity.ID. Database is "" if the object that records the start of the generation is
+	// corrupt.
 	Database string
 }
 
-// Gap is a missing part of a log.
+// A Gap is a range of changes that is missing from the log of a generation.
 type Gap struct {
 	After Moment // the last point in time before the gap; zero if the log starts with the gap
 	// Changes is the number of missing changes.
 	Changes uint64
 }
 
-// List returns the generations of a backup, oldest first. It works only from the object names and
-// from the small object that records the start of each generation; use [Check] to verify the data.
+// List returns the generations of a backup, oldest first. It does not verify the backed-up data:
+// the result is based on the names of the objects, and on the small object that records the start
+// of each generation. Use [Check] to verify the data.
 func List(ctx context.Context, t Target) ([]Generation, error) {
 	f, err := newFinder(ctx, newClient(t))
 	if err != nil {
@@ -63,7 +68,7 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 // Checked is the result of a Check.
 type Checked struct {
 	Generations, Copies, Segments, Chunks int
-	Bytes                                 int64     // total size read
+	Bytes                                 int64     // the total size of the data that was read
 	Problems                              []Problem // empty if every point in time can be restored
 }
 
@@ -72,16 +77,17 @@ func (c *Checked) OK() bool { return len(c.Problems) == 0 }
 
 // A Problem is a part of a backup that is corrupt or missing.
 type Problem struct {
-	Object string // its name in the target
+	Object string // the name of the corrupt or missing object in the target
 	Why    error
 }
 
 func (p Problem) String() string { return p.Why.Error() }
 
 // Check reads every object of a backup and verifies it. Missing and corrupt objects are reported in
-// Problems; an error means that the check could not continue. If you remove a corrupt chunk from
-// the target, the next full copy stores it again, provided that the database still contains those
-// bytes.
+// Checked.Problems; an error means that the check could not continue.
+//
+// To repair a corrupt chunk, remove it from the target. The next full copy uploads the chunk again,
+// provided that the database file still contains the same bytes.
 func Check(ctx context.Context, t Target) (Checked, error) {
 	k := checker{c: newClient(t), chunks: map[[sha256.Size]byte]int64{}}
 	err := k.run(ctx)

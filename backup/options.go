@@ -11,42 +11,53 @@ import (
 // Options configure where a continuous backup is stored and how much of it is kept. The backup is
 // disabled unless one of URL, Directory and Target is set.
 type Options struct {
-	// URL names a location for this database alone, such as s3://bucket/games or
-	// file:///mnt/backup/games; see [At]. Unlike Directory and Target, it also holds the archive,
-	// savepoint.Open restores a missing file from it, and a lease keeps a second server out.
+	// URL is the location of the backup, such as s3://bucket/games or file:///mnt/backup/games; see
+	// [At]. No other database may use the same location. URL enables three features that Directory
+	// and Target lack:
+	//   - The archive is stored at the same location.
+	//   - If the database file is missing, savepoint.Open restores it from the backup.
+	//   - The server holds a lease, which keeps a second server from using the backup.
 	URL string
-	// Lease is how long a server that has crashed keeps a server on another disk waiting. It
-	// applies to URL only. Default 30 seconds. A negative value turns the lease off, for a store
-	// without conditional writes.
+	// Lease is how long the server's lease on the backup lasts without a renewal. After a crash, a
+	// replacement server with a different disk waits this long before it takes over. Lease applies
+	// only if URL is set. The default is 30 seconds. A negative value turns the lease off, which is
+	// necessary for a store that does not support conditional writes.
 	Lease time.Duration
-	// Strict makes the server depend on its lease: while the lease cannot be confirmed, Open and
-	// all writes fail with engine.ErrUnavailable. By default games continue while the store is
-	// down, and writing stops when the server learns that another one has the lease.
+	// Strict stops writes whenever the server cannot confirm that it holds the lease, for example
+	// while the backup's store is down. Open and all writes then fail with engine.ErrUnavailable.
+	// By default, games continue during such an outage, and writes stop only when the server learns
+	// that another server has taken the lease.
 	Strict bool
-	// Delay is the interval at which changes are stored, at most 30 seconds. Losing the host loses
-	// up to that much data, but an object store charges for each request. Default: less than a
-	// second.
+	// Delay is the interval at which changes are uploaded, at most 30 seconds. If the host is lost,
+	// the changes of up to one interval are lost with it. A longer interval is cheaper, because
+	// object stores charge for each request. The default is less than a second.
 	Delay time.Duration
 	// Directory is an existing directory on another disk or host. The backup is stored in a
 	// subdirectory named after the database file.
 	Directory string
-	// Target is a store that you implement, or a [Dir]. It takes precedence over Directory.
+	// Target is where the backup is stored: either your own implementation of [Target], or the
+	// result of [Dir]. It takes precedence over Directory.
 	Target Target
-	// Every is the time between two checks of the backup, and the shortest time between two
-	// scheduled full copies. A restore applies the changes since the latest copy. While those are
-	// less than 1/32 of the file or less than 64 MiB (proportionally less if Every is below an
-	// hour), the next copy is postponed: for at most 24 times Every, a day, a seventh of KeepFor,
-	// or KeepFor/Keep, whichever is least. An idle database gets no copies, unless Every is below a
-	// second. Default 1 hour.
+	// Every is the interval at which the backup checks itself and decides whether to make a full
+	// copy. The default is 1 hour.
+	//
+	// Full copies keep restores fast, because a restore replays all changes since the latest copy.
+	// A copy is made when those changes amount to both 1/32 of the file's size and 64 MiB. If Every
+	// is below an hour, the 64 MiB shrink in proportion.
+	//
+	// With fewer changes, the copy is postponed until the previous copy reaches a maximum age. That
+	// age is the shortest of 24*Every, one day, KeepFor/7 and KeepFor/Keep, but at least Every. A
+	// database without changes gets no new copies, unless Every is below a second.
 	Every time.Duration
 	// Keep is the number of latest full copies that are kept regardless of their age. Default 3.
 	Keep int
-	// KeepFor is how long additional full copies are kept, together with all changes since the
-	// oldest of them, so that any point in that period can be restored. Default 7 days.
+	// KeepFor is how far back in time a restore can go. The full copies and changes that are needed
+	// to restore any point in that period are kept, in addition to the latest Keep copies. The
+	// default is 7 days.
 	KeepFor time.Duration
-	// Memory is the maximum number of bytes of changes that are buffered for a slow or failing
-	// target. Beyond that, they are dropped, and the backup resumes with a new full copy. Default
-	// 64 MiB.
+	// Memory limits the size, in bytes, of the changes that wait in memory while the target is slow
+	// or failing. If the limit is exceeded, the waiting changes are not uploaded, which leaves a
+	// gap in the backup's log. The backup then resumes with a new full copy. The default is 64 MiB.
 	Memory int64
 }
 

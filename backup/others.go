@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// ErrOther means that a target contains the backup of another database. Nothing is stored there,
-// and Health is failing. The log and Stats.Continuous describe how to restore that database.
+// ErrOther means that the target already contains the backup of a different database. The open
+// database is then not backed up, and DB.Health reports a failure. The logged error, which also
+// appears in the field Continuous of DB.Stats, explains how to restore the other database.
 var ErrOther = errors.New("the target contains the backup of another database")
 
 // rejectOther records that the target belongs to another database, and returns an error that

@@ -13,24 +13,29 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Moment identifies a state of the database in a backup. As an argument, it selects a state as
-// follows:
+// A Moment is a point in time in a backup: it identifies one state of the database. As an argument
+// of [Restore], it selects a state as follows:
 //
-//   - The zero Moment is the latest state.
-//   - Moment{Time: t} is the state after the last change stored no later than t, by the server's
-//     clock and regardless of the times in the records. If t is after the end of the backup
-//     ([Restored].Newest), it is the latest state. Writes between that end and t, such as the last
-//     ones before a crash, are then not included, and the backup cannot tell if there were any.
-//   - Moment{Pos: p} is the state right after the write that stored the record at position p. It
-//     excludes later changes that have no position of their own, such as a Purge, Redact, Compact
-//     or Snapshot. However, if p can be restored only from a full copy made at that position, the
-//     state may contain snapshots and feed positions that were saved after the write.
-//   - Moment{Pos: p, Time: t} is the state at p, plus the changes without a position that followed
-//     it up to t. A Moment returned by this package therefore selects the state that it describes.
+//   - The zero Moment selects the latest state.
+//   - Moment{Time: t} selects the state after the last change that was committed at or before t.
+//     This refers to the server's clock, not to the times in the records. If t is after the end of
+//     the backup ([Restored].Newest), the latest state is selected. Writes that never reached the
+//     backup, such as the last ones before a crash, are then missing without an error.
+//   - Moment{Pos: p} selects the state right after the write that stored the record at position p.
+//     Operations such as Purge, Redact, Compact and Snapshot add no record, so they leave the
+//     position at p; their effects are not included. There is one exception: if p can be restored
+//     only from a full copy made at position p, the state may include the snapshots and the
+//     positions of feed readers that were saved after the write.
+//   - Moment{Pos: p, Time: t} is like Moment{Pos: p}, but also includes the operations that left
+//     the position at p, up to time t.
+//
+// A Moment that this package returns can be passed to Restore to get exactly the state that it
+// describes.
 type Moment struct {
-	// Generation names the generation that contains the state. In a call, the search covers that
-	// generation and those that it continues. "" selects the latest generation that contains the
-	// state, and results in a [HistoriesError] if several histories do.
+	// Generation is the name of the generation that contains the state. If it is set in an
+	// argument, Restore searches only that generation and the earlier generations that it
+	// continues. If it is "", Restore uses the latest generation that contains the state, or fails
+	// with a [HistoriesError] if the state differs between several histories.
 	Generation string
 	Pos        uint64
 	Time       time.Time
@@ -55,10 +60,14 @@ func (m Moment) String() string {
 
 // A MomentError reports that a point in time cannot be restored.
 type MomentError struct {
-	Wanted  Moment
-	Why     error
-	Nearest *Moment // the latest earlier point that is believed restorable; nil if there is none
-	First   *Moment // the first later point, if there is no earlier one
+	Wanted Moment
+	Why    error
+	// Nearest is the latest point in time before Wanted that appears to be restorable, or nil if
+	// there is none.
+	Nearest *Moment
+	// First is the earliest restorable point in time after Wanted. It is set only if Nearest is
+	// nil.
+	First *Moment
 }
 
 func (e *MomentError) Error() string {

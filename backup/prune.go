@@ -17,24 +17,32 @@ import (
 
 // Pruned reports what Prune removed.
 type Pruned struct {
-	Copies   int // full copies
-	Segments int // log segments
+	Copies   int // the number of full copies removed
+	Segments int // the number of log segments removed
 	Chunks   int
-	// Busy reports that a full copy is in progress or corrupt, so unused chunks stay until the next
-	// Prune.
+	// Busy reports that Prune left the unused chunks in place, because it could not tell which
+	// chunks are needed. That happens while a full copy is in progress, or if the chunk list of a
+	// full copy cannot be read. The next Prune tries again.
 	Busy bool
 }
 
 // Prune removes old full copies from a backup, together with the objects that only those copies
-// need. The parameter keep is the number of latest copies that always stay. Any other copy is
-// removed once it is older than keepFor, measured from the time of the latest copy. Copies older
-// than a day are thinned to one a day if the log can reconstruct the others. Prune also removes log
-// segments whose changes are duplicated in a longer segment. Objects that are not part of the log
-// or of a full copy, such as an archive or a lease, are never removed.
+// need. A continuous backup prunes itself at the interval Options.Every. These rules apply:
 //
-// Each history (see [HistoriesError]) also retains its own latest keep copies, until 30 days after
-// its last change, or keepFor if that is longer. The same holds for the last copies made before the
-// database was salvaged. A continuous backup prunes once in each period of Options.Every.
+//   - The parameter keep is the number of latest copies that always stay.
+//   - The parameter keepFor is the period that remains restorable, counted back from the latest
+//     copy. Older copies are removed, except for the one that is needed to restore the start of
+//     that period.
+//   - Of the copies that are more than a day old, only one per day stays, provided that the states
+//     in between can be restored from the log.
+//   - If the backup has several histories (see [History]), keep also applies to each history
+//     separately. This protection ends 30 days after the history's last change, or after keepFor if
+//     that is longer.
+//   - If the database file was rescued with package salvage, the last copies made before the rescue
+//     have the same protection.
+//
+// Prune also removes log segments whose changes are duplicated in a longer segment. It never
+// removes objects that belong neither to the log nor to a full copy, such as an archive or a lease.
 func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy must be kept", keep)

@@ -21,33 +21,42 @@ import (
 
 // Restored describes a restored file.
 type Restored struct {
-	Path     string
-	Moment   Moment // the point in time of the restored state
-	Newest   Moment // the end of the backup; writes after Moment are not in the file
+	Path   string
+	Moment Moment // the point in time of the restored state
+	// Newest is the latest point in time in the backup. If it is later than Moment, the restored
+	// file lacks the writes in between.
+	Newest   Moment
 	Bytes    int64
 	Machines int64     // the number of machines, including deleted ones
 	Copy     time.Time // the time of the full copy that the restore started from
-	Changes  int       // the number of changes applied to that copy
-	Skipped  []string  // later full copies that are corrupt; an older copy and the log gave the same state
-	Missing  string    // the end of the log, if it was being stored when the host was lost; otherwise ""
-	Took     time.Duration
+	Changes  int       // the number of changes replayed on top of the full copy
+	// Skipped contains an error message for each corrupt full copy that the restore had to skip.
+	// The restore reached the same state from an older copy and the log.
+	Skipped []string
+	// Missing is normally "". If the last segment of the log is incomplete, because the host was
+	// lost during the upload, Missing is the error message for that segment. The restored file
+	// lacks the changes in that segment.
+	Missing string
+	Took    time.Duration
 }
 
 // Restore writes the database as of a point in time to a new file at path. The file appears under
 // that name only once it is complete, verified and durable. If path exists, the error matches
 // fs.ErrExist.
 //
-// When the file is opened for writing, it starts a new generation of the backup. If it contains the
-// latest state, that generation continues the log; otherwise it starts with a full copy.
+// Opening the restored file for writing starts a new generation of the backup. If the file contains
+// the latest state, the new generation continues the previous one. Otherwise the new generation
+// starts with a full copy.
 //
-// Restore produces exactly the requested state or an error. If the point in time is not in the
-// backup, is inside a transaction, or depends on a part that is missing or corrupt, the error is a
-// [*MomentError] that names the nearest earlier point, and no file is created. A time after the end
-// of the backup is not an error; see [Moment]. The error matches [ErrEmpty] only if the target has
-// responded and contains neither a backup nor the remains of one.
+// Restore either produces exactly the requested state or creates no file. The error is a
+// [*MomentError] if the point in time is not in the backup, falls in the middle of a transaction,
+// or needs an object that is missing or corrupt. That error names the nearest earlier point that
+// can be restored. A time after the end of the backup is not an error; see [Moment]. The error
+// matches [ErrEmpty] only if the target is reachable and contains no backup, not even an incomplete
+// one.
 //
-// The backup of an encrypted database is encrypted with the same keys, so pass the value of
-// Options.Encryption as keys. Without them, the error matches encryption.ErrKey.
+// The backup of an encrypted database is encrypted with the database's keys, so pass the value of
+// savepoint.Options.Encryption as keys. Without the keys, the error matches encryption.ErrKey.
 func Restore(ctx context.Context, t Target, path string, when Moment, keys ...encryption.Keys) (Restored, error) {
 	r := restorer{c: newClient(t), when: when}
 	return r.restore(ctx, path, keys)

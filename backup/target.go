@@ -6,7 +6,8 @@ import (
 )
 
 // A Target stores the objects of a backup by name. Names consist of letters, digits, "-", "." and
-// "/"; in an archive or a key store they also contain "_" and "%". [Dir] and [At] return Targets.
+// "/". If the Target also holds an archive or a key store, names may contain "_" and "%" too. [Dir]
+// and [At] return Targets.
 //
 // A Target is not trusted: everything that it returns is checked. It may fail at any time, block
 // until ctx is done, and leave an incomplete object after a failed Put. Its methods are called
@@ -14,9 +15,9 @@ import (
 //
 // # Errors
 //
-// A Target need not retry. A call that fails is repeated after growing pauses. A call that does not
-// return within a few seconds is repeated while it is still running, and the slower of the two is
-// canceled. These errors are not retried:
+// A Target need not retry, because this package repeats a failed call, with growing pauses. If a
+// call does not return within a few seconds, the package starts a second, identical call, and
+// cancels whichever is slower. These errors are not retried:
 //
 //   - fs.ErrNotExist: the object does not exist. Never return it for a missing bucket.
 //   - fs.ErrPermission: the store rejects the credentials, or they lack a permission. A backup
@@ -38,19 +39,21 @@ import (
 //
 //	Versioned(ctx context.Context) (bool, error)
 //
-// reports whether the store keeps deleted objects, as a bucket does whose versioning is enabled or
-// suspended. Such a store cannot erase a key, so it is rejected as a key store.
+// reports whether the store keeps deleted objects, as an S3 bucket does if its versioning is
+// enabled or suspended. Such a store cannot erase an encryption key, so it is rejected as a key
+// store.
 //
 //	Expect(objects int)
 //
-// is called by Restore and Check with the maximum number of objects that they will read from then
-// on. Restore calls it again if it has to start over from a different full copy.
+// lets a Target report progress. Restore and Check call it with the maximum number of objects that
+// they are about to read. Restore calls it again if it has to start over from a different full
+// copy.
 //
-// A lease requires the methods of [Swapper].
+// To support a lease (see Options.Lease), a Target must also implement [Swapper].
 type Target interface {
-	// Put stores an object durably, and replaces any object of that name. It may keep data, but
-	// must not modify it. An object is at most 80 MiB long, except for the chunk list of a file
-	// that is larger than 170 GB.
+	// Put stores an object durably, and replaces any object of that name. Put may retain the slice
+	// data, but must not modify it. An object is at most 80 MiB long, with one exception: the
+	// manifest of a full copy is longer if the database file exceeds 170 GB.
 	Put(ctx context.Context, name string, data []byte) error
 	// Get reads an object. The error matches fs.ErrNotExist if there is none.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)

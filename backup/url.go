@@ -16,18 +16,20 @@ import (
 // schemes maps a URL scheme to the function that was registered for it.
 var schemes sync.Map
 
-// Register makes [At], and with it Options.URL, accept the URLs of a scheme. Importing the module
-// github.com/liap-tui/savepoint/s3 registers "s3". A later call for a scheme replaces the earlier
-// one.
+// Register adds a URL scheme for [At] and Options.URL. They call open to get the Target for a URL
+// with that scheme. For example, importing the module github.com/liap-tui/savepoint/s3 registers
+// the scheme "s3". Registering a scheme again replaces its open function.
 //
-// The function open should send no request, so that a server can start while the store is down. If
-// the Target is a [Swapper], the backup has a lease.
+// The function open should not contact the store, so that a server can start while the store is
+// down. If the returned Target implements [Swapper], the backup is protected by a lease; see
+// Options.Lease.
 func Register(scheme string, open func(url string) (Target, error)) {
 	schemes.Store(strings.ToLower(scheme), open)
 }
 
-// At returns the Target at a URL. The URL file:///mnt/backup/games names a [Dir], which must exist;
-// other schemes need [Register]. If the URL is malformed, the error matches fs.ErrInvalid.
+// At returns the Target for a URL. A file URL, such as file:///mnt/backup/games, yields a [Dir] for
+// that directory, which must exist. Any other scheme must first be added with [Register]. If the
+// URL is malformed, the error matches fs.ErrInvalid.
 func At(address string) (Target, error) {
 	u, err := url.Parse(address)
 	switch {
@@ -74,25 +76,30 @@ type settingError string
 func (e settingError) Error() string { return string(e) }
 func (e settingError) Unwrap() error { return fs.ErrInvalid }
 
-// ErrChanged is matched by the error of a Swap whose object does not have the expected version.
+// ErrChanged means that [Swapper.Swap] stored nothing, because the object does not have the
+// expected version.
 var ErrChanged = errors.New("the object has been changed by another process")
 
-// ErrEmpty is matched by the error of a restore from a target that has answered and contains no
-// backup. No other error means that it is safe to start a new database.
+// ErrEmpty means that a restore has reached the target and found no backup there. This is the only
+// restore error after which it is safe to start a new, empty database: after any other error, a
+// backup may exist.
 var ErrEmpty = errors.New("there is no backup yet")
 
-// ErrStale is matched by the error of savepoint.Open if another server has continued the backup at
-// Options.URL since the file was last written.
+// ErrStale means that the database file is older than the backup at Options.URL: another server has
+// added changes to the backup since the file was last written. savepoint.Open rejects such a file
+// with an error that matches ErrStale.
 var ErrStale = errors.New("the backup contains changes that the file lacks")
 
-// A Swapper is a [Target] with conditional writes, on which the lease of Options.URL depends. A
-// Read must observe every Swap that returned before it began.
+// A Swapper is a [Target] that supports conditional writes (compare-and-swap). The lease that
+// protects a backup at Options.URL needs them. Reads must be strongly consistent: a Read must see
+// the effect of every Swap that returned before the Read began.
 type Swapper interface {
 	// Read returns a small object and its version, which is never empty. If there is no such
 	// object, the error matches fs.ErrNotExist.
 	Read(ctx context.Context, name string) (data []byte, version string, err error)
-	// Swap stores an object if it has the given version, or, if version is empty, if it does not
-	// exist. It returns the new version. If the condition does not hold, the error matches
-	// [ErrChanged]. After any other error the object may or may not have been stored.
+	// Swap stores data under name, but only if the object's current version equals version. An
+	// empty version means that the object must not exist yet. Swap returns the object's new
+	// version. If the condition does not hold, the error matches [ErrChanged]. After any other
+	// error, the object may or may not have been stored.
 	Swap(ctx context.Context, name, version string, data []byte) (string, error)
 }

@@ -8,17 +8,20 @@ import (
 	"log/slog"
 )
 
-// ErrKey is matched by the error for a key that is missing, unreadable, or not the one that the
-// file was encrypted with. The failed call has changed nothing.
+// ErrKey means that an encryption key is missing or unreadable, or is not the key that the file was
+// encrypted with. A call that fails with ErrKey has changed nothing.
 var ErrKey = errors.New("savepoint: encryption key")
 
 // Keys supplies a database's encryption keys.
 //
-// Its methods may be slow, because few operations wait for them. DB.Rekey calls them in the
-// caller's goroutine, and so do the functions that open a file: savepoint.Open, backup.Restore,
-// salvage.File, and Store.Recover when it restores a backup. Otherwise, only a read of archive or
-// mirror data that is encrypted with an earlier key waits for them, and only the first time. A
-// panic in a method is returned as an error that matches ErrKey.
+// The methods may be slow, because only these operations wait for them:
+//
+//   - DB.Rekey and the functions that open a file, which call the methods in the caller's
+//     goroutine. Those functions are savepoint.Open, backup.Restore, salvage.File, and
+//     Store.Recover when it restores a backup.
+//   - The first read that needs an earlier key to decrypt data from an archive or a mirror.
+//
+// A panic in a method is returned as an error that matches ErrKey.
 type Keys interface {
 	// Current returns the key that new values are encrypted with.
 	Current() (Key, error)
@@ -72,14 +75,17 @@ func (k Key) ID() uint32 {
 	return k.secret.id
 }
 
-// A nonce has two parts. A cipher is derived from the prefix, and uses the rest as its own nonce.
+// NonceLen is the length in bytes of an XAES-256-GCM nonce, and PrefixLen is the length of the
+// nonce's first part. [Key.Cipher] derives an AES-256-GCM cipher from that first part. The
+// remaining bytes are the nonce to pass to the derived cipher.
 const (
 	PrefixLen = 12
 	NonceLen  = PrefixLen + 12
 )
 
-// Cipher returns the AES-256-GCM cipher for all nonces that begin with prefix. The cipher is safe
-// for concurrent use.
+// Cipher derives an AES-256-GCM cipher from the key and from prefix, which is the first part of an
+// XAES-256-GCM nonce. Pass the rest of the nonce to the cipher's Seal and Open methods. The cipher
+// is safe for concurrent use.
 func (k Key) Cipher(prefix [PrefixLen]byte) cipher.AEAD {
 	var derived [SecretLen]byte
 	for i := range 2 { // the KDF in counter mode of NIST SP 800-108r1, with CMAC

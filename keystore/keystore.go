@@ -4,25 +4,33 @@
 // backups, in mirrors or in archives.
 //
 // Losing the key store means losing all of its machines, so back it up as carefully as the database
-// file. That backup must also propagate deletions: a purged key has to disappear from every copy
-// within your deadline for erasing a machine.
+// file. Deletions must reach that backup too: a purged machine is erased only when its key is gone
+// from every copy of the key store.
 //
-// The database queries the key store once for a machine that is not in memory, with a timeout of 10
-// seconds.
+// The database fetches a machine's key once, when it loads the machine into memory. The request
+// times out after 10 seconds.
 //
 // # Several databases
 //
-// Databases may share a key store, an archive and mirrors, because Purge deletes only the
-// database's own data. A copy of a database reads the original's data there. It becomes the
-// original if it is in the original's location, as a restored backup is. So does a file, on any
-// host, that has taken over the lease of the original's Options.Backup.URL.
-//   - In a copy at any other location, Purge keeps the data that the original needs, and returns an
-//     error that names it. The same applies to games stored by version 0.1.0, which used the same
-//     names for the games of all databases. If no other database needs them, set
-//     OUTSIDE_ONLY_USER=true and purge again.
-//   - A cloned volume or a pod with the same path and host name counts as the original, and so does
-//     a copy that replaces a file that was moved. Give such a copy its own key store, archive and
-//     mirrors; otherwise a Purge in it deletes data that the other database needs.
+// Several databases may share a key store, an archive and mirrors, because Purge deletes only the
+// data that belongs to its own database.
+//
+// A copy of a database file needs care, because the copy uses the same keys, archived records and
+// mirrored snapshots as the original. What Purge does with this shared data depends on where the
+// copy is opened:
+//   - A copy with the original's host name and path is assumed to replace the original, as a
+//     restored backup does, so Purge deletes the shared data. The same is true of a file on any
+//     host that has taken over the original's continuous backup (the lease at Options.Backup.URL).
+//   - In a copy anywhere else, Purge keeps the shared data, and returns an error that lists what it
+//     kept. If no other database needs that data, set OUTSIDE_ONLY_USER=true and purge again.
+//
+// Purge also keeps the data of machines stored by savepoint 0.1.0 unless OUTSIDE_ONLY_USER is set,
+// because that version did not record which database the data belongs to.
+//
+// A copy can be mistaken for the original while the original is still in use. This happens to a
+// cloned volume or pod with the same path and host name. It also happens if you move the original
+// and put a copy at its old path. Give such a copy its own key store, archive and mirrors;
+// otherwise a Purge in the copy deletes data that the original needs.
 package keystore
 
 import (
@@ -45,7 +53,8 @@ var ErrNoKey = errors.New("savepoint: machine key unavailable")
 // error.
 //
 // A name has the form kind/xx/id, where xx is two hexadecimal digits that spread the names over
-// subdirectories. It consists of at most 244 letters, digits, and the characters - _ % and /.
+// subdirectories. A name has at most 244 characters, which are letters, digits, "-", "_", "%" and
+// "/".
 type Store interface {
 	// Put stores a key durably, replacing any key with that name. The slice is valid only until Put
 	// returns.
@@ -57,9 +66,10 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
-// Dir returns a Store that keeps each key in a file under the directory path, which is readable
-// only by its owner. The directory is created when the first key is stored. Do not put it next to
-// the database file, where a backup of the disk would capture both.
+// Dir returns a Store that keeps each key in a file under the directory path. The directory is
+// created when the first key is stored, and only its owner can read it. Do not put it next to the
+// database file: a backup of that disk would contain both the encrypted data and the keys, so
+// purged machines would stay readable.
 //
 // Delete overwrites the file before removing it. A disk that writes each block to a new location,
 // as flash storage does, may retain the old block for a while.

@@ -9,9 +9,10 @@ import (
 	"sync"
 )
 
-// Memory returns an in-memory Mirror whose size is limited to most bytes. When a new value does not
-// fit, the least recently stored values are evicted. A value larger than the limit is rejected. The
-// Mirror does not outlive the process, so it helps only if the file is corrupted while it is open.
+// Memory returns an in-memory Mirror. The parameter most is its capacity in bytes. When a new value
+// does not fit, the least recently stored values are evicted. A value larger than the capacity is
+// rejected. The Mirror does not outlive the process, so it helps only if the database file becomes
+// corrupt while the process is running.
 func Memory(most int64) Mirror {
 	return &memory{most: most, byName: map[string]*list.Element{}}
 }

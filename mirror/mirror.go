@@ -6,20 +6,21 @@
 //   - Put the directory on another disk. Each snapshot costs two syncs there, and is not
 //     compressed.
 //   - Mirrors are tried in order, and only if a machine's state cannot be rebuilt from the file
-//     alone. A snapshot is used only if replaying the file's records on it yields the latest state.
-//     So a mirror does not help if a record after the latest snapshot is corrupt, and it cannot
-//     authenticate a state that was altered deliberately.
+//     alone. A mirror's snapshot is used only if the file's later records can be replayed on it to
+//     reach the latest state. So a mirror does not help if one of those records is corrupt. A
+//     mirror is also no protection against deliberate changes to a state.
 //   - Once a mirror has supplied the snapshot, the game is available again. Its next move, or
 //     Store.Recover, writes the state back to the file.
-//   - A machine is not in a mirror until it has had a snapshot since the mirror was added.
-//     Store.Snapshot takes one.
+//   - A newly added mirror starts empty. It receives a machine at the machine's next snapshot,
+//     which you can force with Store.Snapshot.
 //   - Writes never wait for a mirror. While a mirror is failing, up to 64 MiB of snapshots are
-//     queued in memory, and Health reports the failure. Close waits as long as the mirror keeps
-//     accepting snapshots, and Purge waits for a second.
+//     queued in memory, and Health reports the failure. DB.Close waits for the queued snapshots as
+//     long as the mirror keeps accepting them. Purge waits at most a second for the mirror to
+//     remove the machine.
 //   - Deleted and purged machines are removed from the mirrors. While a mirror is failing, the
-//     pending removals are recorded in the file, so they survive a restart; once there are 1,000,
-//     Purge is rejected. A mirror that you remove from the options keeps its contents, so delete it
-//     yourself.
+//     pending removals are recorded in the file, so they survive a restart. Once 1,000 removals are
+//     pending, Purge fails. A mirror that you remove from the options keeps its contents, so delete
+//     it yourself.
 package mirror
 
 import "context"
@@ -31,9 +32,9 @@ import "context"
 // hangs holds up the values that are queued for the Mirror.
 //
 // A name has the form kind/xx/id, where xx is two hexadecimal digits that spread the names over
-// subdirectories. It consists of at most 244 lowercase letters, digits, and the characters - _ %
-// and /. Uppercase letters appear only after a %. A value is a snapshot with its checksum. The
-// database verifies the checksum when it uses the value, so a Mirror need not.
+// subdirectories. A name has at most 244 characters, which are letters, digits, "-", "_", "%" and
+// "/". Letters are lowercase, except in escapes such as %2F. A value is a snapshot with its
+// checksum. The database verifies the checksum when it uses the value, so a Mirror need not.
 type Mirror interface {
 	// Put stores a value durably, replacing any value with that name. The slice is valid only until
 	// Put returns.

@@ -20,12 +20,13 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// New returns a target for the objects below prefix in a bucket. It sends no request. The prefix is
-// a directory, so "games" does not include "games2"; it may be empty. The target is also a
-// [backup.Swapper].
+// New returns a backup target that stores its objects under prefix in an S3 bucket. New sends no
+// request. The prefix may be empty. It is treated as a directory name, so the prefix "games" covers
+// "games/x" but not "games2/x". The target is also a [backup.Swapper].
 //
-// The target uses a copy of client that does not retry or log, and that protects uploads with
-// Content-MD5 instead of the checksums that many compatible stores reject.
+// The target uses a copy of client in which retries and logging are turned off. The copy protects
+// uploads with a Content-MD5 header, because many S3-compatible stores reject the SDK's default
+// checksums.
 func New(client *awss3.Client, bucket, prefix string) (backup.Target, error) {
 	if client == nil {
 		return nil, failf(fs.ErrInvalid, "the client is nil: pass a client of the AWS SDK to New")

@@ -14,8 +14,10 @@
 //
 //	endpoint     the store's address; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon S3
 //	region       default: AWS_REGION, the profile's region, or us-east-1
-//	style        "path" or "host": where requests name the bucket; default: path with an endpoint
-//	credentials  NAME selects NAME_ACCESS_KEY_ID, NAME_SECRET_ACCESS_KEY and NAME_SESSION_TOKEN
+//	style        "path" puts the bucket in the path of each request, "host" in the host name;
+//	             default: "path" if an endpoint is set
+//	credentials  a prefix for environment variables: with credentials=KEYS, the credentials are
+//	             KEYS_ACCESS_KEY_ID, KEYS_SECRET_ACCESS_KEY and KEYS_SESSION_TOKEN
 //
 // Without the parameter credentials, the SDK's default chain applies: AWS_ACCESS_KEY_ID and
 // AWS_SECRET_ACCESS_KEY, a profile, or the role of the pod, task or instance. A URL that contains a
@@ -31,5 +33,6 @@
 //   - [io/fs.ErrInvalid] for another wrong setting, such as the bucket, region or endpoint;
 //   - [errors.ErrUnsupported] if the store lacks conditional writes or cannot report versioning.
 //
-// Any other error is an outage. This package sends each request once; package backup retries.
+// Any other error counts as a temporary outage. This package sends each request once; package
+// backup retries.
 package s3

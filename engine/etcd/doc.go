@@ -1,7 +1,7 @@
 // Package etcd is an engine that stores a savepoint database in an etcd cluster instead of a file
-// on a single host. It is meant for fleets that hold up to a few GiB and already operate etcd.
-// Every acknowledged write is on the disks of a majority of the members, and the database stays
-// available while a minority of them is down.
+// on a single host. It is meant for teams that already operate etcd and have up to a few GiB of
+// data. Every acknowledged write is on the disks of a majority of the members, and the database
+// stays available while a minority of them is down.
 //
 //	client, err := clientv3.New(clientv3.Config{Endpoints: []string{"10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"}})
 //	e, err := etcd.Open(ctx, client, etcd.Options{Shard: "eu-17", Addr: "10.0.1.5:7350"})
@@ -9,48 +9,52 @@
 //
 // # Shards and owners
 //
-// A shard is one savepoint database. A cluster can hold many, each with its name as the key prefix.
-// One process at a time owns a shard. Ownership is a key with a lease, and every transaction checks
-// that key, so the cluster rejects late writes from a former owner regardless of any clock. The
-// owner serves machines from memory until three quarters of its lease have passed without a
-// renewal; after that, reads block. If the owner dies, another process can open the shard when the
-// lease expires; after Close, it can do so immediately. OwnerOf returns the owner's address.
+// A shard is one savepoint database. A cluster can hold many shards; the keys of each start with
+// the shard's name. One process at a time owns a shard. Ownership is recorded in a key with an etcd
+// lease. Every transaction checks that key, so the cluster rejects late writes from a former owner,
+// even if clocks are wrong.
 //
-// With Options.Shared, several processes write to a shard concurrently. Each of them validates a
-// machine against the store before every use, which costs a round trip, and their transactions are
-// serialized.
+// The owner serves reads from memory. If it has been unable to renew its lease for three quarters
+// of the lease's duration, reads block. If the owner dies, another process can open the shard when
+// the lease expires. If the owner calls Close, another process can open the shard immediately.
+// [OwnerOf] returns the owner's address.
+//
+// With Options.Shared, several processes write to a shard concurrently, and their transactions are
+// serialized. Before each use of a cached machine, a process asks the cluster whether the machine
+// has changed, which costs a round trip.
 //
 // # Transactions
 //
 // A savepoint commit becomes one etcd transaction, or several if it exceeds etcd's limits. With the
 // default limits, a transaction holds about 58 machines, with any number of events each. Each
-// machine takes two keys: its head, and a block with its new events. Every transaction also
-// compares and updates a single key that holds the shard's state, so positions are assigned in the
-// order in which writes are acknowledged.
+// machine takes two keys: its head, and a block with its new events. Each shard also has a state
+// key, which holds the position of the last record. Every transaction compares and updates the
+// state key, so positions are assigned in the order in which writes are acknowledged.
 //
-// If a response is lost, the engine resends the same transaction. At most one of the two can
-// commit, and the state records each writer's latest transaction. A write is therefore either
-// acknowledged or reported as not stored. It is in doubt only if the database is closed while the
-// cluster is not responding.
+// If a response is lost, the engine resends the same transaction. At most one of the two attempts
+// can commit. The state key records each writer's latest transaction, so the engine can tell
+// whether the first attempt did. A write is therefore either acknowledged or reported as not
+// stored. It is in doubt only if the database is closed while the cluster is not responding.
 //
 // # Limits
 //
 // With etcd's defaults, a step is limited to a total of 96 events, snapshots and machines, and to
 // 1.25 MiB. A cluster with a larger --max-txn-ops and --max-request-bytes allows larger steps; see
-// Options.MaxTxnOps and MaxRequestBytes. Only times are indexed: to match other terms, Query reads
-// every event in its range of positions.
+// Options.MaxTxnOps and MaxRequestBytes. Query has an index only for times. To filter by anything
+// else, such as the actor, it reads every event in the requested range of positions.
 //
 // # Cluster requirements
 //
 // The cluster must compact its history automatically (--auto-compaction-retention), because etcd
-// keeps every old value until then. A read that outlasts the retention continues at the latest
-// revision. The quota (--quota-backend-bytes, 2 GiB by default) must be large enough for all data
-// plus that history; Size reports how much is left. A full cluster rejects writes with ErrDiskFull,
-// and accepts them again once there is space.
+// keeps every old value until then. If the revision that a long read uses is compacted, the read
+// continues at the latest revision. The quota (--quota-backend-bytes, 2 GiB by default) must be
+// large enough for all data plus that history; Size reports how much is left. A full cluster
+// rejects writes with ErrDiskFull, and accepts them again once there is space.
 //
-// A snapshot of the cluster (etcdctl snapshot save) is a backup of all shards. After a restore, the
-// next owner of a shard begins a new era, which tells the readers of its feed that records may be
-// missing.
+// A snapshot of the cluster (etcdctl snapshot save) is a backup of all shards. After such a
+// snapshot is restored, the next owner of a shard begins a new era. An era is a range of record
+// positions with its own ID. From the eras, readers of the change feed can tell that records they
+// have already seen may be gone.
 //
 // # Settings
 //   - --auto-compaction-mode=periodic --auto-compaction-retention=10m: without these, the cluster
@@ -80,9 +84,20 @@
 //
 // # What is stored
 //
-// Every key of a shard starts with the shard's name and a zero byte. Next comes c (the state), o
-// (the owner), a (the eras), h and a machine's key (its head), e (blocks of events), s (snapshots),
-// p (the events that a transaction wrote), k (counts) or n (notes). Each value ends with a checksum
-// of its key and content, so a corrupt value is detected when it is read, and its machine can be
-// recovered. Loading a machine that is not in memory takes two round trips.
+// Every key of a shard starts with the shard's name and a zero byte. The next letter says what the
+// key holds:
+//
+//	c  the shard's state (the state key)
+//	o  the owner
+//	a  the eras
+//	h  the head of a machine; the machine's key follows
+//	e  a block of events
+//	s  a snapshot
+//	p  the list of the events that one transaction wrote
+//	k  counts of machines
+//	n  a note
+//
+// Each value ends with a checksum of its key and content, so a corrupt value is detected when it is
+// read, and its machine can be recovered. Loading a machine that is not in memory takes two round
+// trips.
 package etcd

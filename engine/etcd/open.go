@@ -38,9 +38,9 @@ var (
 // By default the engine owns the shard, and implements engine.Owner. If Options.Shared or ReadOnly
 // is set, it implements engine.Listener instead.
 //
-// The error matches engine.ErrLocked if another process owns the shard for longer than
-// Options.Wait, ErrNewer if a newer release has written it, ErrCorrupt if it is corrupt, and
-// ErrUnavailable if the cluster does not respond.
+// The error matches engine.ErrLocked if another process still owns the shard after Options.Wait. It
+// matches engine.ErrNewer if a newer release has written the shard, engine.ErrCorrupt if the shard
+// is corrupt, and engine.ErrUnavailable if the cluster does not respond.
 func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Engine, error) {
 	if err := opt.complete(); err != nil {
 		return nil, fmt.Errorf("etcd: open: %w", err)
@@ -59,7 +59,8 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 }
 
 // OwnerOf returns the Options.Addr of the process that owns a shard, so that a gateway can route
-// players to it. It returns "" if the shard currently has no owner, which may change soon.
+// players to that process. It returns "" if the shard has no owner at the moment, for example while
+// its server restarts.
 //
 // If there is no such shard, the error matches both fs.ErrNotExist and engine.ErrUnavailable.
 func OwnerOf(ctx context.Context, client *clientv3.Client, shard string) (addr string, err error) {

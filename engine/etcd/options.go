@@ -9,8 +9,9 @@ import (
 
 // Options configure Open. The zero value selects the defaults.
 type Options struct {
-	// Shard is the name of the store in the cluster. All of its keys start with this name and a
-	// zero byte, so a cluster can hold many shards alongside other data. Default "savepoint".
+	// Shard is the name of the database within the cluster. All keys of the shard start with this
+	// name and a zero byte, so a cluster can hold many shards alongside other data. Default
+	// "savepoint".
 	Shard string
 	// Shared lets several processes write to the shard concurrently. Each of them must set
 	// savepoint.Options.Shared, and every access to a machine costs an extra round trip. Default
@@ -19,34 +20,40 @@ type Options struct {
 	// ReadOnly opens an existing shard for reading only, regardless of who owns it or writes to it.
 	// You must also set ReadOnly and Shared in savepoint.Options. Default false.
 	ReadOnly bool
-	// Lease is how long a process owns the shard after its latest renewal. If the process dies,
-	// another one can take over after this time. The cluster may extend it, because its shortest
-	// lease is 1.5 times its election timeout. It must be a whole number of seconds, at least 1;
-	// default 10 seconds. It has no effect with Shared or ReadOnly.
+	// Lease is how long a process owns the shard after it last renewed its etcd lease. If the
+	// process dies, another process can take over after this time. The cluster may grant a longer
+	// lease than requested, because etcd's minimum is 1.5 times the election timeout. Lease must be
+	// a whole number of seconds, at least 1; default 10 seconds. It has no effect with Shared or
+	// ReadOnly.
 	Lease time.Duration
 	// Wait is how long Open waits for a shard that another process owns. The default is twice
-	// Lease, so that a killed process can be restarted immediately. If Wait is negative, Open does
-	// not wait.
+	// Lease, so that a process that is restarted right after a crash can wait for its old lease to
+	// expire. If Wait is negative, Open does not wait.
 	Wait time.Duration
-	// Addr is the address at which the shard's clients can reach this process. OwnerOf returns it
-	// to the gateway; the engine itself does not use it. Default "".
+	// Addr is the address at which players can reach this process. The engine only publishes it: a
+	// gateway can look it up with [OwnerOf] to route players to the shard's owner. Default "".
 	Addr string
 	// Timeout is how long a call keeps retrying while the cluster does not respond. The call then
-	// returns an error that matches engine.ErrUnavailable, and the next call tries again. A write
-	// that may have been stored is retried until its outcome is known. Default 30 seconds.
+	// returns an error that matches engine.ErrUnavailable, and the next call tries again. Timeout
+	// does not apply to a write that may already have been stored: such a write is retried until
+	// its outcome is known. Default 30 seconds.
 	Timeout time.Duration
-	// MaxTxnOps is the cluster's --max-txn-ops. It limits the number of machines per transaction,
-	// and the size of a step; see the engine's Limits.MaxItems. Open detects if the cluster allows
-	// fewer operations. The minimum is 128, which is the default both here and in etcd.
+	// MaxTxnOps should equal the cluster's --max-txn-ops setting. It limits the number of machines
+	// in one etcd transaction. It also limits the number of events, snapshots and machines in one
+	// step, which the engine reports as Limits().MaxItems. If the cluster allows fewer operations,
+	// Open detects that and uses the lower limit. The minimum is 128, which is the default both
+	// here and in etcd.
 	MaxTxnOps int
-	// MaxRequestBytes is the cluster's --max-request-bytes. It limits the size of a step; see the
-	// engine's Limits.MaxStep. Above 2 MiB, the client also needs a larger
-	// clientv3.Config.MaxCallSendMsgSize. Open detects if the cluster or the client has a lower
-	// limit. At least 1 MiB; default 1.5 MiB, as in etcd.
+	// MaxRequestBytes should equal the cluster's --max-request-bytes setting. It limits the size in
+	// bytes of one step, which the engine reports as Limits().MaxStep. For a value above 2 MiB,
+	// also raise clientv3.Config.MaxCallSendMsgSize. If the cluster or the client has a lower
+	// limit, Open detects that and uses the lower limit. The minimum is 1 MiB, and the default is
+	// 1.5 MiB, as in etcd.
 	MaxRequestBytes int
-	// QuotaBackendBytes is the cluster's --quota-backend-bytes, for clusters before etcd 3.6, which
-	// do not report it. Stats and Health use it as the size of the disk. Default 0: the value that
-	// the cluster reports, or else unknown.
+	// QuotaBackendBytes should equal the cluster's --quota-backend-bytes setting. It is needed only
+	// before etcd 3.6, because older clusters do not report their quota. DB.Stats and DB.Health
+	// treat the quota as the size of the disk. With the default of 0, the engine uses the quota
+	// that the cluster reports, if any.
 	QuotaBackendBytes int64
 }
 
