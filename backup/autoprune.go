@@ -30,7 +30,7 @@ func (m *copier) prune(ctx context.Context, f *finder) {
 	switch {
 	case m.deleteRefused(err) || ctx.Err() != nil: // If Close interrupted it, the next prune finishes the work.
 	case err != nil:
-		m.k.log.Warn("removing old parts of the continuous backup failed; they take up space until a later attempt succeeds", "error", err)
+		m.k.log.Warn("removing old parts of the continuous backup failed; nothing is lost, but the old parts take up space until a later attempt succeeds", "error", err)
 	case removed.Copies > 0:
 		m.k.log.Info("removed old parts of the continuous backup", "report", removed)
 	}

@@ -43,7 +43,7 @@ func (m *copier) release(ctx context.Context) {
 	if err == nil {
 		m.busy = ""
 	} else if !errors.Is(ctx.Err(), context.Canceled) { // Otherwise Close tries again.
-		m.k.log.Warn("removing a full copy's in-progress marker from the continuous backup failed; nothing is lost, but unused data stays in the backup until a retry succeeds", "error", err)
+		m.k.log.Warn("the continuous backup could not delete the marker object that blocks cleanup while a full copy of the database is uploaded; nothing is lost, but unused data stays in the backup until a retry succeeds", "error", err)
 	}
 }
 

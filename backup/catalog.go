@@ -185,7 +185,7 @@ func (g *generation) readStart(ctx context.Context, c *client) (s startHead, err
 			return err
 		}
 		if s.Opening != g.opening || s.Follows != nil && s.Follows.First == 0 {
-			return fmt.Errorf("%w: the object belongs to a different generation of the backup than its name says", engine.ErrCorrupt)
+			return fmt.Errorf("%w: the object's name and its content identify different generations of the backup", engine.ErrCorrupt)
 		}
 		return nil
 	})
@@ -268,7 +268,7 @@ func (g *generation) readCopy(ctx context.Context, c *client, f *full) (h copyHe
 			return err
 		}
 		if h.Change != f.change || h.Pos != f.pos || !h.Time.Equal(f.time) {
-			return fmt.Errorf("%w: the manifest does not match its name: it describes the full copy after change %d", engine.ErrCorrupt, h.Change)
+			return fmt.Errorf("%w: the manifest does not match its name: its content describes a different full copy, which ends with change %d", engine.ErrCorrupt, h.Change)
 		}
 		chunks, err = h.parseHashes(b)
 		return err

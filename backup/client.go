@@ -71,7 +71,7 @@ func (c *client) get(ctx context.Context, name string, limit int64) ([]byte, err
 			return nil, err
 		}
 		if r == nil {
-			return nil, errors.New("the target returned neither an object nor an error")
+			return nil, errors.New("the target's Get method returned neither an object nor an error")
 		}
 		b, err := io.ReadAll(io.LimitReader(r, limit+1))
 		if err = errors.Join(err, r.Close()); err == nil && int64(len(b)) > limit {
@@ -153,6 +153,6 @@ func (c *client) expect(ctx context.Context, objects int) error {
 	case err := <-async.Call("the target's Expect", func() error { to.Expect(objects); return nil }):
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the target's Expect: %w", context.Cause(ctx))
+		return fmt.Errorf("the target's Expect method did not return in time: %w", context.Cause(ctx))
 	}
 }

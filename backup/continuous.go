@@ -351,14 +351,14 @@ func (k *Continuous) Close(ctx context.Context) error {
 
 func (k *Continuous) lastCopy(ctx context.Context) error {
 	if k.copies == nil {
-		return errors.New("no full copy was made: Run was not called")
+		return errors.New("the backup needs a full copy, but Close cannot make one because Run was not called")
 	}
 	info, err := os.Stat(k.path)
 	if err != nil {
 		return err
 	}
 	if info.Size() > maxCopyAtClose {
-		return fmt.Errorf("the file is too large (%d MiB) for a full copy during Close", info.Size()>>20)
+		return fmt.Errorf("the backup needs a full copy, but the file is too large (%d MiB) to copy without delaying Close", info.Size()>>20)
 	}
 	k.copies.rate, k.copies.awaitLog = 0, func(ctx context.Context, _ uint64) error { return k.writer.ship(ctx) }
 	return k.copies.make(ctx)

@@ -57,8 +57,8 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 		remains = append(remains, names[chunksIn]...)
 	}
 	if len(remains) > 0 {
-		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%d, such as %s), but no full copy that this release can read: "+
-			"check whether an expiry rule has removed objects, or a newer release has written them", engine.ErrCorrupt, len(remains), slices.Min(remains))}
+		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%d objects, such as %s), but no full copy that this release can read: "+
+			"check whether an expiry rule of the store has removed objects, or whether a newer release of savepoint wrote the backup", engine.ErrCorrupt, len(remains), slices.Min(remains))}
 	}
 	if d, ok := f.c.to.(dir); ok { // Its List does not distinguish a disk that is not mounted.
 		if _, err := os.Stat(filepath.Dir(filepath.Clean(string(d)))); err != nil {

@@ -87,7 +87,7 @@ func (m *copier) make(ctx context.Context) error {
 		}
 	}
 	k.mu.Unlock()
-	k.log.Info("stored a full copy for the continuous backup", "bytes", report.Bytes, "new", stored, "took", time.Since(began))
+	k.log.Info("stored a full copy of the database file in the continuous backup", "bytes", report.Bytes, "new", stored, "took", time.Since(began))
 	m.pruning.clean = false
 	m.prune(ctx, nil)
 	return nil
@@ -142,7 +142,7 @@ func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha25
 		return err
 	}
 	if name := h.missingChunk(chunks, there); name != "" {
-		return fmt.Errorf("%w: %s was stored, but is missing from the target", engine.ErrCorrupt, name)
+		return fmt.Errorf("%w: the chunk %s was stored earlier, but is missing from the target now", engine.ErrCorrupt, name)
 	}
 	m.k.describeEnd(h)
 	manifest, err := seal(h, appendHashes(nil, chunks))

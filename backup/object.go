@@ -149,7 +149,7 @@ func parseEras(b []byte) (eras []engine.Era, err error) {
 	for line := range bytes.Lines(b) {
 		var e engine.Era
 		if _, err := fmt.Sscanf(string(line), "%x %d\n", &e.ID, &e.After); err != nil {
-			return nil, fmt.Errorf("%w: invalid era %q in the database's history (an era identifies a range of record positions)", engine.ErrCorrupt, line)
+			return nil, fmt.Errorf("%w: cannot parse the line %q in the generation's start object: expected a hexadecimal ID and a record position", engine.ErrCorrupt, line)
 		}
 		eras = append(eras, e)
 	}

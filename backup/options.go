@@ -81,7 +81,7 @@ func (o *Options) Validate() error {
 	case o.URL != "" && (o.Directory != "" || o.Target != nil):
 		return errors.New("URL is set together with Directory or Target: use only one of them")
 	case o.Strict && (o.URL == "" || o.Lease < 0):
-		return errors.New("field Strict needs a lease: set URL (BACKUP_URL), and leave Lease on")
+		return errors.New("field Strict needs a lease: set URL (BACKUP_URL), and do not turn Lease off with a negative value")
 	}
 	return nil
 }

@@ -133,9 +133,9 @@ func (w *watcher) report(running bool, generation string) {
 	k.mu.Unlock()
 	switch {
 	case running && !was:
-		k.log.Warn("a copy of this database stores its changes in the same continuous backup: stop one of the servers, or give it a different backup location",
+		k.log.Warn("another server with a copy of this database stores its changes in the same continuous backup: stop one of the two servers, or give one a different backup location",
 			"file", k.path, "other", generation)
 	case was && !running:
-		k.log.Info("the other server no longer writes to the continuous backup; if both have stored records, choose between their histories with -generation when you run `savepoint restore`", "file", k.path)
+		k.log.Info("the other server no longer writes to the continuous backup that it shared with this server; if both servers stored records, the backup now has two versions of the database, and `savepoint restore` needs -generation to select one", "file", k.path)
 	}
 }

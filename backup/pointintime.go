@@ -88,8 +88,8 @@ func (e *MomentError) Unwrap() error { return e.Why }
 var (
 	errNoMoment = errors.New("the backup does not contain it")
 	errGap      = fmt.Errorf("%w: changes made around that time are missing", errNoMoment)
-	errInside   = errors.New("the position is inside a transaction, which is restored completely or not at all")
-	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction or compaction; restore it by its time")
+	errInside   = errors.New("the position is inside a transaction, and a restore cannot stop in the middle of a transaction")
+	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction or compaction; to restore that copy anyway, request its time instead of the position")
 )
 
 // stretch is a part of a log: the changes from first to last of a generation.

@@ -169,7 +169,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 	r.report.Newest = f.latestOfHistory(to)
 	routes := f.routes(to)
 	if len(routes) == 0 {
-		return r.noRouteError(ctx, f, to, errors.New("no complete full copy precedes it"))
+		return r.noRouteError(ctx, f, to, errors.New("the backup has no complete full copy from before that point in time"))
 	}
 	hidden, err := atomicfile.NewTempDir(dir)
 	if err != nil {

@@ -86,7 +86,7 @@ func (m *copier) requireRepair(why error) {
 	k.mu.Unlock()
 	m.latest.hidden = true // Keep copies replace the ones that are affected.
 	if !known {
-		k.log.Warn("a part of the continuous backup is missing or corrupt; storing a full copy to repair it; check that no lifecycle rule or other program removes its objects", "error", why)
+		k.log.Warn("a part of the continuous backup is missing or corrupt; storing a full copy to repair it; check that no lifecycle rule of the bucket and no other program removes objects from the backup", "error", why)
 	}
 }
 

@@ -19,7 +19,7 @@ func (w *logWriter) start(ctx context.Context) error {
 	o, since := k.origin, k.since
 	k.mu.Unlock()
 	if o.Opening == 0 {
-		return errors.New("the database is open read-only")
+		return errors.New("the continuous backup cannot start, because the database is open read-only")
 	}
 	term, err := leaseTerm(k.opt.Target)
 	if err != nil {
@@ -56,7 +56,7 @@ func (w *logWriter) start(ctx context.Context) error {
 		return k.explain(err)
 	}
 	if other := f.otherHistory(next, s); other != nil && term == 0 {
-		k.log.Warn("the continuous backup contains newer records than this file, so a restore will have to choose between two histories; if this file is a test copy, give it a different backup location",
+		k.log.Warn("the continuous backup contains newer records than this file, so writing to this file creates a second version of the database in the backup, and a restore will have to choose between the two; if this file is a test copy, give it a different backup location",
 			"file", k.path, "position", o.Pos, "newest", other.String())
 	}
 	k.mu.Lock()

@@ -95,7 +95,7 @@ func parseLine(line []byte) (Key, error) {
 	random := make([]byte, hex.DecodedLen(len(fields[1])))
 	defer clear(random)
 	if _, err := hex.Decode(random, fields[1]); err != nil {
-		return Key{}, fmt.Errorf("%w %d is not hexadecimal", ErrKey, id)
+		return Key{}, fmt.Errorf("%w %d has a secret that is not hexadecimal", ErrKey, id)
 	}
 	return NewKey(uint32(id), random)
 }

@@ -51,7 +51,7 @@ func NewKey(id uint32, random []byte) (Key, error) {
 		return Key{}, fmt.Errorf("%w: the ID is 0: use a positive integer", ErrKey)
 	}
 	if len(random) != SecretLen {
-		return Key{}, fmt.Errorf("%w %d has %d bytes: use %d random bytes", ErrKey, id, len(random), SecretLen)
+		return Key{}, fmt.Errorf("%w %d has a secret of %d bytes: use %d random bytes", ErrKey, id, len(random), SecretLen)
 	}
 	block, err := aes.NewCipher(random)
 	if err != nil {

@@ -51,10 +51,10 @@ func credentialsFromVariables(prefix string) (aws.CredentialsProvider, error) {
 	case !variableName.MatchString(prefix) || len(prefix) >= 15 && !strings.Contains(prefix, "_"):
 		// The value may be a credential itself, so it is not quoted.
 		return nil, failf(fs.ErrInvalid, "credentials= in the URL must be the prefix of environment "+
-			"variables: use credentials=KEYS, and set %s", keyVariables("KEYS"))
+			"variables, not a credential: for example, use credentials=KEYS and set %s", keyVariables("KEYS"))
 	}
 	return nil, failf(fs.ErrPermission,
-		"the credentials that the URL names are missing: set %s", keyVariables(prefix))
+		"the environment variables that credentials= in the URL refers to are missing: set %s", keyVariables(prefix))
 }
 
 // credentialFetchTime limits a request to a service that issues credentials. Tests shorten it.

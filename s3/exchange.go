@@ -81,7 +81,7 @@ func (x *exchange) translate(ctx context.Context, err error) error {
 	}
 	if x.request == nil {
 		return failf(fs.ErrInvalid, "cannot build a request for %s (%s): correct the URL or the "+
-			"AWS setting that it names", x.bucket, x.redact(err.Error()))
+			"AWS setting that is named in parentheses", x.bucket, x.redact(err.Error()))
 	}
 	return failf(nil, "the response from %s is incomplete or malformed: %s", x.host(), x.redact(err.Error()))
 }
@@ -122,7 +122,7 @@ func (x *exchange) unreachable(err error) error {
 	}
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return failf(fs.ErrInvalid, "the certificate of %s is not trusted (%s): set AWS_CA_BUNDLE "+
-			"to the file of its authority, or correct %s", x.host(), x.redact(bad.Err.Error()), endpointSetting)
+			"to the file with the certificate of the issuing CA, or correct %s", x.host(), x.redact(bad.Err.Error()), endpointSetting)
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return failf(fs.ErrInvalid, "%s does not use TLS: correct the port in %s, or begin it with "+
@@ -138,7 +138,7 @@ func (x *exchange) acceptObject(response *http.Response) error {
 		return x.notS3(response)
 	}
 	if response.ContentLength < 0 && response.TransferEncoding == nil && response.ProtoMajor == 1 {
-		return failf(nil, "the response from %s has no length, so it may be incomplete", x.host())
+		return failf(nil, "the response from %s has no Content-Length, so it may be incomplete", x.host())
 	}
 	response.Body = &objectBody{response.Body, x}
 	return nil

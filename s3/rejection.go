@@ -77,7 +77,7 @@ func (x *exchange) outcome(r rejection) error {
 	case x.op == opSwap && unsupported:
 		return failf(errors.ErrUnsupported, "the store at %s does not support conditional writes", x.host())
 	case x.op == opVersioning && unsupported:
-		return failf(errors.ErrUnsupported, "the store at %s does not report versioning", x.host())
+		return failf(errors.ErrUnsupported, "the store at %s does not report whether the bucket uses versioning", x.host())
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func (x *exchange) wrongLocation(r rejection) error {
 		if x.op.document == "" || r.StatusCode != http.StatusNotFound {
 			return nil
 		}
-		return failf(fs.ErrInvalid, "%s interprets the bucket %q as an object: remove the bucket "+
+		return failf(fs.ErrInvalid, "%s interprets the bucket %q as an object, probably because the endpoint already includes the bucket name: remove the bucket "+
 			"from %s", x.host(), x.bucket.name, endpointSetting)
 	case "PermanentRedirect", "InvalidRegion", "InvalidRegionName", "IllegalLocationConstraintException":
 	case "AuthorizationHeaderMalformed":
@@ -164,7 +164,7 @@ func (x *exchange) denied(r rejection) error {
 		return failf(fs.ErrPermission, "%s rejected a request to %s %s with %s: correct the endpoint or the "+
 			"credentials, or allow %s", x.host(), x.op.verb, b, x.quote(r), allow)
 	}
-	return failf(fs.ErrPermission, "the credentials may not %s %s: allow %s", x.op.verb, b, allow)
+	return failf(fs.ErrPermission, "the credentials may not %s %s: in their access policy, allow %s", x.op.verb, b, allow)
 }
 
 // notS3 translates a response that is not in the S3 protocol. If the endpoint has worked before,
@@ -174,5 +174,5 @@ func (x *exchange) notS3(response *http.Response) error {
 	if x.bucket.proven.Load() {
 		return failf(nil, "%s", text)
 	}
-	return failf(fs.ErrInvalid, "%s: set %s to the store's S3 API, and check style=", text, endpointSetting)
+	return failf(fs.ErrInvalid, "%s: set %s to the address of the store's S3 API, and check style= in the URL", text, endpointSetting)
 }

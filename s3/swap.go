@@ -50,7 +50,7 @@ func (b *bucket) version(etag *string) (string, error) {
 	tag := strings.Trim(strings.TrimPrefix(aws.ToString(etag), "W/"), `"`)
 	if tag == "" {
 		return "", failf(errors.ErrUnsupported,
-			"the store of %s returns no ETag, which conditional writes require", b)
+			"the store that hosts %s returns no ETag, which conditional writes require", b)
 	}
 	return `"` + tag + `"`, nil
 }

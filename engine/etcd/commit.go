@@ -26,7 +26,7 @@ func (s *store) Commit(ctx context.Context, steps []engine.Step, out []engine.Re
 			}
 			if err != nil {
 				refuse(out[at:at+n], err)
-				refuse(out[at+n:], nothingStored(errors.New("an earlier write in the same group was not stored")))
+				refuse(out[at+n:], nothingStored(errors.New("this write was not attempted, because an earlier write in the same commit failed")))
 				return nil
 			}
 			at += n

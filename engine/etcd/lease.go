@@ -40,7 +40,7 @@ func addrOf(owner string) (string, error) {
 		err = errForm
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w: decode the shard's owner: %w", engine.ErrCorrupt, err)
+		return "", fmt.Errorf("%w: cannot decode the etcd key that names the shard's owner: %w", engine.ErrCorrupt, err)
 	}
 	return string(body[8:]), nil
 }
@@ -98,7 +98,7 @@ func (l *lease) held() error {
 		return engine.ErrLost
 	}
 	if age := time.Since(l.began) - time.Duration(l.last.Load()); age > time.Duration(l.length.Load())*3/4 {
-		return fmt.Errorf("%w: the cluster has not renewed the lease for %v", engine.ErrUnavailable, age.Round(time.Millisecond))
+		return fmt.Errorf("%w: the cluster has not renewed the lease for %v, so this process may no longer own the shard", engine.ErrUnavailable, age.Round(time.Millisecond))
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (s *store) renew(ctx context.Context, within time.Duration) {
 func (s *store) regain(ctx context.Context) error {
 	g, err := s.grant(ctx)
 	if err != nil {
-		return nothingStored(fmt.Errorf("%w: the lease has expired and could not be reacquired: %w", engine.ErrUnavailable, err))
+		return nothingStored(fmt.Errorf("%w: this process's lease on the shard has expired and could not be reacquired: %w", engine.ErrUnavailable, err))
 	}
 	s.holder = ""
 	stored, err := s.send(ctx, s.taking(g))

@@ -194,7 +194,7 @@ func decodeEras(value []byte) (eras []engine.Era, err error) {
 		}
 	}
 	if err = errors.Join(err, f.err()); err != nil {
-		return nil, fmt.Errorf("%w: decode the shard's history of record positions (its eras): %w", engine.ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: cannot decode the etcd key that lists the shard's eras (the ranges of record positions that were assigned after each open): %w", engine.ErrCorrupt, err)
 	}
 	return eras, nil
 }

@@ -72,7 +72,7 @@ func decodeSpan(last uint64, value []byte) *span {
 		err = f.err()
 	}
 	if err != nil {
-		return &span{first: last, last: last, damage: fmt.Errorf("decode the list of events that ends at this position: %w", err)}
+		return &span{first: last, last: last, damage: fmt.Errorf("cannot decode the etcd key that lists the events written by one transaction: %w", err)}
 	}
 	return s
 }

@@ -74,7 +74,7 @@ func (s *state) encode() string {
 func decodeState(value string) (s state, err error) {
 	body, err := unseal(stateKey, []byte(value))
 	if err != nil {
-		return s, fmt.Errorf("%w: decode the shard's state: %w", engine.ErrCorrupt, err)
+		return s, fmt.Errorf("%w: cannot decode the shard's state key in etcd: %w", engine.ErrCorrupt, err)
 	}
 	f := fields{rest: body}
 	if v := f.some(1); f.wrong || v[0] != format {

@@ -62,7 +62,7 @@ func (t tally) encode(i int) string {
 func decodeTally(i int, value []byte) (tally, error) {
 	body, err := unseal(countKey+string(rune(i)), value)
 	if err != nil {
-		return nil, fmt.Errorf("%w: decode the machine counts: %w", engine.ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: cannot decode the machine counts that are stored in etcd: %w", engine.ErrCorrupt, err)
 	}
 	t := tally{}
 	for f := (fields{rest: body}); f.more(); {
@@ -82,7 +82,7 @@ func decodeTallies(answer *etcdserverpb.ResponseOp) (all tallies, err error) {
 	for _, kv := range answer.GetResponseRange().Kvs {
 		i := int(kv.Key[len(kv.Key)-1])
 		if i >= len(all) {
-			return all, fmt.Errorf("%w: decode the machine counts: %w", engine.ErrCorrupt, errForm)
+			return all, fmt.Errorf("%w: cannot decode the machine counts that are stored in etcd: %w", engine.ErrCorrupt, errForm)
 		}
 		if all[i], err = decodeTally(i, kv.Value); err != nil {
 			return all, err

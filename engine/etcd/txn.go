@@ -129,7 +129,7 @@ func (t *txn) refuse(step *engine.Step) error {
 			continue
 		}
 		if n := len(w.Restore); n > 0 && w.Restore[n-1].Pos > t.next.pos {
-			return fmt.Errorf("write to machine %q: cannot restore an event at position %d, which has not been assigned yet", w.Machine, w.Restore[n-1].Pos)
+			return fmt.Errorf("write to machine %q: cannot restore an event at position %d, because that is beyond the last position in the database", w.Machine, w.Restore[n-1].Pos)
 		}
 		taken := w.Seq - w.Expect
 		if taken > engine.MaxSeq-t.next.pos-positions {

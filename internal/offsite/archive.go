@@ -72,9 +72,9 @@ func (s *Site) uploadArchive(ctx context.Context) error {
 	}
 	renamed := local + ".uploaded-" + time.Now().UTC().Format("20060102T150405.000")
 	if err := os.Rename(local, renamed); err != nil {
-		return fmt.Errorf("%w: the archive has been uploaded, but cannot be renamed, so move it yourself: %w", fs.ErrInvalid, err)
+		return fmt.Errorf("%w: the archive has been uploaded to the backup location, but its local directory cannot be renamed to mark it as uploaded; move the directory away yourself: %w", fs.ErrInvalid, err)
 	}
-	s.log.Warn("the archive has been uploaded: Purge no longer affects the local copy, so remove it once `savepoint backups validate` has passed",
+	s.log.Warn("the archive has been uploaded to the backup location; its local directory is no longer used, and Purge will not erase data from it; check the upload with `savepoint backups validate`, then remove the directory",
 		"directory", renamed, "segments", len(names))
 	return atomicfile.SyncDir(filepath.Dir(s.path))
 }

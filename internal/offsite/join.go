@@ -186,10 +186,10 @@ func (j *joining) check(ctx context.Context) error {
 		return err
 	}
 	if !j.file.Chosen.After(left.Time) {
-		return fmt.Errorf("%w, up to %v: move the file aside and the next start restores those changes, "+
-			"or, to keep this file's data and go on without those changes, replace the file with a copy of it made by `savepoint backup`", backup.ErrStale, left.Text)
+		return fmt.Errorf("%w, up to %v: to get those changes, move the file aside and restart the server, which then restores the backup; "+
+			"to continue without those changes, copy the file with `savepoint backup` and replace the file with the copy, which the server accepts as a deliberate rollback", backup.ErrStale, left.Text)
 	}
-	j.log.Warn("this file replaces the history in the backup: changes that this file lacks will be missing from later restores, but stay in the backup until they are pruned; to get them back, run `savepoint restore` with -generation set to the replaced generation",
+	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; until they are pruned, you can get them back with `savepoint restore -generation`, using the generation that is logged here as replaced",
 		"file", j.path, "replaced", left.Text)
 	return nil
 }

@@ -43,11 +43,11 @@ func CheckKeyStore(ctx context.Context, store keystore.Store, log *slog.Logger) 
 	if ok && err == nil {
 		var versioned bool
 		if versioned, err = retry(ctx, 0, bucket.Versioned); versioned {
-			return errors.New("the bucket uses versioning, so a purged game would stay readable: use a bucket on which versioning was never enabled")
+			return errors.New("the bucket uses versioning, which keeps deleted encryption keys, so a purged game would stay readable: use a bucket on which versioning was never enabled")
 		}
 	}
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		log.Warn("the key store could not be checked: make sure that its bucket does not use versioning", "error", err)
+		log.Warn("the key store could not be checked: make sure that its bucket does not use versioning, which would keep the encryption keys of purged games", "error", err)
 	}
 	return nil
 }

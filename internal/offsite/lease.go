@@ -77,7 +77,7 @@ func (l *lease) read(ctx context.Context) (leaseRecord, error) {
 		case ok && format != leaseFormat:
 			return r, fmt.Errorf("%w: the backup's lease has format %q: use a newer release", engine.ErrNewer, format)
 		case err != nil || !ok || r.Lasts <= 0 || version == "":
-			return r, fmt.Errorf("%w: the object %q is not a lease: check the URL, or stop all servers and remove that one object", engine.ErrCorrupt, leaseName)
+			return r, fmt.Errorf("%w: the object %q at the backup location is not a lease in a valid format: check the URL, or stop all servers and remove that one object", engine.ErrCorrupt, leaseName)
 		}
 		r.version = version
 		return r, nil

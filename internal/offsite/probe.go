@@ -21,7 +21,7 @@ func (s *Site) probe(ctx context.Context) error {
 	for _, version := range []string{"", `"00000000000000000000000000000000"`} {
 		_, err := retrySmall(ctx, func(ctx context.Context) (string, error) { return s.lease.store.Swap(ctx, probeName, version, data) })
 		if err == nil || errors.Is(err, errors.ErrUnsupported) {
-			return fmt.Errorf("%w: the store does not support conditional writes, which the lease needs: set BACKUP_LEASE_SECONDS=off, and never run two servers", errors.ErrUnsupported)
+			return fmt.Errorf("%w: the store does not support conditional writes, which the lease needs to keep a second server out: set BACKUP_LEASE_SECONDS=off, and never run two servers with this backup", errors.ErrUnsupported)
 		}
 		if !errors.Is(err, backup.ErrChanged) {
 			return err

@@ -147,14 +147,16 @@ func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.Continuou
 	if s.created {
 		s.log.Warn("found neither a database file nor a backup: creating a new database", "file", s.path, "backup", s.Location())
 	}
-	defer s.logEvery(func() { s.log.Warn("waiting for the first full copy to be stored", "backup", s.Location()) })()
+	defer s.logEvery(func() {
+		s.log.Warn("startup is waiting for the first full copy of the database file to be stored in the backup", "backup", s.Location())
+	})()
 	for now := stats(); now.Incomplete; now = stats() {
 		err := s.Held()
 		if err == nil && now.CopyError != "" {
 			err = errors.New(now.CopyError)
 		}
 		if err != nil && s.created {
-			return fmt.Errorf("the first full copy cannot be stored: %w", err)
+			return fmt.Errorf("the new database has no backup, because the first full copy cannot be stored: %w", err)
 		}
 		if err != nil {
 			return nil // The log and Health report it.

@@ -56,7 +56,7 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 		s.lease = newLease(store, s.opt.Lease)
 		s.lease.mine.Seat = rand.Text()
 	} else if o.Strict {
-		return nil, fmt.Errorf("%w: this type of store does not support a lease: turn Strict off", errors.ErrUnsupported)
+		return nil, fmt.Errorf("%w: this type of store does not support a lease, which Options.Backup.Strict requires: turn Strict off", errors.ErrUnsupported)
 	}
 	s.background, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -125,7 +125,7 @@ func (s *Site) keepLease() {
 		case err != nil:
 			wait = min(every/10, time.Second)
 			if _, age := s.lease.state(); !warned && age > s.certainFor() {
-				s.log.Warn("the backup's lease cannot be confirmed; until it is, changes are not backed up, and writes are rejected if backup.strict is set", "backup", s.Location(), "error", err)
+				s.log.Warn("the backup's lease cannot be confirmed, so another server may have taken over; until the lease is confirmed, changes are not backed up, and if backup.strict is set, writes are rejected too", "backup", s.Location(), "error", err)
 				warned = true
 			}
 		case warned:
