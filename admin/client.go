@@ -15,9 +15,10 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// A Client reads the database of a running server. It is a read-only engine.Engine that also
-// implements the optional interfaces for reading, and engine.Backuper. Pass it to savepoint.Open as
-// Options.Engine, together with ReadOnly. Each call uses its own connection.
+// A Client reads the database of a running server. It is a read-only [engine.Engine]. It also
+// implements package engine's optional interfaces for reading, such as [engine.Feeder], as well as
+// [engine.Backuper]. To use it, call savepoint.Open with Options.Engine set to the Client and
+// Options.ReadOnly set to true. Each method call uses its own connection.
 type Client struct {
 	socket string
 	limits engine.Limits
@@ -34,8 +35,9 @@ var (
 	silenceTimeout    = 30 * time.Second
 )
 
-// Dial connects to the server that has the file at path open. If no server is running, or it has no
-// socket or does not respond, the error matches engine.ErrUnavailable.
+// Dial connects to the server process that is using the database file at path. The error matches
+// [engine.ErrUnavailable] if no server is running, if the server has no admin socket, or if the
+// server does not respond.
 func Dial(ctx context.Context, path string) (*Client, error) {
 	register()
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTime, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
@@ -140,8 +142,8 @@ func as[T any](to *T, v any) (ok bool) {
 }
 
 // States calls fn with the state of a machine at the point m, and then with the state after each
-// later record, as the server's savepoint.DB.States yields them. fn can return engine.Stop to end
-// the iteration.
+// later record. The server computes these states with savepoint.DB.States. fn can return
+// [engine.Stop] to end the iteration.
 func (c *Client) States(ctx context.Context, kind, id string, m Moment, fn func(State) error) error {
 	_, err := c.call(ctx, &request{Call: "states", Machine: kind, After: id, Moment: m}, func(f *frame) error {
 		for _, s := range f.States {
@@ -173,7 +175,8 @@ func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
-// Backup implements [engine.Backuper]. The server writes the file, with its own options.
+// Backup implements [engine.Backuper]. It makes the server write a backup to the file at path. The
+// options argument is ignored, because the server uses its own options.
 func (c *Client) Backup(ctx context.Context, path string, _ engine.BackupOptions) (r engine.BackupReport, err error) {
 	if path, err = filepath.Abs(path); err != nil {
 		return r, err
@@ -183,8 +186,10 @@ func (c *Client) Backup(ctx context.Context, path string, _ engine.BackupOptions
 }
 
 // Extract makes the server write a new database file at path that contains only the machines in
-// play, for savepoint.DB.Rehearse. It is not a backup. The error matches engine.ErrUnsupported if
-// the server is too old.
+// play. A machine is in play unless it is deleted or in a final phase (see Kind.Final). The file is
+// meant for savepoint.DB.Rehearse, which tests a new release on those machines. It is not a backup.
+// The error matches [engine.ErrUnsupported] if the server runs a release of savepoint that lacks
+// this call.
 func (c *Client) Extract(ctx context.Context, path string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {

@@ -1,10 +1,11 @@
 // Package admin gives the command-line tool access to an open database, through a Unix socket next
 // to its file.
 //
-// Enable it with savepoint.Options.Admin. The read-only commands and the backup command then work
-// while the server is running: their calls are forwarded to the server's engine, and the server
-// rebuilds states using its own types. A client cannot change the database, but it can make the
-// server write a backup or an extract to a file.
+// Enable it with savepoint.Options.Admin. The tool's read-only commands and its backup command then
+// work while the game server has the file open. Their calls are forwarded to the server's engine,
+// and the server rebuilds states using its own types. A client cannot change the database, but it
+// can make the server write a new file: either a backup, or a copy of the machines in play (see
+// [Client.Extract]).
 //
 // The socket is named after the file, with ".admin" appended. Only the user who runs the server may
 // connect.

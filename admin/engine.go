@@ -110,7 +110,8 @@ func (c *Client) Size(ctx context.Context) (s engine.Size, err error) {
 // calls.
 func (c *Client) Close() error { return nil }
 
-// OpenReport implements [engine.Reporter]. It returns the report of the server's Open.
+// OpenReport implements [engine.Reporter]. It returns the report that was made when the server
+// opened the database.
 func (c *Client) OpenReport() engine.OpenReport { return c.opened }
 
 // passRecords returns a frame handler that calls fn for each record, and tracks the last position
@@ -143,15 +144,15 @@ func (c *Client) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 	return last, unlessStopped(err)
 }
 
-// History implements [engine.Feeder]. It returns the information that a reader needs to tell
-// whether a position that it saved belongs to this store.
+// History implements [engine.Feeder]. A reader of the change feed uses the result to check that a
+// position that it saved earlier is still valid in this database.
 func (c *Client) History(ctx context.Context) (h engine.History, err error) {
 	err = c.get(ctx, &request{Call: "history"}, &h)
 	return h, err
 }
 
-// Query implements [engine.Querier]. It calls fn for the events that q selects. It may also deliver
-// others, so the caller must test each one.
+// Query implements [engine.Querier]. It calls fn for the events that match q. It may also call fn
+// for events that do not match, so the caller must check each event against q.
 func (c *Client) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	var last uint64
 	_, err := c.call(ctx, &request{Call: "query", Query: q}, passRecords(fn, &last))
@@ -181,9 +182,10 @@ func (c *Client) KeyUse(ctx context.Context) (all []engine.KeyUse, err error) {
 // Rekey returns ErrReadOnly.
 func (c *Client) Rekey(context.Context) ([]engine.KeyUse, error) { return nil, engine.ErrReadOnly }
 
-// Listen implements [engine.Listener]. It calls heard with "", which means that any machine may
-// have changed, at the start and whenever the server reports a change. When the connection ends, it
-// calls heard once more, so that the caller reads again and learns of the failure.
+// Listen implements [engine.Listener]. It calls heard once at the start, and again whenever the
+// server reports a change. The argument is always "", which means that any machine may have
+// changed. When the connection ends, Listen calls heard one last time. This prompts the caller to
+// read again, and that read reports the failure.
 func (c *Client) Listen(ctx context.Context, heard func(machine string)) error {
 	heard("")
 	_, err := c.call(ctx, &request{Call: "changes"}, func(f *frame) error {

@@ -20,7 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Database is the database that a Server exposes. Its functions may be called concurrently.
+// Database holds the engine and the functions through which a [Server] accesses the database. The
+// functions may be called concurrently.
 type Database struct {
 	Engine engine.Engine
 	// Changes returns a channel that is closed by the next write, and a function that ends the
@@ -28,11 +29,13 @@ type Database struct {
 	Changes func() (changed <-chan struct{}, end func())
 	// States calls fn for each state that savepoint.DB.States yields, until fn returns an error.
 	States func(ctx context.Context, kind, id string, m Moment, fn func(State) error) error
-	// State returns the first state that States would yield. It may be nil.
+	// State returns only the state at m, which is the first state that States would yield. This
+	// field may be nil.
 	State  func(ctx context.Context, kind, id string, m Moment) (State, error)
 	Verify func(ctx context.Context, kind, id string) (*report.Verify, error)
 	Backup func(ctx context.Context, path string) (engine.BackupReport, error)
-	// Extract writes the file for [Client.Extract]. It may be nil.
+	// Extract writes a copy of the machines in play to a new file at path; see [Client.Extract].
+	// This field may be nil.
 	Extract func(ctx context.Context, path string) error
 	Stats   func() report.Stats
 	Health  func() report.Health
@@ -58,9 +61,11 @@ const (
 	writeTime      = 30 * time.Second // how long a write waits for the client to read
 )
 
-// Serve serves the database file at path, which the caller must have open for writing. An existing
-// socket can therefore only have been left by a crash, and is replaced. If a file that is not a
-// socket has its name, Serve returns an error. Later errors are written to log.
+// Serve creates the admin socket for the database file at path, and serves db on it. The caller
+// must have that file open for writing, which guarantees that no other server is using the socket.
+// Serve therefore replaces an existing socket, as a leftover from a crash. If the socket's path is
+// taken by a file that is not a socket, Serve returns an error. Errors that occur after Serve has
+// returned are written to log.
 func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	if runtime.GOOS == "windows" {
 		return nil, fmt.Errorf("%w: the admin socket is not available on Windows, where it cannot be restricted to one user", engine.ErrUnsupported)
@@ -77,8 +82,8 @@ func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	return s, nil
 }
 
-// Close cancels all calls and removes the socket. Call it before closing the database file, because
-// another process may serve the file after that.
+// Close cancels all calls and removes the socket. Call it before closing the database file. Once
+// the file is closed, another process may open it and create its own socket at the same path.
 func (s *Server) Close() error {
 	s.cancel()
 	err := errors.Join(s.listener.Close(), os.Remove(s.path))

@@ -32,11 +32,11 @@ type request struct {
 	Moment   Moment
 }
 
-// A Moment is a point in a machine's history. The zero Moment is the latest one.
+// A Moment is a point in a machine's history. The zero value selects the latest state.
 type Moment struct {
 	Seq  uint64
-	Time time.Time // used if it is not zero
-	Set  bool      // whether Seq is used
+	Time time.Time // if not zero, selects the state at this time, and Seq is ignored
+	Set  bool      // if true and Time is zero, selects the state after record Seq
 }
 
 // State is the state of a machine at a point in its history.
@@ -45,7 +45,7 @@ type State struct {
 	Phase, Version   string
 	Created, Updated time.Time
 	Encoded          []byte // the state as it is encoded in the file
-	Behind           uint64 // as in savepoint.Head
+	Behind           uint64 // the number of records by which this state lags behind the requested point
 	Head             []byte // the entire savepoint.Head, as JSON
 }
 
@@ -100,7 +100,7 @@ type note struct {
 // Status describes a running server.
 type Status struct {
 	Process int
-	Stats   report.Stats // without Stopped
+	Stats   report.Stats // Stats.Stopped is always nil; Health reports whether writing has stopped
 	Health  report.Health
 }
 

@@ -1,16 +1,16 @@
 // Package cli implements the savepoint command-line tool. The tool shows machines as they were at
 // any point in time, and checks, backs up and repairs database files.
 //
-// The savepoint binary is this package with no options. It knows the types of packages document and
-// keep; for other kinds it shows what is stored. To get every command for your own kinds, build
-// your own binary:
+// The savepoint binary is this package with no options. It can rebuild the states of kinds that use
+// package document or keep. For other kinds it lacks the Go types, so it can only show the stored
+// records and snapshots. To use every command on your own kinds, build your own binary:
 //
 //	func main() {
 //		cli.Main(cli.Kind(tableKind()))
 //	}
 //
-// docs/cli.md describes all commands. Most commands are
-// in a file of the same name, and the shared code is in these files:
+// docs/cli.md describes all commands. Most commands are implemented in a file named after the
+// command, and the shared code is in these files:
 //
 //	cli.go command.go help.go     the options, the definition of a command, and the help text
 //	call.go                       one run of a command: flags, exit statuses, confirmation
@@ -62,16 +62,16 @@ func Kind[S any](k savepoint.Kind[S]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, typedKind[S]{k}) }
 }
 
-// KeepKind adds a kind of package keep. The commands can show, export and import the games of such
-// a kind without this option, but need it to migrate them, and to change games of an earlier
-// version.
+// KeepKind adds a kind of package keep. Without this option, the commands can still show, export
+// and import the games of such a kind. The option is needed to migrate the games, and to change a
+// game that was stored under an earlier version of the kind.
 func KeepKind[T any](k keep.Kind[T]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, keepRegistrar(k.Name, k)) }
 }
 
 // Options sets the options with which the database is opened, such as Options.KeyStore or
-// Options.Archive. The file that -config names, the environment and the flags override them. Hooks,
-// Logger, Now and Engine have no effect.
+// Options.Archive. Settings from the -config file, from environment variables and from flags
+// override these options. The fields Hooks, Logger, Now and Engine are ignored.
 func Options(o *savepoint.Options) Option {
 	return func(p *program) {
 		if o != nil {
@@ -86,7 +86,7 @@ func Name(name string) Option { return func(p *program) { p.name = name } }
 
 // Main runs the command that os.Args names, and exits the process. The exit status is 0 for
 // success, 1 if problems were found, 2 for a usage error, and 3 if the command failed. The restore
-// and backups commands also use 4 (no backup yet) and 5 (the store is unreachable).
+// and backups commands also use 4 (no backup yet) and 5 (the backup's storage is unreachable).
 func Main(options ...Option) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second Ctrl-C exits immediately

@@ -16,15 +16,17 @@ import (
 	"github.com/liap-tui/savepoint/engine/transfer"
 )
 
-// Shards is a function that opens a shard, which is one savepoint database stored on a database
-// server, for the command that [Copies] creates. place is the URL that the user gave, and name is
-// the name of the shard, or "" if none was given. If write is false, the shard is only read, and
-// may be in use by a running server.
+// Shards is the type of the function with which the copy command (see [Copies]) opens a shard. A
+// shard is one savepoint database that is stored on a database server, such as PostgreSQL. place is
+// the server's URL, as the user gave it. name is the name of the shard, or "" if the user gave
+// none. If write is false, the command only reads the shard, and a running game server may be using
+// the shard at the same time.
 type Shards func(ctx context.Context, place, name string, write bool) (transfer.Target, error)
 
-// Copies turns the binary into a single-purpose command that copies a database from a file to a
-// shard on a database server, or back. Its flags, exit statuses and output follow the conventions
-// of the other commands. example is the URL shown in its help.
+// Copies returns an Option that replaces all of the tool's commands with a single copy command.
+// That command copies a database from a file to a database server, such as PostgreSQL, or back. It
+// calls open to access the database on the server. Its flags, exit statuses and output follow the
+// conventions of the usual commands. example is a sample server URL for the help text.
 func Copies(example string, open Shards) Option {
 	return func(p *program) { p.only = func() *command { return copyCommand(example, open) } }
 }

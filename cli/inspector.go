@@ -17,10 +17,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// Picture makes the "page" command, which serves the web inspector, draw the games whose state has
-// the type S, as described at [inspect.PictureOf]. The kind of those games must also be added, with
-// [Kind] or [KeepKind]. While a server has the file open, pictures appear only in that server's own
-// inspector.
+// Picture adds drawings of games to the web inspector that the "page" command serves. draw returns
+// the SVG for a state of type S; see [inspect.PictureOf]. You must also add the kind of those
+// games, with [Kind] or [KeepKind].
+//
+// The page command shows no pictures while a running server has the database file open. In that
+// case, use the server's own inspector to see them.
 func Picture[S any](draw func(state *S) string) Option {
 	return func(p *program) { p.views = append(p.views, inspect.PictureOf(draw)) }
 }

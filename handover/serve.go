@@ -19,34 +19,46 @@ import (
 type Options struct {
 	// Path is the database file.
 	Path string
-	// DB is passed to [savepoint.Open]. Engine and ReadOnly must not be set. If the file is locked
-	// by a process that cannot hand over, Serve waits for DB.LockTimeout, by default for a minute.
+	// DB is passed to [savepoint.Open]. Its Engine and ReadOnly must not be set. If the file is
+	// locked by a process that does not support handovers, Serve waits up to DB.LockTimeout for
+	// that process to close the file. The default wait is one minute.
 	DB *savepoint.Options
-	// Addr is the TCP address to listen on. If the old process has the same Addr, its socket is
-	// taken over. Otherwise the new process listens before it takes over, and the old address
-	// closes afterwards. With port 0, the first process logs the port, and its successors keep it.
+	// Addr is the TCP address to listen on. If the old process has the same Addr, the new process
+	// takes over its listening socket. Otherwise the new process starts listening on Addr before
+	// the handover, and the old address is closed after the handover. If the port is 0, the first
+	// process gets a free port and logs it, and the processes that take over keep that port.
 	Addr string
-	// Listen, if set, is called instead of listening on Addr, and only if there is no socket to
-	// take over. Addr is then just a name for the socket. Listen must return a *net.TCPListener or
-	// a *net.UnixListener, such as one inherited through [net.FileListener]. The file of a Unix
-	// socket stays in place after a handover or a crash, so Listen should remove it first.
+	// Listen, if set, creates the listener, and Serve does not listen on Addr. Addr then only
+	// identifies the listener: if the old process has the same Addr, the new process takes over its
+	// listener and does not call Listen.
+	//
+	// Listen must return a *net.TCPListener or a *net.UnixListener, such as one inherited through
+	// [net.FileListener]. The file of a Unix socket stays in place after a handover or a crash, so
+	// Listen should remove that file before it listens.
 	Listen func() (net.Listener, error)
 	// Server, if set, is called once and returns a server with your settings, but no Handler. If it
 	// has a TLSConfig, Serve serves HTTPS, including HTTP/2. The default server has a
 	// ReadHeaderTimeout of 10 seconds.
 	Server func() *http.Server
-	// Drain is how long the old process holds back new requests while running ones finish. If that
-	// is not enough, it resumes serving until those have finished, and then tries again with twice
-	// the time. Default 200 ms.
+	// Drain is how long the old process pauses new requests during a handover, so that the running
+	// requests can finish. If some are still running after that time, the old process resumes
+	// serving until they have finished. It then tries again with a pause that is twice as long.
+	// Default 200 ms.
 	Drain time.Duration
-	// Timeout limits three things when this process takes over: how long the old process waits for
-	// slow requests, how long it may be unresponsive before it is killed, and how long this process
-	// may take to open the file and run register and start. It also limits register in the
-	// rehearsal, but not the rehearsal itself, and the wait for requests when ctx is done. Default
-	// 10 seconds.
+	// Timeout is the time limit for each of the following when this process takes over:
+	//   - the old process's wait for slow requests;
+	//   - the time that the old process may be unresponsive before it is killed;
+	//   - opening the file and running Serve's register and start functions in this process;
+	//   - the call of register for the rehearsal (the rest of the rehearsal is not limited by
+	//     Timeout).
+	//
+	// Timeout also limits the wait for running requests when Serve shuts down because its context
+	// is done. Default 10 seconds.
 	Timeout time.Duration
-	// Accept is called with the error of [savepoint.DB.Rehearse]. If it returns true, the process
-	// takes over anyway, as a release that corrects an Apply must. By default it does not.
+	// Accept decides whether to take over although the rehearsal has found problems. It is called
+	// with the error from [savepoint.DB.Rehearse], and returns true to take over anyway. You need
+	// this for a release that fixes a bug in an Apply method, because the fix makes stored games
+	// replay differently. If Accept is nil, a failed rehearsal stops the handover.
 	Accept func(problems error) bool
 	// Logger receives the outcome of each handover, and its steps at level Debug. Default
 	// slog.Default().
@@ -56,18 +68,22 @@ type Options struct {
 // Serve opens the database and serves HTTP. If another process is serving the file, Serve takes
 // over from it; if that fails, Serve returns the reason and the other process continues.
 //
-// Serve returns nil when a successor has taken over, or after a graceful shutdown when ctx is done.
-// The database is closed by then, and the program should exit.
+// Serve returns nil when a new process has taken over from this one, or after a graceful shutdown
+// when ctx is done. The database is closed by then, and the program should exit.
 //
-// The function register registers the kinds and must do nothing else, because it is also called
-// with a read-only database for the rehearsal, which tests the new release on the stored games
-// before it takes over. The function start starts background work, which must stop when its context
-// is done, and returns the handler. Requests wait while register and start run. Both are called
-// again if this process has closed the file for a successor, and the successor then fails.
+// The function register must register the kinds and do nothing else. Before a handover it is also
+// called with a read-only database, for the rehearsal that tests the new release on the stored
+// games.
 //
-// If the handler implements [io.Closer], Close is called after the last request and the
-// cancellation of start's context, while the database still accepts writes. Use it to save state
-// that is only in memory.
+// The function start receives the result of register, starts any background work, and returns the
+// HTTP handler. The background work must stop when the context passed to start is done.
+//
+// Requests wait while register and start run. Both functions are called again if this process has
+// to reopen the file because a new process failed to take over.
+//
+// If the handler implements [io.Closer], Serve calls Close after the last request has finished and
+// start's context has been canceled. The database still accepts writes at that point, so use Close
+// to save state that is only in memory.
 func Serve[T any](ctx context.Context, o Options, register func(*savepoint.DB) (T, error), start func(context.Context, T) http.Handler) error {
 	if register == nil || start == nil {
 		return errors.New("handover: register or start is nil: pass both functions to Serve")

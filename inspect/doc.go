@@ -22,19 +22,20 @@
 // The Download button saves a view as JSON. For a game, the file contains the full state at the
 // selected move and all records. An open window resumes automatically after the server restarts.
 // Visible windows poll for updates: the overview once a second, and a game two to ten times a
-// second, or less often if the server answers slowly. They hold no connection, so any number of
-// them work over HTTP/1.1, behind a buffering proxy, and behind middleware such as
+// second, or less often if the server answers slowly. Polling keeps no request open, so any number
+// of windows work over HTTP/1.1, behind a buffering proxy, and behind middleware such as
 // [http.TimeoutHandler].
 //
-// UUIDs, decimals, addresses and the numbers of package math/big are shown and searched as text. So
-// is any other type that is stored as bytes and has a MarshalText or String method, if its kind is
-// registered. Other byte strings are shown as numbers, or in base64 above 64 KiB. A protobuf field
-// is shown with its number, as in rank#1, which a search may omit.
+// UUIDs, decimals, addresses and the numbers of package math/big are shown and searched as text. If
+// the machine's kind is registered, the same applies to any other type that is stored as bytes and
+// has a MarshalText or String method. Other byte strings are shown as numbers, or in base64 above
+// 64 KiB. A protobuf field is shown with its number, as in rank#1. A search may omit the number.
 //
-// Lists of rows, square flat lists, and maps keyed by coordinates ("3,14", "e4", [2]int or a struct
-// with X and Y) are drawn as grids if their name or contents suggest a board. A name that ends in
-// Board or Grid is enough, and "Show as list" switches back. Long lists and maps show their start
-// and the parts that changed, and buttons expand the rest.
+// A field is drawn as a grid if its name or contents suggest a board; a name that ends in Board or
+// Grid is enough. The field must be a list of rows, a flat list whose length is a square number, or
+// a map keyed by coordinates ("3,14", "e4", [2]int or a struct with X and Y). The button "Show as
+// list" turns the grid off. Long lists and maps show their start and the parts that changed, and
+// buttons expand the rest.
 //
 // # Pictures
 //
@@ -48,8 +49,8 @@
 //
 // The inspector uses only relative URLs, so it works under any host name and path prefix. Set
 // [Options.Allow], because the default admits local requests only. For actions over plain HTTP, the
-// proxy must forward the Host header with its port; otherwise they are rejected as cross-site
-// requests, with a message that names this setting. For nginx:
+// proxy must forward the Host header with its port; otherwise the actions are rejected as
+// cross-site requests, with a message that names this setting. For nginx:
 //
 //	location /games/ {
 //		proxy_pass http://127.0.0.1:8080/; # The final slash strips the prefix.
@@ -71,7 +72,8 @@
 //	Players.2.Score<0    a path; Players.Score matches the score of any player
 //	Piles                in a game: the move changed the field
 //
-// For example, search for "Round=3 Piles" and click Last to see who took the last pile in round 3.
+// For example, "Round=3 Piles" finds the moves of round 3 that changed the field Piles. Click Last
+// to go to the last of them.
 //
 // # Actions
 //
@@ -92,21 +94,27 @@
 //
 // # Addresses
 //
-// Every address returns JSON to a client that does not ask for HTML, and to a browser if the query
-// has the parameter json. Integers keep all of their digits.
+// Every address returns JSON unless the client asks for HTML. To get JSON in a browser, add the
+// query parameter "json". Integers keep all of their digits.
 //
 //	curl 'http://127.0.0.1:8080/debug/savepoint/machine?kind=cards&id=game-1&at=41'
 //
-// A point in time (at, from) is a record's seq or a time. A time may be relative: 10m means ten
-// minutes ago. A response with next or more is partial. To continue, repeat the request with that
-// next, or with the response's to as after.
+// The parameters "at" and "from" take a point in time, which is a record's seq or a time. A time
+// may be relative: 10m means ten minutes ago. The parameter "as" selects a player's view, and "n"
+// limits the number of results.
+//
+// Long results come in pages. If a response has a value in "next", repeat the request with that
+// value as the parameter "next". If a response has "more" set to true, repeat the request with
+// "after" set to the response's "to".
+//
+// The table lists each address with its parameters:
 //
 //	./          the overview
 //	machines    kind, id (a prefix), phase, within, idle, where, n, next
 //	machine     kind, id, at, from, as, picture, bytes: a state, and its differences from another
 //	states      kind, id, at, as, n, picture, bytes: up to 500 consecutive states
-//	timeline    kind, id, after or around: up to 10,000 records in columns, and the outline
-//	            of a longer game
+//	timeline    kind, id, after or around: up to 10,000 records, as one array per field; for a
+//	            longer game, also its phase at even intervals
 //	find        kind, id, where, event, actor, after: the moves that match
 //	quarantine  kind, id: a report on a machine that cannot be rebuilt, or {} for any other
 //	records     kind, id, event, actor, from and to (phases), origin, tag, correlation, since,
@@ -119,8 +127,9 @@
 //	action      POST, as application/json: action, reason or dry_run, kind, id, at, new_id
 //	            (for fork), head (for revert; the head that the dry run returned)
 //
-// Byte strings are encoded in base64, or as lists of numbers with bytes=list. With the parameter
-// picture, a state includes its SVG as "picture", or "picture_error". With the parameter poll, live
-// and follow return their current events as one JSON object instead of a stream. At most 256
-// streams can be open; the more there are, the less often follow checks for moves.
+// Byte strings are encoded in base64, or as lists of numbers if the query has bytes=list. With the
+// parameter "picture", a state includes its SVG in the field "picture", or an error in
+// "picture_error". With the parameter "poll", the addresses "live" and "follow" return their
+// current events as one JSON object instead of a stream. At most 256 streams can be open; the more
+// there are, the less often "follow" checks for moves.
 package inspect

@@ -14,16 +14,17 @@ import (
 // Options controls who may use the inspector and who may run actions. The zero value is suitable
 // for development on your own computer.
 type Options struct {
-	// Allow reports whether a request may see the games, including what players hide from each
-	// other.
+	// Allow reports whether a request may use the inspector. An admitted request can see everything
+	// in the games, including what players hide from each other.
 	//
 	// The default accepts only requests from the server's host that are addressed to localhost and
-	// have no proxy header such as X-Forwarded-For. On Linux the client must also be known to run
-	// as the server's user or as root.
+	// have no proxy header such as X-Forwarded-For. On Linux, the client process must also run as
+	// the server's user or as root. If its user cannot be determined, the request is rejected.
 	//
-	// The default cannot recognize a proxy on the same host that adds no such header, which is how
-	// nginx behaves by default. On Linux, that proxy lets everyone in if it runs as root or as the
-	// server's user; on other systems it always does. Always set Allow behind a proxy.
+	// Always set Allow behind a proxy. A proxy on the same host that adds no proxy header, such as
+	// nginx with its default settings, looks like a local client. The default then admits everyone
+	// who can reach the proxy. On Linux this happens only if the proxy runs as root or as the
+	// server's user; on other systems it always happens.
 	Allow func(*http.Request) bool
 	// Actions reports whether a request that Allow has admitted may also change the database, and
 	// identifies who is making it. The actor is stored with the change, along with the reason that
@@ -36,10 +37,15 @@ type Options struct {
 	Views []View
 }
 
-// Handler returns the web inspector of a database. It can be mounted at any URL path that ends in a
-// slash. It shows every state of the registered kinds, and the stored states of other kinds. It
-// does no work while no page is open. Handler panics if Options.Views contains two views of one
-// kind, or two pictures of one type.
+// Handler returns the web inspector of a database. The handler can be mounted at any URL path that
+// ends in a slash, and does no work while no page is open.
+//
+// For a kind that is registered with db, the inspector can show the state after every move. For
+// other kinds it cannot replay events, so it shows only the states that are stored, such as
+// snapshots.
+//
+// Handler panics if Options.Views contains two [ViewOf] views for the same kind, or two [PictureOf]
+// views for the same state type.
 func Handler(db *savepoint.DB, opts Options) http.Handler {
 	h := &handler{db: db, admit: guardOf(opts.Allow), actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, maxStreams)}
 	// All views are names in one directory, so neither the handler nor a proxy in front of it needs

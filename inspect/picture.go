@@ -20,15 +20,17 @@ const (
 )
 
 // PictureOf returns a View for [Options.Views] that draws the games whose state has the type S. For
-// a kind of package keep, S is the game type; its Attach function is not called.
+// a kind of package keep, S is the struct that you save. The inspector does not call the kind's
+// Attach function on the state before drawing it.
 //
 // draw returns an SVG document of at most 1 MiB, or "" if there is nothing to show. Give the root
 // element a viewBox, so that the picture scales, and escape players' text with [xml.EscapeText].
-// The inspector shows the document as an image, so it cannot run script or load other files. If
-// draw panics or returns anything else, the inspector shows the reason instead.
+// The inspector shows the document as an image, so the SVG cannot run scripts or load other files.
+// If draw panics, or its result is invalid or too large, the inspector shows the error instead of a
+// picture.
 //
-// draw receives its own copy of the state. It runs concurrently, and should be fast, because the
-// inspector also draws the moves near the one on display.
+// draw receives its own copy of the state, and may be called concurrently. It should be fast,
+// because the inspector also draws the moves near the one on display.
 func PictureOf[S any](draw func(state *S) string) View {
 	return View{state: reflect.TypeFor[*S](), draw: func(state any) string { return draw(state.(*S)) }}
 }

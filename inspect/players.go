@@ -26,10 +26,12 @@ type View struct {
 	draw  func(state any) string
 }
 
-// ViewOf returns a View for [Options.Views] that shows what v shows to players, encoded with
-// encoding/json. For a given state, viewers returns the players whose view can be selected in the
-// inspector. Each key of the map is a name to display, and its value is the viewer string to pass
-// to v. viewers must not change the state, and may be called concurrently.
+// ViewOf returns a View for [Options.Views] that lets the inspector show a game as one of its
+// players sees it. v computes what a player sees, and the result is encoded with encoding/json.
+//
+// viewers returns the players that the inspector offers to choose from, for a given state. Each key
+// of the map is a name to display, and its value is the string that identifies that player to v.
+// viewers must not change the state, and may be called concurrently.
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {

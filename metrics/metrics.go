@@ -27,8 +27,8 @@ type Source interface {
 // replaced, because monitoring systems reject it.
 func LabelOf(db Source) string { return strings.ToValidUTF8(db.Path(), "\uFFFD") }
 
-// LabelsOf returns the result of LabelOf for each database. If several have the same path, as
-// in-memory databases do, the second gets the suffix #2, and so on.
+// LabelsOf returns the result of [LabelOf] for each database. If several databases have the same
+// path, as in-memory databases do, the second label gets the suffix #2, the third #3, and so on.
 func LabelsOf[S Source](databases []S) []string {
 	paths := make([]string, len(databases))
 	for i, db := range databases {
@@ -70,23 +70,27 @@ const (
 	Histogram Type = "histogram" // a distribution of durations
 )
 
-// A Metric is a single value, or several values that differ in one label.
+// A Metric is a named measurement. It has either one sample, or one sample for each value of a
+// label.
 type Metric struct {
-	Name    string // ends with the unit, as in savepoint_commit_duration_seconds
-	Help    string // a sentence
-	Type    Type
-	Label   string // the label, other than database, that distinguishes the samples; "" if there is one sample
+	Name string // ends with the unit, as in savepoint_commit_duration_seconds
+	Help string // a sentence that describes the metric
+	Type Type
+	// Label is the name of the label whose value differs between the samples. It is "" if the
+	// metric has a single sample. Exporters add the "database" label separately.
+	Label   string
 	Samples []Sample
 }
 
 // Sample is one value of a metric.
 type Sample struct {
-	Label    string // the value of Metric.Label; always valid UTF-8
+	Label    string // this sample's value for the label that Metric.Label names; valid UTF-8
 	Value    float64
 	Duration *report.Latency // set instead of Value for a Histogram
 }
 
-// Bounds returns the upper bounds of a Histogram's buckets, in the order of report.Latency.Within.
+// Bounds returns the upper bounds of a Histogram's buckets, in increasing order. The bound at index
+// i belongs to the count at index i of report.Latency.Within.
 func Bounds() []time.Duration { return slices.Clone(histogram.Bounds[:]) }
 
 // Of converts statistics to metrics. It always returns the same metrics in the same order.

@@ -17,13 +17,14 @@ type Database interface {
 }
 
 // HealthHandler returns a handler that reports the health of the databases. It responds with status
-// 200 while all of them are good or degraded, and with 503 if one is failing, so that a load
-// balancer sends players elsewhere. The body is a JSON object that gives the reasons, keyed by
-// database path. The handler accepts GET and HEAD.
+// 200 while the health of every database is good or degraded. It responds with 503 if any database
+// is failing, so that a load balancer sends players elsewhere. The body is a JSON object that maps
+// the path of each database to its health status and the reasons for that status. The handler
+// accepts GET and HEAD.
 //
-// It responds promptly even if a database on another host does not, and then reports the reason
-// "unavailable". Restarting the application does not fix that, so use the handler as a readiness
-// probe, not as a liveness probe.
+// The handler responds promptly even if a remote database server, such as PostgreSQL, is
+// unreachable. It then reports the reason "unavailable". Restarting the application would not fix
+// such an outage, so use the handler as a readiness probe, not as a liveness probe.
 func HealthHandler(databases ...Database) http.Handler {
 	return get(func(w http.ResponseWriter) error {
 		status, all := http.StatusOK, map[string]health{}

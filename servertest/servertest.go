@@ -16,11 +16,13 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Open creates an empty store and returns a function that opens a new engine on that store each
-// time it is called. The tests close the engines.
+// Open is the function that you pass to [Run]. It must create empty storage, and return a second
+// function. Each call of the second function must open a new engine on that same storage. The tests
+// close the engines.
 type Open func(t *testing.T) func() engine.Engine
 
-// Run runs the tests as subtests of t. Every server is opened with Options.Shared.
+// Run runs the package's tests as subtests of t, on the engines that open provides. Every simulated
+// server opens its database with savepoint.Options.Shared set.
 func Run(t *testing.T, open Open) {
 	for _, test := range []struct {
 		name string

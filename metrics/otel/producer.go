@@ -13,12 +13,15 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// NewProducer returns a Producer for the histograms of the databases. Pass it to the WithProducer
-// option of a reader or an exporter. The metric API has no asynchronous histogram, and a
-// synchronous one would slow down every write. A Producer exports the counts that the database
-// keeps anyway.
+// NewProducer returns a Producer that exports the histograms of the databases. Pass it to the
+// WithProducer option of an OpenTelemetry reader or exporter.
 //
-// The histograms are cumulative since Open. SDK views have no effect on them.
+// The histograms need a Producer because OpenTelemetry has no asynchronous histogram instrument,
+// and a synchronous instrument would slow down every write. The Producer exports the bucket counts
+// that each database already keeps.
+//
+// The histograms are cumulative since the database was opened. Views configured in the
+// OpenTelemetry SDK have no effect on them.
 func NewProducer(databases ...metrics.Source) sdk.Producer {
 	p := &producer{}
 	for i, label := range metrics.LabelsOf(databases) {

@@ -12,14 +12,15 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TraceWrites returns Hooks that create a span for each machine in a write. A write that is
-// rejected or not stored also gets a span, with an error status and the cause. The span's name is
-// the operation and the kind, such as "append cards". Its attributes are savepoint.operation,
-// savepoint.kind, savepoint.id, savepoint.seq and savepoint.events, which lists the event names.
+// TraceWrites returns Hooks that create a span for each write. A write to several machines gets one
+// span per machine. A write that is rejected or not stored also gets a span, with an error status
+// and the cause. The span's name is the operation and the kind, such as "append cards". Its
+// attributes are savepoint.operation, savepoint.kind, savepoint.id, savepoint.seq and
+// savepoint.events (the names of the events).
 //
-// Hooks are called after the write and without its context, so each span is the root of its own
-// trace, and the provider's sampler decides which spans are kept. A span lasts from the call until
-// the write was durable.
+// Hooks are called after the write, and do not receive the caller's context. Each span is therefore
+// the root of its own trace, and the provider's sampler decides which spans are kept. A span starts
+// when the write method was called, and ends when the write became durable.
 func TraceWrites(provider trace.TracerProvider) savepoint.Hooks {
 	tracer := provider.Tracer(scope)
 	write := func(w report.Write) {

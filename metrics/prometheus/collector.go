@@ -20,9 +20,11 @@ type Collector struct{ databases []database }
 var _ prometheus.Collector = (*Collector)(nil)
 
 // NewCollector returns a Collector for one or more databases. To add a database that is opened
-// later, register another Collector in the same registry. If two databases have the same path, the
-// label of the second gets the suffix #2. If such databases have separate Collectors, they also
-// need separate registries.
+// later, register another Collector in the same registry.
+//
+// The "database" label of a sample is the database's path. If two databases in one Collector have
+// the same path, the label of the second gets the suffix #2. Two databases with the same path in
+// different Collectors get the same label, so those Collectors need separate registries.
 func NewCollector(databases ...metrics.Source) *Collector {
 	c := &Collector{}
 	for i, name := range metrics.LabelsOf(databases) {
