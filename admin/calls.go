@@ -80,7 +80,7 @@ func (s *Server) state(ctx context.Context, q *request) (st State, err error) {
 		return engine.Stop
 	})
 	if err = unlessStopped(err); err == nil && st.Behind > 0 {
-		err = fmt.Errorf("%w: kind %.60q is not registered", engine.ErrUnsupported, q.Machine)
+		err = fmt.Errorf("%w: kind %.60q is not registered in the server, so the server cannot rebuild this state", engine.ErrUnsupported, q.Machine)
 	}
 	return st, err
 }

@@ -154,7 +154,7 @@ A warning lists the machines whose key or archived records are missing.` + backu
 		},
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if !to.isLatest() && to.at.IsZero() && to.number == 0 {
-				return usageErrorf("restore: -to 0: the first position is 1")
+				return usageErrorf("restore: -to 0 is not a valid position: the first position is 1")
 			}
 			if _, err := os.Lstat(c.args[0]); err == nil {
 				return fmt.Errorf("%s: %w", c.args[0], errFileExists)
@@ -218,7 +218,7 @@ func (b *continuous) checkRestored(ctx context.Context, c *call, path string) (x
 		})
 	}
 	if k != nil && ctx.Err() != nil && err != nil {
-		err = fmt.Errorf("stopped after %s", count(k.done.done.Load(), "machine"))
+		err = fmt.Errorf("the check of the restored file stopped after %s", count(k.done.done.Load(), "machine"))
 	}
 	if err != nil {
 		x.skip(fmt.Errorf("%w: run \"%s check\"", err, c.name))

@@ -44,7 +44,7 @@ func (s numberStyle) plain(text string) (string, error) {
 	mark := s.decimal
 	if mark == "" {
 		if ambiguousNumber.MatchString(text) && (s.regional || strings.Contains(text, ",")) {
-			return "", errors.New("may have a decimal mark or a thousands separator: " + decimalHelp)
+			return "", errors.New("is ambiguous, because its comma or point may be a decimal mark or a thousands separator: " + decimalHelp)
 		}
 		mark = "."
 		if strings.Count(text, ".") > 1 || strings.Count(text, ",") == 1 && strings.Index(text, ",") > strings.Index(text, ".") {

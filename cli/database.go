@@ -131,7 +131,7 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 		if again, dialed := d.dial(ctx, path); dialed == nil && again != nil {
 			store, err = again, nil
 		} else if hasSocket(path) {
-			err = fmt.Errorf("%w, which does not respond", err)
+			err = fmt.Errorf("%w, which does not respond on its admin socket", err)
 		}
 	}
 	if err != nil {

@@ -136,7 +136,7 @@ func (c *exportChecker) endOfExport(l *importedLine) error {
 	case began == 0:
 		return errors.New("an export ends here, but its first line is missing: import all of it, " + partialHelp)
 	case l.marks.lines != c.lines:
-		return fmt.Errorf("the export that ends here had %s, but the input has %d: import it unchanged, %s", count(l.marks.lines, "line"), c.lines, partialHelp)
+		return fmt.Errorf("the export that ends here had %s, but the input has %d of them: import the export unchanged, %s", count(l.marks.lines, "line"), c.lines, partialHelp)
 	case l.marks.lost > 0:
 		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover the machines and export again, or pass -partial to import without them", count(l.marks.lost, "record"))
 	}
@@ -155,7 +155,7 @@ func (c *exportChecker) endOfInput() error {
 		}
 	}
 	if cut.id != "" {
-		return fmt.Errorf("the records of %s/%s end on line %d, in the middle of a write: add the rest of the write, or remove the machine's last lines that have %q", cut.kind, cut.id, c.open[cut], continuesField)
+		return fmt.Errorf("the records of %s/%s end on line %d, in the middle of a write of several records: add the remaining records of that write, or remove the incomplete write (the machine's last lines, which have the field %q)", cut.kind, cut.id, c.open[cut], continuesField)
 	}
 	return nil
 }

@@ -189,7 +189,7 @@ func (k *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *l
 			l.Why = fmt.Sprintf("its records up to %d are missing from the archive", to)
 			return l, nil
 		case err != nil && !errors.Is(err, engine.ErrCorrupt):
-			return nil, fmt.Errorf("the archive: %w", markOutage(err))
+			return nil, fmt.Errorf("cannot read the archive: %w", markOutage(err))
 		case err == nil:
 			err = k.sealed.OpenSegment(s)
 		}
@@ -204,7 +204,7 @@ func (k *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *l
 			err = base.Parse(s.Base, machine)
 		}
 		if err == nil && base.Seq >= to {
-			err = fmt.Errorf("the archive segment that should contain them has only records after %d", base.Seq)
+			err = fmt.Errorf("the archive segment that should contain these records starts too late, after record %d", base.Seq)
 		}
 		if err != nil {
 			l.Why = fmt.Sprintf("its archived records up to %d cannot be read: %v", to, err)

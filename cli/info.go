@@ -133,7 +133,7 @@ func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, 
 	}
 	generations, err := backup.List(ctx, target)
 	if err != nil {
-		return nil, fmt.Errorf("list the backup: %w", err)
+		return nil, fmt.Errorf("cannot list the contents of the backup: %w", err)
 	}
 	b := &backupInfo{Directory: o.Backup.Directory, URL: withoutSecrets(o.Backup.URL)}
 	if isForeignBackup(generations, id) {

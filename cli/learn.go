@@ -40,7 +40,7 @@ document are built in.`,
 					return err
 				}
 			} else if !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%w; not overwriting it: specify another file with -rules", err)
+				return fmt.Errorf("%w; the existing file cannot be read as a rules file, so this command is not overwriting it: specify another file with -rules", err)
 			}
 			return c.read(ctx, func(d *database) error {
 				kind, err := withStates(ctx, d, c.arg(1))

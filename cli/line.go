@@ -98,7 +98,7 @@ func (l *importedLine) check() error {
 	case l.tail && l.Name != record.Replaced && l.Name != snapshotName:
 		return errors.New(`field "tail" is allowed only on a _replaced or _snapshot event`)
 	case l.first != nil && l.Seq > 1:
-		return errors.New("initial is allowed only on record 1")
+		return errors.New("the field initial is allowed only on record 1, because it contains the machine's initial state")
 	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // this reason is displayed for a first record, but not stored
 		l.Reason = ""
 	case (l.Revision != 0 || l.RevisionName != "") && l.Name != record.Replaced:
@@ -356,7 +356,7 @@ func (l *importedLine) encode() (err error) {
 	}
 	if l.tail {
 		if l.Payload, err = statedoc.EncodeTail(l.event); err != nil {
-			return fmt.Errorf(`field "tail" is set, but "data" is not an earlier state with the events after it: %w`, err)
+			return fmt.Errorf(`field "tail" is set, so "data" must contain a state and the records that follow that state, but "data" is invalid: %w`, err)
 		}
 	} else if l.event != nil {
 		l.Payload, err = codec.Marshal(l.event)

@@ -89,7 +89,7 @@ func (r *row) reportGaps(strict bool) {
 		switch {
 		case r.isOptional(g.name):
 		case g.zero && strict:
-			r.fail(fmt.Errorf(`no value for {%s}, so the event %q would get a zero: correct the line, or list the field in "optional" in the mapping file if zero is right`,
+			r.fail(fmt.Errorf(`no value for {%s}, so the event %q would get a zero value in that field: correct the line, or, if zero is right, list the field in "optional" in the mapping file`,
 				g.name, r.entry.Event))
 		case !slices.ContainsFunc(r.gaps[:i], func(earlier gap) bool { return earlier.name == g.name }):
 			r.lacking[g.name] = cmp.Or(r.lacking[g.name], &tally{})
@@ -241,7 +241,7 @@ func (r *row) infer(name string, c cell) (any, error) {
 	field := inferredField{r.entry, name}
 	first := cmp.Or(r.inferred[field], now)
 	if r.inferred[field] = first; first.name != now.name && r.Types[name] != "any" {
-		return nil, fmt.Errorf(`is %s, but line %d has %s there: correct the value, or list the field as "text" or "any" in "types" in the mapping file`,
+		return nil, fmt.Errorf(`is %s, but line %d has %s in the same field: correct the value, or list the field as "text" or "any" in "types" in the mapping file`,
 			now.name, first.line, first.name)
 	}
 	return v, nil

@@ -110,7 +110,7 @@ func (p *mapper) readHeader(table *csvfile.Reader) error {
 	}
 	for _, name := range p.names {
 		if !p.isOptional(name) && !slices.ContainsFunc(slices.Collect(prefixes(name)), table.Has) {
-			return fmt.Errorf(`the header has no column for {%s}, only %s: correct the name, or list it in "optional"`,
+			return fmt.Errorf(`the header has no column for {%s}, only %s: correct the field's name in the mapping file, or list the field in "optional" there`,
 				name, shorten(fmt.Sprintf("%q", table.Header()), 200))
 		}
 	}

@@ -58,7 +58,7 @@ func (c *orderChecker) check(l *importedLine) error {
 		// A reversed log goes back beyond its first line, however close its times are.
 		c.late.add(l.number)
 	default:
-		return fmt.Errorf("its time is %v before line %d of %s/%s: sort the log, oldest line first; %s", back, g.latestLine, l.kind, l.id, toleranceHelp)
+		return fmt.Errorf("its time is %v before line %d of %s/%s, so the lines of that machine are not in time order: sort the log, oldest line first; %s", back, g.latestLine, l.kind, l.id, toleranceHelp)
 	}
 	return nil
 }

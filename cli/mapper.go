@@ -151,7 +151,7 @@ func (r *row) equal(have, want any) bool {
 
 func (r *row) requireID(l *importedLine) {
 	if l.id == "" && r.Form == "pgn" {
-		r.fail(fmt.Errorf(`the game that begins here has no value for the id %s: add a header with a tag such as [White "Ann"] ({tags.White} in a mapping), or remove it if it is text after the end of a game`, r.ID))
+		r.fail(fmt.Errorf(`the game that begins here has no value for the id %s: add a header with a tag such as [White "Ann"] (a mapping file refers to that tag as {tags.White}); if this is not a game but stray text after the previous game, remove the text`, r.ID))
 	} else if l.id == "" {
 		r.fail(fmt.Errorf("no value for the id %s", r.ID))
 	}

@@ -63,7 +63,7 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d: the start of the export, or of this machine's lines, is missing; import the entire export, or its earlier part first",
 			l.Seq, l.kind, l.id, m.had)
 	}
-	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d: import the records in between first, or remove seq from the lines to renumber them",
+	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has only %d records of that machine: import the records in between first, or remove seq from the lines to renumber them",
 		l.Seq, l.kind, l.id, m.had)
 }
 
@@ -124,7 +124,7 @@ func (i *importer) unsure() error {
 	const advice = "if they continue a log, add their times, or seq numbers that continue from it"
 	if short.id != "" {
 		m := i.seen[short]
-		return fmt.Errorf("line %d: %s/%s has %d records, and the lines up to here look like duplicates of some of them, so none was stored (no seq or time tells them apart): %s",
+		return fmt.Errorf("line %d: %s/%s has %d records, and the lines up to here look like duplicates of some of them, so none of these lines was stored (they have no seq or time to show that they are new): %s",
 			m.last, short.kind, short.id, m.had, advice)
 	}
 	if alike > 0 {
@@ -148,7 +148,7 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLin
 	case !known:
 		return errTwice(l)
 	case differs != "":
-		return fmt.Errorf("%w: an earlier line has a different record %d of %s/%s, which %s: two histories have the same id", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
+		return fmt.Errorf("%w: an earlier line has a different record %d of %s/%s, which %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
 	}
 	i.passed++
 	return nil
@@ -159,5 +159,5 @@ func errTwice(l *importedLine) error {
 	if l.mapped {
 		advice = "add a field that tells them apart to the id in the mapping file, or remove one if they are duplicates"
 	}
-	return fmt.Errorf("%w: an earlier line is also record %d of %s/%s, so two histories may have the same id: %s", savepoint.ErrConflict, l.Seq, l.kind, l.id, advice)
+	return fmt.Errorf("%w: this line and an earlier line are both record %d of %s/%s, so two histories may have the same id: %s", savepoint.ErrConflict, l.Seq, l.kind, l.id, advice)
 }

@@ -86,7 +86,7 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *pointFla
 	if _, base, err := headOf(ctx, d.DB, head.Kind, head.ID); err != nil {
 		return s, err
 	} else if base > s.Seq { // the base is stored as this state and the events after it
-		s.lost = fmt.Errorf("%w %q, needed for records %d to %d", errNoTypes, head.Kind, s.Seq+1, min(base, s.Seq+s.Behind))
+		s.lost = fmt.Errorf("%w %q, which are needed to replay records %d to %d", errNoTypes, head.Kind, s.Seq+1, min(base, s.Seq+s.Behind))
 		return s, nil
 	}
 	for r, err := range d.records(ctx, s.Head, savepoint.EventRange{After: s.Seq, To: s.Seq + s.Behind}) {

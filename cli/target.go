@@ -102,7 +102,7 @@ func (b *continuous) directory(c *call, name string) (string, error) {
 		c.note("using the backup in %s", names[0])
 		return names[0], nil
 	}
-	return "", usageErrorf("%s contains no backup of %s; pass one of these to -from: %s", b.from, name, strings.Join(names, " "))
+	return "", usageErrorf("%s contains no backup of %s; pass one of these directories to -from: %s", b.from, name, strings.Join(names, " "))
 }
 
 // list returns the generations of the backup. If there is no backup yet, the error matches

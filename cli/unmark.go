@@ -58,7 +58,7 @@ func numbered(fields map[string]any) (any, error) {
 	case len(large):
 		return large, nil
 	}
-	return nil, errors.New("$numbered has a key that is not an integer")
+	return nil, errors.New("a $numbered object (a map with integer keys) has a key that is not an integer")
 }
 
 // parseStamp reads a time as export prints it. The year may have any number of digits, and a sign.

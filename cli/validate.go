@@ -105,7 +105,7 @@ func (v *validation) checkLatest(ctx context.Context) error {
 		stop := v.b.read.progress().show(v.c)
 		defer stop()
 		return v.b.withLatest(ctx, func(generation string) {
-			v.c.warn("the backup has several histories, so a restore needs -generation; keys and archived records are checked for " + generation)
+			v.c.warn("the backup has several histories, because several copies of the database were written to, so a restore must choose one with -generation; this command checks keys and archived records only for generation " + generation)
 		}, func(path string, r backup.Restored) error {
 			stop()
 			pos = r.Moment.Pos
@@ -141,7 +141,7 @@ func (v *validation) checkLatest(ctx context.Context) error {
 func (v *validation) inFile(ctx context.Context, pos uint64, fn func(engine.Engine) error) error {
 	return v.c.read(ctx, func(d *database) error {
 		if last, err := lastPosition(ctx, d); err != nil || last < pos || v.foreign {
-			return errors.New("the file does not contain the backup's latest state")
+			return errors.New("the database file does not contain the backup's latest state")
 		}
 		return fn(d.store)
 	})

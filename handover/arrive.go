@@ -37,7 +37,7 @@ func (p *process) begin(ctx context.Context) error {
 			if attempts++; !errors.Is(err, errGone) || attempts == maxAttempts {
 				return fmt.Errorf("take over %s: %w", p.Path, err)
 			}
-			p.Logger.Warn("handover: the old process exited during the handover; trying again to start", "pid", old.pid)
+			p.Logger.Warn("handover: the old process exited during the handover; this process is retrying its startup", "pid", old.pid)
 		case locked != nil && time.Now().After(deadline):
 			return fmt.Errorf("%w; that process cannot hand over, so stop it first or raise LockTimeout", locked)
 		default:
@@ -99,7 +99,7 @@ func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 	}
 	if addressInUse(err) {
 		path, _ := filepath.Abs(p.Path) // It fails only without a working directory.
-		err = fmt.Errorf("%w; no server has %s open, so the address is used by some other server: to take over from that server, use its Path", err, cmp.Or(path, p.Path))
+		err = fmt.Errorf("%w; no server has %s open, so the address is used by some other server: to take over from that server, use its Path (its database file) as Options.Path", err, cmp.Or(path, p.Path))
 	}
 	if err == nil {
 		err = p.resume(ctx, db)
@@ -117,7 +117,7 @@ func (p *process) resume(ctx context.Context, db *savepoint.DB) error {
 		return err
 	}
 	if err := p.openControl(); err != nil && !errors.Is(err, errNoSockets) {
-		p.Logger.Warn("handover: there is no handover socket; this process serves normally, but must be stopped before another can serve", "error", err)
+		p.Logger.Warn("handover: there is no handover socket, because creating it failed; this process serves normally, but to deploy a new release you must stop this process first", "error", err)
 	}
 	p.serveTerm(t)
 	return nil
@@ -152,7 +152,7 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 		return err
 	}
 	if again && welcome.Started.After(p.started) {
-		return fmt.Errorf("%w: process %d was started after this one and is already serving", savepoint.ErrLocked, old.pid)
+		return fmt.Errorf("%w: process %d was started after this one and is already serving, so this process does not replace it", savepoint.ErrLocked, old.pid)
 	}
 	p.step("welcomed")
 	if err := p.rehearse(ctx, old); err != nil {
@@ -225,7 +225,7 @@ func (p *process) follow(old *peer, finish func()) {
 	// up.
 	_, err := old.awaitWith(p.ended, msgFinished, p.Timeout/2, 3*p.Timeout+closeTimeout, p.adopt)
 	if errors.Is(err, errHung) {
-		p.Logger.Error("handover: the old process did not finish shutting down in time, so its last changes may not be backed up yet; continuing the backup without it", "error", err)
+		p.Logger.Error("handover: the old process did not finish shutting down in time, so its last changes may not be backed up yet; this process takes over the continuous backup without waiting longer", "error", err)
 	}
 	finish()
 	defer context.AfterFunc(p.ended, old.close)()

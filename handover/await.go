@@ -52,13 +52,13 @@ func (p *peer) awaitWith(ctx context.Context, want string, silence, limit time.D
 	if err := p.kill(); err != nil {
 		return message{}, fmt.Errorf("process %d %w and cannot be killed (%w): stop it yourself", p.pid, errHung, err)
 	}
-	return message{}, fmt.Errorf("process %d did not send %q within %v, was killed and %w", p.pid, want, waited, errGone)
+	return message{}, fmt.Errorf("process %d did not send %q within %v, so it was killed and %w", p.pid, want, waited, errGone)
 }
 
 // kill ends the peer's process, which releases the file's lock, and waits for it to disconnect.
 func (p *peer) kill() error {
 	if p.pid <= 0 || p.pid == os.Getpid() {
-		return errors.New("its PID is unknown or is that of this process")
+		return errors.New("the other process's PID is unknown, or is the same as this process's PID")
 	}
 	process, err := os.FindProcess(p.pid)
 	if err != nil {
@@ -79,7 +79,7 @@ func (p *peer) kill() error {
 				return nil
 			}
 		case <-timeout:
-			return fmt.Errorf("it is still connected %v after SIGKILL", p.timeout)
+			return fmt.Errorf("the other process is still connected to the handover socket %v after it was sent SIGKILL", p.timeout)
 		}
 	}
 }

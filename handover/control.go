@@ -97,7 +97,7 @@ func (p *process) answer(c *net.UnixConn) {
 		from.startReceiving()
 		err = p.answerCandidate(from)
 	default:
-		err = fmt.Errorf("unexpected first message %q", first.Type)
+		err = fmt.Errorf("unexpected first message %q on the handover socket", first.Type)
 	}
 	switch {
 	case err == nil:
@@ -109,7 +109,7 @@ func (p *process) answer(c *net.UnixConn) {
 	}
 }
 
-var errRetired = errors.New("this process no longer serves")
+var errRetired = errors.New("this process has stopped serving requests")
 
 // answerCandidate answers a new process until it asks for the file, and then passes it to run.
 // Candidates do not wait for each other, so one that hangs blocks nothing.

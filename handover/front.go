@@ -47,7 +47,7 @@ type connKey struct{}
 // newFront starts s without a listener, so that invalid settings are found before a takeover.
 func newFront(s *http.Server, log *slog.Logger) (*front, error) {
 	if s == nil || s.Handler != nil {
-		return nil, errors.New("Options.Server must return a server without a Handler: return the handler from start")
+		return nil, errors.New("Options.Server must return a server without a Handler: return the handler from the start function passed to Serve")
 	}
 	f := &front{
 		log: log, failed: make(chan error, 1), server: s, direct: newConnQueue(), relayed: newConnQueue(), conns: map[net.Conn]connKind{},

@@ -103,7 +103,7 @@ var currentUser = os.Geteuid
 
 func checkUser(uid int) error {
 	if own := currentUser(); uid != own {
-		return fmt.Errorf("%w: user %d cannot hand over to or from user %d: start both processes as the same user", os.ErrPermission, uid, own)
+		return fmt.Errorf("%w: the other process runs as user %d, but this one runs as user %d: start both processes as the same user", os.ErrPermission, uid, own)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-var errAbandoned = errors.New("handover: the request will be repeated by the next process")
+var errAbandoned = errors.New("handover: the request was canceled in this process, and will be repeated in the new process")
 
 // A request is one call of a handler, and the ResponseWriter through which the gate observes it.
 type request struct {

@@ -61,7 +61,7 @@ func (p *process) newTerm(ctx context.Context, db *savepoint.DB) (*term, error) 
 		}
 		p.step("registered")
 		if t.handler = start(background); t.handler == nil {
-			return errors.New("start returned a nil handler")
+			return errors.New("start returned a nil handler: the start function passed to Serve must return an http.Handler")
 		}
 		return nil
 	})

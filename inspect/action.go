@@ -189,7 +189,7 @@ func (a *action) keepsRecords(ctx context.Context) bool {
 func (a *action) note(ctx context.Context, id, done string) error {
 	a.ID, a.Reason = id, done+": "+a.Reason
 	if _, err := a.snapshot(context.WithoutCancel(ctx)); err != nil {
-		return fmt.Errorf("the game was %s, but the reason could not be stored: %w", done, err)
+		return fmt.Errorf("the game was %s, but the reason that you gave for this action could not be stored: %w", done, err)
 	}
 	return nil
 }
@@ -258,7 +258,7 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 
 func (a *action) mark(ctx context.Context) (outcome, error) {
 	if !a.keepsRecords(ctx) {
-		return outcome{}, fmt.Errorf("%w: this kind stores no records to mark: take a snapshot with your reason instead", savepoint.ErrUnsupported)
+		return outcome{}, fmt.Errorf("%w: this kind stores no records, so there is no record to mark as an error: take a snapshot with your reason instead", savepoint.ErrUnsupported)
 	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
@@ -297,7 +297,7 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 		_, err = os.Stat(dir)
 	}
 	if err != nil {
-		return outcome{}, fmt.Errorf("inspect.Options.BackupDirectory: create the directory, or mount its disk: %w", err)
+		return outcome{}, fmt.Errorf("cannot use inspect.Options.BackupDirectory: create the directory, or mount its disk: %w", err)
 	}
 	if a.DryRun {
 		return said("Copies the database, up to %.1f MB, to a new file in %s, with your reason in a text file next to it. Games continue during the backup.", float64(db.Stats().FileBytes)/1e6, dir), nil

@@ -88,7 +88,7 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		if st.Behind+before.Behind > 0 {
-			return fmt.Errorf("%w: kind %q is not registered, so only stored states can be compared", savepoint.ErrUnsupported, st.Kind)
+			return fmt.Errorf("%w: kind %q is not registered, so its events cannot be replayed and only stored states can be compared", savepoint.ErrUnsupported, st.Kind)
 		}
 		b = strconv.AppendUint(append(b[:len(b)-1], `,"from":`...), before.Seq, 10)
 		b = append(b, `,"differences":[`...)

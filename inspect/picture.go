@@ -90,7 +90,7 @@ func (all pictures) of(stored *bridge.Stored) (p picture) {
 // protected by showing the document as an image.
 func checkSVG(svg string) error {
 	if len(svg) > maxPictureBytes {
-		return fmt.Errorf("%d bytes: draw less, the limit is %d", len(svg), maxPictureBytes)
+		return fmt.Errorf("%d bytes, but the limit is %d: make the SVG smaller", len(svg), maxPictureBytes)
 	}
 	root := xml.Name{}
 	for d := xml.NewDecoder(strings.NewReader(svg)); ; {

@@ -61,7 +61,7 @@ func byKind(views []View) map[string]View {
 func (v View) show(st *state, stored *bridge.Stored, name string) (err error) {
 	defer func() {
 		if p := recover(); p != nil && name != "" { // the full state can be shown without the list of viewers
-			err = fmt.Errorf("the view of %.60q panicked: %v", name, p)
+			err = fmt.Errorf("computing the view of player %.60q panicked: %v", name, p)
 		}
 	}()
 	var viewers map[string]string
@@ -80,7 +80,7 @@ func (v View) show(st *state, stored *bridge.Stored, name string) (err error) {
 		st.seen, err = json.Marshal(seen)
 	}
 	if err != nil {
-		return fmt.Errorf("the view of %.60q: %w", name, err)
+		return fmt.Errorf("compute the view of player %.60q: %w", name, err)
 	}
 	if st.seen[0] != '{' {
 		st.seen = fmt.Appendf(nil, `{"value":%s}`, st.seen)

@@ -14,7 +14,7 @@ import (
 func checkUser(from, to netip.AddrPort) error {
 	uid, err := userOf(from, to)
 	if err != nil {
-		return fmt.Errorf("the user of the connection is unknown (%w)", err)
+		return fmt.Errorf("the operating system user who opened the connection is unknown (%w)", err)
 	}
 	if uid != 0 && int(uid) != os.Geteuid() {
 		return errors.New("the request comes from another user, such as a proxy")
@@ -22,7 +22,7 @@ func checkUser(from, to netip.AddrPort) error {
 	return nil
 }
 
-var errNoProcess = errors.New("no process on this host has it open")
+var errNoProcess = errors.New("no process on this host has the client's end of the connection open")
 
 // userOf asks the kernel who owns the end from of a connection. The lookup takes constant time.
 func userOf(from, to netip.AddrPort) (uint32, error) {

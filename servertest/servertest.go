@@ -328,7 +328,7 @@ func testSnapshotOnly(s *servers) {
 		want = 3
 	} else {
 		require.ErrorIs(s, ack.Err(), savepoint.ErrConflict)
-		require.Error(s, flushed, "Flush reports that a write was not stored")
+		require.Error(s, flushed, "Flush must return an error, because an earlier write failed with a conflict and was not stored")
 	}
 	st, err := a.Load(s.Context(), "m")
 	require.NoError(s, err)
