@@ -19,19 +19,23 @@ type Report struct {
 	Records  int
 	Lost     int // records skipped because they are corrupt or a recovery discarded them
 
-	First, Last time.Time        // times of the earliest and the latest record
-	PerDay      float64          // records per day from First to Last; a partial day counts as a full one
-	Days        []DayCount       // days with records, in order, at most 4,000
-	DaysTook    []report.Latency // Took for each entry of Days
+	First, Last time.Time  // times of the earliest and the latest record
+	PerDay      float64    // records per day from First to Last; a partial day counts as a full one
+	Days        []DayCount // days with records, in order, at most 4,000
+	// DaysTook[i] summarizes the time between consecutive records of a machine, as Took does, but
+	// only for the records of Days[i].
+	DaysTook []report.Latency
 
 	UniquePaths  int // distinct phase changes
-	UniquePhases int // distinct phases that records start or end in
+	UniquePhases int // distinct phases that a machine was in before or after a record
 	Paths        []PathCount
-	Phases       []NameCount // the number of records that end in each phase
+	Phases       []NameCount // for each phase, the number of records that left a machine in it
 	Events       []EventCount
 	Actors       []NameCount
 	Origins      []NameCount
-	Other        int // occurrences not counted because a list was full
+	// Other counts the occurrences that were left out of the lists above, because a list already
+	// tracked its maximum of 1,000 distinct names or paths.
+	Other int
 
 	Took report.Latency // time between consecutive records of a machine
 }

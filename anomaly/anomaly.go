@@ -21,12 +21,13 @@ type Options struct {
 	// Refused is the number of writes to one machine that may be rejected, for any reason, within
 	// Interval. The default is 20.
 	Refused int
-	// Illegal is the number of those writes that may be rejected by Kind.Legal. The default is 5.
+	// Illegal is the number of writes to one machine that may be rejected within Interval because
+	// Kind.Legal does not allow their phase change. The default is 5.
 	Illegal int
 	// Writes is the number of writes allowed to one machine within Interval. The default is 600.
 	Writes int
-	// Interval is the period over which writes and rejected writes are counted. The next period
-	// starts with the first write after the previous one ends. The default is 1 minute.
+	// Interval is the period over which writes and rejected writes are counted. When a machine's
+	// period has ended, its next write starts a new period. The default is 1 minute.
 	Interval time.Duration
 	// Machines is the number of machines to track. The most recently written ones are kept. The
 	// default is 10,000.

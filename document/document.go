@@ -23,8 +23,8 @@ func init() {
 const Phase = "phase"
 
 // Kind returns a kind whose state is a [savepoint.Doc], with the events "transition" ([Transition])
-// and "update" ([Update]). You can change its fields, such as the strategy or the events, before
-// you register it.
+// and "update" ([Update]). Before you register the returned kind, you can change its fields, such
+// as Strategy or Events.
 func Kind(name string) savepoint.Kind[savepoint.Doc] {
 	return savepoint.Kind[savepoint.Doc]{
 		Name:   name,
@@ -52,8 +52,8 @@ func (t Transition) Check(d *savepoint.Doc, _ savepoint.Meta) error {
 	return nil
 }
 
-// Label returns Action. savepoint.Query finds transitions by this label, and package analysis
-// counts them by it.
+// Label returns t.Action. A savepoint.Query can find transitions by this string, and package
+// analysis counts transitions separately for each action.
 func (t Transition) Label() string { return t.Action }
 
 // Apply sets the phase and merges the update.

@@ -16,10 +16,12 @@ import (
 
 // A Violation reports a state that breaks a rule.
 type Violation struct {
-	Kind  string `json:"kind"`
-	ID    string `json:"id"`
-	Seq   uint64 `json:"seq"`   // the record that produced the state
-	Rule  string `json:"rule"`  // the rule's sentence, reduced to the subject that breaks it
+	Kind string `json:"kind"`
+	ID   string `json:"id"`
+	Seq  uint64 `json:"seq"` // the record that produced the state
+	// Rule is the sentence of the broken rule. If the sentence has several subjects that are
+	// checked separately, Rule names only the subject that breaks it.
+	Rule  string `json:"rule"`
 	Found string `json:"found"` // what the state contains instead
 }
 
@@ -110,9 +112,11 @@ func (c *checker) advice() string {
 // rule, it yields the first state that breaks the rule. States that a recovery has rolled back are
 // still part of the history, and are checked too. The kind must be registered.
 //
-// You can continue the loop after an error for a single machine. If the rules are for a different
-// version of the kind than the latest, a final error lists any fields of Rules.Optional that
-// occurred in no state, because they may have been renamed.
+// You can continue the loop after an error for a single machine.
+//
+// If Rules.Version differs from the latest stored version of the kind, Check also looks for fields
+// that may have been renamed. Its last value is then an error if a field in Rules.Optional occurred
+// in none of the states.
 func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOptions) iter.Seq2[Violation, error] {
 	return func(yield func(Violation, error) bool) {
 		c, err := r.compile()
@@ -171,15 +175,18 @@ func (c *checking) machine(ctx context.Context, id string) bool {
 }
 
 // Validator returns a function to assign to k.Validate. The function calls the existing k.Validate,
-// and then rejects a state that breaks a rule. It sees a single state, so rules about the event or
-// the previous state do not apply.
+// and then rejects a state that breaks a rule. The function sees a single state, so rules about the
+// event or the previous state do not apply.
 //
 // The error of a rejected write names the rule and the values that break it, and is meant for the
-// log. Its [savepoint.RefusedError].Why contains neither, and is safe to send to a player.
+// log. That error is a [savepoint.RefusedError]. Its Why field contains neither the rule nor the
+// values, and is safe to send to a player.
 //
-// Validate also checks rebuilt states, so a stored machine that breaks a rule can no longer be
-// loaded: run [Rules.Check] first. Validator returns an error for rules of another kind or version,
-// and for rules about fields that the kind's initial state lacks.
+// The database also calls k.Validate when it rebuilds a stored machine. A stored machine that
+// breaks a rule can therefore no longer be loaded, so run [Rules.Check] first.
+//
+// Validator returns an error for rules of another kind or version, and for rules about fields that
+// the kind's initial state lacks.
 func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 	c, err := r.compile()
 	if err != nil {

@@ -7,11 +7,13 @@
 //
 // A learned rule describes what has happened so far, which may be less than the game allows. Learn
 // from several hundred games, check [Rules.Warning], and read the rules before they reject writes.
-// Start with the core rules, which come first; see [Rule].
+// Start with the core rules, which are the most likely to be real rules of the game. Learn lists
+// them first; see [Rule].
 //
 // # Sentences
 //
-// A rule is defined by its sentence. The subjects of a sentence are terms:
+// Each rule is written as an English sentence with a fixed syntax. A subject of a sentence is a
+// value that the rule constrains. It has one of these forms:
 //
 //	`Players.*.Score`               fields by their stored names; * is each element of a list or map
 //	the length of `Players.*.Hand`  of each list or map
@@ -45,16 +47,16 @@
 //	`Deck` gains no element
 //	`Pot` and `Chips.*` keep their total
 //
-// A sentence may begin with a condition on the phase, the event or the previous phase, and may have
-// several subjects:
+// A sentence may have several subjects. It may also begin with a condition, which limits the rule
+// to certain phases ("in"), events ("with") or previous phases ("coming from"):
 //
 //	in 'turn' or 'scoring', `Seat` and `Leader` are 0 to 3
 //	except with 'dealt', `Hands.*` gains no element
 //	coming from 'turn', the phase is one of 'turn' or 'scoring'
 //
-// A Save counts as the event '_replaced'. The first state of a machine has no event and no previous
-// state, and neither does a state that a recovery, an undo, a fork or a migration produced. Nil
-// values are skipped; their length and their sum are 0. Times are measured in seconds, and a byte
-// string of up to 1,024 bytes is treated as a list of numbers. Names and strings use Go's escape
-// sequences, such as \x2e for a dot in a name.
+// A Save counts as the event '_replaced'. Rules about the event or the previous state do not apply
+// to the first state of a machine, nor to a state that a recovery, an undo, a fork or a migration
+// produced. A rule about a value skips nil values, but the length and the sum of nil are 0. Times
+// are measured in seconds, and a byte string of up to 1,024 bytes is treated as a list of numbers.
+// Names and strings use Go's escape sequences, such as \x2e for a dot in a name.
 package invariant

@@ -34,12 +34,12 @@ var errCells = fmt.Errorf("more than %d combinations of an event with the phases
 // registered. Under SnapshotOnly, Learn reads only the latest state of each machine.
 //
 // Learn derives candidate rules from half of the machines, and tests them on the other half to
-// decide which to keep. Rules that follow directly from others are omitted, and those most likely
-// to be rules of the game (see Rule.Core) come first. The result is deterministic. Learn assumes
-// that the machines are correct: a rule that one of them breaks is not learned.
+// decide which to keep. It omits rules that follow directly from other rules. The rules that are
+// most likely to be real rules of the game (see Rule.Core) come first. The result is deterministic.
+// Learn assumes that the machines are correct: a rule that one of them breaks is not learned.
 //
 // Use several hundred machines. Learn returns [ErrTooFew] for fewer than ten, and sets
-// [Rules.Warning] if there are too few to rule out frequent false alarms.
+// [Rules.Warning] if there are so few that correct games may often break the learned rules.
 //
 // Learn uses all processors, and its memory does not grow with the histories. It reads at most
 // 100,000 machines and 400 field paths (such as Players.*.Score) in their states, and skips what it

@@ -10,17 +10,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
-// Rules holds the invariants of a kind. A rules file is its encoding/json encoding. A handwritten
-// file needs only Kind and the Text of each rule.
+// Rules holds the invariants of a kind. A rules file contains a Rules value, encoded with
+// encoding/json. A handwritten file needs only Kind and the Text of each rule.
 type Rules struct {
-	Kind     string   `json:"kind"`
-	Version  string   `json:"version,omitempty"` // the latest version of the kind that had written a machine
-	Machines int      `json:"machines"`          // the number of machines read
-	States   int64    `json:"states"`
-	Dropped  int      `json:"dropped"`         // candidates that held in one half of the machines but were not confirmed by the other
-	Notes    []string `json:"notes,omitempty"` // what Learn omitted, and why
+	Kind string `json:"kind"`
+	// Version is the version of the kind that the rules are for. Learn sets it to the latest
+	// version among the stored machines.
+	Version  string `json:"version,omitempty"`
+	Machines int    `json:"machines"` // the number of machines read
+	States   int64  `json:"states"`
+	// Dropped is the number of candidate rules that Learn discarded. They held in the half of the
+	// machines that they were derived from, but the other half did not confirm them.
+	Dropped int      `json:"dropped"`
+	Notes   []string `json:"notes,omitempty"` // what Learn omitted, and why
 	// Warning is set if Learn had too few machines, so that correct games may often break these
-	// rules. It gives the evidence, and how many machines to use.
+	// rules. The text explains why Learn concluded this, and how many machines to use.
 	Warning string `json:"warning,omitempty"`
 	Rules   []Rule `json:"rules"`
 	// Optional lists the fields that a state may lack, such as "Players.*.Team". If any other field
@@ -30,16 +34,22 @@ type Rules struct {
 
 // A Rule is one invariant. Only Text affects checking; the other fields are informational.
 type Rule struct {
-	// Core marks the few rules that Learn lists first, because they are the most likely to be rules
-	// of the game: conserved totals, values that never repeat, numbers that match, and fields that
-	// only one event changes.
-	Core     bool   `json:"core,omitempty"`
-	Text     string `json:"rule"`     // a sentence, as described in the package documentation
-	Machines int    `json:"machines"` // machines of the unseen half in which the rule applied; the minimum over its subjects
-	States   int64  `json:"states"`
-	// Nearest is the nearest counterexample: among the states that the rule's condition excludes,
-	// the one that misses the rule by the least. If there is none, it is a state at the limit of
-	// the rule's range. It is empty if no state is nearer than the others.
+	// Core marks the few rules that are the most likely to be real rules of the game. Learn lists
+	// them first. They state, for example, that a total stays constant, that no value occurs twice,
+	// that one number is a multiple of another, or that only one event changes a field.
+	Core bool   `json:"core,omitempty"`
+	Text string `json:"rule"` // a sentence, as described in the package documentation
+	// Machines shows how well the rule was tested. Learn derives rules from one half of the
+	// machines and tests them on the other half. Machines is the number of test machines in which
+	// the rule applied to some state. For a rule with several subjects, it is the lowest count of
+	// any subject.
+	Machines int   `json:"machines"`
+	States   int64 `json:"states"`
+	// Nearest describes an example state that helps you judge the rule. For a rule with a
+	// condition, such as "in 'turn'", it is a state that does not meet the condition and would
+	// otherwise break the rule. Learn picks the state that would break it by the smallest amount.
+	// If there is no such state, Nearest is a state with a value at the limit of the rule's range.
+	// If there is neither, Nearest is empty.
 	Nearest string `json:"nearest,omitempty"`
 }
 

@@ -47,8 +47,10 @@ type listed struct {
 
 // Stats holds the counters of a Watcher.
 type Stats struct {
-	Checked    int64 // states checked
-	Skipped    int64 // states that arrived too fast or could not be read; Rules.Check tests all states
+	Checked int64 // states checked
+	// Skipped counts the states that were not checked, because they arrived too fast or could not
+	// be read. Use Rules.Check to test all states.
+	Skipped    int64
 	Violations int64
 }
 
@@ -62,9 +64,11 @@ func NewWatcher(r *Rules, log *slog.Logger) (*Watcher, error) {
 	return &Watcher{rules: rules, log: cmp.Or(log, slog.Default()), wake: make(chan struct{}, 1), waiting: map[string]savepoint.EventRange{}}, nil
 }
 
-// Hooks returns the watcher's hooks. They notify the watcher of writes, and make DB.Health report
-// degraded health while [Watcher.List] is not empty. They also tell Store.Recover which rules the
-// recovered state breaks, even if Run is not running. That check omits rules about the event or the
+// Hooks returns the hooks to add to the database's Options.Hooks. They notify the watcher of
+// writes, and make DB.Health report degraded health while [Watcher.List] is not empty.
+//
+// The hooks also check each state that Store.Recover restores, even if Run is not running, so that
+// the recovery report lists the broken rules. This check skips the rules about the event or the
 // previous state.
 func (w *Watcher) Hooks() savepoint.Hooks {
 	return savepoint.Hooks{Committed: w.committed, Health: w.health, Violations: w.violations}

@@ -16,9 +16,9 @@
 // call. docs/ADOPTING.md is a guide.
 //
 // Each save stores a patch with the fields that changed, and nothing if none did. Loading applies
-// patches and runs none of your rules, so they may use clocks and random numbers, and may change
-// from one release to the next. The savepoint command and the inspector show the games field by
-// field, at any move, without your types.
+// patches and runs none of your rules. Your rules may therefore use clocks and random numbers, and
+// may change from one release to the next. The savepoint command and the inspector show the games
+// field by field, at any move, without your types.
 //
 // # What is stored
 //
@@ -27,8 +27,9 @@
 // registered.
 //
 // Locks, channels, functions, timers, contexts, loggers and connections are skipped;
-// [Store.Skipped] lists them, and Kind.Attach sets them after a load. Anything else that would not
-// come back as it was is an error that names the field. docs/STATES.md has the rules for each type.
+// [Store.Skipped] lists them, and Kind.Attach sets them after a load. Any other value that could
+// not be loaded exactly as it was saved causes an error that names the field. docs/STATES.md has
+// the rules for each type.
 //
 // The tag `keep:"-"` skips a field, and `keep:"name"` stores it under a different name.
 //

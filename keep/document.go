@@ -12,15 +12,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/patch"
 )
 
-// A Document is a game as it is stored. It is the state type of [Store.Machines], and is immutable.
-// To see its fields without the game's type, use [savepoint.DB.States].
+// A Document is a game as it is stored. It is immutable, and is the state type of the
+// savepoint.Store that [Store.Machines] returns. To see its fields without the game's type, use
+// [savepoint.DB.States].
 type Document struct{ b []byte }
 
 // MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not
 // modify it.
 func (d Document) MarshalMsgpack() ([]byte, error) { return d.bytes(), nil }
 
-// UnmarshalMsgpack sets d to a result of MarshalMsgpack.
+// UnmarshalMsgpack sets d from b, which holds the stored form that MarshalMsgpack returns.
 func (d *Document) UnmarshalMsgpack(b []byte) error {
 	if err := codec.Scan(b, codec.Limits{}); err != nil {
 		return err
@@ -110,7 +111,7 @@ func (p Patch) MarshalMsgpack() ([]byte, error) {
 	return p.b, nil
 }
 
-// UnmarshalMsgpack sets p to a result of MarshalMsgpack.
+// UnmarshalMsgpack sets p from b, which holds the stored form that MarshalMsgpack returns.
 func (p *Patch) UnmarshalMsgpack(b []byte) error {
 	*p = Patch{b: bytes.Clone(b)}
 	return nil

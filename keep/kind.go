@@ -26,17 +26,20 @@ type Kind[T any] struct {
 	// Skip lists fields that are not stored, in addition to locks, connections and the like. They
 	// are zero after a load, except that maps are empty and pointers to locks are allocated.
 	Skip []string
-	// External names the pointers and maps that do not belong to any one game, such as the server,
-	// a rule set or the cards of a catalog. Only the name is stored, and a load restores the same
-	// pointer. Without an entry here, each game is stored and loaded with a copy of its own.
+	// External gives names to pointers and maps that do not belong to any one game, such as the
+	// server, a rule set or the cards of a catalog. Each key is a name that you choose, and its
+	// value is the pointer or map. Where a game refers to such a value, only the name is stored,
+	// and a load restores the same pointer or map. A shared value that is not listed here is stored
+	// with each game, and each loaded game gets its own copy.
 	External map[string]any
-	// Packages lists import paths of other modules, or prefixes of them, whose types are stored
-	// field by field like your own. By default, a type of another module is stored through its
-	// encoding methods, or by its fields if they are all exported.
+	// Packages lists import paths, or prefixes of import paths, from other modules. The types of
+	// these packages are stored field by field, like your own types. Any other type from another
+	// module is stored through its encoding methods, or by its fields if they are all exported.
 	Packages []string
 	// Attach sets the skipped fields of a game that has just been loaded: it creates channels, for
-	// example, or looks up connections. It also runs for past states and after Reload and Revert,
-	// when some of the fields are still set. So it should not start goroutines.
+	// example, or looks up connections. Attach should not start goroutines, because it can run many
+	// times for one game: it also runs for past states, and after Reload and Revert. In those last
+	// two cases, some of the skipped fields are still set.
 	Attach func(id string, game *T)
 
 	// Phase returns the phase of a game. Phase, Labels and Deadline must depend only on the stored
@@ -44,28 +47,34 @@ type Kind[T any] struct {
 	Phase func(*T) string
 	// Legal lists the phases that may follow each phase. A save that makes any other change of
 	// phase fails with savepoint.ErrIllegal. A game may start in any phase. Nil allows every
-	// change. A save for which Store.Send has messages waiting may cover several moves, so it may
-	// pass through several phases.
+	// change.
+	//
+	// Store.Send may combine several moves in one save. While it has messages waiting, a save may
+	// therefore change to any phase that a series of legal changes can reach.
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string
-	// Labels returns the labels by which a list finds the game. See savepoint.Kind.Labels.
+	// Labels returns the labels of a game, such as "open". savepoint.Store.List can find games by
+	// these labels. See savepoint.Kind.Labels.
 	Labels func(*T) []string
-	// Deadline returns when Store.RunTimers should call its function for the game, or the zero
-	// time. The result is stored with the game, so it must not include DB.Downtime: see
-	// Store.RunTimers.
+	// Deadline returns the time at which a game's timer expires, or the zero time if the game has
+	// no timer. At that time, Store.RunTimers calls the expire function that you passed to it. The
+	// result is stored with the game, so do not add DB.Downtime to it. Store.RunTimers explains how
+	// to allow for the time that the server was down.
 	Deadline func(*T) time.Time
-	// Resume moves the deadlines in a game that Store.Revert, a recovery or a fork brings back, as
-	// in [savepoint.Kind]. It gets a copy of the stored fields, on which Attach has not been
-	// called.
+	// Resume adjusts the deadlines in a game when Store.Revert, a recovery or a fork restores an
+	// earlier state. Add paused to each deadline, so that the players get the time that they had
+	// left; see Resume in [savepoint.Kind]. The game argument is a copy of the stored fields, on
+	// which Attach has not been called.
 	Resume func(game *T, paused time.Duration)
 
 	// Version is the version of T. The default is 1.0.0. Adding a field needs no new version.
 	Version savepoint.Version
 	// Migrations convert the games of earlier versions.
 	Migrations []Migration
-	// Without lists what stored games may contain and T no longer has, so that it may be lost:
-	// fields, names of registered types, and names of External. Register rejects any other loss.
+	// Without lists what you have removed from T on purpose, although stored games may still
+	// contain it. An entry is a field, the name of a registered type, or a key of External. That
+	// data may be lost. Register fails if T would lose stored data that is not listed here.
 	Without []string
 
 	// These fields have the same meaning as in savepoint.Kind.

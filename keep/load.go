@@ -27,8 +27,9 @@ func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepo
 }
 
 // Active loads the games that are neither deleted nor in a phase of Kind.Final, ordered by ID. Call
-// it when your server starts. A game that cannot be loaded yields an error with its ID, and the
-// others still follow. An error without an ID ends the sequence.
+// it when your server starts. If a game cannot be loaded, Active yields an error together with a
+// State that holds the game's ID, and continues with the next game. An error that comes without an
+// ID ends the sequence.
 func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
 		inPlay := bridge.Of(s.machines.DB()).InPlay(ctx, s.typ.Name).(iter.Seq2[savepoint.Head, error])
@@ -50,9 +51,12 @@ func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], er
 	}
 }
 
-// Watch yields a new copy of a game now, and again after each change has become durable. A slow
-// loop skips states, but never the latest. The errors, and the handling of [Store.Go] under
-// SnapshotOnly, are the same as for [view.View.Watch].
+// Watch yields a new copy of a game now, and again after each change has become durable. If the
+// caller's loop is slow, Watch skips states, but never the latest.
+//
+// Only durable states are yielded. Under savepoint.SnapshotOnly, watching a game therefore makes
+// the database store the writes of [Store.Go] without waiting for the snapshot interval. The errors
+// are the same as for [view.View.Watch].
 func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
 		for doc, err := range s.watcher.Watch(ctx, id, "") {
@@ -66,9 +70,9 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // Reload resets a game in memory to its last durable state, for example after a save has failed.
 // Hold the game's lock during the call.
 //
-// The fields of *game that are not stored (see [Store.Skipped]) keep their values, so its lock
-// stays locked. A struct that has skipped fields and is held by pointer, such as a player with a
-// connection, stays the same object and keeps the values of those fields too. Everything else is
+// The skipped fields of *game (see [Store.Skipped]) keep their values, so the game's lock stays
+// locked. If the game points to a struct that has skipped fields, such as a player with a
+// connection, that struct is updated in place and also keeps its skipped fields. Everything else is
 // replaced by new values, so any other pointer that you hold into the game is stale and must be
 // looked up again. Then Kind.Attach is called.
 //
@@ -91,12 +95,14 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 	return state.Head, nil
 }
 
-// Revert sets a game back to the state that it had at a point, both on disk and, as Reload does, in
-// memory. Pass [savepoint.BeforeLast] to undo the latest save, and [savepoint.BeforeUndo] to redo
-// it. Hold the game's lock during the call. The history stays; see [savepoint.Machine.RevertTo].
-// The first save cannot be undone. Reverting to a state that was saved by an older version of the
-// kind, and so has to be migrated, may create new objects for all players, which Kind.Attach then
-// has to reconnect.
+// Revert sets a game back to the state that it had at point p. It stores that state, and then
+// updates the game in memory as [Store.Reload] does. Pass [savepoint.BeforeLast] to undo the latest
+// save, and [savepoint.BeforeUndo] to redo it. Hold the game's lock during the call. The undone
+// saves stay in the history; see [savepoint.Machine.RevertTo]. The first save cannot be undone.
+//
+// A state that an older version of the kind saved has to be migrated. In that case Revert may
+// replace structs such as your players with new ones, instead of updating them in place.
+// Kind.Attach must then set their skipped fields, such as connections, again.
 //
 // Revert undoes saves, not moves: [Store.Send] may store several moves in one save, or may not have
 // saved the latest move yet. To undo single moves, call Save after each.

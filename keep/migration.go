@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A Migration converts games from one version of a Kind to a later one. Games are converted in
-// memory when they are read, and stored in the new version with their next change, or all at once
-// by Migrate of [Store.Machines].
+// A Migration converts games from one version of a Kind to a later one. A game is converted in
+// memory when it is read, and is stored in the new version with its next change. To convert and
+// store all games at once, call Machines().Migrate on the [Store].
 //
 // Up and Down are functions of one of these forms:
 //

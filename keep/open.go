@@ -9,7 +9,8 @@ import (
 )
 
 // Open is the shortest way to start a server that has one kind of game. It opens or creates the
-// database at path, registers the kind, and returns the games that [Store.Active] loads, by ID.
+// database at path, registers the kind, and returns the games in play (see [Store.Active]) in a map
+// keyed by ID.
 //
 // The database has Options.Admin set, so that the savepoint command can read it while the server
 // runs, and takes its other settings from the environment; see [savepoint.FromEnv]. Every save is

@@ -11,14 +11,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/patch"
 )
 
-// Redact rewrites the history of a game, to remove a player's name, for example. It calls fn with a
-// copy of the game after each record, oldest first, and with the record's metadata. fn may change
-// the game, except for its phase, and the metadata as [savepoint.Store.Redact] describes. The
-// stored changes between states (see [Patch]) are then recomputed, so what fn removes from every
-// state is gone from those too.
+// Redact rewrites the history of a game, to remove a player's name, for example. It calls fn once
+// for each record, oldest first. fn gets a copy of the game as it was after the record, and the
+// record's metadata. fn may change anything in the game except its phase. It may also change the
+// metadata, as [savepoint.Store.Redact] describes. Redact then recomputes the stored patches (see
+// [Patch]), so data that fn removes from every state also disappears from the patches.
 //
 // If the game is in memory, hold its lock during the call and [Store.Reload] it afterwards.
-// Otherwise its next save stores the name again. Kind.Attach is not called for the copies.
+// Otherwise its next save stores the removed data again. Kind.Attach is not called for the copies.
 //
 // The log of a fork, or of a compacted game, starts with a state that cannot be rewritten. If fn
 // would change that state, Redact fails with savepoint.ErrCompacted. Archived records are not
@@ -38,7 +38,8 @@ func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta 
 			return s.errorf("redact", id, fmt.Errorf("%w: the state at record %d, where the log starts, would change: call Unarchive first, or save the redacted game and Compact it without an archive", savepoint.ErrCompacted, base))
 		}
 	}
-	// Saves since LogStart must be rewritten too, because each patch depends on the state before it.
+	// Saves since LogStart must be rewritten too, because each patch depends on the state before
+	// it.
 	return bridge.Of(s.machines.DB()).RedactFrom(ctx, s.typ.Name, id, base+1, func(rec any) error {
 		return r.record(rec.(*savepoint.AnyRecord))
 	})

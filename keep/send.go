@@ -14,23 +14,26 @@ import (
 
 // Send saves a game as soon as lock is free, and calls send once the save is durable. Send returns
 // immediately. Call it from the function that sends messages to your players, and do the actual
-// sending in send: then no player sees a move that a crash could lose, and no move is saved half
-// done, even if your rules send in the middle of it.
+// sending in send. That way, no player sees a move that a crash could lose. And because the save
+// waits for the lock, it never stores half a move, even if your rules call Send in the middle of
+// the move.
 //
-// lock is the one that guards the game. You may hold it or not when you call Send. It is taken to
-// read the game and to call send, so send must not take it; it is not held while the disk is busy.
-// The sends of one game are called in order, and sends from several moves may share one save.
-// Encode the message before you call Send, because the game may have changed when send runs. If
-// send is nil, the game is only saved.
+// lock is the lock that guards the game. You may call Send with or without holding it. The Store
+// takes the lock to read the game and to call send, so send must not take it. The Store does not
+// hold the lock while it waits for the disk. The send functions of one game are called in order,
+// and those of several moves may share one save. Encode the message before you call Send, because
+// the game may have changed when send runs. If send is nil, the game is only saved.
 //
-// If lock is nil, as for a game that one goroutine owns, the next [Store.Save] of the game calls
-// send, so do not end the game with sends still waiting. With or without a lock, Save calls the
-// sends that were waiting for it before it returns, unless an earlier send is still running.
+// lock may be nil, for example if a single goroutine owns the game. Send then does not save the
+// game, and send waits for your next [Store.Save]. So call Save after the game's last Send. With or
+// without a lock, Save calls the waiting send functions before it returns, unless an earlier send
+// function is still running.
 //
-// If a save fails, the error is logged, the sends keep waiting, and the save is retried. Waiting
-// sends are discarded by Reload and Revert, and when the database has stopped or is closed. At most
-// 65,536 sends can wait for one game; any more are discarded. Send does not save a game that has
-// been deleted, even if a new game has taken its ID, but its sends are still called.
+// If a save fails, the error is logged, the send functions keep waiting, and the save is retried.
+// Waiting functions are discarded by Reload and Revert, and when the database has stopped or is
+// closed. At most 65,536 can wait for one game; any more are discarded. Send does not save a game
+// that has been deleted, even if a new game has taken its ID. The deleted game's send functions are
+// still called.
 //
 // On a nil Store, Send calls send immediately, so that the tests of your rules need no database.
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {

@@ -30,9 +30,10 @@ type Store[T any] struct {
 
 // Register makes a kind known to the database and returns its Store.
 //
-// If there are problems with T, it returns a *savepoint.KindError that lists every field that
-// cannot be stored, and everything that the stored games may contain and T cannot hold, such as a
-// field that was removed or retyped. The other errors are the same as for [savepoint.Register].
+// If there are problems with T, Register returns a *savepoint.KindError. The error lists every
+// field of T that cannot be stored. It also lists any data in the stored games that T can no longer
+// hold, for example because a field was removed or its type was changed. The other errors are the
+// same as for [savepoint.Register].
 func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	g, err := k.compile()
 	if err != nil {
@@ -62,18 +63,18 @@ func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.machines }
 func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 
 // Save stores the changes to a game since its last save, and creates the game if it does not exist.
-// They are durable when it returns. If nothing has changed, nothing is stored. Save only reads the
-// game; hold its lock during the call. A read lock is enough.
+// The changes are durable when Save returns. If nothing has changed, nothing is stored. Save only
+// reads the game; hold its lock during the call. A read lock is enough.
 //
-// The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq] the save fails
-// if another one came first. With a [savepoint.Key] that an earlier save had, nothing is stored and
-// Head.Repeated is set; call [Store.Reload] then, because the game in memory still contains the
-// repeated move.
+// The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq], the save fails
+// if the game has been written since the given seq. If an earlier save used the same
+// [savepoint.Key], nothing is stored and Head.Repeated is set. In that case call [Store.Reload],
+// because the game in memory still contains the repeated move.
 //
-// A value that cannot be stored is an error that names the field and matches savepoint.ErrBadEvent,
-// or savepoint.ErrTooLarge for a limit. The other errors are the same as for Append. After an error
-// the game in memory is ahead of the stored one. Either call Reload, or carry on: the next save
-// that succeeds includes the changes.
+// If a value cannot be stored, the error names the field. The error matches savepoint.ErrTooLarge
+// if the value exceeds a limit, and savepoint.ErrBadEvent otherwise. The other errors are the same
+// as for Append. After an error the game in memory is ahead of the stored one. Either call Reload,
+// or carry on: the next save that succeeds includes the changes.
 func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
 	if game == nil {
 		return savepoint.Head{}, s.errorf("save", id, errNilGame)
@@ -214,10 +215,10 @@ func onlyMeta(p []byte) bool {
 // a goroutine of its own, after you have loaded the games.
 //
 // expire should lock the game, check the deadline again because a player may just have moved, make
-// the move, and save the game with a later deadline or none. Deadlines are part of the saved games,
-// so one that has not been replaced fires again after a restart. If expire returns an error or
-// leaves the deadline as it was, that is logged, and it is called again after a minute, and then
-// after growing pauses. Calls may run concurrently, also for one game.
+// the move, and save the game with a later deadline or none. The deadline is saved with the game,
+// so it fires again after a restart unless a save has changed it. If expire returns an error or
+// leaves the deadline unchanged, RunTimers logs the problem. It calls expire again after a minute,
+// and then at growing intervals. Calls of expire may run concurrently, even for the same game.
 //
 // A deadline that passed while the server was down fires immediately. To give the player that time
 // back, let expire move the deadline by [savepoint.DB.Downtime], as the Downtime example does.

@@ -2,32 +2,42 @@ package report
 
 import "time"
 
-// ContinuousStats describe the continuous backup.
+// ContinuousStats describe the continuous backup. That backup consists of periodic full copies of
+// the database and a log of the changes since each copy. Both are uploaded to a target, such as an
+// S3 bucket.
 type ContinuousStats struct {
-	On     bool          // a continuous backup is configured
-	Behind time.Duration // age of the oldest change that is not stored yet; 0 if there is none
-	// Incomplete reports that the latest changes cannot be restored until a full copy has been
-	// stored.
-	Incomplete   bool
-	Waiting      int64     // bytes of changes that are not stored yet
-	Dropped      int64     // how often too many changes were waiting, which forces a new full copy
+	On bool // a continuous backup is configured
+	// Behind is the age of the oldest change that has not been uploaded yet, or 0 if there is none.
+	Behind time.Duration
+	// Incomplete reports that the backup cannot restore the latest changes until a new full copy of
+	// the database has been uploaded.
+	Incomplete bool
+	Waiting    int64 // bytes of changes that have not been uploaded yet
+	// Dropped counts the times that the upload queue grew too large and was discarded. Each time, a
+	// new full copy of the database is needed.
+	Dropped      int64
 	Copies       int64     // full copies that were stored
 	FailedCopies int64     // full copies that could not be stored
-	Copy         time.Time // the point in time that the latest full copy contains
+	Copy         time.Time // the latest full copy holds the database as of this time
 	Error        string    // why changes cannot be stored now; "" if they can
 	CopyError    string    // why the last full copy failed; "" if it succeeded
-	// Checked is the latest time, since Open, up to which the backup was found complete: by a full
-	// copy or, if that was postponed, by reading back the log. It is zero before the first check.
+	// Checked is the latest time at which the backup was confirmed to be complete. Storing a full
+	// copy of the database confirms this. When no new copy is needed yet, the uploaded log of
+	// changes is read back and checked instead. Checked is zero until the first confirmation after
+	// Open.
 	Checked time.Time
-	// Lease is the state of the lease of a backup with a URL: "held"; "uncertain" while it cannot
-	// be confirmed; or "lost" when another server has taken it. It is empty if there is no lease,
-	// and while the lease passes to this process after a handover.
+	// Lease is the state of the backup's lease, a lock that lets only one server at a time write to
+	// the backup. Only a backup that is configured with a URL has a lease. The values are:
+	//   - "held": this server has the lease.
+	//   - "uncertain": the server cannot confirm right now that it still has the lease.
+	//   - "lost": another server has taken the lease.
+	//   - "": there is no lease, or it is still being passed to this process after a handover.
 	Lease      string
 	LeaseError string // why the lease is uncertain or lost
-	// OtherDatabase reports that nothing is stored, because the target contains the backup of
-	// another database. Error describes how to restore that one.
+	// OtherDatabase reports that this database is not being backed up, because the backup target
+	// already contains the backup of another database. Error describes how to restore that backup.
 	OtherDatabase bool
-	// OtherServer reports that another server writes a copy of this database to the same target. It
-	// is set and cleared within about a minute.
+	// OtherServer reports that another server is running a copy of this database and backing it up
+	// to the same target. The field is updated within about a minute.
 	OtherServer bool
 }

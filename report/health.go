@@ -10,13 +10,14 @@ import (
 type Health struct {
 	Status  HealthStatus
 	Reasons []HealthReason // worst first; empty if Status is Good
-	// Window is the period over which rates and latencies were measured: since an earlier call of
-	// Health at least a minute ago, or since Open.
+	// Window is the length of the period over which rates and latencies were measured. The period
+	// starts at an earlier call of DB.Health that was at least a minute ago, or at Open if there is
+	// no such call.
 	Window time.Duration
 	// DiskFull and QueueFull estimate the time until the disk and the write queue are full, at the
 	// current rate. They are 0 if usage is not growing.
 	DiskFull, QueueFull time.Duration
-	// Unavailable is how long the store has been unresponsive, or 0 if it is responding.
+	// Unavailable is how long the storage backend has been unresponsive, or 0 if it is responding.
 	Unavailable time.Duration
 }
 
@@ -63,8 +64,8 @@ type HealthLimits struct {
 	FailedRecoveries float64
 	// HitRate is the minimum cache hit rate. It is ignored if the cache is off. Default 0.8.
 	HitRate float64
-	// DiskFree is the fraction of the disk that must be free. Below a fifth of this limit, the
-	// status is Failing. Default 0.05.
+	// DiskFree is the fraction of the disk that must be free. If the free space falls below a fifth
+	// of this limit, the status is Failing instead of Degraded. Default 0.05.
 	DiskFree float64
 	// Queue is the fraction of the write queue that may be in use. Default 0.8.
 	Queue float64

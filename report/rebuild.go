@@ -6,13 +6,13 @@ import "time"
 type Rebuild struct {
 	Kind, ID string
 	DryRun   bool
-	From     uint64 // the base of the log, at which the replay started
-	Head     uint64 // the latest record before the Rebuild
+	From     uint64 // seq of the log's first snapshot, where the replay started
+	Head     uint64 // seq of the latest record before the rebuild
 	Replayed int    // records replayed
 	// Differences lists the first 10 differences between the latest state and the result of the
 	// replay, such as `Gold: 50 != 150`. It is empty if the states are equal.
 	Differences []string
-	Rebuilt     uint64        // the record with the new state; 0 = none
+	Rebuilt     uint64        // seq of the record that stores the new state; 0 if none
 	Snapshots   int           // snapshots removed
 	Took        time.Duration // how long the replay took, without the write
 }

@@ -6,17 +6,21 @@ import "time"
 // Fired and Rejected are set.
 type TimerStats struct {
 	Running bool          // Store.RunTimers is running in this process
-	Stopped time.Duration // for how long it has not been running
+	Stopped time.Duration // how long Store.RunTimers has not been running
 
-	Fired    int64 // events appended since Open; for package keep, calls that succeeded
-	Rejected int64 // attempts that were rejected since Open
+	// Fired counts the timer events that were appended since Open. For a kind of package keep, it
+	// counts the successful calls of the expire function.
+	Fired    int64
+	Rejected int64 // attempts to fire a timer that were rejected since Open
 
-	Stuck int    // machines whose event was rejected, and that wait for a retry
-	ID    string // the one that has been stuck the longest
-	Error string // why its event was rejected
+	Stuck int    // machines whose timer event was rejected and is waiting for a retry
+	ID    string // the machine that has been stuck the longest
+	Error string // why the timer event of machine ID was rejected
 
-	Overdue time.Duration // how long ago the oldest timer that has not fired was due
-	// Ahead is how far in the future the last activity of a machine with a timer is, if that is
-	// more than a minute. Its timer is late by as much, because the clock has been set back.
+	// Overdue is how late the most overdue timer is, among the timers that have not fired yet.
+	Overdue time.Duration
+	// Ahead detects a clock that has been set back. The last write of a machine with a timer then
+	// appears to be in the future, and the timer fires that much too late. Ahead is the largest
+	// such difference from the current time. It is 0 unless the difference exceeds a minute.
 	Ahead time.Duration
 }

@@ -7,16 +7,18 @@ type Write struct {
 	Kind, ID string
 	Op       string  // "append", "update", "save" and others
 	Seq      uint64  // the machine's seq after the write, or before it if it was rejected; 0 after a Purge
-	Events   []Event // the records that it adds
+	Events   []Event // the records that the write adds
 	Took     time.Duration
-	Ended    time.Time // when it became durable or failed
-	Err      error     // why it was rejected or not stored; ErrInDoubt if the outcome is unknown; nil if it is durable
+	Ended    time.Time // when the write became durable or failed
+	// Err is why the write was rejected or not stored, or nil if the write is durable. It matches
+	// savepoint.ErrInDoubt if the outcome is unknown.
+	Err error
 }
 
 // Event summarizes a record: its name and its phase transition.
 type Event struct {
 	Name     string
-	From, To string // the phases before and after it
+	From, To string // the machine's phases before and after the record
 }
 
 // Snapshot describes a stored snapshot, as passed to hooks.

@@ -16,8 +16,8 @@ import (
 const heartbeat = 5 * time.Second
 
 // Serve replies to a request with a stream of server-sent events that shows a machine to a viewer.
-// Call it from a handler that has authenticated the viewer. The status is always 200, because an
-// EventSource cannot read it. The events are:
+// Call it from a handler that has authenticated the viewer. The HTTP status is always 200, because
+// a browser's EventSource cannot read the status. The events are:
 //
 //	message  the view as JSON: immediately, and again whenever that JSON changes
 //	alive    a heartbeat without data, every five seconds
@@ -26,8 +26,9 @@ const heartbeat = 5 * time.Second
 // If the stream ends without "gone", the client should reconnect, and then gets the current view.
 // docs/GAMES.md has browser code that does so.
 //
-// The stream contains no head, sequence number or error text. A move that leaves the viewer's JSON
-// unchanged sends nothing and does not shift the heartbeat. Errors go to the database's log.
+// So that the viewer cannot detect hidden moves, the stream contains no head, sequence number or
+// error text. For the same reason, a move that leaves the viewer's JSON unchanged sends nothing and
+// does not affect the timing of the heartbeat. Errors go to the database's log.
 //
 // Serve returns when the client disconnects, the http.Server shuts down or the database is closed.
 // A slow client skips views and delays no one else; one that accepts no data for ten seconds is
@@ -37,10 +38,10 @@ func (v *View[S, V]) Serve(w http.ResponseWriter, r *http.Request, id, viewer st
 	v.ServeFunc(w, r, id, viewer, nil)
 }
 
-// ServeFunc is like [View.Serve], but sends the result of message in place of the view, for example
-// to add the time left on a turn clock. The view still determines when a message is sent. If
-// message includes parts of the Head, such as the sequence number, the viewer may detect moves that
-// the view hides. If message is nil, the view is sent.
+// ServeFunc is like [View.Serve], but passes each view to the message function and sends the result
+// instead, for example to add the time left on a turn clock. As in Serve, something is sent only
+// when the view changes. If the result includes parts of the Head, such as the sequence number, the
+// viewer may detect moves that the view hides. If message is nil, the view is sent.
 func (v *View[S, V]) ServeFunc(w http.ResponseWriter, r *http.Request, id, viewer string, message func(savepoint.State[V]) any) {
 	stream := sse.Open(w, r, heartbeat)
 	defer stream.Close()

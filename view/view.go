@@ -34,14 +34,16 @@ type View[S, V any] struct {
 
 // New returns a View of games. The function see returns what a viewer may see of a state. The
 // viewer is the string that you pass to the methods: take it from a login, not from a request
-// parameter. Package view has no list of players, so see must handle unknown names, as
-// state.Hands[viewer] does.
+// parameter. Package view has no list of players, so see must handle unknown viewers. A map lookup
+// such as state.Hands[viewer], for example, returns an empty hand for them.
 //
-// see runs concurrently and must not modify the state or keep it, except in its result. A sample of
-// its calls is checked, and a modification is reported in the log, Stats.Mutations and Health; it
-// never reaches the stored state. The result may share memory with the state and must not be
-// modified either, because several watchers may receive it. If see panics, the panic reaches only
-// the method call or Watch loop of the viewer for whom see was called.
+// Calls of see run concurrently. see must not modify the state, and must not retain references to
+// it outside of its result. A sample of the calls is checked for modifications, which are reported
+// in the log, Stats.Mutations and DB.Health. A modification never reaches the stored state.
+//
+// The result of see may share memory with the state. Do not modify the result either, because
+// several watchers may receive it. If see panics, the panic reaches only the method call or Watch
+// loop of the viewer for whom see was called.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	return &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
 }

@@ -8,28 +8,34 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// Watch yields what a viewer may see of a machine now, and again after each write or redaction. A
-// slow loop skips states, but never the latest. The state is read once for all who watch the same
-// machine, and the see function passed to [New] is called once per viewer.
+// Watch yields what a viewer may see of a machine now, and again after each write or redaction. If
+// the caller's loop is slow, Watch skips states, but never the latest. The state is read once for
+// all who watch the same machine, and the see function passed to [New] is called once per viewer.
 //
-// The cost of a move depends on the size of the views, not of the state. If a state of more than 4
-// KiB changes quickly, the watchers share one copy of it, which is kept current by applying each
-// event a second time, and they get deep copies of what see returns. That requires that V contain
-// no functions or channels, and that its unexported fields contain no pointers, slices or maps;
-// otherwise each move copies the state.
+// The cost of a move depends on the size of the views, not of the state. To achieve this for a
+// state of more than 4 KiB that changes quickly, all watchers share one copy of the state. Each
+// event is applied to that copy too, and the watchers get deep copies of what see returns. V can be
+// deep-copied only if it contains no functions or channels, and its unexported fields contain no
+// pointers, slices or maps. For any other V, each move copies the entire state.
 //
 // Watch also yields after a move that did not change the viewer's Value. To keep such moves secret
 // use [View.Serve], or send only the encoded Value, and only if it differs from the previous one.
 //
-// Only durable states are yielded. Under SnapshotOnly, watching a machine therefore stores the
-// writes of Go and GoUpdate without waiting for the snapshot interval, as Load does. With
-// Options.Shared, such writes by another process appear once that process has stored them.
+// Only durable states are yielded. Under SnapshotOnly, the writes of Store.Go and Store.GoUpdate
+// normally wait for the snapshot interval before they are stored. Watching a machine, like loading
+// it, stores them without that wait. With Options.Shared, such writes by another process appear
+// once that process has stored them.
 //
-// The last value is an error: one of [savepoint.Store.Load], such as ErrNotFound for a machine that
-// does not exist yet or was deleted or purged; the cause of ctx; ErrClosed; ErrStopped when writing
-// has stopped; or, inside a callback, ErrNested after the first state. A new Watch starts
-// from the current state. If a machine is purged and immediately created again, the new one may
-// follow without an error in between.
+// The sequence ends with one of these errors:
+//   - An error that [savepoint.Store.Load] can return, such as ErrNotFound for a machine that does
+//     not exist yet or was deleted or purged.
+//   - The cause of ctx, when ctx is done.
+//   - ErrClosed, when the database is closed.
+//   - ErrStopped, when writing has stopped.
+//   - ErrNested after the first state, if Watch is used inside one of the database's callbacks.
+//
+// A new Watch starts from the current state. If a machine is purged and immediately created again,
+// Watch may continue with the new machine without yielding an error.
 func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[savepoint.State[V], error] {
 	return func(yield func(savepoint.State[V], error) bool) {
 		if nested := bridge.Of(v.games.DB()).MayWait(); nested != nil { // others could wait for what the callback has locked
