@@ -40,7 +40,7 @@ type checker struct {
 
 func (r *Rules) compile() (*checker, error) {
 	if r == nil || r.Kind == "" {
-		return nil, errors.New(`invariant: the rules have no "kind"`)
+		return nil, errors.New(`invariant: the rules have no "kind": set it to the name of the kind that they are for`)
 	}
 	c := &checker{kind: r.Kind, version: r.Version, terms: newTerms()}
 	for i, rule := range r.Rules {
@@ -135,7 +135,7 @@ func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOpt
 			}
 		}
 		if now := latestVersion(info); c.version != "" && c.version != now && len(run.unseen) > 0 {
-			yield(Violation{}, fmt.Errorf("invariant: no state of version %s has %s%s", now, list(run.unseen, "or", (*term).String), c.advice()))
+			yield(Violation{}, fmt.Errorf("invariant: an optional field of the rules may have been renamed, because no state of version %s has %s%s", now, list(run.unseen, "or", (*term).String), c.advice()))
 		}
 	}
 }
@@ -238,14 +238,14 @@ func (c *checker) fits(first map[string]any, isStruct bool, v savepoint.Version)
 	f := new(frame).set(c.terms, first, cell{})
 	for _, t := range c.required {
 		if object := f.column(t).lacks; object != nil && isStruct {
-			errs = append(errs, fmt.Errorf(`invariant: the rules use %s and do not list it as "optional", but %s`, t, c.lacking(t, object)))
+			errs = append(errs, fmt.Errorf(`invariant: the rules do not fit the kind's initial state: they require the field %s (it is not listed as "optional"), but %s`, t, c.lacking(t, object)))
 		}
 	}
 	if v == (savepoint.Version{}) {
 		v = savepoint.V(1, 0, 0)
 	}
 	if errs == nil && c.version != "" && c.version != v.String() {
-		return fmt.Errorf("invariant: the kind has version %s%s", v, c.advice())
+		return fmt.Errorf("invariant: the rules are for another version of the kind; the kind has version %s%s", v, c.advice())
 	}
 	return errors.Join(errs...)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-var errNoTypes = fmt.Errorf("%w: not every state is stored: register the kind, so that they can be rebuilt", savepoint.ErrUnsupported)
+var errNoTypes = fmt.Errorf("%w: some of the machine's past states are not stored and must be rebuilt from its events: register the kind first", savepoint.ErrUnsupported)
 
 // state is a state in the history of a machine.
 type state struct {

@@ -179,7 +179,7 @@ func parseSentence(ts *terms, text string) ([]*claim, error) {
 			one := c
 			one.terms = append([]*term{t}, c.terms...)
 			if p.err == nil && c.form == formEqual && !pairable(t, c.terms[0]) {
-				return nil, fmt.Errorf("%s must be one number, or its path must go through the same * as that of %s", c.terms[0], t)
+				return nil, fmt.Errorf("%s must be one number, or its path must go through the same * as the path of %s, so that their values can be compared in pairs (like `Players.*.Bet` and `Players.*.Chips`)", c.terms[0], t)
 			}
 			claims = append(claims, &one)
 		}
@@ -195,7 +195,7 @@ func pairable(a, b *term) bool { return b.single() || a.scope == b.scope }
 
 func (p *parser) want(what string) {
 	if p.err == nil && len(p.words) == 0 {
-		p.err = fmt.Errorf("expected %s at the end", what)
+		p.err = fmt.Errorf("the rule is incomplete: expected %s at the end", what)
 	} else if p.err == nil {
 		p.err = fmt.Errorf("expected %s at %.40q", what, strings.Join(p.words, " "))
 	}
@@ -395,7 +395,7 @@ func (p *parser) sum(c *claim) {
 	if next := p.peek(0); p.peek(1) != "times" && next != "the" && !quotedBy(next, '`') {
 		c.span = p.span()
 	} else if c.per = p.multiple(c); p.err == nil && !c.per.single() {
-		p.err = fmt.Errorf("%s must be one number: use a path without *, or \"the total of\"", c.per)
+		p.err = fmt.Errorf("%s must be one number, but it can have several values: use a path without *, or add the values up with \"the total of\"", c.per)
 	}
 }
 

@@ -27,7 +27,7 @@ func (d *Document) UnmarshalMsgpack(b []byte) error {
 		return err
 	}
 	if codec.ClassOf(b[0]) != codec.Map {
-		return errors.New("a game must be a map of fields")
+		return errors.New("the encoded game is not a MessagePack map of its fields")
 	}
 	d.b = bytes.Clone(b)
 	return nil

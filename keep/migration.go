@@ -46,11 +46,11 @@ type docFunc = func(savepoint.Doc) (savepoint.Doc, error)
 func (m Migration) compile(codecOf func(reflect.Type) *graph.Codec) (compiled migration, err error) {
 	compiled.From, compiled.To = m.From, m.To
 	if compiled.Up, compiled.input, err = converter(m.Up, codecOf); err != nil {
-		return compiled, fmt.Errorf("its Up %w", err)
+		return compiled, fmt.Errorf("the migration's Up %w", err)
 	}
 	if m.Down != nil {
 		if compiled.Down, _, err = converter(m.Down, codecOf); err != nil {
-			return compiled, fmt.Errorf("its Down %w", err)
+			return compiled, fmt.Errorf("the migration's Down %w", err)
 		}
 	}
 	return compiled, nil
@@ -106,7 +106,7 @@ func structConverter(fn reflect.Value, input, output *graph.Codec) docFunc {
 			return nil, err
 		}
 		if results[0].IsNil() {
-			return nil, errors.New("it returned a nil game")
+			return nil, errors.New("the migration function returned a nil game")
 		}
 		if b, err = output.Encode(nil, results[0].Interface(), meta{}.append(nil), ids); err != nil {
 			return nil, err

@@ -35,7 +35,7 @@ func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta 
 		if _, changed, err := r.redact(&savepoint.Meta{Kind: s.typ.Name, ID: id, Seq: base}); err != nil {
 			return err
 		} else if changed {
-			return s.errorf("redact", id, fmt.Errorf("%w: the state at record %d, where the log starts, would change: call Unarchive first, or save the redacted game and Compact it without an archive", savepoint.ErrCompacted, base))
+			return s.errorf("redact", id, fmt.Errorf("%w: the redaction would change the state at record %d, which cannot be rewritten because the log starts with it: call Unarchive first to restore the earlier records, or save the redacted game and then call Compact without an archive to remove the old states", savepoint.ErrCompacted, base))
 		}
 	}
 	// Saves since LogStart must be rewritten too, because each patch depends on the state before

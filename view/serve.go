@@ -49,7 +49,7 @@ func (v *View[S, V]) ServeFunc(w http.ResponseWriter, r *http.Request, id, viewe
 	switch err := v.stream(stream, id, viewer, message); {
 	case errors.Is(err, http.ErrNotSupported):
 		v.cannotFlush.Do(func() {
-			log.Error("cannot stream a view, so clients have to poll: add an Unwrap method to the ResponseWriter",
+			log.Error("cannot stream a view because the ResponseWriter cannot be flushed, so clients have to poll: if middleware wraps the ResponseWriter, add an Unwrap method to the wrapper",
 				"kind", v.games.Kind(), "writer", fmt.Sprintf("%T", w))
 		})
 	case stream.Context().Err() != nil, errors.Is(err, savepoint.ErrClosed):
