@@ -23,44 +23,58 @@ import (
 
 // Options configure [Run]. The zero value of a field selects its default.
 type Options struct {
-	// Kinds lists the kinds that the projection reads. Records and losses of other kinds are
-	// ignored. Run waits for the listed kinds to be registered, and returns an error if that takes
-	// more than 30 seconds. Default: all kinds.
+	// Kinds lists the kinds that the projection reads. Records of other kinds are ignored, and
+	// their removal by a compaction or a purge is not reported. Run waits for the listed kinds to
+	// be registered, and returns an error if that takes more than 30 seconds. Default: all kinds.
 	Kinds []string
 	// Batch is the maximum number of records in one call of the handler. Default 256, at most
 	// 100,000.
 	Batch int
-	// Tries is how many times the handler is called with a failing record before the record goes to
-	// Aside. Transient failures do not count. Default 10, which takes about a minute.
+	// Tries is how many times the handler may fail on the same record before Run gives up and
+	// passes the record to Aside. Transient errors, such as timeouts, do not count; see [Run].
+	// Default 10, which takes about a minute with the pauses between tries.
 	Tries int
-	// Aside is the dead-letter handler. If it returns nil, Run continues after the record. If it
-	// returns a transient error, it is called again; any other error ends Run. It receives:
+	// Aside is the dead-letter handler: Run calls it with each record that cannot be processed, and
+	// an error that gives the reason. If Aside returns nil, Run skips the record and continues. If
+	// Aside returns a transient error (see [Run]), it is called again. Any other error ends Run.
+	// Aside is called in these cases:
 	//
-	//   - a record that failed all its tries, with the handler's last error;
-	//   - a record that is corrupt, cannot be decoded or migrated, or belongs to a kind that is
-	//     still not registered after 30 seconds. Event is the stored document, if that is readable;
-	//   - an unread record of each machine that was compacted or archived, without its content. The
-	//     error matches [savepoint.ErrCompacted];
-	//   - the last record of each machine that was purged with unread records, with only Kind, Seq
-	//     and Pos. The error matches both ErrCompacted and [savepoint.ErrNotFound];
-	//   - once per Run, each kind that keeps no events ([savepoint.SnapshotOnly]), as a record with
-	//     only Kind. The error matches [savepoint.ErrUnsupported];
-	//   - unless Resume is set, an empty record after the file was restored from a backup or
-	//     received an import. The error is a [*savepoint.HistoryError] whose Common is where Run
-	//     continues.
+	//   - The handler failed on a record Tries times. The error is the handler's last error.
+	//   - A record is corrupt, cannot be decoded or migrated, or belongs to a kind that is still
+	//     not registered after 30 seconds. If the stored event is readable, the record's Event
+	//     field holds it as generic values, such as maps and slices.
+	//   - A machine's records were compacted or archived before the projection read them. Aside
+	//     receives one of those records, without its content. The error matches
+	//     [savepoint.ErrCompacted].
+	//   - A machine was purged (removed completely) before the projection read all its records.
+	//     Aside receives the machine's last record, with only Kind, Seq and Pos set. The error
+	//     matches both ErrCompacted and [savepoint.ErrNotFound].
+	//   - A kind stores no events ([savepoint.SnapshotOnly]), so the projection cannot see its
+	//     writes. Once per Run, Aside receives a record with only Kind set. The error matches
+	//     [savepoint.ErrUnsupported].
+	//   - The file was restored from a backup, or records were imported into it, and Resume is not
+	//     set. Aside receives an empty record. The error is a [*savepoint.HistoryError], and Run
+	//     continues after the position in its Common field.
 	//
-	// If Aside is nil, Run returns the error instead and skips nothing. There are three exceptions,
-	// which it reports in the log and in DB.Health before it continues: a purge, a restore or an
-	// import, and a kind that keeps no events and is not listed in Kinds.
+	// If Aside is nil, Run skips nothing: it stops and returns the error. In three cases, however,
+	// Run only reports the problem in the log and in DB.Health, and continues:
+	//
+	//   - A machine was purged.
+	//   - The file was restored, or records were imported.
+	//   - A kind that is not listed in Kinds stores no events.
 	Aside func(savepoint.AnyRecord, error) error
-	// Resume returns the position that the handler last stored with its results, as a string from
-	// [savepoint.DB.PositionText], or "" to start with the oldest record. Run calls it when it
-	// starts or takes over from another process, and continues after that position.
+	// Resume is for a handler that stores its own position together with its results. Resume must
+	// return the last position stored, as a string from [savepoint.DB.PositionText], or "" to start
+	// with the oldest record. Run calls Resume when it starts or takes over from another process,
+	// and continues after that position.
 	//
-	// If the position belongs to another timeline, because a backup was restored or the records
-	// were exported and imported, Run returns a [*savepoint.HistoryError]. Undo the results after
-	// its Common position, store that position, and call Run again. Default: Run uses the position
-	// saved in the database, and reports only the restores and imports that savepoint knows of.
+	// The position may no longer be valid, because a backup was restored or the records were
+	// exported and imported. Run then returns a [*savepoint.HistoryError], whose Common field is
+	// the last position that is still valid. Undo the results that came from later records, store
+	// Common as your position, and call Run again.
+	//
+	// If Resume is nil, Run uses the position that it saved in the database. It then reports a
+	// restore or an import only if savepoint has a record of it.
 	Resume func(context.Context) (position string, err error)
 	// Logger receives warnings about failures, waits and skipped records. Default slog.Default().
 	Logger *slog.Logger
@@ -69,9 +83,9 @@ type Options struct {
 const maxBatch = 100_000
 
 // Run calls the handler fn with batches of records in the order in which they were stored, and then
-// with new records as they arrive. It always returns an error: the cause of ctx, ErrClosed, or the
-// reason why it cannot continue. Start it in a goroutine and check the result. The error matches
-// [savepoint.ErrBusy] if a projection with this name is already running on db.
+// with new records as they arrive. It always returns an error: context.Cause(ctx), ErrClosed, or
+// the reason why it cannot continue. Start it in a goroutine and check the result. The error
+// matches [savepoint.ErrBusy] if a projection with this name is already running on db.
 //
 // After each batch, Run saves its position in the database under name. A new name starts with the
 // oldest record. Delivery is at least once: the last batch may come again after a crash. For
@@ -81,23 +95,25 @@ const maxBatch = 100_000
 //
 // fn may modify the records, and may call the database. If it returns an error or panics, the
 // records are read again and retried one at a time, with pauses that grow from 100 ms to a minute.
-// Transient errors are retried indefinitely and never count against a record: a full disk, a
-// timeout, a network error, or an error that matches ErrUnavailable, ErrInDoubt, ErrBusy or
-// ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed,
-// ErrStopped and a HistoryError end Run without skipping the record.
+// Transient errors are retried indefinitely and do not count toward [Options.Tries]. These errors
+// are transient: a full disk, a timeout, a network error, and any error that matches
+// ErrUnavailable, ErrInDoubt, ErrBusy or ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any
+// other error as transient. ErrClosed, ErrStopped and a HistoryError end Run without skipping the
+// record.
 //
-// Events have the types of their registered kinds; Run waits for a kind that is not registered yet.
-// Only if the application registers no kind at all does fn receive events as generic decoded values
-// (documents), after a wait of 5 seconds. An undo arrives as a [*savepoint.Replaced] event with the
-// restored state.
+// fn receives each event as the Go type that its kind has registered. Run waits for a kind that is
+// not registered yet. If the application has registered no kind at all after 5 seconds, fn receives
+// events as generic values instead, such as maps and slices. An undo arrives as a
+// [*savepoint.Replaced] event with the restored state.
 //
-// With Options.Shared, only one process at a time runs the projection with a given name, and the
-// others wait. One of them takes over as soon as Run returns, or 10 seconds after a crash. The
-// context of fn is canceled if its process loses the right to run the projection.
+// If several processes share the database (savepoint.Options.Shared), only one at a time runs the
+// projection with a given name, and the others wait. A waiting process takes over as soon as the
+// active Run returns, or 10 seconds after the active process crashes. The context of fn is canceled
+// if its process loses the right to run the projection.
 //
-// A retention policy does not remove records after the saved position until the projection has read
-// them, or savepoint.Options.RetainUnread has passed. DB.Stats and DB.Health report a projection
-// that lags, is stuck or has stopped.
+// A retention policy keeps records that the projection has not read yet, but waits no longer than
+// savepoint.Options.RetainUnread. DB.Stats and DB.Health report a projection that lags, is stuck or
+// has stopped.
 func Run(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
 	return fmt.Errorf("project %.60q: %w", name, start(ctx, db, name, fn, o))
 }

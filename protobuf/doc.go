@@ -14,24 +14,25 @@
 //	{"rank#1": 7, "suit#2": "HEARTS#1"}
 //
 // Equal messages are stored as equal bytes. Field presence, oneofs, extensions, unknown fields and
-// unknown enum values are preserved. The payload of a google.protobuf.Any is stored as the bytes
-// that it is. As on the wire, a nil message in a list, map or oneof is loaded as an empty one.
-// Required fields are not checked.
+// unknown enum values are preserved. The payload of a google.protobuf.Any is stored as raw bytes.
+// As in the protobuf wire format, a nil message in a list, map or oneof is loaded as an empty
+// message. Required fields are not checked.
 //
 // A stored value can be nested 64 levels deep. Each message, list and map counts as a level, as do
 // the Go values around the message. Writing a deeper or cyclic message is an error.
 //
 // # Changing a .proto file
 //
-// Loading uses only the numbers. You can add fields and enum values, rename them, make a field
-// repeated, and change its type between string and bytes or among integers and enums, as long as
-// the stored values fit. A stored unknown field is parsed once the message declares it.
+// Loading identifies fields and enum values by their numbers, not their names. You can add fields
+// and enum values, rename them, make a field repeated, and change its type between string and bytes
+// or among integers and enums, as long as the stored values fit. If a field was stored as an
+// unknown field and you later declare it in the .proto file, it is loaded as a normal field.
 //
-// Loading a value for a field that the message no longer declares is an error that names the field,
-// even if its number is reserved. Either keep the field and mark it as deprecated, or raise
-// Kind.Version and delete its key in a migration. A migration may write a field or enum value by
-// its name alone, as in "rank" or "HEARTS".
+// If a stored message has a value for a field that you have removed, loading fails with an error
+// that names the field. Reserving the field's number does not prevent this. Either keep the field
+// and mark it as deprecated, or raise Kind.Version and delete the stored field in a migration. A
+// migration may write a field or enum value by its name alone, as in "rank" or "HEARTS".
 //
-// To rename or move the Go type of a message that a state or event refers to directly, you need a
-// migration too, which can leave the document unchanged.
+// You also need a migration if you rename or move the Go type of a message that a state or event
+// refers to directly. That migration does not have to change the stored data.
 package protobuf

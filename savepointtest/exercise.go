@@ -19,23 +19,24 @@ import (
 // that depends on map iteration order or on a random source.
 const replays = 4
 
-// Exercise calls play with an in-memory database. play must write to the machine with the given ID.
-// Exercise then checks the properties that savepoint relies on, and fails the test unless all of
-// them hold:
+// Exercise registers k in an in-memory database and calls play, which must append events to the
+// machine whose ID it receives. Exercise then checks the properties that savepoint relies on, and
+// fails the test unless all of them hold:
 //
 //   - Every event of the kind was appended at least once.
 //   - Every event and state is unchanged by encoding and decoding: no encoding method loses data,
-//     and no struct inside an any turns into a map. (The contents of an any are checked in the
-//     first 256 writes with each event type, and in a sample of the rest.)
-//   - If Kind.Normalized is set, every Apply leaves the state normalized, whatever its size.
-//   - Only Apply changes a state. Check, Phase, Validate, SnapshotWhen, Timer, Labels and the
-//     callbacks of View and Update do not.
-//   - Several replays produce the states that were stored. This fails if an Apply reads a clock or
-//     a random source or depends on map iteration order, or if your code keeps the pointer from
-//     View or Machine.State and writes through it later.
+//     and no struct inside an any turns into a map. (Values in fields of type any are checked in
+//     the first 256 writes of each event type, and only in a sample of the later writes.)
+//   - If Kind.Normalized is set, every Apply leaves the state normalized, as that field describes.
+//     Exercise checks this after every event, even for large states.
+//   - Only Apply changes a state. An event's Check method, the kind's Phase, Validate,
+//     SnapshotWhen, Timer and Labels functions, and the callbacks of View and Update only read it.
+//   - The machine is replayed several times, and each replay produces the stored states. This fails
+//     if an Apply reads a clock or a random source or depends on map iteration order, or if your
+//     code keeps the pointer from View or Machine.State and writes through it later.
 //
-// Exercise overrides the kind's strategy with Hybrid and takes a snapshot every three events. An
-// error from play also fails the test.
+// Exercise overrides the kind's strategy with Hybrid, which stores both events and snapshots, and
+// takes a snapshot every three events. An error from play also fails the test.
 //
 // Every run gets the same times and the same numbers from Meta.Rand, as if [FixSeed] had been
 // called with seed 0. To use a different seed, call FixSeed with s.DB() at the start of play.

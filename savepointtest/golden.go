@@ -32,14 +32,15 @@ var goldenDir = filepath.Join("testdata", "savepoint")
 //   - A state or an event in one of the files can no longer be read, even with the kind's
 //     migrations, or loses a field. The same would happen to machines on disk.
 //   - A state or an event is encoded differently than in the file for the current version, although
-//     all data in that file can still be read. Raise Kind.Version, or, if nothing has been stored
-//     with this version yet, run the test with SAVEPOINT_UPDATE=1.
+//     all data in that file can still be read. Raise Kind.Version. If no database contains data of
+//     the current version yet, you can instead rewrite the file by running the test with
+//     SAVEPOINT_UPDATE=1.
 //   - There is no file for the current version. Run the test with SAVEPOINT_UPDATE=1 and commit the
 //     file with the test.
 //
-// Each file holds one state and one event of each name, with all fields set to generated values. An
-// event in samples replaces the generated event of the same type. Pass a sample for any type whose
-// encoding rejects the generated values.
+// Each file holds one state, and one event for each entry in Kind.Events, with all fields set to
+// generated values. An event in samples replaces the generated event of the same type. Pass a
+// sample for any event that cannot be encoded with the generated values.
 func Golden[S any](t testing.TB, k savepoint.Kind[S], samples ...savepoint.Event[S]) {
 	t.Helper()
 	now, err := sample(k, samples)

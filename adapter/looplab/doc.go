@@ -5,7 +5,7 @@
 // [Register] registers a kind of machine, and [Store.FSM] replaces fsm.NewFSM. The rest of your
 // code stays the same.
 //
-// For each machine, savepoint stores the current state and the metadata keys that you name. It logs
+// For each machine, savepoint stores the current state and the metadata keys that you list. It logs
 // each transition as a [Fired] event, which holds the FSM event and its arguments. A machine's
 // phase is its FSM state.
 //
@@ -15,33 +15,34 @@
 //
 // # What is promised
 //
-//   - When Event returns nil, the transition and the named metadata are durable and the callbacks
+//   - When Event returns nil, the transition and the listed metadata are durable and the callbacks
 //     have run.
 //   - If the write fails, Event returns a fsm.CanceledError with the cause. The state is unchanged,
 //     and no enter_ or after_ callback has run.
-//   - Several goroutines may fire events at one machine; the events are serialized. With the
-//     library alone, two concurrent events can run each other's callbacks.
+//   - Several goroutines may fire events at one machine; the events are serialized. With plain
+//     looplab/fsm, two concurrent events can run each other's callbacks.
 //   - An event that the FSM does not allow fails with the library's own error, such as
-//     fsm.InvalidEventError. An event that the kind's Validate or Legal rejects fails with a
+//     fsm.InvalidEventError. An event that Kind.Validate or Kind.Legal rejects fails with a
 //     fsm.CanceledError that matches savepoint.ErrRefused.
-//   - Two FSMs with the same ID cannot overwrite each other: the one that is out of date gets
-//     savepoint.ErrConflict.
+//   - Two FSMs with the same ID cannot overwrite each other's transitions: an FSM whose state
+//     differs from the stored state gets savepoint.ErrConflict.
 //
 // # What is not promised
 //
 //   - enter_ and after_ callbacks run at most once. After a crash, some or all of the callbacks of
-//     each machine's last transition may not have run. If db.OpenReport().Clean is false, you can
-//     find that transition by calling Events with Newest and Limit: 1. An action that must not be
-//     missed should read the log with db.Feed and save its position with db.SaveFeedPos; it may
-//     then run twice.
+//     each machine's last transition may not have run. To detect a crash, check whether
+//     db.OpenReport().Clean is false. You can then find that transition by calling Store.Events
+//     with EventRange{Newest: true, Limit: 1}. If an action must not be missed, do not run it in a
+//     callback. Run it from a loop that reads the log with db.Feed and saves its position with
+//     db.SaveFeedPos. The action may then run twice.
 //   - before_ and leave_ callbacks run before the transition is stored, as in the library, so they
 //     have already run if the write fails.
 //   - An event whose destination is the current state is not a transition (fsm.NoTransitionError).
-//     Only changed metadata is stored for it.
-//   - Only the named metadata keys are stored, because the library cannot list the others. Their
+//     Such an event is not stored, but any change to the metadata is.
+//   - Only the listed metadata keys are stored, because the library cannot enumerate keys. Their
 //     values must be of type string, bool, int64 or float64. Metadata that enter_ and after_
 //     callbacks set is stored in a separate record, so a crash between the two records loses it.
-//   - SetState changes the state in memory only, and the next event is rejected.
+//   - SetState changes the state in memory only, so the next event is rejected.
 //   - After ErrInDoubt, which means that the disk itself failed, the transition may or may not be
 //     stored. You find out after a restart.
 package looplab

@@ -9,12 +9,12 @@ import (
 	"github.com/looplab/fsm"
 )
 
-// FSM is a fsm.FSM whose state is stored in savepoint. Use it like a fsm.FSM, but through its own
-// Event and Transition methods. SetState changes the state in memory only, and the next event is
-// rejected.
+// FSM is a fsm.FSM whose state is stored in savepoint. Use it like a fsm.FSM, but call the Event
+// and Transition methods of this type, not those of the embedded fsm.FSM. Avoid SetState: it
+// changes the state in memory only, so the next event is rejected because the stored state differs.
 //
-// An FSM is safe for concurrent use. Two FSMs with the same ID do not see each other's transitions:
-// an event on the one that has not seen the latest record fails with an error that matches
+// An FSM is safe for concurrent use. Two FSMs with the same ID do not see each other's transitions.
+// If one FSM has changed the stored state, an event on the other fails with an error that matches
 // savepoint.ErrConflict.
 type FSM struct {
 	*fsm.FSM
@@ -70,15 +70,18 @@ func (s *Store) FSM(ctx context.Context, id string, events fsm.Events, callbacks
 // and the metadata are durable.
 //
 // If the write fails, the event is canceled: the state is unchanged, and Event returns a
-// fsm.CanceledError that matches the write's error. The transition may have been stored only if
-// that error is savepoint.ErrInDoubt, which means that the disk failed. The event is also canceled
-// if ctx is done before the transition is stored. After that point ctx has no effect, and the
-// context that the callbacks receive is not canceled until Event returns. That context has no
-// Deadline.
+// fsm.CanceledError that matches the write's error. The transition is not stored, with one
+// exception: after savepoint.ErrInDoubt, which means that the disk failed, it may or may not be
+// stored.
 //
-// Concurrent calls are serialized, but an event fired from a callback does not wait. If a callback
-// waits for a goroutine that fires an event at the same machine, it must pass its context to that
-// goroutine, or the two deadlock.
+// The event is also canceled if ctx is done before the transition is stored. Once the transition is
+// stored, canceling ctx has no effect. The callbacks receive a separate context, which has no
+// Deadline and from then on stays active until Event returns.
+//
+// Concurrent calls run one at a time. A callback may itself call Event, and that nested call runs
+// without waiting for the outer call. If a callback starts a goroutine that calls Event on the same
+// FSM, and waits for that goroutine, the goroutine must use the callback's context. Otherwise the
+// two deadlock.
 func (f *FSM) Event(ctx context.Context, event string, args ...any) error {
 	endTurn, err := f.turn.begin(ctx)
 	if err != nil {

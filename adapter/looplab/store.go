@@ -15,15 +15,15 @@ import (
 // State is the stored state of a machine.
 type State struct {
 	State    string
-	Metadata map[string]any // only the keys passed to Store.FSM
+	Metadata map[string]any // the FSM's metadata, limited to the keys passed to Store.FSM
 }
 
 // Fired is the event that records a transition. It is registered as "fired".
 type Fired struct {
 	Event string // the name of the FSM event
-	To    string // the new state; the previous one is the record's Meta.From
-	// Args are the arguments of the event. They are decoded like any other value in an interface:
-	// an int becomes an int64, and a struct becomes a map of its fields.
+	To    string // the new state; the previous state is in the record's Meta.From
+	// Args are the arguments of the event. Their Go types are not preserved: when the record is
+	// read back, an int becomes an int64, and a struct becomes a map of its fields.
 	Args     []any
 	Metadata map[string]any // all stored metadata, not just the changes
 }
@@ -37,9 +37,9 @@ func (f Fired) Apply(s *State, _ savepoint.Meta) error {
 // Label returns the name of the FSM event. Package analysis counts transitions by this label.
 func (f Fired) Label() string { return f.Event }
 
-// Noted is the event that records a change of metadata that was not stored with a transition,
-// because there was none or because a callback made the change after it. It is registered as
-// "noted".
+// Noted is the event that records a change of metadata alone. It is written when an FSM event
+// causes no transition but the metadata has changed, or when a callback changes the metadata after
+// the transition was stored. It is registered as "noted".
 type Noted struct {
 	Metadata map[string]any // all stored metadata, not just the changes
 }

@@ -2,9 +2,9 @@
 // savepoint database. A transition is on disk before the entry actions of its new state run, and
 // after a crash each machine resumes in the last state that was stored.
 //
-// [Register] registers a kind of machine, and [Store.Machine] replaces NewStateMachine. The rest of
-// your code stays the same. In a file that needs both packages, import this one under a different
-// name.
+// [Register] registers a kind of machine, and [Store.Machine] replaces the library's
+// NewStateMachine. The rest of your code stays the same. This package has the same name as the
+// library, so a file that imports both must rename one import.
 //
 // For each machine, savepoint stores the current state. It logs each transition as a [Fired] event,
 // which holds the trigger and its arguments. A machine's phase is its state. Triggers that are
@@ -17,8 +17,8 @@
 // # What is promised
 //
 //   - When Fire returns nil, the transition is durable and its actions have run, even if several
-//     goroutines fire at one machine. The exception is a call from an action, where nil means that
-//     the trigger is queued, as in the library.
+//     goroutines fire at one machine. The exception is a call to Fire from inside an action, where
+//     nil means only that the trigger is queued, as in the library.
 //   - If the write fails, Fire returns the error. The state is unchanged, and no entry action has
 //     run.
 //   - A trigger that the state or a guard does not permit fails with an error that matches
@@ -29,15 +29,16 @@
 // # What is not promised
 //
 //   - Entry actions run at most once. After a crash, some or all of the entry actions of each
-//     machine's last transition may not have run. If db.OpenReport().Clean is false, you can find
-//     that transition by calling Events with Newest and Limit: 1. An action that must not be missed
-//     should read the log instead, and may then run twice; see Example_actionsThatMustRun.
+//     machine's last transition may not have run. To detect a crash, check whether
+//     db.OpenReport().Clean is false. You can then find that transition by calling Store.Events
+//     with EventRange{Newest: true, Limit: 1}. If an action must not be missed, run it from a loop
+//     that reads the log instead. The action may then run twice; see Example_actionsThatMustRun.
 //   - Exit actions run before the transition is stored, as in the library, so they have already run
 //     if the write fails.
 //   - Triggers that an action fires are queued in memory only. A crash or a panic loses the ones
 //     that have not been handled yet.
-//   - Your own data, such as the volume of a phone call, is not part of a machine's state. Store it
-//     in a savepoint kind.
+//   - Your own data, such as the volume of a phone call, is not part of a machine's state. Register
+//     a separate savepoint kind to store it.
 //   - After ErrInDoubt, which means that the disk itself failed, the transition may or may not be
 //     stored. You find out after a restart.
 package stateless

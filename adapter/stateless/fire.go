@@ -18,15 +18,18 @@ func (m *Machine) Fire(trigger stateless.Trigger, args ...any) error {
 // durable and all actions have run.
 //
 // If the write fails, the state is unchanged; the exit actions have run, but no entry action has.
-// The transition may have been stored only if the error is savepoint.ErrInDoubt, which means that
-// the disk failed. If an entry action fails, the transition is already stored and is not rolled
-// back. If ctx is done before the transition is stored, the transition is rejected.
+// The transition is not stored, with one exception: after savepoint.ErrInDoubt, which means that
+// the disk failed, it may or may not be stored. If an entry action fails, the transition is already
+// stored and is not rolled back. If ctx is done before the transition is stored, the transition is
+// rejected.
 //
-// Concurrent calls are serialized. A trigger fired from an action is queued, and FireCtx returns
-// nil to the action. The queued trigger is handled after the current transition, even if that
-// transition fails, and its error is joined to the error of the outer call. Only a panic drops
-// queued triggers. If an action waits for a goroutine that fires at the same machine, it must pass
-// its context to that goroutine, or the two deadlock.
+// Concurrent calls run one at a time. When an action calls FireCtx, that nested call queues its
+// trigger and returns nil. The queued trigger is handled after the current transition, even if that
+// transition fails. Any error from the queued trigger is joined to the error of the outer call.
+// Only a panic drops queued triggers.
+//
+// If an action starts a goroutine that fires a trigger on the same Machine, and waits for that
+// goroutine, the goroutine must pass the action's context to FireCtx. Otherwise the two deadlock.
 func (m *Machine) FireCtx(ctx context.Context, trigger stateless.Trigger, args ...any) error {
 	if done, err := m.fireInAction(ctx, trigger, args); done {
 		return err

@@ -10,13 +10,13 @@ import (
 )
 
 // Machine is a stateless.StateMachine whose state is stored in savepoint. Configure and use it like
-// a StateMachine, but through its own Configure, Fire and FireCtx methods. A trigger fired through
-// the embedded StateMachine is rejected.
+// a StateMachine, but call the Configure, Fire and FireCtx methods of this type. A trigger fired
+// directly on the embedded StateMachine is rejected.
 //
 // Once configured, a Machine is safe for concurrent use. Machines with the same ID share one stored
 // state: if two of them fire concurrently, the later one gets an error that matches
 // savepoint.ErrConflict. A trigger that the state or a guard does not permit fails with a
-// savepoint.RefusedError, unless you override that with OnUnhandledTrigger.
+// savepoint.RefusedError, unless you set your own handler with OnUnhandledTrigger.
 type Machine struct {
 	*stateless.StateMachine
 	store      *Store
@@ -31,9 +31,9 @@ type Machine struct {
 // triggers one at a time, as with stateless.FiringQueued.
 func (s *Store) Machine(id string) *Machine { return s.MachineWithMode(id, stateless.FiringQueued) }
 
-// MachineWithMode is like Machine, but sets the mode for triggers that actions fire. With
-// stateless.FiringQueued they are handled after the transition, and with stateless.FiringImmediate
-// during the action.
+// MachineWithMode is like Machine, but lets you choose when a trigger that is fired from inside an
+// action is handled. With stateless.FiringQueued, the trigger is handled after the current
+// transition. With stateless.FiringImmediate, it is handled at once, while the action is running.
 func (s *Store) MachineWithMode(id string, mode stateless.FiringMode) *Machine {
 	m := &Machine{
 		store:      s,

@@ -17,10 +17,10 @@ type State struct {
 
 // Fired is the event that records a transition. It is registered as "fired".
 type Fired struct {
-	Trigger string // formatted with fmt.Sprint
-	To      string // the new state; the previous one is the record's Meta.From
-	// Args are the arguments of Fire. They are decoded like any other value in an interface: an int
-	// becomes an int64, and a struct becomes a map of its fields.
+	Trigger string // the trigger that caused the transition, formatted with fmt.Sprint
+	To      string // the new state; the previous state is in the record's Meta.From
+	// Args are the arguments of Fire. Their Go types are not preserved: when the record is read
+	// back, an int becomes an int64, and a struct becomes a map of its fields.
 	Args []any
 }
 
