@@ -137,7 +137,7 @@ func (r *run) reject(ctx context.Context, it *item) error {
 	if err := r.setAside(ctx, it.Record, why); err != nil {
 		return err
 	}
-	r.Logger.Warn("a projection has set a record aside: it could not process the record, passed it to Options.Aside and continues with the next one", "error", describe(&it.Record.Meta, why))
+	r.Logger.Warn("a projection has set a record aside: the record could not be processed and was passed to Options.Aside; the projection continues with the next record", "error", describe(&it.Record.Meta, why))
 	r.source.Report(func(s *projection.Status) { s.SetAside++ })
 	return nil
 }

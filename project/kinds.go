@@ -35,7 +35,7 @@ func (r *run) awaitListed(ctx context.Context) error {
 			return ok
 		})
 		if !registered {
-			return cmp.Or(err, fmt.Errorf("Options.Kinds lists %q, which is not registered after %v: register it, or correct the name", kind, registerWait))
+			return cmp.Or(err, fmt.Errorf("Options.Kinds lists %q, which is still not registered after waiting %v: register it, or correct the name", kind, registerWait))
 		}
 	}
 	return nil
@@ -88,7 +88,7 @@ func (r *run) reportEventless(ctx context.Context) error {
 		if keepsEvents || r.eventless[kind] || !r.reads(kind) {
 			continue
 		}
-		why := fmt.Errorf("%w: kind %q keeps no events under SnapshotOnly, so a projection cannot see its writes: use another strategy, or omit the kind from Options.Kinds", savepoint.ErrUnsupported, kind)
+		why := fmt.Errorf("%w: kind %q keeps no events because its strategy is SnapshotOnly, so a projection cannot see its writes: use another strategy, or omit the kind from Options.Kinds", savepoint.ErrUnsupported, kind)
 		if r.Aside == nil && len(r.Kinds) == 0 { // the projection may well be about other kinds
 			r.source.Report(func(s *projection.Status) { s.Eventless = kind })
 		} else if err := r.setAside(ctx, savepoint.AnyRecord{Meta: savepoint.Meta{Kind: kind}}, why); err != nil {

@@ -141,7 +141,7 @@ func start(ctx context.Context, db *savepoint.DB, name string, fn func(context.C
 	r.Logger = cmp.Or(r.Logger, slog.Default()).With("name", name)
 	key := running{db, name}
 	if _, busy := runs.LoadOrStore(key, true); busy {
-		return fmt.Errorf("%w: it is already running", savepoint.ErrBusy)
+		return fmt.Errorf("%w: a projection with this name is already running", savepoint.ErrBusy)
 	}
 	defer runs.Delete(key)
 	source, err := bridge.Of(db).OpenProjection(name)

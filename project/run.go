@@ -48,7 +48,7 @@ type run struct {
 }
 
 // errReread ends the work on a page that is out of date.
-var errReread = errors.New("read the records again")
+var errReread = errors.New("this batch is out of date: read the records again")
 
 // retryable marks an error after which Run pauses and tries again, although it is not transient.
 type retryable struct{ error }

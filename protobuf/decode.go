@@ -31,7 +31,7 @@ func decodeMessage(doc any, m protoreflect.Message) error {
 		case seen[fd.Number()]:
 			err = fmt.Errorf("field %d is stored under two names: delete one in a migration", fd.Number())
 		case fd.ContainingOneof() != nil && m.WhichOneof(fd.ContainingOneof()) != nil:
-			err = fmt.Errorf("%s is stored too, and oneof %s can hold only one of them: delete one in a migration",
+			err = fmt.Errorf("both this field and %s are stored, but oneof %s can hold only one of them: delete one in a migration",
 				m.WhichOneof(fd.ContainingOneof()).Name(), fd.ContainingOneof().Name())
 		default:
 			seen[fd.Number()] = true
@@ -89,7 +89,7 @@ func decodeEntries[K cmp.Ordered](doc map[K]any, m protoreflect.Map, fd protoref
 			return atIndex(k, err)
 		}
 		if m.Has(key) {
-			return atIndex(k, errors.New("the key is stored both with and without a leading backslash: delete one in a migration"))
+			return atIndex(k, errors.New("the same map key is stored twice, both with and without a leading backslash: delete one in a migration"))
 		}
 		v, err := decodeValue(doc[k], fd.MapValue(), m.NewValue)
 		if err != nil {

@@ -91,7 +91,7 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 		return err
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("play did not append the events %q: append each at least once", slices.Sorted(maps.Keys(missing)))
+		return fmt.Errorf("the play function did not append the events %q: append each at least once", slices.Sorted(maps.Keys(missing)))
 	}
 	for range replays {
 		rep, err := s.Verify(ctx, id)
@@ -170,7 +170,7 @@ func roundTrip(ev any) error {
 		return err
 	}
 	if !codec.Equal(was, is) && !codec.SameValues(reflect.Indirect(reflect.ValueOf(ev)).Interface(), reflect.ValueOf(again).Elem().Interface()) {
-		return fmt.Errorf("it differs after an encoding round trip: %v", codec.Diff(was, is, 5))
+		return fmt.Errorf("the event differs after an encoding round trip: %v", codec.Diff(was, is, 5))
 	}
 	return nil
 }

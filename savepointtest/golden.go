@@ -159,7 +159,7 @@ func sample[S any](k savepoint.Kind[S], given []savepoint.Event[S]) (*golden, er
 	g := &golden{Kind: k.Name, Version: version.String(), Events: map[string]goldenValue{}}
 	var err error
 	if g.State, err = encoded(filled(reflect.TypeFor[S]())); err != nil {
-		return nil, fmt.Errorf("the state: %w", err)
+		return nil, fmt.Errorf("encode a generated sample of the state: %w", err)
 	}
 	for name, proto := range k.Events {
 		typ := reflect.TypeOf(proto)
@@ -170,7 +170,7 @@ func sample[S any](k savepoint.Kind[S], given []savepoint.Event[S]) (*golden, er
 			}
 		}
 		if g.Events[name], err = encoded(v); err != nil {
-			return nil, fmt.Errorf("event %q: %w: pass a sample of it", name, err)
+			return nil, fmt.Errorf("event %q: %w: pass a sample of it to Golden", name, err)
 		}
 	}
 	return g, nil

@@ -85,7 +85,7 @@ func (s *Store) FSM(ctx context.Context, id string, events fsm.Events, callbacks
 func (f *FSM) Event(ctx context.Context, event string, args ...any) error {
 	endTurn, err := f.turn.begin(ctx)
 	if err != nil {
-		return fmt.Errorf("fire %s at %s %q: wait for its turn: %w", event, f.store.Kind(), f.id, err)
+		return fmt.Errorf("fire %s at %s %q: wait for earlier events on this machine to finish: %w", event, f.store.Kind(), f.id, err)
 	}
 	defer endTurn()
 	ctx, c, end := begin(ctx)
@@ -118,7 +118,7 @@ func (f *FSM) Transition() error {
 	f.mu.Unlock()
 	if p == nil {
 		if next := f.AvailableTransitions(); len(next) > 0 && f.Cannot(next[0]) {
-			return fmt.Errorf("complete a transition of %s %q: a callback started it through Event.FSM, which stores nothing", f.store.Kind(), f.id)
+			return fmt.Errorf("complete a transition of %s %q: a callback started the transition through Event.FSM, the underlying fsm.FSM, which stores nothing: fire events through this package's FSM instead", f.store.Kind(), f.id)
 		}
 		return f.FSM.Transition()
 	}

@@ -35,7 +35,7 @@ func (m *Machine) FireCtx(ctx context.Context, trigger stateless.Trigger, args .
 		return err
 	}
 	if err := m.turns.begin(ctx); err != nil {
-		return fmt.Errorf("fire %v at %s %q: wait for its turn: %w", trigger, m.store.Kind(), m.id, err)
+		return fmt.Errorf("fire %v at %s %q: wait for earlier triggers on this machine to finish: %w", trigger, m.store.Kind(), m.id, err)
 	}
 	return m.turn(ctx, trigger, args)
 }

@@ -27,10 +27,10 @@ func namesOf(state any) (names, error) {
 	case t.Kind() == reflect.String, t.Kind() != reflect.Pointer && t.Comparable() && reads && writes, isInt && named:
 		return names{t}, nil
 	case isInt:
-		return names{}, fmt.Errorf("states of type %v have no names, and inserting a constant would change the meaning of their numbers: "+
+		return names{}, fmt.Errorf("states of type %v have no names to be stored under, and their numbers would change if you inserted a constant: "+
 			"give the type a String method (go run golang.org/x/tools/cmd/stringer generates one)", t)
 	}
-	return names{}, fmt.Errorf("states of type %v have no names: use a string type, or give the type MarshalText and UnmarshalText methods", t)
+	return names{}, fmt.Errorf("states of type %v have no names to be stored under: use a string type, or give the type MarshalText and UnmarshalText methods", t)
 }
 
 // name returns the name of a state, after checking that the name converts back to the same state.

@@ -148,7 +148,7 @@ func (m *Marks) Await(ctx context.Context, wait func(context.Context) error) err
 	return wait(ctx)
 }
 
-var errCheckNested = errors.New("waited long enough to check for a nested call")
+var errCheckNested = errors.New("the wait is taking long: check whether the caller is inside a callback and would deadlock")
 
 // stack returns the names of the functions on the stack of the calling goroutine,
 // the innermost first.
@@ -199,7 +199,7 @@ func findNested(stack []string, number, own int) error {
 			if own--; own >= 0 {
 				continue
 			}
-			return fmt.Errorf("%w: %s was called from %s, which %s is running, and would deadlock: move the call out of the callback",
+			return fmt.Errorf("%w: %s was called from %s, which %s is running as a callback, so the call would deadlock: move the call out of the callback",
 				ErrNested, call, function, outermost(stack[i+1:]))
 		case strings.HasPrefix(name, module+"."):
 			if found = function != ""; !found {

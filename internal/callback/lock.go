@@ -75,7 +75,7 @@ func (l *Lock) enqueue(t *turn, m *Marks, who *Waiter) (acquired bool, err error
 		}
 	}
 	if len(l.waiting) >= m.maxWaiting && !who.unlimited {
-		return false, fmt.Errorf("%w: %d calls are already waiting for it", ErrBusy, m.maxWaiting)
+		return false, fmt.Errorf("%w: %d calls are already waiting for the same lock", ErrBusy, m.maxWaiting)
 	}
 	l.waiting = append(l.waiting, t)
 	return false, nil

@@ -101,7 +101,7 @@ func (p *parser) value() (any, error) {
 	l := leads[c]
 	w := int(l.width)
 	if l.class == unknown {
-		return nil, fmt.Errorf("byte %d: 0x%02x does not start a value", p.i-1, c)
+		return nil, fmt.Errorf("byte %d: 0x%02x does not start a value in msgpack", p.i-1, c)
 	}
 	body, err := p.take(w)
 	if err != nil {
@@ -147,7 +147,7 @@ func (p *parser) byte() (byte, error) {
 // take returns the next n bytes of the input, not a copy.
 func (p *parser) take(n int) ([]byte, error) {
 	if n > len(p.b)-p.i {
-		return nil, fmt.Errorf("byte %d: the length is %d, but only %d bytes remain", p.i, n, len(p.b)-p.i)
+		return nil, fmt.Errorf("byte %d: a value is truncated: the length is %d, but only %d bytes remain", p.i, n, len(p.b)-p.i)
 	}
 	p.i += n
 	return p.b[p.i-n : p.i : p.i], nil
@@ -211,7 +211,7 @@ func (p *parser) array(n int) (any, error) {
 // enter opens a container of n values. Each of them occupies at least one byte.
 func (p *parser) enter(n int) error {
 	if p.depth++; p.depth > maxDepth {
-		return fmt.Errorf("byte %d: nested deeper than %d", p.i-1, maxDepth)
+		return fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", p.i-1, maxDepth)
 	}
 	if n > len(p.b)-p.i {
 		return fmt.Errorf("byte %d: %d values are declared, but only %d bytes remain", p.i-1, n, len(p.b)-p.i)
@@ -407,7 +407,7 @@ func (p *parser) extension(kind int8, body []byte) (any, error) {
 	if t, ok := timeOf(kind, body); ok {
 		return t, nil
 	}
-	return nil, fmt.Errorf("byte %d: a document cannot hold an extension of type %d with %d bytes", p.i-len(body), kind, len(body))
+	return nil, fmt.Errorf("byte %d: a document cannot hold an extension of type %d with %d bytes: times are the only supported msgpack extension", p.i-len(body), kind, len(body))
 }
 
 // The extension types for times: the one in the msgpack specification, and the one that
@@ -470,7 +470,7 @@ func checkKeys(b []byte, i int) (end int, err error) {
 			kind := keyKindOf(b[i:])
 			kinds |= kind
 			if kind == noKey || kinds&textKey != 0 && kinds != textKey || kinds&(negativeKey|largeKey) == negativeKey|largeKey {
-				return i, fmt.Errorf("byte %d: a map in an any must have only string keys or only int64 keys: %s", i, useDocumentKeys)
+				return i, fmt.Errorf("byte %d: a map in an any value must have only string keys or only int64 keys: %s", i, useDocumentKeys)
 			}
 			if i, err = checkKeys(b, i); err != nil {
 				return i, err

@@ -145,7 +145,7 @@ func (k *keyPlan) encode(b []byte, v, spare reflect.Value) ([]byte, error) {
 	}
 	if !v.Equal(spare) {
 		return b, fmt.Errorf("the key %v is stored as %.80q, which is loaded as a different key: "+
-			"use a key type whose text identifies each key, and convert times in keys with Time.UTC", v, text)
+			"use a key type that encodes each key as a different text, and convert times in keys with Time.UTC", v, text)
 	}
 	return b, nil
 }
@@ -266,7 +266,7 @@ func (k *keyPlan) setText(text string, v reflect.Value) error {
 	case k.form == keyBinary:
 		return v.Addr().Interface().(binaryUnmarshaler).UnmarshalBinary(b)
 	case len(b) > v.Len():
-		return fmt.Errorf("%d bytes do not fit %v", len(b), k.typ)
+		return fmt.Errorf("%d bytes do not fit in type %v", len(b), k.typ)
 	}
 	copy(v.Bytes(), b)
 	return nil
@@ -280,7 +280,7 @@ func (in *keyParser) value(k *keyPlan, v reflect.Value) error {
 	case keyArray:
 		return in.sequence("[", "]", func(i int) error {
 			if i >= v.Len() {
-				return fmt.Errorf("more elements than fit %v", k.typ)
+				return fmt.Errorf("the key has more elements than fit in type %v", k.typ)
 			}
 			return in.value(k.elem, v.Index(i))
 		})
@@ -359,7 +359,7 @@ func (in *keyParser) scalar(k *keyPlan, v reflect.Value) error {
 		ok = err == nil && v.Float() == f && !math.IsInf(f, 0)
 	}
 	if !ok {
-		return fmt.Errorf("%.40q does not fit %v", word, k.typ)
+		return fmt.Errorf("the value %.40q does not fit %v", word, k.typ)
 	}
 	return nil
 }

@@ -197,7 +197,7 @@ func (d *libraryReader) ReadByte() (byte, error) {
 // UnreadByte implements io.ByteScanner for the decoder.
 func (d *libraryReader) UnreadByte() error {
 	if d.i == 0 {
-		return errors.New("no byte was read")
+		return errors.New("UnreadByte was called before any byte was read")
 	}
 	d.i--
 	return nil

@@ -95,14 +95,14 @@ func (o *Opaque) check(b []byte, ptr reflect.Value) error {
 	}
 	back := reflect.New(o.typ)
 	if err := o.Read(b, back); err != nil {
-		return fmt.Errorf("its methods cannot decode what they encode: %w", err)
+		return fmt.Errorf("the type's methods cannot decode what they encode: %w", err)
 	}
 	path, differs := FirstDifference(ptr.Elem(), back.Elem())
 	if !differs {
 		return nil
 	}
 	if path == "" {
-		return errors.New("its encoding methods change the value")
+		return errors.New("its encoding methods change the value: it differs after it is encoded and decoded")
 	}
 	return fmt.Errorf("its encoding methods lose %s", strings.TrimPrefix(path, "."))
 }

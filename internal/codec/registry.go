@@ -41,7 +41,7 @@ func RegisterType(name string, t reflect.Type) error {
 	case name == "" || len(name) > 255 || !utf8.ValidString(name):
 		return errors.New("the name must be 1 to 255 bytes of UTF-8")
 	case t == nil:
-		return errors.New("the prototype is nil: pass a value of the concrete type")
+		return errors.New("the value whose type is to be registered is nil: pass a value of the concrete type")
 	}
 	registering.Lock()
 	defer registering.Unlock()

@@ -143,13 +143,13 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 		pending += n
 		total += n
 		if len(open) >= depth {
-			return exts, fmt.Errorf("byte %d: nested deeper than %d", i-1, depth)
+			return exts, fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", i-1, depth)
 		}
 		if pending > len(b)-i && !partial {
 			return exts, fmt.Errorf("byte %d: %d values are declared, but only %d bytes remain", i-1, pending, len(b)-i)
 		}
 		if total > elements {
-			return exts, fmt.Errorf("byte %d: more than %d elements", i-1, elements)
+			return exts, fmt.Errorf("byte %d: more than %d elements in total, which is the limit", i-1, elements)
 		}
 		open = append(open, left)
 		left = n
@@ -165,9 +165,9 @@ func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool,
 	w := int(l.width)
 	switch {
 	case l.class == unknown:
-		return i, -1, false, fmt.Errorf("byte %d: 0x%02x does not start a value", i-1, c)
+		return i, -1, false, fmt.Errorf("byte %d: 0x%02x does not start a value in msgpack", i-1, c)
 	case w > len(b)-i:
-		return i, -1, true, fmt.Errorf("byte %d: 0x%02x needs %d more bytes, but only %d remain", i-1, c, w, len(b)-i)
+		return i, -1, true, fmt.Errorf("byte %d: 0x%02x needs %d more bytes, but only %d remain: the msgpack value is truncated", i-1, c, w, len(b)-i)
 	case l.class == fixed:
 		return i + w, -1, false, nil
 	case l.class == fixedExt:
@@ -185,7 +185,7 @@ func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool,
 		n++ // its type
 	}
 	if n > len(b)-i {
-		return i, -1, true, fmt.Errorf("byte %d: the length is %d, but only %d bytes remain", i-1-w, n, len(b)-i)
+		return i, -1, true, fmt.Errorf("byte %d: a value is truncated: the length is %d, but only %d bytes remain", i-1-w, n, len(b)-i)
 	}
 	if l.class == extension {
 		exts.note(i-1-w, c, b[i], b[i+1:i+n])
@@ -239,7 +239,7 @@ func (e *extensions) err(b []byte) error {
 	if leads[b[at]].class == extension {
 		kind += int(leads[b[at]].width)
 	}
-	return fmt.Errorf("byte %d: an extension of type %d that is not a time; use MarshalBinary for such values", at, int8(b[kind]))
+	return fmt.Errorf("byte %d: the msgpack data has an extension of type %d that is not a time, and only times are supported; use MarshalBinary for such values", at, int8(b[kind]))
 }
 
 // likeMap reports whether package msgpack would take c for the first byte of a map, or for a nil

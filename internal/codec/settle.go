@@ -110,7 +110,7 @@ var settlings = sync.Pool{New: func() any { return new(settling) }}
 // errUnsettled aborts any walk but the last.
 var errUnsettled = errors.New("the value is not normalized")
 
-var errShared = errors.New("two parts of it share memory: " + unshare)
+var errShared = errors.New("two parts of the value share memory: " + unshare)
 
 func (w *settling) settle(s *Settler, v reflect.Value) error {
 	err := w.from(s, v)

@@ -69,11 +69,11 @@ func CompareShapes(old, new string) ([]Change, error) {
 	}
 	a, err := parseShape(old)
 	if err != nil {
-		return nil, fmt.Errorf("old shape: %w", err)
+		return nil, fmt.Errorf("parse the old shape (type description): %w", err)
 	}
 	b, err := parseShape(new)
 	if err != nil {
-		return nil, fmt.Errorf("new shape: %w", err)
+		return nil, fmt.Errorf("parse the new shape (type description): %w", err)
 	}
 	if strings.HasPrefix(old, "msg(") != strings.HasPrefix(new, "msg(") {
 		return []Change{{What: Retyped, From: old, To: new}}, nil // MarshalMsg was added or removed
@@ -81,7 +81,7 @@ func CompareShapes(old, new string) ([]Change, error) {
 	c := comparison{steps: 1 << 20}
 	c.compare(a, b, "")
 	if c.steps <= 0 {
-		return nil, errors.New("compare shapes: the types are too complex, because they refer to each other in too many ways")
+		return nil, errors.New("compare the old and new types: the types are too complex, because they refer to each other in too many ways")
 	}
 	return c.list, nil
 }
@@ -483,7 +483,7 @@ func (p *shapeParser) shape() (s *shape, err error) {
 	case p.take("#"):
 		n, err := p.number(" ]})")
 		if err != nil || n < 1 || n > len(p.structs) {
-			return nil, errors.New("no such struct")
+			return nil, errors.New("reference to a struct that has not been defined")
 		}
 		return p.structs[n-1], nil
 	case p.take("^"):

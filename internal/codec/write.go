@@ -142,7 +142,7 @@ func (w *writer) any(b []byte, v any) []byte {
 	p := planOf(reflect.TypeOf(v))
 	if p.op == opLibrary || p.op >= opPointer && !(p.op == opSlice && p.elem.op == opAny) {
 		if problems := problemsInAny(p.typ); len(problems) > 0 && w.err == nil {
-			w.err = fmt.Errorf("an any holds a %v, which cannot be stored: %s", p.typ, problems[0])
+			w.err = fmt.Errorf("a value of type any holds a %v, which cannot be stored: %s", p.typ, problems[0])
 		}
 	}
 	if w.hop() {

@@ -259,7 +259,7 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 		o.wrong = broken("reported reading up to position %d, but delivered position %d", upTo, max(after, o.last))
 	}
 	if o.wrong != nil {
-		return after, fmt.Errorf("feed after %d: %w", after, o.wrong)
+		return after, fmt.Errorf("read the feed after position %d: %w", after, o.wrong)
 	}
 	return upTo, err
 }

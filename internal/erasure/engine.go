@@ -224,7 +224,7 @@ func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []e
 		}
 		// An unencrypted machine stays unencrypted until its next record.
 		if plain := s == nil && w.Seq == w.Expect; !plain && s == nil && e.erases(w.Machine) {
-			return nil, noKey(w.Machine, errors.New("its new key is no longer in memory: retry the write"))
+			return nil, noKey(w.Machine, errors.New("the machine's new encryption key is no longer in memory: retry the write"))
 		}
 		if s == nil {
 			continue
@@ -311,7 +311,7 @@ func (e *Engine) open(ctx context.Context, machine string, id record.SecretID, d
 }
 
 // errOtherKey means that a value is encrypted with a key other than its machine's.
-var errOtherKey = errors.New("it is encrypted with a different key than the one in the key store: the machine has since been purged, or this is the wrong key store")
+var errOtherKey = errors.New("the data is encrypted with a different key than the one in the key store: the machine has since been purged, or this is the wrong key store")
 
 func otherKey(machine string) error {
 	return noKey(machine, errOtherKey)

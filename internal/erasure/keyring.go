@@ -148,7 +148,7 @@ func noKey(machine string, why error) error {
 func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
 	s, _, err := r.find(ctx, machine, id)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("its key is not in the key store: the machine has since been purged, or this is the wrong key store: %w", err)
+		err = fmt.Errorf("the machine's key is not in the key store: the machine has since been purged, or this is the wrong key store: %w", err)
 	}
 	if err != nil {
 		return nil, noKey(machine, err)
@@ -258,7 +258,7 @@ func (r *Keyring) make(ctx context.Context, machine string) error {
 		err = r.change(ctx, "Put", name, func(ctx context.Context) error { return r.store.Put(ctx, name, b) })
 	}
 	if err != nil {
-		return noKey(machine, fmt.Errorf("it cannot be stored in the key store: %w", err))
+		return noKey(machine, fmt.Errorf("the key cannot be stored in the key store: %w", err))
 	}
 	r.set(machine, s)
 	return nil
@@ -282,7 +282,7 @@ func (r *Keyring) delete(ctx context.Context, machine string, id record.SecretID
 		}
 	}
 	if err := r.change(ctx, "Delete", name, func(ctx context.Context) error { return r.store.Delete(ctx, name) }); err != nil {
-		return noKey(machine, fmt.Errorf("it cannot be deleted from the key store: %w", err))
+		return noKey(machine, fmt.Errorf("the key cannot be deleted from the key store: %w", err))
 	}
 	r.forget(machine)
 	return nil

@@ -89,14 +89,14 @@ func (e *encoder) merge(group []*node, end uintptr) {
 }
 
 func (e *encoder) failOverlap(n, other *node) {
-	e.fail(n.home, fmt.Errorf("shares memory with %s in a way that cannot be restored, such as with a skipped field or as a different type: store a copy, or list the field in Kind.Skip", e.pathTo(other.home)))
+	e.fail(n.home, fmt.Errorf("shares memory with %s in a way that cannot be restored, for example because the memory belongs to a skipped field or is used as two different types: store a copy, or list the field in Kind.Skip", e.pathTo(other.home)))
 }
 
 // checkContainers fails if a node lies within one that the second scan did not reach.
 func (e *encoder) checkContainers() {
 	for _, n := range e.nodes.list {
 		if n.within != nil && n.within.shared && !n.within.visited {
-			e.fail(n.home, errors.New("points to a part of a value, such as a field or an element, that the game reaches only through such inner pointers: keep a pointer to the outer value in the game too"))
+			e.fail(n.home, errors.New("points to a field or element inside an outer value, which the game reaches only through such inner pointers: keep a pointer to the outer value in the game too"))
 		}
 	}
 }

@@ -257,7 +257,7 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 		case d.dropped[p.name+"."+string(name)]:
 			i = d.drop(value)
 		default:
-			d.failf("has the stored field %.60q, which would be lost: convert it in a migration, or list %.200q in Kind.Without", name, p.name+"."+string(name))
+			d.failf("has the stored field %.60q, which would be lost because the struct no longer has that field: convert it in a migration, or list %.200q in Kind.Without", name, p.name+"."+string(name))
 		}
 	}
 	for j := 0; j < len(p.fields) && found < len(p.fields); j++ {
@@ -311,7 +311,7 @@ func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 		count++
 	})
 	if count != m.Len() && (d.pass == 2 || !p.key.refs) {
-		d.failf("has stored keys that are equal as a %v, so an entry would be lost", p.key.typ)
+		d.failf("has stored keys that are equal once they are loaded as a %v, so an entry would be lost", p.key.typ)
 	}
 	return next
 }

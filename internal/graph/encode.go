@@ -82,7 +82,7 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 	e.scan()
 	if e.findAliases() {
 		if e.root.within != nil {
-			e.fail(e.root.within.home, errors.New("refers to memory that contains the game itself: name it in Kind.External, or list the field in Kind.Skip"))
+			e.fail(e.root.within.home, errors.New("refers to memory that contains the game itself: add the value that contains the game to Kind.External, or list the field in Kind.Skip"))
 		}
 		e.scan() // Homes must lie outside of the nodes that are now references.
 		e.checkContainers()
@@ -158,7 +158,7 @@ func (e *encoder) failLimit(b []byte, a address, depth int) {
 }
 
 func (e *encoder) failTooDeep(a address) {
-	e.fail(a, fmt.Errorf("%w: values are nested too deeply without a pointer, slice or map between them; store a pointer in the interface", ErrTooLarge))
+	e.fail(a, fmt.Errorf("%w: values are nested too deeply without a pointer, slice or map between them; where an interface holds a nested value, store a pointer to the value instead", ErrTooLarge))
 }
 
 func (e *encoder) failLeaf(a address, p *plan, err error) {
@@ -282,11 +282,11 @@ func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 // checkLeaf returns an error if the document of a leaf could be mistaken for something else.
 func checkLeaf(b []byte, depth int) error {
 	if b[0] == codec.Nil {
-		return errors.New("its methods encode it as nil")
+		return errors.New("the type's encoding methods encode it as nil")
 	}
 	if n, i, ok := codec.ReadMap(b, 0); ok && n > 0 {
 		if key, _, _ := codec.ReadString(b, i); bytes.HasPrefix(key, []byte("$")) {
-			return fmt.Errorf("its methods write the reserved key %q", key)
+			return fmt.Errorf("the type's encoding methods write the reserved key %q: keys must not start with $", key)
 		}
 	}
 	return codec.Scan(b, codec.Limits{Depth: max(1, maxDepth-depth)})
@@ -441,7 +441,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case (ct == nil || ct.plan.external) && isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
 		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
-		e.fail(a, errors.New("holds a game, so the path probably leads through a server that holds all games: name the pointer to the server in Kind.External, or list the field that holds that pointer in Kind.Skip"))
+		e.fail(a, errors.New("holds a game, so the path probably leads through a server that holds all games, and saving one game must not store the others: name the pointer to the server in Kind.External, or list the field that holds that pointer in Kind.Skip"))
 	case ct == nil:
 		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
 	case ct.builtin && ct.name == "bool":

@@ -47,7 +47,7 @@ func (e *encoder) scanNode(n *node) {
 	switch n.len {
 	case pointerNode:
 		if n.plan.games != "" { // Register has let it pass because other values of the type are external.
-			e.fail(n.home, fmt.Errorf("leads to %s, which holds other games that would be stored with this one: name this value in Kind.External too", n.plan.games))
+			e.fail(n.home, fmt.Errorf("leads to %s, which holds other games that would be stored with this one: name this value in Kind.External too, like the other values of its type", n.plan.games))
 		}
 		e.count(1, n.home)
 		e.scanValue(n.plan, n.at, nil, 0)

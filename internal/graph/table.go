@@ -107,7 +107,7 @@ func (e *encoder) sort(n *node, assignIDs bool) {
 	if exact := p.key.op == opInt || p.key.op == opUint || p.key.op == opString; !exact && (!p.key.refs || assignIDs || e.assuming) {
 		for i := 1; i < len(t.order); i++ {
 			if t.order[i-1].text == t.order[i].text {
-				e.fail(n.home, fmt.Errorf("has two keys with the same encoding, so one would be lost: keys of type %v must differ in their stored parts", p.key.typ))
+				e.fail(n.home, fmt.Errorf("has two keys with the same encoding, so one would be lost: keys of type %v must differ in their stored parts, not only in skipped fields", p.key.typ))
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostFiel
 			text := ShapeOf(t)
 			changes, err := codec.CompareShapes(s.Text, text)
 			if err != nil {
-				return nil, fmt.Errorf("the shape of %q: %w", fieldName(s.Event, ""), err)
+				return nil, fmt.Errorf("compare the stored and current types of %q: %w", fieldName(s.Event, ""), err)
 			}
 			for _, c := range changes {
 				f := LostField{event: event, Change: c, older: n.shape(s.Event, text) >= 0 && n.shape(s.Event, text) < i}
@@ -231,6 +231,6 @@ func (f *Fields) ignore(kind, field string) {
 		return
 	}
 	if f.ignored = append(f.ignored, field); len(f.ignored) == 1 {
-		f.Log.Warn("ignoring fields of old records: the records were written in file format 1, and contain fields that no later version of the application has declared, so they are read without these fields", "kind", kind, "first", field)
+		f.Log.Warn("ignoring fields of old records: records written in file format 1 contain fields that the application has since removed from its types; the records are read without these fields", "kind", kind, "first", field)
 	}
 }

@@ -80,7 +80,7 @@ func decodeNote(b []byte, n *Note) error {
 	if _, ok := errors.AsType[*codec.ShapeError](err); ok {
 		why = engine.ErrNewer
 	}
-	return fmt.Errorf("%w: kind metadata: %w", why, err)
+	return fmt.Errorf("%w: decode kind metadata: %w", why, err)
 }
 
 // fillLast fills in Last for a note from an older release, by assuming that every event was still

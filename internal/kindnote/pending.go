@@ -58,9 +58,9 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 			err := u.storeLocked(ctx, eng, eng.SwapNote, steps[i].Writes[j].Kind)
 			switch {
 			case errors.Is(err, engine.ErrInDoubt): // only the note is in doubt, not the steps
-				return fmt.Errorf("%w: kind metadata: %v", engine.ErrNothingStored, err)
+				return fmt.Errorf("%w: store kind metadata: %v", engine.ErrNothingStored, err)
 			case err != nil:
-				return fmt.Errorf("kind metadata: %w", errors.Join(engine.ErrNothingStored, err))
+				return fmt.Errorf("store kind metadata: %w", errors.Join(engine.ErrNothingStored, err))
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func (l Log) Copy(ctx context.Context, r Range) (*Copy, error) {
 // snapshot is requested and is unusable.
 func (c *Copy) Load(_ context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (none engine.Head, err error) {
 	if want.Newest || want.Limit > 0 {
-		return none, fmt.Errorf("%w: a copy can only be read oldest first and without a limit", engine.ErrUnsupported)
+		return none, fmt.Errorf("%w: a copy of a machine's log can only be read oldest first and without a limit", engine.ErrUnsupported)
 	}
 	if want.Snapshot != engine.NoSnapshot {
 		var s record.Snapshot
@@ -47,7 +47,7 @@ func (c *Copy) Load(_ context.Context, machine string, want engine.LoadRange, fn
 			return none, err
 		}
 		if s.Seq > want.SnapshotTo {
-			return none, fmt.Errorf("its snapshot is at record %d, after the requested point", s.Seq)
+			return none, fmt.Errorf("the snapshot in this copy of the log is at record %d, after the requested point", s.Seq)
 		}
 		if want.Snapshot == engine.NewestSnapshot {
 			want.After = max(want.After, s.Seq)
@@ -79,7 +79,7 @@ type paged struct {
 
 func (p paged) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (head engine.Head, err error) {
 	if want.Newest || want.Limit > 0 || want.Snapshot != engine.NoSnapshot {
-		return head, fmt.Errorf("%w: paged reads return only records, oldest first and without a limit", engine.ErrUnsupported)
+		return head, fmt.Errorf("%w: a log that is read in pages cannot return snapshots, read in reverse order or apply a limit", engine.ErrUnsupported)
 	}
 	var page []engine.Item
 	for want.Limit = p.n; ; page = page[:0] {

@@ -254,9 +254,9 @@ func (o *Queue) Get(ctx context.Context, name string) ([]byte, error) {
 	select {
 	case o.gets <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%d calls to Get have not returned", maxGets)
+		return nil, fmt.Errorf("the mirror is not responding: %d calls to Get have not returned", maxGets)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, getTime, fmt.Errorf("Get has not returned for %v", getTime))
+	ctx, cancel := context.WithTimeoutCause(ctx, getTime, fmt.Errorf("the mirror's Get has not returned for %v", getTime))
 	defer cancel()
 	var value []byte
 	result := async.Call("Get", func() (err error) {
@@ -360,7 +360,7 @@ func (o *Queue) Counts() Counts {
 	c.Waiting = o.left()
 	if o.current != nil {
 		if took := time.Since(o.since); took > callTime {
-			c.Err = fmt.Errorf("a call has not returned for %v", took.Round(time.Second))
+			c.Err = fmt.Errorf("the mirror is not responding: a call has not returned for %v", took.Round(time.Second))
 		}
 	}
 	return c

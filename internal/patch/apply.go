@@ -112,7 +112,7 @@ func (a *applier) edit(i, p, end int) (int, *Error) {
 	case opWrap, opUnwrap:
 		return a.rewrap(op, i, operand, end)
 	default:
-		return 0, errorf("%s does not apply here", op)
+		return 0, errorf("%s does not apply here: the operator is not valid at this place in a patch", op)
 	}
 	switch codec.ClassOf(a.doc[i]) {
 	case codec.Map:
@@ -122,7 +122,7 @@ func (a *applier) edit(i, p, end int) (int, *Error) {
 	case codec.String, codec.Binary:
 		return a.bytes(i, p)
 	}
-	return 0, errorf("the stored value has no parts to edit")
+	return 0, errorf("the stored value has no parts to edit: it is not a map, array, string or binary value")
 }
 
 func (a *applier) rewrap(op string, i, p, end int) (int, *Error) {
@@ -137,7 +137,7 @@ func (a *applier) rewrap(op string, i, p, end int) (int, *Error) {
 		a.out = codec.AppendString(a.out, ValueKey)
 		n, p = n-1, p+len(id)
 	default:
-		return 0, errorf("%s does not fit the stored value", op)
+		return 0, errorf("%s does not fit the stored value, or its operand is invalid", op)
 	}
 	if n == 1 {
 		return a.edit(i, p, end)
@@ -157,18 +157,18 @@ func (a *applier) entries(i, p, end int) (int, *Error) {
 	i = body
 	for previous := -1; edits > 0; edits, previous, p = edits-1, p, codec.Skip(a.patch, p, 2) {
 		if _, ok := compareKeys(a.patch, p, a.patch, p); !ok {
-			return 0, errorf("a key is neither a string nor an integer")
+			return 0, errorf("in the patch, a key is neither a string nor an integer")
 		}
 		if previous >= 0 {
 			if order, ok := compareKeys(a.patch, previous, a.patch, p); !ok || order >= 0 {
-				return 0, errorf("the keys are not in ascending order").under(a.patch, p)
+				return 0, errorf("in the patch, the keys are not in ascending order").under(a.patch, p)
 			}
 		}
 		from, found := i, false
 		for left > 0 {
 			order, ok := compareKeys(a.doc, i, a.patch, p)
 			if !ok {
-				return 0, errorf("the stored map has keys of a different type").under(a.patch, p)
+				return 0, errorf("the stored map has keys of a different type than the patch").under(a.patch, p)
 			}
 			if found = order == 0; order >= 0 {
 				break
@@ -238,7 +238,7 @@ func (a *applier) elements(i, p, end int) (int, *Error) {
 			a.out = append(a.out, s.body...)
 			i, done, count = codec.Skip(a.doc, i, s.remove), index+s.remove, count+s.insert-s.remove
 		case index == n:
-			err = errorf("the stored array has %d elements", n)
+			err = errorf("the stored array has %d elements, so the index is out of range", n)
 		default:
 			i, err = a.edit(i, edit, endOfLast(n-index, end))
 			done = index + 1
@@ -267,7 +267,7 @@ func (a *applier) bytes(i, p int) (int, *Error) {
 		}
 		s, isSplice, err := a.splice(edit, class, len(old)-index)
 		if err == nil && !isSplice {
-			err = errorf("only %s and %s apply to bytes", opInsert, opRemove)
+			err = errorf("only %s and %s apply to bytes of a string or binary value", opInsert, opRemove)
 		}
 		if err != nil {
 			return 0, err.under(a.patch, p)
@@ -311,7 +311,7 @@ func (a *applier) splice(p int, class codec.Class, most int) (s splice, ok bool,
 			}
 			s.remove = int(remove)
 		case string(key) != opInsert || codec.ClassOf(a.patch[operand]) != class:
-			return s, true, errorf("%s does not fit the stored value", opInsert)
+			return s, true, errorf("%s does not fit the stored value: the inserted data must have the same type", opInsert)
 		case class == codec.Array:
 			s.insert, operand, _ = codec.ReadArray(a.patch, operand)
 			s.body = a.patch[operand:p]

@@ -135,7 +135,7 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 		return fmt.Errorf("event envelope: %w", errEncrypted)
 	}
 	if set&^envelopeFields != 0 {
-		return fmt.Errorf("%w: envelope with unknown fields %#x", ErrNewer, set)
+		return fmt.Errorf("%w: an event's metadata has unknown fields (bit mask %#x)", ErrNewer, set)
 	}
 	var name, phase, actor string
 	if like != nil {

@@ -109,7 +109,7 @@ func (h *Head) Parse(b []byte, owner string) error {
 		return fmt.Errorf("head: %w", errEncrypted)
 	}
 	if shape != headShape && shape != headShapeOld {
-		return fmt.Errorf("%w: head format %d", ErrNewer, shape)
+		return fmt.Errorf("%w: unknown head format %d", ErrNewer, shape)
 	}
 	*h = Head{Deleted: r.Byte() == 1}
 	h.Version = r.Uvarint()
@@ -146,7 +146,7 @@ func (h *Head) Parse(b []byte, owner string) error {
 		}
 	}
 	if r.Bad || len(r.B) > 0 {
-		return errors.New("head: its fields do not match its length")
+		return errors.New("head: the encoded value is truncated or has extra bytes")
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (s *StateTail) Append(dst []byte) []byte {
 // Parse decodes a StateTail. State and Records alias b.
 func (s *StateTail) Parse(b []byte) error {
 	if !IsStateTail(b) {
-		return errors.New("the value is not an encoded state followed by the records to replay on it")
+		return errors.New("the value has the wrong format: expected an encoded state, followed by the records to replay on that state")
 	}
 	r := wire.Reader{B: b[1:]}
 	*s = StateTail{Seq: r.Uvarint(), Version: r.Uvarint(), State: r.Bytes()}

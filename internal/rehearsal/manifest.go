@@ -30,7 +30,7 @@ func ReadManifest(ctx context.Context, e engine.Engine) (*Manifest, error) {
 	}
 	m := new(Manifest)
 	if err := codec.Unmarshal(b, m); err != nil {
-		return nil, fmt.Errorf("extract manifest: %w", err)
+		return nil, fmt.Errorf("decode the manifest of the extract file: %w", err)
 	}
 	return m, nil
 }

@@ -232,6 +232,6 @@ func (s *Scrub) save(ctx context.Context, db Store, now bool) {
 		err = db.Save(ctx, noteProgress, b)
 	}
 	if err != nil {
-		db.Log.Debug("failed to save the progress of the scrub", "error", err)
+		db.Log.Debug("failed to save the progress of the background check for corruption; after a restart, part of the check may be repeated", "error", err)
 	}
 }

@@ -102,7 +102,7 @@ func (k *Keys) open(sort byte, machine string, b []byte) ([]byte, error) {
 	nonce := b[5:headLen]
 	text, err := key.Cipher([encryption.PrefixLen]byte(nonce)).Open(nil, nonce[encryption.PrefixLen:], b[headLen:], additional(sort, machine))
 	if err != nil {
-		return nil, fmt.Errorf("%v cannot decrypt it: it was modified, or encrypted with a different secret", key)
+		return nil, fmt.Errorf("%v cannot decrypt the value: the value was modified, or encrypted with a different secret", key)
 	}
 	return text, nil
 }

@@ -173,7 +173,7 @@ func (p *parser) list(key string) ([]string, error) {
 			return list, err
 		}
 		if _, nested := t.(json.Delim); nested || t == nil {
-			return nil, p.errorf("%s has %v in its list: use quoted strings", key, t)
+			return nil, p.errorf("%s has %v in its list, which is not allowed: use quoted strings", key, t)
 		}
 		list = append(list, fmt.Sprint(t))
 	}

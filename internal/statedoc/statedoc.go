@@ -57,7 +57,7 @@ func EncodeTail(doc any) (b []byte, err error) {
 	seq, hasSeq := parts["seq"].(int64)
 	records, hasRecords := parts["records"].([]any)
 	if !hasSeq || !hasRecords || seq < 0 {
-		return nil, errors.New("it must contain an object _tail with the fields seq, version, state and records")
+		return nil, errors.New("the data must contain an object named _tail with the fields seq, version, state and records")
 	}
 	t := record.StateTail{Seq: uint64(seq)}
 	if t.Version, err = parseVersion(fmt.Sprint(parts["version"])); err != nil {

@@ -199,7 +199,7 @@ func Lines(in io.Reader, most func(begin []byte) int) iter.Seq2[Line, error] {
 			ended := errors.Is(err, io.EOF)
 			switch {
 			case len(text) > longest || errors.Is(err, bufio.ErrBufferFull):
-				err = fmt.Errorf("it is longer than %.1f MiB", float64(longest)/(1<<20))
+				err = fmt.Errorf("the line is too long: it is longer than %.1f MiB", float64(longest)/(1<<20))
 			case err == nil || ended:
 				text = bytes.TrimSuffix(bytes.TrimSuffix(text, []byte("\n")), []byte("\r"))
 				err = ValidLine(text)
