@@ -3,26 +3,30 @@ package engine
 import "context"
 
 // A ChangeTracker is an Engine that can report which machines have been written to, by any process.
-// A process that reads a store to which other processes write uses it to keep the index behind
-// savepoint.Store.List up to date. Without a ChangeTracker, each List in such a process reads the
-// heads of all machines of the kind.
+// savepoint.Store.List relies on an index of machines. When other processes write to the store,
+// savepoint uses the ChangeTracker to keep that index up to date. Without a ChangeTracker, each
+// call to List must then read the heads of all machines of the kind.
 type ChangeTracker interface {
-	// Changes returns the machines whose key starts with prefix and that were written to after
-	// the call that returned the mark since. Every write counts, including one that adds no
-	// event or takes no position. An empty since returns only a first mark.
+	// Changes returns the machines that have been written to since an earlier call, limited to
+	// those whose key starts with prefix. since is the Mark from the result of that earlier call.
+	// For the first call, pass an empty since; the result then contains a Mark but no machines.
+	// Every write counts as a change, even one that adds no event or uses no position.
 	Changes(ctx context.Context, prefix, since string) (Changes, error)
 }
 
 // Changes is the result of [ChangeTracker.Changes].
 type Changes struct {
-	// Machines contains the keys in ascending order, without duplicates. It may include machines
-	// that have not changed, and may omit those that no longer exist.
+	// Machines contains the keys of the changed machines, in ascending order and without
+	// duplicates. It may also include machines that have not changed, and may omit machines that no
+	// longer exist.
 	Machines []string
 
-	// Unknown means that any machine may have changed; Machines is then empty. An engine sets it
-	// if since is empty, if it has lost track, or if reading all heads would be cheaper.
+	// Unknown means that any machine may have changed, so the caller must read all heads. Machines
+	// is then empty. An engine sets Unknown if the since argument was empty, if the engine can no
+	// longer tell what has changed, or if reading all heads would be cheaper.
 	Unknown bool
 
-	// Mark is the argument for the next call on the same engine. It is never empty.
+	// Mark identifies the point up to which changes have been reported. Pass it as the since
+	// argument of the next call to Changes on the same engine. It is never empty.
 	Mark string
 }

@@ -10,27 +10,29 @@ import (
 
 // A Checker is an Engine that can verify that its store contains exactly what was written.
 type Checker interface {
-	// Check reads all stored values and compares them with running checksums that every write
-	// updates. This detects values that are lost, stale or misplaced, even if each one is valid in
-	// itself.
+	// Check reads all stored values and compares them with the store's running checksums, which
+	// cover many values each and are updated by every write. This detects values that are lost,
+	// stale or misplaced, even if each value looks valid on its own.
 	//
-	// Check reads in chunks of a few megabytes. A commit waits for at most one chunk, and
-	// concurrent commits are taken into account. If ctx is done, Check returns ctx.Err() and a
-	// report on the part that it has read. The error matches ErrUnsupported if the store has no
-	// checksums yet.
+	// Check reads in chunks of a few megabytes. A concurrent commit waits for at most one chunk,
+	// and does not make the comparison fail. If ctx is done, Check returns ctx.Err() and a report
+	// on the part that it has read. The error matches ErrUnsupported if the store has no checksums
+	// yet.
 	Check(ctx context.Context) (CheckReport, error)
 }
 
 type onRead struct{}
 
-// WithRead returns a context that makes a [Checker] or a [Rekeyer] report its progress: fn is
-// called after each chunk with the number of bytes in that chunk. fn must not call the engine.
+// WithRead returns a context that makes a [Checker] or a [Rekeyer] report its progress. Both read
+// the store in chunks, and call fn after each chunk with the chunk's size in bytes. fn must not
+// call the engine.
 func WithRead(ctx context.Context, fn func(read int64)) context.Context {
 	return context.WithValue(ctx, onRead{}, fn)
 }
 
-// HaveRead calls the function that WithRead attached to ctx, if any. Engines call it without
-// holding their locks.
+// HaveRead reports progress: an engine calls it after reading a chunk of the store, with the
+// chunk's size in bytes. HaveRead passes that size to the function that [WithRead] attached to ctx,
+// if any. The engine must not hold its locks during the call.
 func HaveRead(ctx context.Context, read int64) {
 	if fn, ok := ctx.Value(onRead{}).(func(int64)); ok {
 		fn(read)
@@ -43,11 +45,13 @@ type CheckReport struct {
 	Entries int64
 	// Bytes is the total stored size of those values and their keys.
 	Bytes int64
-	// Damaged is the number of values with a wrong checksum or key. Reading the machine or note
-	// that such a value belongs to reports the corruption.
+	// Damaged is the number of corrupt values, meaning those with a wrong checksum or stored under
+	// the wrong key. Each belongs to a machine or a note, and reading that machine or note also
+	// reports the corruption.
 	Damaged int64
-	// Differs lists the buckets whose contents differ from what was written, for reasons other than
-	// corrupt values.
+	// Differs lists the buckets whose contents differ from what was written, for example because
+	// values are missing. Differences that are due to corrupt values are counted in Damaged
+	// instead.
 	Differs []Difference
 	Time    time.Duration
 }
@@ -59,8 +63,8 @@ func (r CheckReport) OK() bool { return r.Entries > 0 && r.Damaged == 0 && len(r
 // pages are lost, stale or misplaced.
 type Difference struct {
 	Bucket  string
-	Entries int64 // number of values that it contains
-	Written int64 // number of values that it should contain
+	Entries int64 // number of values that the bucket contains
+	Written int64 // number of values that the bucket should contain
 }
 
 // String returns a description of the difference.

@@ -2,8 +2,8 @@ package engine
 
 import "context"
 
-// Contents is an Engine whose contents can be copied to another engine. Its methods return the
-// stored data that Load does not.
+// Contents is an Engine whose contents can be copied to another engine. Its methods return stored
+// data that such a copy needs and that [Engine.Load] does not return.
 type Contents interface {
 	// Notes returns the names of all notes, sorted.
 	Notes(ctx context.Context) ([]string, error)

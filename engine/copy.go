@@ -5,41 +5,52 @@ import (
 	"time"
 )
 
-// CopyHolds contains statistics about holds, which let another program, such as cp, copy the
-// engine's file while it is being written. Such a program reads the file over a period of time,
-// during which the engine would normally reuse pages that the copy still needs. So when another
-// program opens the file, the engine starts a hold: it does not reuse the pages that are in use at
-// that time until the program closes the file. A hold is released early if, for example, it lasts
-// too long, keeps too many bytes, or the disk is full.
+// CopyHolds contains statistics about holds. A hold lets another program, such as cp, make a
+// consistent copy of the engine's file while the engine writes to it.
+//
+// Copying takes time, during which the engine would normally overwrite pages that the copy still
+// needs. So when another program opens the file, the engine starts a hold: it preserves the pages
+// that are in use at that time, until the program closes the file. The engine ends a hold early if,
+// for example, the hold lasts too long, it preserves too many bytes, or the disk is full.
 //
 // Only the bbolt engine on Linux has holds.
 type CopyHolds struct {
-	Now     int   // programs that have the file open and for which pages are preserved
-	Bytes   int64 // approximate size of the pages that cannot be reused until they close it
-	Begun   int64 // number of times that a program has opened the file
-	GivenUp int64 // number of holds released early; such a copy is rejected when it is opened
+	// Now is the number of other programs that have the file open and for which the engine is
+	// preserving pages.
+	Now int
+	// Bytes is the approximate size of the pages that the engine cannot reuse until the other
+	// programs close the file.
+	Bytes int64
+	// Begun is the number of times that another program has opened the file.
+	Begun int64
+	// GivenUp is the number of holds that the engine ended before the other program had closed the
+	// file. The copy that such a program made may be inconsistent, in which case opening the copy
+	// fails.
+	GivenUp int64
 }
 
 // A CopyReport describes a copy that another program made of a file while it was being written.
 type CopyReport struct {
-	// Complete reports whether the copy contains everything that was acknowledged before copying
-	// began. If it is false, acknowledged records may be missing. The copy cannot show whether any
-	// are, because the journal has reused their space.
+	// Complete reports whether the copy is known to contain every write that was acknowledged
+	// before copying began. If Complete is false, some of those writes may be missing. There is no
+	// way to tell, because the part of the journal that would contain them was overwritten before
+	// it was copied.
 	Complete bool
 	Pos      uint64    // position of the latest record in the copy
 	Time     time.Time // time of that record; zero if there is none
 	Machines int64     // number of machines, including deleted ones
-	Replayed int64     // records that were only in the journal
-	// Beyond is the number of groups of writes that are in the copy but were skipped, because
-	// earlier groups are missing. They were written while the copy was being made. BeyondPos is the
-	// position just before the latest of them.
+	Replayed int64     // number of records that were recovered from the copy's journal
+	// Beyond is the number of groups (batches of writes) that were found in the copy's journal but
+	// not replayed, because an earlier group is missing from the copy. These groups were committed
+	// while the copy was being made. BeyondPos is the last position that was assigned before the
+	// latest of these groups.
 	Beyond    int64
 	BeyondPos uint64
 }
 
 // A Pauser is an Engine that can temporarily stop modifying its files.
 type Pauser interface {
-	// Pause flushes everything that was committed to the store's files, calls fn, and returns its
+	// Pause flushes everything that was committed to the store's files, calls fn, and returns fn's
 	// error. Nothing is written to the files while fn runs; commits wait. ctx can cancel the wait
 	// before fn starts, but does not interrupt fn.
 	Pause(ctx context.Context, fn func() error) error

@@ -7,10 +7,12 @@ import (
 
 // A Count is the number of machines with a given kind, schema version and phase.
 type Count struct {
-	Kind     uint32
-	Schema   uint64 // schema version of their latest write
-	Phase    string // phase after that write; OtherPhases for phases that the engine does not count separately
-	Deleted  bool   // their latest write deleted them
+	Kind   uint32
+	Schema uint64 // schema version of the latest write to each of these machines
+	// Phase is the current phase of these machines. It is [OtherPhases] if this Count combines
+	// several phases that the engine does not count separately.
+	Phase    string
+	Deleted  bool // whether these machines are marked as deleted
 	Machines int64
 }
 
@@ -26,13 +28,16 @@ func (c Count) Compare(o Count) int {
 	return cmp.Or(cmp.Compare(c.Kind, o.Kind), cmp.Compare(c.Schema, o.Schema), cmp.Compare(c.Phase, o.Phase), deleted)
 }
 
-// OtherPhases is the Phase of a Count that combines the phases that are not counted separately. An
-// engine counts at least 256 phases per schema version by name. OtherPhases is not a real phase.
+// OtherPhases is a placeholder for Count.Phase, not a real phase. An engine may limit the number of
+// phases that it counts separately, to no fewer than 256 per schema version. It counts the machines
+// in all remaining phases together, under OtherPhases.
 const OtherPhases = "\x00"
 
-// Versions returns the number of machines of a kind, by the schema version of their latest write.
-// Deleted machines with a version above newest are not counted, because an application whose schema
-// version is newest never needs to read them. The caller owns the map.
+// Versions counts the machines of a kind by schema version. The result maps each version to the
+// number of machines whose latest write used that version. The caller owns the map.
+//
+// Pass the application's own schema version as newest. Deleted machines with a higher version are
+// not counted, because the application never needs to read them.
 func Versions(ctx context.Context, e Engine, kind uint32, newest uint64) (map[uint64]int64, error) {
 	counts, err := e.Counts(ctx)
 	if err != nil {

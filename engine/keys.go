@@ -7,16 +7,19 @@ type Rekeyer interface {
 	// KeyUse reports how much of the store is encrypted with each key. It reads the entire store, a
 	// little at a time.
 	KeyUse(ctx context.Context) ([]KeyUse, error)
-	// Rekey switches all new writes to the key source's current key, and uses that key to encrypt
-	// everything that is unencrypted or encrypted with an older key. Reads and writes continue in
-	// the meantime. It returns what KeyUse reports at the end. If Rekey fails or ctx is done, its
-	// progress is kept, and another call does the rest.
+	// Rekey re-encrypts the store with the current key, which is the one that the application's
+	// encryption.Keys designates for new data. It switches all new writes to that key, and then
+	// rewrites everything that is unencrypted or encrypted with an older key. Reads and writes
+	// continue in the meantime. Rekey returns the result of calling KeyUse at the end. If Rekey
+	// fails or ctx is done, its progress is kept, and another call does the rest.
 	Rekey(ctx context.Context) ([]KeyUse, error)
 }
 
 // KeyUse describes how much of a store is encrypted with one key.
 type KeyUse struct {
-	Key    uint32 // the key's ID; 0 = values that could be encrypted but are not
+	// Key is the ID of the encryption key. The entry with Key 0 describes the values that could be
+	// encrypted but are stored unencrypted.
+	Key    uint32
 	Values int64
 	Bytes  int64 // stored size of the values
 }

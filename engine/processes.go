@@ -13,30 +13,33 @@ import (
 // Owned: one process at a time writes, for as long as it holds a lease. It may serve cached state
 // without querying the store. The store rejects writes from all other processes.
 
-// A Listener is an Engine that is notified of writes by other processes. It lets a feed continue as
-// soon as another process has written; without it, savepoint polls every second. An engine may
-// implement it by polling the store itself and calling heard with "".
+// A Listener is an Engine that is notified of writes by other processes. With a Listener, the
+// change feed delivers another process's writes immediately; without one, savepoint polls the store
+// every second. An engine may implement Listen by polling the store itself and reporting an empty
+// key, which means that any machine may have changed.
 type Listener interface {
 	// Listen calls heard with the key of each machine that another process has written to, once the
 	// write is visible to readers. Several writes may be reported in one call, and this process's
-	// own writes may be reported too. An empty key means that any machine may have been written to;
-	// Listen reports that when it starts and after it reconnects. heard does not block. Listen
-	// returns ctx.Err() when ctx is done, or ErrClosed.
+	// own writes may be reported too.
+	//
+	// An empty key means that any machine may have been written to. Listen calls heard with an
+	// empty key when it starts and after it reconnects. heard must not block. Listen returns
+	// ctx.Err() when ctx is done, or ErrClosed if the engine is closed.
 	Listen(ctx context.Context, heard func(machine string)) error
 }
 
 // ErrLost means that another process now owns the store.
 var ErrLost = errors.New("savepoint: another process has taken over")
 
-// An Owner is an Engine whose store is owned by one process at a time. Opening it either waits for
-// the store or returns an error that matches ErrLocked. Once an engine has lost ownership, the
-// store rejects each of its writes entirely: Commit, SetNote and SwapNote return an error that
-// matches ErrLost. For Commit, the error also matches ErrNothingStored.
+// An Owner is an Engine whose store is owned by one process at a time. If another process owns the
+// store, opening the engine either waits or returns an error that matches ErrLocked. Once an engine
+// has lost ownership, none of its writes is stored, not even in part: Commit, SetNote and SwapNote
+// return an error that matches ErrLost. For Commit, the error also matches ErrNothingStored.
 type Owner interface {
-	// Held returns nil as long as no other process can own the store. Its error matches
+	// Held returns nil as long as this process is certain to own the store. The error matches
 	// ErrUnavailable while ownership is uncertain because the store is not responding, and ErrLost
-	// once ownership is permanently lost. Held must be fast, because it is called before every use
-	// of cached state.
+	// once ownership is permanently lost. Held must be fast, because savepoint calls it before
+	// every use of cached state.
 	Held() error
 	// Lost returns a channel that is closed when Held starts to return ErrLost.
 	Lost() <-chan struct{}

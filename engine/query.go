@@ -4,21 +4,32 @@ import "context"
 
 // Query selects events by position and by their Terms.
 type Query struct {
-	After, Before    uint64 // After < pos < Before; a Before of 0 means no upper bound
-	Newest           bool   // latest first
-	Kind             uint32 // kind of the write that stored or restored the event; 0 = any
-	MinTime, MaxTime int64  // MinTime <= Time <= MaxTime; both 0 = any
-	Name, From, To   string // empty = any
-	Actor            string // empty = any
-	Origin           uint8  // 0 = any
-	Limit            int    // maximum number of events; reaching it ends the Query as Stop does; 0 = no limit
+	// After and Before select the events whose position is greater than After and less than Before.
+	// A Before of 0 means no upper bound.
+	After, Before uint64
+	Newest        bool // deliver the events in reverse order, latest first
+	// Kind selects the events of one kind. It is compared with the Write.Kind of the write that
+	// stored or restored the event. 0 matches any kind.
+	Kind uint32
+	// MinTime and MaxTime select the events with MinTime <= Terms.Time <= MaxTime. If both are 0,
+	// any time matches.
+	MinTime, MaxTime int64
+	// Name selects events by name. From and To select them by the machine's phase before and after
+	// the event. An empty string matches any value.
+	Name, From, To string
+	Actor          string // who caused the event; empty matches any actor
+	Origin         uint8  // a savepoint.Origin, such as user or timeout; 0 matches any origin
+	// Limit is the maximum number of events to deliver, or 0 for no limit. When the limit is
+	// reached, the query ends without an error.
+	Limit int
 }
 
-// A Querier is an Engine that can find events by their Terms. Instead of storing Event.Terms, it
-// may parse them from Event.Bytes. For example, the bolt engine stores only Terms.Time, and reads
-// Name, From, To, Actor and Origin from the start of Bytes, which it expects to be in the encoding
-// of internal/record. Events that do not start with that encoding match every query for their kind
-// and time.
+// A Querier is an Engine that can find events by their [Terms].
+//
+// The engine need not store Event.Terms separately, and may parse the terms from Event.Bytes
+// instead. For example, the bolt engine stores only Terms.Time. It reads the other terms from the
+// start of Event.Bytes, where savepoint encodes them (see package internal/record). If the bytes of
+// an event are in some other format, the bolt engine filters that event only by kind and time.
 type Querier interface {
 	// Query calls fn for the events that q selects, in position order, or in reverse if Newest is
 	// set. It may also deliver events that do not match, so the caller must test each one, but it

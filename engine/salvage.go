@@ -5,18 +5,20 @@ import (
 	"time"
 )
 
-// A SalvageReport describes what was found in a corrupt file and how much of it was saved to the
-// new file.
+// A SalvageReport is the result of a salvage, which copies whatever is still readable in a corrupt
+// file to a new file. The report describes what was found and how much of it was saved.
 type SalvageReport struct {
 	// Bytes is the size of the corrupt file. Unreadable is the number of those bytes that could not
 	// be read from the disk.
 	Bytes, Unreadable int64
-	// Tree reports that the file's latest transaction was found. If it was not, the latest version
-	// of each value was chosen individually. The latest writes may then be lost undetectably, and a
-	// recently purged machine may reappear.
+	// Tree reports that the salvage found the B+tree of the file's latest transaction, which shows
+	// which values are current. If Tree is false, the salvage used the latest version that it could
+	// find of each value. In that case the latest writes may be missing without being reported, and
+	// a recently purged machine may reappear.
 	Tree bool
-	// Closed reports that the last process closed the file. If it did not, the latest writes were
-	// only in the journal, and any that are corrupt there are lost undetectably.
+	// Closed reports that the last process to use the corrupt file closed it properly. If Closed is
+	// false, the latest writes were stored only in the journal. If that part of the journal is
+	// corrupt, those writes are lost without being reported.
 	Closed bool
 	// Machines, Records and Snapshots count the contents of the new file. Machines includes deleted
 	// ones.
@@ -25,15 +27,19 @@ type SalvageReport struct {
 	Lost int64
 	// Purged is the number of machines that were found but omitted because they had been purged.
 	Purged int64
-	// Encrypted is the number of machines whose values cannot be read, because their key is
-	// unavailable or a newer version wrote them. They were copied unchanged. Their losses are
-	// inferred from the missing pages, and are not recorded as gaps in the new file.
+	// Encrypted is the number of machines whose values the salvage could not decode, because the
+	// encryption key is unavailable or because a newer version of savepoint wrote them. The values
+	// were copied to the new file unchanged. For these machines, the salvage infers the lost
+	// records from the pages that are missing. It does not mark those records as gaps in the new
+	// file.
 	Encrypted int64
-	// Nameless is the number of machines whose records were found without the machine's name or, if
-	// the records are encrypted, without a head. They are not in the new file.
+	// Nameless is the number of machines that were left out of the new file although some of their
+	// records were found. This happens if a machine's name (its kind and ID) is lost. It also
+	// happens if the machine's head is lost and cannot be rebuilt because the records are
+	// encrypted.
 	Nameless int64
-	// Damaged lists up to 10,000 of the machines that are not intact, by name. DamagedMachines is
-	// their total number.
+	// Damaged lists the machines that have lost data, up to a limit of 10,000.
+	// DamagedMachines is the total number of such machines, including any that are not listed.
 	Damaged         []SalvagedMachine
 	DamagedMachines int64
 	Took            time.Duration
@@ -41,22 +47,29 @@ type SalvageReport struct {
 
 // A SalvagedMachine is a machine that has lost data.
 type SalvagedMachine struct {
-	Kind, ID string // as stored in the file: a renamed kind has its original name
-	Seq      uint64 // the latest known record; 0 if only the name is left, and the new file omits the machine
-	Lost     []LostRecords
-	// Head reports that the latest head was lost and was rebuilt from the records. Records after
-	// Seq may have been lost undetectably.
+	// Kind and ID name the machine. If the kind has been renamed, Kind is its original name, which
+	// is the one stored in the file.
+	Kind, ID string
+	// Seq is the seq of the machine's latest known record. It is 0 if nothing but the machine's
+	// name was found, in which case the machine is not in the new file.
+	Seq  uint64
+	Lost []LostRecords
+	// Head reports that the machine's current head was lost, and that the salvage rebuilt the head
+	// from the surviving records. If the machine had records after Seq, they are lost without being
+	// reported.
 	Head bool
-	// Newest reports that the remaining data is enough to rebuild the latest state. If it is not,
-	// the application can recover the machine by calling Store.Recover with the Partial option.
+	// Newest reports that the salvaged data is enough to rebuild the machine's latest state. If
+	// Newest is false, the application can roll the machine back to an earlier state by calling
+	// Store.Recover with RecoverOptions.Partial.
 	Newest bool
 }
 
 // LostRecords is a range of consecutive records that are lost.
 type LostRecords struct {
 	From, To uint64
-	// At is the offset in the corrupt file of the value that contained the first lost record. It is
-	// 0 if the offset is unknown because no page of the file contains the records.
+	// At is the byte offset, in the corrupt file, of the stored value that contained the first of
+	// these records. It is 0 if the offset is unknown, because no page of the file contains the
+	// records.
 	At int64
 }
 

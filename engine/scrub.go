@@ -6,23 +6,25 @@ import "context"
 // corruption is found while backups still contain the intact data.
 type Scrubber interface {
 	// Scrub reads every page and value, bypassing the operating system's caches where possible. It
-	// verifies them against their own checksums and against the running checksums that every write
-	// updates. It reads a few pages at a time, and a write waits for at most one such read. If ctx
-	// is done or Pass.Rest returns an error, Scrub returns that error and a report on the part that
-	// it has read.
+	// verifies each against its own checksum. Like [Checker.Check], it also compares them with the
+	// store's running checksums, to detect lost or stale values. It reads a few pages at a time,
+	// and a write waits for at most one such read. If ctx is done or Pass.Rest returns an error,
+	// Scrub returns that error and a report on the part that it has read.
 	Scrub(ctx context.Context, p Pass) (CheckReport, error)
 }
 
 // A Pass configures one run of Scrub.
 type Pass struct {
-	// From is a place that an earlier scrub passed to Rest, or "" for the beginning. The scrub
-	// resumes near that place. It may start earlier if that is necessary to compare checksums.
+	// From tells the scrub where to start. It is "" for the beginning of the store. To resume an
+	// earlier scrub, set From to a place string which that scrub passed to Rest. The scrub may
+	// start before that place if it needs the earlier data to compare checksums.
 	From string
-	// Rest is called after each chunk, with no locks held. It receives the place reached and the
-	// number of bytes read since the previous call. It may sleep.
+	// Rest is called after each chunk that the scrub reads, with no locks held. It may sleep to
+	// slow the scrub down. place tells how far the scrub has got, and can be used as From to resume
+	// it later. read is the number of bytes read since the previous call.
 	Rest func(place string, read int64) error
-	// Found is called with each corrupt value and its stored bytes, which are borrowed.
-	// Damage.Machine is "" if the value belongs to no machine, or if an entire page is corrupt;
-	// Damage.Why then identifies it.
+	// Found is called for each corrupt value, with the value's stored bytes. The bytes are valid
+	// only until Found returns. d.Machine is "" if the value belongs to no machine, or if an entire
+	// page is corrupt. In those cases, d.Why says which value or page is corrupt.
 	Found func(d *Damage, stored []byte)
 }

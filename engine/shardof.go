@@ -4,9 +4,11 @@ import "hash/fnv"
 
 // ShardOf assigns a machine to one of n shards (separate stores), and returns the shard's number,
 // from 0 to n-1. For a given kind, id and n, the result is the same in every process and every
-// version of the library. When n grows, the only machines that change shards are those assigned to
-// the new ones. Their data must then be copied, however, so start with more shards than you expect
-// to have server processes.
+// version of the library.
+//
+// If you increase n, some machines move to the added shards, and no machine moves between existing
+// shards. You must then copy the data of the machines that move. To avoid that, start with more
+// shards than you expect to have server processes.
 func ShardOf(kind, id string, n int) int {
 	h := fnv.New64a()
 	h.Write([]byte(kind))

@@ -2,8 +2,8 @@ package engine
 
 import "fmt"
 
-// Check returns an error if the step breaks a rule documented on Step or Write, which makes it
-// invalid for every engine regardless of what is stored. Engines reject such a step without
+// Check returns an error if the step breaks a rule documented on [Step] or [Write]. Such a step is
+// invalid for every engine, whatever the store contains. An engine rejects the step without
 // affecting the other steps in the same call to Commit.
 func (s Step) Check() error {
 	for i := range s.Writes {
@@ -74,10 +74,12 @@ func (w *Write) checkRestore() error {
 	return nil
 }
 
-// Conflict compares w.Expect and w.Was with the seq and token of the machine's stored head, and
-// returns a *Conflict if they differ. A zero w.Was matches any token. The engine passes a zero seq
-// and token if the machine does not exist, and passes w.Was as the token if the stored one is
-// corrupt.
+// Conflict checks that the machine has not changed since the writer last read it. seq and token
+// come from the machine's stored head. Conflict returns a *Conflict if seq differs from w.Expect or
+// token differs from w.Was. A zero w.Was matches any token.
+//
+// If the machine does not exist, the engine should pass zero for both seq and token. If the stored
+// token is corrupt, the engine should pass w.Was as token, so that only the seq is compared.
 func (w *Write) Conflict(seq uint64, token [16]byte) error {
 	other := w.Was != token && w.Was != [16]byte{}
 	if w.Expect == seq && !other {

@@ -13,44 +13,64 @@ type Subscriber interface {
 	Committed(Change)
 }
 
-// Origin describes the state of the store before the first Change that a [Subscriber] receives. In
-// the descriptions of its fields, an opening is the period from one Open of the store to its Close.
+// Origin describes the state of the store before the first [Change] that a [Subscriber] receives.
+// The Subscriber uses it to tell whether the new changes continue those from before the store was
+// reopened. In the descriptions of the fields, an opening is the period from one Open of the store
+// to its Close.
 type Origin struct {
 	Store   [16]byte // the store's ID, which its copies share
-	Opening uint64   // a random ID for this opening
-	// Before is the ID of the previous opening. It is 0 if the changes do not continue from that
-	// opening, because the store is new or was repaired.
+	Opening uint64   // a random ID for the period from this Open of the store to its Close
+	// Before, LSN and Repeated tell a Subscriber how the changes that it is about to receive
+	// connect to those of the previous opening (the previous time that the store was open).
 	//
-	// The first Repeated changes repeat the last changes of the previous opening. Each of them
-	// follows the change with the preceding LSN. The first repeated change, or the first new one if
-	// none is repeated, follows the change whose LSN is given here.
+	// Before is the ID of the previous opening. It is 0 if the new changes do not continue from
+	// that opening, because the store is new or was repaired.
+	//
+	// LSN is the log sequence number (see Change.LSN) of the change that precedes the first one
+	// delivered.
+	//
+	// Repeated is the number of changes from the end of the previous opening that the engine
+	// delivers again, before any new ones. Their log sequence numbers are LSN+1, LSN+2, and so on.
 	Before, LSN, Repeated uint64
 	Pos                   uint64 // the last position assigned
-	// History distinguishes the openings that led to this one from the openings of other copies of
-	// the store. It is nil if the engine keeps no history.
+	// History lists the store's eras (see [Era]). A Subscriber can use it to tell this store from a
+	// copy that has the same ID but has been written to separately. It is nil if the engine keeps
+	// no history.
 	History *History
-	// Made is when the store was created. Copies keep it; a salvage changes it and keeps Store.
+	// Made is when the store was created. A copy of the store has the same Made. A file that was
+	// salvaged from the store has a new Made, but the same ID in Store.
 	Made time.Time
-	// Restored is nonzero if the store was restored and has not been written to since. It is the
-	// Number of the change in opening Before to which the store was restored. The first Change then
-	// follows that change, and LSN is unrelated to that change's LSN.
+	// Restored is nonzero if the store was restored from a backup and has not been written to
+	// since. Before and Restored then identify the last change that the restored store contains.
+	// Before is the ID of the opening (the period from Open to Close) in which that change was
+	// committed, and Restored is its Change.Number. The first Change delivered continues from that
+	// change. Origin.LSN is unrelated to that change's LSN.
 	Restored uint64
-	// Logged reports whether this opening has a log, so that every write to a machine advances the
-	// LSN.
+	// Logged reports whether the engine is using a journal (a write-ahead log). If so, every write
+	// to a machine advances Change.LSN, the log sequence number. Otherwise Change.LSN is always 0.
 	Logged bool
 }
 
-// A Change is one commit. Only the type of engine that produced it can interpret its Bytes.
+// A Change describes one commit, as delivered to a [Subscriber]. The format of Bytes is specific to
+// the engine implementation that produced the Change.
 type Change struct {
-	Number uint64    // 1 for the first change after Opened, then consecutive
-	LSN    uint64    // log sequence number of the latest change in the engine's log, across all openings; 0 if there is no log
-	Pos    uint64    // the last position assigned, after the change
-	Time   time.Time // when it was committed
-	// Bytes is valid until Committed returns. It is nil if the change cannot be encoded; only a
-	// copy made after this change can then follow later ones.
+	Number uint64 // 1 for the first change after Subscriber.Opened, 2 for the next, and so on
+	// LSN is the log sequence number of the latest entry in the engine's journal, as of this
+	// change. Unlike Number, it does not restart when the store is reopened. It is 0 if the engine
+	// has no journal.
+	LSN  uint64
+	Pos  uint64    // the highest position assigned so far, including by this change
+	Time time.Time // when it was committed
+	// Bytes is the encoded change, and is valid only until Subscriber.Committed returns. It is nil
+	// if the engine cannot encode the change. An existing copy of the store then cannot be kept up
+	// to date, and the Subscriber needs a new copy that was made after this change.
 	Bytes []byte
-	// Edit reports that, after the last step that took a position, the change removed or rewrote
-	// something, as a purge or a trim does. Storing a snapshot is not an edit. Edit is not set in
-	// repeated changes (Origin.Repeated).
+	// Edit reports that the change ended by removing or rewriting stored data without adding a
+	// record, as a purge or a trim does. Such an edit does not advance Pos, so Pos alone does not
+	// identify the store's contents after the change.
+	//
+	// Edit is false if the editing step, or a later step in the same change, advanced Pos. Storing
+	// a snapshot does not count as an edit. Edit is also false in the changes that the engine
+	// delivers again after the store is reopened (see Origin.Repeated).
 	Edit bool
 }

@@ -5,9 +5,9 @@ import "context"
 // A Bucketer is an Engine that can report how its store's space is used.
 type Bucketer interface {
 	// Buckets returns the size of each bucket in the store. It reads the store in chunks, so that
-	// Commit never waits for the entire scan and freed space is never kept from reuse for long. The
-	// figures for a bucket therefore only approximate a single point in time; the totals are exact
-	// if nothing is committed during the call. If ctx is done, Buckets returns ctx.Err().
+	// the scan neither blocks Commit nor delays the reuse of freed space for long. Commits can
+	// therefore happen between chunks, which makes the figures approximate. They are exact if
+	// nothing is committed during the call. If ctx is done, Buckets returns ctx.Err().
 	Buckets(ctx context.Context) (Usage, error)
 }
 
@@ -36,15 +36,16 @@ type Usage struct {
 	Journal JournalUsage
 }
 
-// Reserved returns the number of bytes in the file beyond its pages. This disk space is allocated
-// in advance, so that data that is still only in the journal has room, and so that deletes work on
-// a full disk. Closing the file releases the space.
+// Reserved returns the number of bytes at the end of the file that are not yet used for pages. The
+// engine allocates this disk space in advance, for two reasons: to be sure that the journal's
+// contents can be moved to the buckets, and to let deletes work on a full disk. Closing the file
+// releases the space.
 func (u *Usage) Reserved() int64 { return max(0, u.FileBytes-u.Pages*u.PageBytes) }
 
-// Moved returns the size in bytes of the pages that were missed or counted twice because of commits
-// while the buckets were being read. It is negative if pages were counted twice. The pages of all
-// buckets, FreePages, SystemPages, Reserved and Moved therefore account for the exact size of the
-// file.
+// Moved returns the measurement error in u, in bytes. Commits that happen while the buckets are
+// being measured can cause pages to be missed or counted twice. The result is positive for missed
+// pages, and negative for pages counted twice. The exact size of the file is the sum of Moved,
+// Reserved and the size of all counted pages (those in the buckets, FreePages and SystemPages).
 func (u *Usage) Moved() int64 {
 	pages := u.Pages - u.FreePages - u.SystemPages
 	for i := range u.Buckets {
@@ -59,7 +60,9 @@ type Bucket struct {
 	Entries    int64  // number of keys
 	KeyBytes   int64  // total size of the keys
 	ValueBytes int64  // total size of the values as stored, compressed or not
-	Pages      int64  // number of pages; 0 for a small bucket stored inline in the list of buckets
+	// Pages is the number of pages that the bucket occupies. It is 0 for a bucket so small that it
+	// is stored inside the file's list of buckets.
+	Pages int64
 }
 
 // JournalUsage describes the data that is in the journal (the write-ahead log) and has yet to be

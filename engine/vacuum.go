@@ -12,14 +12,14 @@ type Vacuumer interface {
 	// the maximum number of bytes copied per second; 0 means no limit.
 	//
 	// A crash leaves either the old store or the new one, intact. If Vacuum fails or ctx is done,
-	// the old store remains in use. The exception is an error that matches ErrStopped: the new
-	// store is then in use and complete, but it is uncertain whether a restart would find it, so
-	// the engine accepts no more writes.
+	// the old store remains in use, unless the error matches ErrStopped. That error means that the
+	// engine has switched to the complete new store, but cannot be sure that the switch would
+	// survive a restart. The engine therefore accepts no more writes.
 	Vacuum(ctx context.Context, rate int64) (VacuumReport, error)
 }
 
 // VacuumReport is the result of [Vacuumer.Vacuum]: the size of the file in bytes before and after
-// it, and how long it took.
+// the vacuum, and how long the vacuum took.
 type VacuumReport struct {
 	Before, After int64 // size of the file
 	Took          time.Duration

@@ -9,8 +9,9 @@ import (
 
 var _ engine.ChangeTracker = (*Engine)(nil)
 
-// Changes implements [engine.ChangeTracker]. The Mark of the result, which the caller passes as
-// since in the next call, is the number of writes so far.
+// Changes implements [engine.ChangeTracker]. It returns the machines whose key starts with prefix
+// and that have been written to since an earlier call. since is the Mark from the result of that
+// call. In this engine, a Mark is the number of writes so far.
 func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	if err := e.rlock(ctx); err != nil {
 		return engine.Changes{}, err

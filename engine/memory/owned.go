@@ -10,8 +10,9 @@ import (
 
 var _ engine.Owner = (*Owned)(nil)
 
-// Owned is an Engine that owns its store until another one takes over, like an engine with a lease.
-// Use it to test how your application handles a takeover.
+// Owned is an Engine that has exclusive ownership of its store until [Owned.TakeOver] is called. It
+// simulates an engine that holds a lease. Use it to test how your application behaves when another
+// process takes over the store.
 type Owned struct {
 	*Engine
 	lost chan struct{}
@@ -30,7 +31,9 @@ func (o *Owned) TakeOver() *Owned {
 	return next
 }
 
-// SetUnsure sets whether Held returns ErrUnavailable, as it would if a lease could not be renewed.
+// SetUnsure(true) simulates a lease that cannot be renewed, so that o is unsure whether it still
+// owns the store. [Owned.Held] then returns an error that matches [engine.ErrUnavailable], until
+// SetUnsure(false) is called.
 func (o *Owned) SetUnsure(unsure bool) {
 	o.fence.Lock()
 	o.unsure = unsure

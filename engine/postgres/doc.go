@@ -7,9 +7,9 @@
 // # Shards
 //
 // A shard is a PostgreSQL schema with its own tables. One process at a time owns it by holding a
-// lease, and serves its machines from memory, as it would with a file. A fleet has more shards than
-// processes. engine.ShardOf maps a machine to its shard, and OwnerOf returns the process that
-// serves the shard, so that a gateway can route requests to it.
+// lease, and serves its machines from memory, as it would with a file. A deployment should have
+// more shards than processes. engine.ShardOf maps a machine to its shard, and OwnerOf returns the
+// process that serves the shard, so that a gateway can route requests to it.
 //
 // The lease is stored in a row that every write updates anyway. The database therefore rejects
 // writes from a process that no longer owns the shard, even if that process believes that it does.
@@ -17,7 +17,7 @@
 // so immediately.
 //
 // With Options.Shared, several processes write to a shard concurrently. With Options.ReadOnly, a
-// process follows what others write.
+// process is a follower: it only reads what others write.
 //
 // # What is stored
 //
@@ -34,10 +34,11 @@
 // # Leases
 //
 // docs/SCALING.md explains when to use this engine and how it handles failures. If the previous
-// owner has died, Open waits for its lease to expire, and always watches that owner for a third of
-// the lease first. So call Open as soon as a server goes missing. Each machine is read when it is
-// first used. Changing the database's clock is harmless: a live owner keeps its shard, and a dead
-// one loses it after its lease. This query shows who owns a shard:
+// owner has died, Open waits for its lease to expire. Even if the lease has already expired, Open
+// first waits a third of the lease period to make sure that the owner is no longer active. So call
+// Open as soon as a server goes missing. The new owner reads each machine when the machine is first
+// used. Changing the database's clock is harmless: a live owner keeps its shard, and a dead owner
+// loses it after one lease period. This query shows who owns a shard:
 //
 //	SELECT addr, owner, until > now() AS alive, pos, writes FROM "eu-17".state;
 //
@@ -49,8 +50,8 @@
 //
 // The first List by label, phase or time reads all heads of the kind. Later ones read only the
 // heads that have changed, and the same holds with Options.Shared. All heads are read again after a
-// new owner has opened the shard or the server has restarted, and for as long as a release without
-// [Engine.Changes] writes to it.
+// new owner has opened the shard or the server has restarted, and for as long as an older release
+// of this package, without [Engine.Changes], writes to the shard.
 //
 // # Privileges
 //
@@ -61,17 +62,19 @@
 //
 // # Connections
 //
-// A process has one connection for each shard that it writes to. All its engines with the same URL
-// share the rest: one connection for reads, and one for notifications if any of them is a follower
-// or uses Options.Shared. So 64 shards on up to 16 servers fit the default max_connections of 100.
-// docs/SCALING.md has a table.
+// A process has one connection for each shard that it writes to. In addition, all its engines with
+// the same URL share one connection for reads. They share another one for notifications if any of
+// the engines is a follower or uses Options.Shared. So 64 shards on up to 16 servers fit the
+// default max_connections of 100. docs/SCALING.md has a table.
 //
-// While reads are waiting, a process opens up to 16 connections for them, of which one shard can
-// use 4. If the database is far away, set pool_max_conns in the URL to change the 4, and the 16
-// with it. The processes divide the free connections below four fifths of max_connections among
-// themselves, and exceed that only if no read has finished for a second. Additional connections are
-// closed after 10 idle seconds (pool_max_conn_idle_time). If the server has no connection left,
-// reads use those that are open, and Open returns ErrUnavailable after Options.Timeout.
+// When reads have to wait, a process opens more connections for them: by default up to 4 for each
+// shard, and up to 16 in total. If the latency to the database is high, raise the limit for each
+// shard with pool_max_conns in the URL; the total is always four times that limit. The processes
+// also try to keep the server below 80% of max_connections, and divide the connections available
+// under that level equally. A process exceeds its share only if none of its reads has finished for
+// a second. Additional connections are closed after 10 idle seconds (pool_max_conn_idle_time). If
+// the server has no connection left, reads use those that are open, and Open returns ErrUnavailable
+// after Options.Timeout.
 //
 // TLS, timeouts and multiple servers are configured in the URL, as for psql:
 //
@@ -81,8 +84,9 @@
 // statements, session settings and LISTEN. Open rejects other modes before it sets anything. The
 // engine cannot see the size of pgbouncer's pool (default_pool_size, 20 by default), so allow for
 // the maximum: one connection for each shard and 18 for each process, or 6 for each shard if that
-// is fewer. In a smaller pool connections wait: Open returns ErrUnavailable after Options.Timeout,
-// and an owner that has lost its connection may not get another one within its lease.
+// is fewer. If the pool is smaller, connections have to wait: Open returns ErrUnavailable after
+// Options.Timeout, and an owner that has lost its connection may not get another one within its
+// lease.
 //
 // # Standby
 //
@@ -125,12 +129,12 @@
 //
 // # Upgrading
 //
-// If a shard from an earlier release lacks them, its next writer adds two columns and two indexes
-// in the background, using one more connection and one shard of the database at a time. Writes
-// continue, except for up to 100 ms in each attempt to add a column. The indexes wait for older
-// transactions, such as a running pg_dump. Until they exist, queries by time read all records and a
-// follower's List reads all heads. Earlier releases can still read and write the shard, even
-// concurrently.
+// A shard created by an earlier release may lack two columns and two indexes. The next process to
+// open the shard for writing adds them in the background, over one extra connection. Only one shard
+// of a database is upgraded at a time. Writes continue, except for up to 100 ms in each attempt to
+// add a column. The indexes wait for older transactions, such as a running pg_dump. Until the
+// indexes exist, queries by time read all records and a follower's List reads all heads. Earlier
+// releases can still read and write the shard, even concurrently.
 //
 // The upgrade needs the role that owns the tables. With any other role the shard works without the
 // indexes, and the engine logs a warning to slog.Default.

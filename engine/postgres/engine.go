@@ -88,9 +88,16 @@ func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine s
 	return e.heads(ctx, machines, fn)
 }
 
-// Changes implements [engine.ChangeTracker]. It sets Unknown in the result, meaning that any
-// machine may have changed, after a new owner has opened the shard, after the server has restarted,
-// and after a write by an older release of this package that does not track changes.
+// Changes implements [engine.ChangeTracker]. It returns the machines whose key starts with prefix
+// and that have been written to since an earlier call. since is the Mark from the result of that
+// call.
+//
+// Changes sets Unknown in the result, meaning that any machine may have changed, if one of the
+// following has happened in between:
+//
+//   - a new owner has opened the shard;
+//   - the PostgreSQL server has restarted;
+//   - an older release of this package, which does not track changes, has written to the shard.
 func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	return e.changes(ctx, prefix, since)
 }
@@ -141,8 +148,9 @@ func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 	return e.feed(ctx, after, limit, fn)
 }
 
-// History implements [engine.Feeder]. It returns the information that a reader needs to tell
-// whether a position that it saved belongs to this store.
+// History implements [engine.Feeder]. It returns the ranges of positions that this shard has
+// assigned, each with a random ID. A feed reader uses them to check that a position that it saved
+// earlier came from this shard, and not from a copy that has diverged.
 func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.history(ctx) }
 
 // Query implements [engine.Querier]. The PostgreSQL server filters the events.
@@ -164,8 +172,10 @@ func (e *Engine) Written(ctx context.Context, machine string) (kind uint32, sche
 	return e.written(ctx, machine)
 }
 
-// Inherit adopts the history of another store, so that the positions of the records copied from it
-// remain valid here. Positions assigned afterwards belong to this store. Package transfer calls it.
+// Inherit makes h, the [engine.History] of another store, part of this shard's history. Package
+// transfer calls Inherit when it copies that store into the shard. As a result, a feed reader that
+// saved a position in the other store can resume from that position here. Positions assigned after
+// the call are recorded as this shard's own.
 func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 	if err := e.writable(ctx); err != nil {
 		return err

@@ -32,17 +32,20 @@ type Options struct {
 	// to the gateway; the engine itself does not use it. Default "".
 	Addr string
 	// Timeout is how long a call keeps retrying while the database does not respond. The call then
-	// returns an error that matches engine.ErrUnavailable, and the next call tries again. Open
-	// waits equally long for its first connection, even if the server has no connections left, and
-	// at least for the URL's connect_timeout (5 seconds). Default 30 seconds.
+	// returns an error that matches engine.ErrUnavailable, and the next call tries again. Default
+	// 30 seconds.
+	//
+	// Timeout also limits how long Open waits for its first connection, including when the server
+	// has no free connections. If the URL's connect_timeout (5 seconds by default) is longer than
+	// Timeout, Open waits that long for a response instead.
 	Timeout time.Duration
 	// MaxStep is the maximum size of a step in bytes. All other writes wait while a large step is
 	// being sent. At most 256 MiB, default 64 MiB.
 	MaxStep int
-	// AcceptLoss allows a database that may lose acknowledged writes when its host fails, because
-	// fsync or synchronous_commit is off. Without it, Open rejects such a database, and the
-	// engine's connections keep synchronous_commit on even if it is turned off later. Default
-	// false.
+	// AcceptLoss lets Open accept a PostgreSQL server that has fsync or synchronous_commit off.
+	// Such a server may lose acknowledged writes when its host fails. By default, Open rejects such
+	// a server, and the engine's connections keep synchronous_commit on even if it is later turned
+	// off on the server.
 	AcceptLoss bool
 }
 

@@ -31,8 +31,8 @@ type Report struct {
 	Snapshots int64 // snapshots copied
 	Removed   int64 // machines removed because they no longer exist in the source
 	Notes     int64 // notes in the source
-	// Changed is the number of machines that were written to during the copy. Run the copy again to
-	// transfer them.
+	// Changed is the number of machines that could not be copied because they were written to in
+	// the source during the copy. Run the copy again to transfer them.
 	Changed int64
 }
 
@@ -57,9 +57,9 @@ type copying struct {
 // Copy makes the target's contents equal to the source's. If seen is not nil, it is called
 // periodically with the progress so far.
 //
-// An error that matches engine.ErrDamaged names a machine in the source that must be recovered
-// first. After any error, including a canceled ctx, the target is incomplete, and no server may use
-// it until another Copy has succeeded.
+// If a machine in the source is corrupt, the error matches engine.ErrDamaged and names the machine.
+// Recover that machine and copy again. After any error, including a canceled ctx, the target is
+// incomplete, and no server may use it until another Copy has succeeded.
 func Copy(ctx context.Context, from Source, to Target, seen func(Report)) (Report, error) {
 	c := &copying{from: from, to: to, limits: to.Limits(), most: groupBytes, seen: seen, heads: map[string]engine.Head{}, current: map[string]engine.Head{}, lost: map[string]engine.Record{}}
 	if c.limits.MaxStep > 0 {

@@ -1,8 +1,12 @@
 // Package transfer copies the entire contents of one engine to another, such as from a file to
 // PostgreSQL or etcd, and back. Machines keep their keys, heads and snapshots, and their records
 // keep their seqs, positions and times. Notes are copied too, including what the store knows about
-// kinds and feed readers. The target assigns its own machine numbers. It adopts the source's eras
-// if it has an Inherit method, as the PostgreSQL and etcd engines do, and otherwise keeps its own.
+// kinds and feed readers. The target assigns its own machine numbers (engine.Head.Number).
+//
+// Feed readers use a store's [engine.History] to check that a saved position came from that store.
+// If the target has an Inherit method, as the PostgreSQL and etcd engines do, it adopts the
+// source's history, so that saved positions remain valid. Otherwise the target keeps its own
+// history.
 //
 // An interrupted copy resumes where it stopped. Repeating a copy brings the target up to date, and
 // copies only the machines that have changed. You can therefore copy most of a store while a server
