@@ -34,7 +34,7 @@ func (w *Write) check() error {
 		return fmt.Errorf("write to a machine without a key: Write.Machine is empty")
 	}
 	if w.Expect == 0 && w.Was != [16]byte{} {
-		return fmt.Errorf("write to machine %q: the token must be zero for a machine that does not exist yet", w.Machine)
+		return fmt.Errorf("write to machine %q: Write.Was must be zero when Write.Expect is 0, because a machine that does not exist yet has no token", w.Machine)
 	}
 	if w.Purge {
 		return nil
@@ -46,15 +46,15 @@ func (w *Write) check() error {
 		return fmt.Errorf("write to machine %q ends at seq %d: the maximum is %d", w.Machine, w.Seq, uint64(MaxSeq))
 	}
 	if w.Seq < w.Expect || w.Seq-w.Expect < uint64(len(w.Events)) {
-		return fmt.Errorf("write to machine %q: %d events do not fit between seq %d and %d", w.Machine, len(w.Events), w.Expect, w.Seq)
+		return fmt.Errorf("write to machine %q: %d events do not fit between seq %d (Write.Expect) and seq %d (Write.Seq): Seq must be at least Expect plus the number of events", w.Machine, len(w.Events), w.Expect, w.Seq)
 	}
 	for i := range w.Snapshots {
 		if seq := w.Snapshots[i].Seq; seq > w.Seq {
-			return fmt.Errorf("write to machine %q up to seq %d: snapshot %d is beyond that seq", w.Machine, w.Seq, seq)
+			return fmt.Errorf("write to machine %q ends at seq %d, so it cannot store a snapshot at the later seq %d", w.Machine, w.Seq, seq)
 		}
 	}
 	if w.TrimTo > w.Seq {
-		return fmt.Errorf("write to machine %q up to seq %d: trim to %d is beyond that seq", w.Machine, w.Seq, w.TrimTo)
+		return fmt.Errorf("write to machine %q ends at seq %d, so it cannot remove events up to the later seq %d: Write.TrimTo must not exceed Write.Seq", w.Machine, w.Seq, w.TrimTo)
 	}
 	return w.checkRestore()
 }
@@ -67,7 +67,7 @@ func (w *Write) checkRestore() error {
 	for i := range w.Restore {
 		o := &w.Restore[i]
 		if o.Seq <= seq || o.Pos <= pos || o.Seq > w.Expect {
-			return fmt.Errorf("write to machine %q after seq %d: event %d at position %d cannot be restored after event %d at position %d: in Write.Restore, seqs and positions must ascend, and no seq may exceed Write.Expect", w.Machine, w.Expect, o.Seq, o.Pos, seq, pos)
+			return fmt.Errorf("write to machine %q: invalid Write.Restore: seqs and positions must ascend, and no seq may exceed Write.Expect (%d), but an event has seq %d and position %d (previous event: seq %d, position %d)", w.Machine, w.Expect, o.Seq, o.Pos, seq, pos)
 		}
 		seq, pos = o.Seq, o.Pos
 	}
@@ -99,7 +99,7 @@ func (w *Write) Items() int {
 // events, snapshots and heads.
 func (l Limits) Check(s *Step) error {
 	if len(s.Writes) > 1 && !l.AtomicAcross {
-		return fmt.Errorf("step of %d machines: %w", len(s.Writes), ErrUnsupported)
+		return fmt.Errorf("this engine cannot write to %d machines in one atomic step: %w", len(s.Writes), ErrUnsupported)
 	}
 	items, size := 0, 0
 	for i := range s.Writes {

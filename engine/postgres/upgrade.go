@@ -97,7 +97,7 @@ func (s *shard) upgraded() bool {
 	return true
 }
 
-var errUpgradeBusy = errors.New("another process is upgrading a shard")
+var errUpgradeBusy = errors.New("another process is upgrading a shard in this database, and only one shard can be upgraded at a time")
 
 // upgrade adds the missing additions. It retries until it succeeds or ctx is canceled, unless the
 // role lacks the privilege.
@@ -110,10 +110,10 @@ func (e *Engine) upgrade(ctx context.Context) {
 		}
 		forbidden := codeOf(err) == codeForbidden
 		if forbidden {
-			err = fmt.Errorf("open the shard with the role that owns its tables until the indexes have been added: %w", err)
+			err = fmt.Errorf("this role may not alter the shard's tables: open the shard with the role that owns its tables until the indexes have been added: %w", err)
 		}
 		if forbidden || wait == time.Minute && !warned && !errors.Is(err, errUpgradeBusy) {
-			slog.Warn("postgres: cannot add indexes to the shard; the data is not affected, but queries by time, and Store.List in processes that do not own the shard, remain slow", "shard", e.shard.name, "error", err)
+			slog.Warn("postgres: cannot add missing indexes to the shard; no data is affected, but queries by time stay slow, and so does Store.List in processes that do not own the shard", "shard", e.shard.name, "error", err)
 			warned = true
 		}
 		if forbidden {

@@ -225,7 +225,7 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 		return false, r, err
 	}
 	if epoch <= w.epoch && sent {
-		return false, r, errors.New("cannot tell whether the last write was stored: this process's row is missing from the nodes table")
+		return false, r, errors.New("cannot tell whether the last write was stored before the connection was lost: the row that counts this process's writes is missing from the shard's nodes table")
 	}
 	if w.append, err = w.prepareAppend(ctx, c); err != nil {
 		return false, r, err

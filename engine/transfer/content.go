@@ -25,7 +25,7 @@ type content struct {
 }
 
 // errChanged means that the machine was written to after its head was read.
-var errChanged = errors.New("the machine has changed")
+var errChanged = errors.New("the machine was written to while it was being copied")
 
 func (m *content) copy(ctx context.Context) (err error) {
 	if err := m.clear(ctx); err != nil {

@@ -286,7 +286,7 @@ func (c *copying) flush(ctx context.Context) error {
 			return fmt.Errorf("target: %w", r.Err)
 		}
 		if place := c.places[i]; place > 0 && r.Pos[0] != place {
-			return fmt.Errorf("%w: a record is at position %d instead of %d", errPlaces, r.Pos[0], place)
+			return fmt.Errorf("%w: the target stored a record at position %d, but the record has position %d in the source", errPlaces, r.Pos[0], place)
 		}
 	}
 	c.steps, c.places, c.bytes = nil, nil, 0

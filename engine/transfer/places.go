@@ -65,7 +65,7 @@ func pieces(all []advance, last, end uint64) (out []piece, err error) {
 		}
 		take(a.place - 1)
 		if a.to-a.from != 1 {
-			return nil, fmt.Errorf("%w: machine %q has %d records left to store, but only position %d is free for them", errPlaces, a.machine, a.to-a.from, a.place)
+			return nil, fmt.Errorf("%w: machine %q still needs positions for %d records, but the only free one is position %d", errPlaces, a.machine, a.to-a.from, a.place)
 		}
 		last = a.place
 		out = append(out, piece{a.machine, a.from, a.to, last})
