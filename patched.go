@@ -242,7 +242,7 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 				case loss.Name != "" && r.acceptLostFields:
 					u.patched.AcceptLoss(loss.Name)
 					u.fields.Lossy = true
-					r.log.Warn("dropping a stored field, because lost fields are accepted", "kind", u.name, "field", loss.Name)
+					r.log.Warn("a stored field no longer exists in the type; AcceptLostFields is set, so machines that are written to will lose it", "kind", u.name, "field", loss.Name)
 				case !slices.Contains(problems, loss.Problem):
 					problems = append(problems, loss.Problem)
 				}

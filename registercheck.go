@@ -208,7 +208,7 @@ func (r *kindRegister) checkFields(_ context.Context, u *kind, n *kindnote.Note)
 	for _, f := range lost {
 		if f.What == codec.Gone && r.acceptLostFields {
 			u.fields.Without[f.String()], u.fields.Lossy = true, true
-			r.log.Warn("dropping a stored field, because lost fields are accepted", "kind", u.name, "field", f.String(), "type", f.From)
+			r.log.Warn("a stored field no longer exists in the type; AcceptLostFields is set, so machines that are written to will lose it", "kind", u.name, "field", f.String(), "type", f.From)
 			continue
 		}
 		problems = append(problems, f.Problem())

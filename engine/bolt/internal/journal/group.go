@@ -52,7 +52,7 @@ func (g *Group) Build(fill func(dst []byte) []byte) {
 	g.init()
 	b := fill(g.b)
 	if len(b) < len(g.b) {
-		panic("journal: fill removed bytes")
+		panic("journal: the function passed to Build shortened the buffer, but may only append to it")
 	}
 	// The new bytes are contiguous. Spread them out to leave room for stamps, last ones first.
 	from, n := len(g.b), g.n+len(b)-len(g.b)

@@ -136,7 +136,7 @@ func TestGroup(t *testing.T) {
 	require.NoError(t, err)
 	g.Build(func(dst []byte) []byte { return append(dst, "cd"...) })
 	assert.Equal(t, "abcd", string(payload(&g)))
-	assert.PanicsWithValue(t, "journal: fill removed bytes", func() { g.Build(func([]byte) []byte { return nil }) })
+	assert.PanicsWithValue(t, "journal: the function passed to Build shortened the buffer, but may only append to it", func() { g.Build(func([]byte) []byte { return nil }) })
 	for _, size := range []int{0, 1, Align, 70000, 1 << 20} {
 		g.Reset()
 		g.Build(func(dst []byte) []byte { return append(dst, bytes.Repeat([]byte{1}, size)...) })
