@@ -44,7 +44,7 @@ func TestAck_Waits(t *testing.T) {
 				for _, one := range all {
 					require.ErrorIs(t, wait(t, one), want, "%s after the result was known", name)
 				}
-				assert.Nil(t, newAck(opGo, time.Now()).done.Load(), "a channel that nobody asked for")
+				assert.Nil(t, newAck(opGo, time.Now()).done.Load(), "a channel that was never requested")
 			})
 		}
 	}

@@ -90,7 +90,7 @@ func TestDB_TimeOfRecords(t *testing.T) {
 	m := &machine{}
 	now, err := db.timeOfRecords(m, early)
 	require.NoError(t, err)
-	assert.Equal(t, early.UnixMicro(), now, "one reading serves for the whole write")
+	assert.Equal(t, early.UnixMicro(), now, "one reading is used for the entire write")
 	m.h.Updated = early.UnixMicro() + 1
 	now, err = db.timeOfRecords(m, early)
 	require.NoError(t, err)
@@ -107,7 +107,7 @@ func TestDB_TimeOfRecords(t *testing.T) {
 // each write fit in one cache line.
 func TestMachine_CommitterHasOneLine(t *testing.T) {
 	if strconv.IntSize != 64 {
-		t.Skip("the sizes are those of 64 bits")
+		t.Skip("the expected sizes are for 64-bit systems")
 	}
 	state, found := reflect.TypeFor[machine]().FieldByName("commitState")
 	require.True(t, found)

@@ -166,7 +166,7 @@ func TestCommitter_RefusedAlone(t *testing.T) {
 	assert.Zero(t, r.machines["b"].durable.Load())
 	assert.EqualValues(t, 1, r.machines["b"].notStored.Load())
 	assert.False(t, r.machines["a"].failed.Load() || r.machines["c"].failed.Load())
-	require.NoError(t, r.run(r.step("four", 2, "a"))[0].Err(), "the committer goes on")
+	require.NoError(t, r.run(r.step("four", 2, "a"))[0].Err(), "the committer continues")
 }
 
 // TestCommitter_RefusedFirst checks that a step fails if the engine rejects its migration, and that

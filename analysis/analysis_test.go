@@ -124,7 +124,7 @@ func TestAnalyze(t *testing.T) {
 		require.Len(t, a.Paths, 2)
 		assert.Equal(t, []string{"waiting turn 4", "scoring waiting 3"}, []string{pathText(a.Paths[0]), pathText(a.Paths[1])})
 		assert.Equal(t, 30*time.Minute, a.Paths[0].Took.Mean, "since the record before")
-		assert.EqualValues(t, 3, a.Paths[0].Took.Count, "nobody knows how long the first one took")
+		assert.EqualValues(t, 3, a.Paths[0].Took.Count, "the duration of the first one is unknown")
 		assert.Equal(t, 20*time.Minute, a.Paths[1].Took.Max)
 		assert.Equal(t, []analysis.NameCount{{Name: "turn", Count: 5}, {Name: "scoring", Count: 3}}, a.Phases)
 		assert.Equal(t, []analysis.NameCount{{Name: "ann", Count: 5}, {Name: "bob", Count: 3}}, a.Actors)

@@ -72,7 +72,7 @@ func hold(t *testing.T, dir string, have []string) {
 		if promised[line] == next {
 			t.Errorf("gone or changed, and not released yet: %s\n\t%s lists what there is", line, command)
 		} else if !slices.Contains(excepted, line) {
-			t.Errorf("programs use this since %s, and it is gone or changed:\n\t%s\n%s\tAdd it back beside what is new, and mark it Deprecated: see api/doc_test.go",
+			t.Errorf("programs use this since %s, and it is gone or changed:\n\t%s\n%s\tAdd it back alongside the new one, and mark it Deprecated: see api/doc_test.go",
 				strings.TrimSuffix(promised[line], ".txt"), line, similar(line, unlisted))
 		}
 	}

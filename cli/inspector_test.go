@@ -66,7 +66,7 @@ func TestPage(t *testing.T) {
 	assert.Contains(t, get(at3+"&from=2"), "not registered")
 	assert.Contains(t, get("live"), "event: overview")
 	db, err := savepoint.Open(path, &savepoint.Options{Admin: true})
-	require.NoError(t, err, "nobody asks for the page, so the file is free")
+	require.NoError(t, err, "no request is in progress, so the file is not locked")
 	defer db.Close()
 	_, err = savepoint.Register(db, scores)
 	require.NoError(t, err)

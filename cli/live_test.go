@@ -147,5 +147,5 @@ func TestRead_ChangesNothing(t *testing.T) {
 	}
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
-	assert.Len(t, entries, 2, "nothing is beside the files")
+	assert.Len(t, entries, 2, "the directory has no other files")
 }

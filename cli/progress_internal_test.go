@@ -80,7 +80,7 @@ func TestProgress_CountedTarget(t *testing.T) {
 	}
 	assert.Equal(t, "1s", p.line(time.Second, false))
 	read()
-	assert.Equal(t, "1,000 bytes, 1s", p.line(time.Second, false), "it looks for the moment")
+	assert.Equal(t, "1,000 bytes, 1s", p.line(time.Second, false), "it searches for the point in time")
 	target.Expect(3)
 	assert.Equal(t, "25 %: 1,000 bytes, 1,000 bytes per second, 3s left", p.line(time.Second, false))
 	read()

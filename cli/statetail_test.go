@@ -95,7 +95,7 @@ func TestStateTail_InSnapshot(t *testing.T) {
 		require.NoError(t, db.Close())
 
 		code, _, errs := run(t, "show", path, "a", "-at", "2")
-		assert.Equal(t, 3, code, "the state before the tail is not that of record 2")
+		assert.Equal(t, 3, code, "the state before the tail is not the state after record 2")
 		assert.Contains(t, errs, "can show the state only as of record 0")
 		assert.Contains(t, errs, "does not include the Go types")
 		within(t, moved(t, next, path), next, func(s *savepoint.Store[chest]) {

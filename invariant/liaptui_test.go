@@ -85,7 +85,7 @@ func TestLiapTui(t *testing.T) {
 	})
 	t.Run("false alarms", func(t *testing.T) {
 		if n < 1000 {
-			t.Skip("the figure is that of 1,000 games")
+			t.Skip("the figure needs 1,000 games")
 		}
 		for rule, games := range alarms(t, rules, botGames(t, 30_000, n)) {
 			assert.LessOrEqual(t, games, 1, rule)

@@ -69,7 +69,7 @@ func TestActivity_WithoutAReadableSnapshot(t *testing.T) {
 		use(t, fileAt(path), kind(1), func(s *savepoint.Store[blitz]) { appendAll(t, s, "g", blitzMove{}) })
 		time.Sleep(time.Second)
 		use(t, fileAt(path), kind(2), func(s *savepoint.Store[blitz]) { appendAll(t, s, "g", blitzChat{}) })
-		spoil(t, path, "snapshots", "g", 0, 1)
+		corruptValues(t, path, "snapshots", "g", 0, 1)
 		use(t, fileAt(path), kind(2), func(s *savepoint.Store[blitz]) {
 			st, err := s.At(t.Context(), "g", savepoint.AtSeq(2))
 			require.NoError(t, err)

@@ -152,18 +152,18 @@ func showsStored(t *testing.T, strategy savepoint.Strategy, o savepoint.Options)
 		is error
 	}{{"b", savepoint.Latest(), savepoint.ErrNotFound}, {"a", savepoint.AtSeq(35), savepoint.ErrNoPoint}} {
 		for _, err := range db.States(ctx, "ledger", problem.id, problem.p) {
-			says(t, err, problem.is)
+			assertError(t, err, problem.is)
 		}
 	}
 	if stored[0] > 0 {
 		for _, err := range db.States(ctx, "ledger", "a", savepoint.AtSeq(stored[0]-1)) {
-			says(t, err, savepoint.ErrCompacted)
+			assertError(t, err, savepoint.ErrCompacted)
 		}
 	}
 	if o.KeyStore != nil {
 		require.NoError(t, db.Close())
 		for _, err := range open(t, path, nil).States(ctx, "ledger", "a", savepoint.Latest()) {
-			says(t, err, savepoint.ErrNewer)
+			assertError(t, err, savepoint.ErrNewer)
 			require.ErrorContains(t, err, "set Options.KeyStore")
 		}
 	}
@@ -205,7 +205,7 @@ func TestStates_CompactedMeanwhile(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	says(t, last, savepoint.ErrCompacted)
+	assertError(t, last, savepoint.ErrCompacted)
 }
 
 // TestStates_OverSocket compares what a client without the kind reads from a running server with
@@ -245,7 +245,7 @@ func TestStates_OverSocket(t *testing.T) {
 	}{"a": {savepoint.AtSeq(5), savepoint.ErrCompacted}, "gone": {savepoint.Latest(), savepoint.ErrDeleted}, "none": {savepoint.Latest(), savepoint.ErrNotFound}} {
 		_, want := read(db, id, c.at)
 		_, have := read(there, id, c.at)
-		says(t, have, c.is)
+		assertError(t, have, c.is)
 		assert.Equal(t, want.Error(), have.Error())
 	}
 }

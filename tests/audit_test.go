@@ -110,13 +110,13 @@ func TestUndecodableState_IsRejected(t *testing.T) {
 					}),
 				} {
 					require.Error(t, err)
-					says(t, err, savepoint.ErrBadEvent, `match.Sheets["white"]`, "UnmarshalText", "nil pointer")
+					assertError(t, err, savepoint.ErrBadEvent, `match.Sheets["white"]`, "UnmarshalText", "nil pointer")
 					assert.ErrorIs(t, err, errNoMoves)
 					assert.NotContains(t, err.Error(), "Audited")
 				}
 			}
 			_, err = s.Save(ctx, "g", match{Sheets: map[string]*scoresheet{"black": {}}})
-			says(t, err, errNoMoves, `match.Sheets["black"]`)
+			assertError(t, err, errNoMoves, `match.Sheets["black"]`)
 
 			// Only the state at the end of a write has to be decodable.
 			_, err = s.Update(ctx, "g", func(m *savepoint.Machine[match]) error {
@@ -153,7 +153,7 @@ func TestUndecodableState_StoredEarlierCanContinue(t *testing.T) {
 		require.NoError(t, err)
 	}
 	_, err = s.Snapshot(ctx, "g")
-	says(t, err, errNoMoves, "snapshot", `match.Sheets["white"]`)
+	assertError(t, err, errNoMoves, "snapshot", `match.Sheets["white"]`)
 	for info, err := range s.Snapshots(ctx, "g", savepoint.SnapshotRange{}) {
 		require.NoError(t, err)
 		assert.True(t, info.Base, "snapshot %d cannot be decoded", info.Seq)
@@ -174,7 +174,7 @@ func TestUndecodableState_FromNew(t *testing.T) {
 	db := open(t, path, nil)
 	_, err := savepoint.Register(db, bad)
 	require.ErrorAs(t, err, new(*savepoint.KindError))
-	says(t, err, nil, "Kind.New", `match.Sheets["white"]`)
+	assertError(t, err, nil, "Kind.New", `match.Sheets["white"]`)
 
 	s, err := savepoint.Register(db, matchKind(savepoint.Hybrid))
 	require.NoError(t, err)
@@ -314,7 +314,7 @@ func TestRegisteredTypes_AreAudited(t *testing.T) {
 		s.Go(ctx, "g", placedOn{"token"})
 	}
 	_, err = s.Append(ctx, "g", placedOn{"page"})
-	says(t, err, errNoMoves, "easel.Item.Sheet")
+	assertError(t, err, errNoMoves, "easel.Item.Sheet")
 	got, err := s.Load(ctx, "g")
 	require.NoError(t, err)
 	assert.Equal(t, boardToken{1}, got.Value.Item)
@@ -346,9 +346,9 @@ func TestSharedPointerInEvent_IsRejected(t *testing.T) {
 	require.NoError(t, err)
 	p, m, list := &penStroke{}, map[string]int{}, []int{1, 2}
 	_, err = s.Append(t.Context(), "g", pairing{Players: []*penStroke{p}, First: p})
-	says(t, err, savepoint.ErrBadEvent, "First is the same pointer as Players[0]", "index")
+	assertError(t, err, savepoint.ErrBadEvent, "First is the same pointer as Players[0]", "index")
 	_, err = s.Append(t.Context(), "g", &pairing{A: m, B: m})
-	says(t, err, savepoint.ErrBadEvent, "B is the same map as A")
+	assertError(t, err, savepoint.ErrBadEvent, "B is the same map as A")
 	head, err := s.Append(t.Context(), "g", pairing{Players: []*penStroke{p}, First: &penStroke{}, X: list, Y: list[:1]})
 	require.NoError(t, err)
 	assert.EqualValues(t, 1, head.Seq)

@@ -120,20 +120,20 @@ func TestBackup_Writer(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = db.Backup(t.Context(), failingWriter{})
-	says(t, err, errDisk, "savepoint: ")
+	assertError(t, err, errDisk, "savepoint: ")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err = db.BackupFile(ended, restored+"2")
 	require.ErrorIs(t, err, context.Canceled)
 	_, err = db.BackupFile(t.Context(), "")
-	says(t, err, nil, "name a file")
+	assertError(t, err, nil, "name a file")
 	_, err = db.BackupFile(t.Context(), restored)
-	says(t, err, savepoint.ErrLocked, restored)
+	assertError(t, err, savepoint.ErrLocked, restored)
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
 	assert.Len(t, entries, 1)
 	_, err = open(t, savepoint.Memory, nil).BackupFile(t.Context(), restored+"3")
-	says(t, err, savepoint.ErrUnsupported, "not in a file")
+	assertError(t, err, savepoint.ErrUnsupported, "not in a file")
 }
 
 type failingWriter struct{}
@@ -164,8 +164,8 @@ func TestBackup_MendsMachine(t *testing.T) {
 	path := ledgers(t, k, nil, 25, "a", "b")
 	o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(filepath.Join(t.TempDir(), "backup"))}}
 	playBackedUp(t, path, o.Backup.Target, 1, 0, nil)
-	spoil(t, path, "events", "a", 5)
-	spoil(t, path, "snapshots", "a", 10, 20)
+	corruptValues(t, path, "events", "a", 5)
+	corruptValues(t, path, "snapshots", "a", 10, 20)
 
 	var log bytes.Buffer
 	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
@@ -240,8 +240,8 @@ func TestBackup_MendsAtEachStage(t *testing.T) {
 				if strings.Contains(before, "copy") {
 					playBackedUp(t, other, target, 13, 35, func(i int) booked { return entry(100 + i) })
 				}
-				spoil(t, path, "events", "a", 15) // this is an external write, so the next Open does not continue the log
-				spoil(t, path, "snapshots", "a", 10, 20)
+				corruptValues(t, path, "events", "a", 15) // this is an external write, so the next Open does not continue the log
+				corruptValues(t, path, "snapshots", "a", 10, 20)
 				if strings.Contains(before, "continued") {
 					playBackedUp(t, path, target, 1, 0, nil) // its full copy contains the corruption
 				}

@@ -167,7 +167,7 @@ func TestCache_Expires_WithoutUse(t *testing.T) {
 				assert.Equal(t, before.Misses+1, after.Misses, "expired after %v", idle)
 			}
 			time.Sleep(80 * time.Second)
-			assert.Zero(t, cacheOf(db).Live+cacheOf(db).Encoded, "nobody used the database")
+			assert.Zero(t, cacheOf(db).Live+cacheOf(db).Encoded, "the database was not used")
 			assert.NotZero(t, cacheOf(db).Expired)
 			require.NoError(t, db.Close())
 		})

@@ -31,7 +31,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					minute := func() (context.Context, func()) { return context.WithTimeout(context.Background(), time.Minute) }
 					reached := 0
-					for i, verbs := 0, 1; i < verbs; i++ {
+					for i, methods := 0, 1; i < methods; i++ {
 						for _, warm := range []bool{true, false} {
 							if long.Quick() && i > 0 && (i%2 == 0) != warm { // the first iteration determines the number of methods
 								continue
@@ -49,8 +49,8 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 							if warm {
 								alive(t, ctx, s, "a", "other")
 							}
-							all := verbsOf(t, db, s)
-							verbs = len(all)
+							all := methodsOf(t, db, s)
+							methods = len(all)
 							nestHook.set(function, end)
 							what := fmt.Sprintf("%s, warm %t", all[i].name, warm)
 							ended := make(chan struct{})
@@ -121,7 +121,7 @@ func TestHost_LogHandler(t *testing.T) {
 				require.ErrorIs(t, err, savepoint.ErrInDoubt)
 				_, err = s.Append(ctx, "other", added{N: 4})
 				require.Error(t, err)
-				assert.Zero(t, time.Since(start), "nobody waits for the handler")
+				assert.Zero(t, time.Since(start), "nothing waits for the handler")
 				require.NoError(t, db.Close())
 				assert.LessOrEqual(t, time.Since(start), 2*time.Second)
 				if way == "panic" || way == "Goexit" {

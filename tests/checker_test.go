@@ -72,7 +72,7 @@ func TestRegister_ChecksThatNobodyWouldCall(t *testing.T) {
 		var ke *savepoint.KindError
 		require.ErrorAs(t, err, &ke, "%s", typ)
 		assert.Len(t, ke.Problems, 1)
-		says(t, err, nil, `event "move"`, ") Check(", "would never be called", fmt.Sprintf("declare func (%s) Check(*savepoint_test.table, savepoint.Meta) error", typ))
+		assertError(t, err, nil, `event "move"`, ") Check(", "would never be called", fmt.Sprintf("declare func (%s) Check(*savepoint_test.table, savepoint.Meta) error", typ))
 	}
 	assert.Equal(t, 3, accepted, "by value, by pointer to such an event, and with a pointer receiver by pointer")
 }
@@ -124,6 +124,6 @@ func TestRegister_InheritedChecks(t *testing.T) {
 		_, err := savepoint.Register(db, savepoint.Kind[table]{Name: "bad", Events: savepoint.Events[table]{"move": ev}})
 		var ke *savepoint.KindError
 		require.ErrorAs(t, err, &ke, name)
-		says(t, err, nil, `event "move"`, "would never be called", "Check(*savepoint_test.table, savepoint.Meta) error")
+		assertError(t, err, nil, `event "move"`, "would never be called", "Check(*savepoint_test.table, savepoint.Meta) error")
 	}
 }

@@ -40,8 +40,8 @@ func TestDB_Close_EveryMethod(t *testing.T) {
 		_, err := s.Update(ctx, "g", func(m *savepoint.Machine[table]) error { alone = m; return nil })
 		require.NoError(t, err)
 		for _, m := range []*savepoint.Machine[table]{kept, alone} {
-			says(t, m.Append(plays[3]), nil, "after its callback")
-			says(t, m.Save(table{}), nil, "after its callback")
+			assertError(t, m.Append(plays[3]), nil, "after its callback")
+			assertError(t, m.Save(table{}), nil, "after its callback")
 			assert.NotPanics(t, func() {
 				assert.Equal(t, "g", m.ID())
 				_ = m.Head()
@@ -49,7 +49,7 @@ func TestDB_Close_EveryMethod(t *testing.T) {
 			})
 		}
 		_, err = s.In(keptTx, "g")
-		says(t, err, nil, "after its callback")
+		assertError(t, err, nil, "after its callback")
 
 		require.NoError(t, db.Close())
 		require.NoError(t, db.Close(), "a second Close")
@@ -218,7 +218,7 @@ func TestDB_Shutdown_CallbackThatDoesNotEnd(t *testing.T) {
 		case err := <-closed:
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		default:
-			t.Error("Shutdown still waits after its ctx has ended")
+			t.Error("Shutdown still waits after its ctx is done")
 		}
 		close(end)
 		<-ended

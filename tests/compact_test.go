@@ -66,7 +66,7 @@ func TestCompact_LogStartsAtThePoint(t *testing.T) {
 			}
 			st, err := s.At(ctx, "g", savepoint.AtTime(times[25].Add(-1)))
 			require.NoError(t, err)
-			assert.EqualValues(t, 25, st.Seq, "the base is the newest record of that time")
+			assert.EqualValues(t, 25, st.Seq, "the base is the latest record of that time")
 			st, err = s.At(ctx, "g", savepoint.AtSnapshot(12))
 			require.NoError(t, err, "a snapshot with a tag stays")
 			assert.Equal(t, full.at[12].Value, st.Value)
@@ -516,7 +516,7 @@ func TestCompact_BesideReaders(t *testing.T) {
 					last = rec.Seq
 				}
 				if !newest && last != records {
-					return fmt.Errorf("the newest is %d", last)
+					return fmt.Errorf("the latest is %d", last)
 				}
 				return nil
 			})

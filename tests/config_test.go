@@ -97,7 +97,7 @@ func TestFromEnv_BadValues(t *testing.T) {
 			t.Run(name+"="+value, func(t *testing.T) {
 				t.Setenv(name, value)
 				o, err := savepoint.FromEnv(nil)
-				says(t, err, nil, "variable "+name, value, "use ")
+				assertError(t, err, nil, "variable "+name, value, "use ")
 				assert.Nil(t, o)
 			})
 		}
@@ -105,7 +105,7 @@ func TestFromEnv_BadValues(t *testing.T) {
 	t.Setenv("CACHE_SIZE", "x")
 	t.Setenv("CACHE_ENABLED", "x")
 	_, err := savepoint.FromEnv(nil)
-	says(t, err, nil, "CACHE_SIZE", "CACHE_ENABLED")
+	assertError(t, err, nil, "CACHE_SIZE", "CACHE_ENABLED")
 }
 
 // TestFromEnv_RecoverySwitches checks that recovery is disabled if either of the two switches is
@@ -199,7 +199,7 @@ func TestPreset(t *testing.T) {
 		assert.Equal(t, want.Snapshot.Every, o.Snapshot.Every)
 	}
 	_, err := savepoint.Preset("fast")
-	says(t, err, nil, `"fast"`, "high_performance")
+	assertError(t, err, nil, `"fast"`, "high_performance")
 }
 
 // TestFromFile_BadFiles checks that each error names the file, the line and what is expected.
@@ -221,11 +221,11 @@ func TestFromFile_BadFiles(t *testing.T) {
 	} {
 		path := writeConfig(t, text)
 		o, err := savepoint.FromFile(path, nil)
-		says(t, err, nil, append(want, path)...)
+		assertError(t, err, nil, append(want, path)...)
 		assert.Nil(t, o)
 	}
 	_, err := savepoint.FromFile(filepath.Join(t.TempDir(), "none.json"), nil)
-	says(t, err, os.ErrNotExist, "none.json")
+	assertError(t, err, os.ErrNotExist, "none.json")
 	o, err := savepoint.FromFile(writeConfig(t, `{"event_sourcing": {"enabled": false}, "cache": {"ttl": null}}`), nil)
 	require.NoError(t, err)
 	assert.Equal(t, savepoint.SnapshotOnly, o.Strategy)

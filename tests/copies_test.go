@@ -255,14 +255,14 @@ func TestCopies_Tools(t *testing.T) {
 	time.Sleep(lasts)
 	results := map[string]int{}
 	for range rounds {
-		copyAtOnce(t, d, lasts, each, results)
+		copyConcurrently(t, d, lasts, each, results)
 	}
 	d.end()
 }
 
-// copyAtOnce starts several copies with each tool within a second, and checks them when all have
-// finished.
-func copyAtOnce(t *testing.T, d *gameLog, lasts time.Duration, each int, results map[string]int) {
+// copyConcurrently starts several copies with each tool within a second, and checks them when all
+// have finished.
+func copyConcurrently(t *testing.T, d *gameLog, lasts time.Duration, each int, results map[string]int) {
 	path := d.s.DB().Path()
 	type copied struct {
 		path   string
@@ -358,5 +358,5 @@ func TestPause_Calls(t *testing.T) {
 	require.ErrorIs(t, db.Pause(ctx, func() error { return errDisk }), errDisk)
 	assert.Panics(t, func() { _ = db.Pause(ctx, func() error { panic("no") }) })
 	begin(t, s, "i", 3)
-	says(t, open(t, savepoint.Memory, nil).Pause(ctx, func() error { return nil }), savepoint.ErrUnsupported, "not in a file")
+	assertError(t, open(t, savepoint.Memory, nil).Pause(ctx, func() error { return nil }), savepoint.ErrUnsupported, "not in a file")
 }

@@ -116,7 +116,7 @@ func TestRebuild_ThenCompacted(t *testing.T) {
 		rebuild(t, s, "g")
 		_, err := s.Compact(t.Context(), "g", savepoint.AtSeq(2))
 		require.NoError(t, err)
-		says(t, back(t, s, "g", undo), savepoint.ErrCompacted, "predates the Rebuild in record 5")
+		assertError(t, back(t, s, "g", undo), savepoint.ErrCompacted, "predates the Rebuild in record 5")
 		assert.Equal(t, 4, current(t, s, "g").Value.Coins)
 	})
 }

@@ -43,7 +43,7 @@ func TestDamage_Blocks(t *testing.T) {
 		})
 		db, s := reopen(t, path, k, nil)
 		_, err := s.Load(t.Context(), "a")
-		says(t, err, savepoint.ErrQuarantined, `"a"`, "event")
+		assertError(t, err, savepoint.ErrQuarantined, `"a"`, "event")
 		well(t, s, "b", n)
 		st, err := s.At(t.Context(), "a", savepoint.AtSeq(first-1))
 		require.NoError(t, err)

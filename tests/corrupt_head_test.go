@@ -19,25 +19,25 @@ import (
 func TestDamage_Head(t *testing.T) {
 	k := ledgerKind(5)
 	path := ledgers(t, k, nil, 12, "a", "b", "c")
-	spoil(t, path, "machines", "b")
+	corruptValues(t, path, "machines", "b")
 	db, s := reopen(t, path, k, nil)
 	ctx := t.Context()
 	_, err := s.Load(ctx, "b")
-	says(t, err, savepoint.ErrQuarantined, `"b"`, "head")
+	assertError(t, err, savepoint.ErrQuarantined, `"b"`, "head")
 	require.ErrorIs(t, err, savepoint.ErrCorrupt)
 	_, err = s.Append(ctx, "b", entry(13))
 	require.ErrorIs(t, err, savepoint.ErrQuarantined)
 	g := history(t, s, "b", savepoint.EventRange{})
 	assert.Equal(t, fromTo(1, 12), g.seqs, "the records that can be found are listed")
-	require.Len(t, g.errs, 1, "an error says that there may be more")
-	says(t, g.errs[0], savepoint.ErrCorrupt, "head", `"b"`)
+	require.Len(t, g.errs, 1, "an error reports that there may be more")
+	assertError(t, g.errs[0], savepoint.ErrCorrupt, "head", `"b"`)
 	var list []string
 	for h, err := range s.List(ctx, savepoint.ListOptions{}) {
 		list = append(list, fmt.Sprint(h.ID, " ", errors.Is(err, savepoint.ErrCorrupt)))
 	}
 	assert.Equal(t, []string{"a false", "b true", "c false"}, list)
 	rep, err := s.Recover(ctx, "b", savepoint.RecoverOptions{})
-	says(t, err, savepoint.ErrCorrupt, "head", `"b"`)
+	assertError(t, err, savepoint.ErrCorrupt, "head", `"b"`)
 	assert.Equal(t, report.Failed, rep.Status)
 	all, err := db.RecoverAll(ctx, savepoint.RecoverAllOptions{})
 	require.NoError(t, err)
@@ -60,15 +60,15 @@ func TestDamage_Head_PartialRecovery(t *testing.T) {
 		good int
 	}{
 		"head only":       {func(*testing.T, string) {}, 12},
-		"and a snapshot":  {func(t *testing.T, p string) { spoil(t, p, "snapshots", "b", 10) }, 12},
-		"and an event":    {func(t *testing.T, p string) { spoil(t, p, "events", "b", 12) }, 11},
-		"and more events": {func(t *testing.T, p string) { spoil(t, p, "events", "b", 2, 11) }, 10},
+		"and a snapshot":  {func(t *testing.T, p string) { corruptValues(t, p, "snapshots", "b", 10) }, 12},
+		"and an event":    {func(t *testing.T, p string) { corruptValues(t, p, "events", "b", 12) }, 11},
+		"and more events": {func(t *testing.T, p string) { corruptValues(t, p, "events", "b", 2, 11) }, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := ledgerKind(5)
 			path := ledgers(t, k, nil, 12, "a", "b", "c")
 			c.harm(t, path)
-			spoil(t, path, "machines", "b")
+			corruptValues(t, path, "machines", "b")
 			db, s := reopen(t, path, k, nil)
 			ctx := t.Context()
 			dry, err := s.Recover(ctx, "b", savepoint.RecoverOptions{Partial: true, DryRun: true})
@@ -124,7 +124,7 @@ func TestDamage_Head_PartialRecoveryPrunes(t *testing.T) {
 	k := ledgerKind(3)
 	k.Snapshot.Keep = 2
 	path := ledgers(t, k, nil, 7, "a")
-	spoil(t, path, "machines", "a")
+	corruptValues(t, path, "machines", "a")
 	_, s := reopen(t, path, k, nil)
 	rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
 	require.NoError(t, err)
@@ -151,11 +151,11 @@ func TestDamage_Head_PartialGivesUpNoIntactRecords(t *testing.T) {
 	require.NoError(t, err)
 	write(t, s, "a", 6, 10)
 	require.NoError(t, db.Close())
-	spoil(t, path, "events", "a", 2)
-	spoil(t, path, "machines", "a")
+	corruptValues(t, path, "events", "a", 2)
+	corruptValues(t, path, "machines", "a")
 	_, s = reopen(t, path, k, nil)
 	rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true, MaxReplay: 4})
-	says(t, err, savepoint.ErrCorrupt, "head", "more than 4 records")
+	assertError(t, err, savepoint.ErrCorrupt, "head", "more than 4 records")
 	assert.Equal(t, report.Failed, rep.Status)
 	assert.Zero(t, rep.Restored)
 	rep, err = s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true, MaxReplay: 5})
@@ -173,10 +173,10 @@ func TestDamage_Head_NothingIsLeft(t *testing.T) {
 	path := ledgers(t, k, nil, 1, "a")
 	remove(t, path, "events", "a", 1)
 	remove(t, path, "snapshots", "a", 0)
-	spoil(t, path, "machines", "a")
+	corruptValues(t, path, "machines", "a")
 	_, s := reopen(t, path, k, nil)
 	rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
-	says(t, err, savepoint.ErrCorrupt, "head")
+	assertError(t, err, savepoint.ErrCorrupt, "head")
 	assert.Equal(t, report.Failed, rep.Status)
 	assert.Len(t, rep.Tried, 1)
 }
@@ -186,13 +186,13 @@ func TestDamage_Head_NothingIsLeft(t *testing.T) {
 func TestDamage_Head_EarlierGapsAreFoundAgain(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 10, "a")
-	spoil(t, path, "events", "a", 4)
+	corruptValues(t, path, "events", "a", 4)
 	db, s := reopen(t, path, k, nil)
 	_, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
 	require.NoError(t, err)
 	write(t, s, "a", 4, 5) // seqs 12 and 13
 	require.NoError(t, db.Close())
-	spoil(t, path, "machines", "a")
+	corruptValues(t, path, "machines", "a")
 	db, s = reopen(t, path, k, nil)
 	rep, err := db.RecoverAll(t.Context(), savepoint.RecoverAllOptions{Partial: true})
 	require.NoError(t, err)
@@ -213,7 +213,7 @@ func TestDamage_Head_EarlierGapsAreFoundAgain(t *testing.T) {
 func TestDamage_Head_FormerNames(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 2, "a", "b")
-	spoil(t, path, "machines", "b")
+	corruptValues(t, path, "machines", "b")
 	inFile(t, path, func(tx *bolt.Tx) error { return tx.Bucket([]byte("counters")).Delete([]byte("heads")) })
 	k.Name, k.FormerNames = "book", []string{"never used", "ledger"}
 	_, s := reopen(t, path, k, nil)

@@ -22,7 +22,7 @@ import (
 func TestDamage_Quarantine_Cleared(t *testing.T) {
 	k := ledgerKind(-1)
 	whole := ledgers(t, k, nil, 9, "a", "b")
-	spoil(t, whole, "events", "a", 5)
+	corruptValues(t, whole, "events", "a", 5)
 	for name, clear := range map[string]func(t *testing.T, db *savepoint.DB, s *savepoint.Store[ledger]){
 		"Recover": func(t *testing.T, db *savepoint.DB, s *savepoint.Store[ledger]) {
 			_, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{To: savepoint.AtSeq(3)})
@@ -99,7 +99,7 @@ func TestDamage_Quarantine_TriedAgainEveryTenSeconds(t *testing.T) {
 			time.Sleep(time.Second) // on the bubble's fake clock
 			_, err = s.Load(t.Context(), "a")
 			require.ErrorIs(t, err, savepoint.ErrQuarantined)
-			says(t, err, nil, "it is ill")
+			assertError(t, err, nil, "it is ill")
 		}
 		assert.Equal(t, loads, e.loads.Load(), "the engine is not asked within ten seconds")
 		time.Sleep(time.Second)
@@ -134,13 +134,13 @@ func TestProgramError_BrokenApply(t *testing.T) {
 	defer broken.Store(false)
 	db, s = reopen(t, path, unsteadyKind(-1), nil)
 	_, err = s.Load(t.Context(), "a")
-	says(t, err, savepoint.ErrProgram, "event 4", "multiplied", "this program has a bug", "fix the application")
+	assertError(t, err, savepoint.ErrProgram, "event 4", "multiplied", "this program has a bug", "fix the application")
 	assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 	assert.NotErrorIs(t, err, savepoint.ErrQuarantined)
 	assert.Empty(t, db.Quarantined())
 	well(t, s, "b", 3)
 	_, err = s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
-	require.ErrorIs(t, err, savepoint.ErrProgram, "intact records are not given up")
+	require.ErrorIs(t, err, savepoint.ErrProgram, "intact records are not discarded")
 	rep, err := db.RecoverAll(t.Context(), savepoint.RecoverAllOptions{Partial: true})
 	require.NoError(t, err)
 	assert.Len(t, rep.Failed, 1)

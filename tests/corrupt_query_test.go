@@ -17,8 +17,8 @@ import (
 func TestDamage_Query(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 6, "a", "b")
-	spoil(t, path, "events", "a", 3)
-	spoil(t, path, "machines", "b")
+	corruptValues(t, path, "events", "a", 3)
+	corruptValues(t, path, "machines", "b")
 	inFile(t, path, func(tx *bolt.Tx) error { // the block is intact, but its event cannot be decoded
 		key := valueKey(t, tx, "a", 5)
 		h, payload, err := format.ParseValue(value(t, tx, "events", key), 1<<20)

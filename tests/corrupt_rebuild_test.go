@@ -24,17 +24,17 @@ func TestDamage_Rebuild_TriesInOrder(t *testing.T) {
 		tried  int
 	}{
 		"all well":         {func(*testing.T, string) {}, "snapshot", 30, 0},
-		"newest damaged":   {func(t *testing.T, p string) { spoil(t, p, "snapshots", "a", 30) }, "snapshot", 20, 1},
-		"newest gone":      {func(t *testing.T, p string) { remove(t, p, "snapshots", "a", 30) }, "snapshot", 20, 0},
-		"two damaged":      {func(t *testing.T, p string) { spoil(t, p, "snapshots", "a", 30, 20) }, "snapshot", 10, 2},
-		"all but the base": {func(t *testing.T, p string) { spoil(t, p, "snapshots", "a", 30, 20, 10) }, "snapshot", 0, 3},
+		"latest corrupt":   {func(t *testing.T, p string) { corruptValues(t, p, "snapshots", "a", 30) }, "snapshot", 20, 1},
+		"latest missing":   {func(t *testing.T, p string) { remove(t, p, "snapshots", "a", 30) }, "snapshot", 20, 0},
+		"two damaged":      {func(t *testing.T, p string) { corruptValues(t, p, "snapshots", "a", 30, 20) }, "snapshot", 10, 2},
+		"all but the base": {func(t *testing.T, p string) { corruptValues(t, p, "snapshots", "a", 30, 20, 10) }, "snapshot", 0, 3},
 		"one gone, one harmed": {func(t *testing.T, p string) {
-			spoil(t, p, "snapshots", "a", 30)
+			corruptValues(t, p, "snapshots", "a", 30)
 			remove(t, p, "snapshots", "a", 20)
 		}, "snapshot", 10, 1},
 		"old events too": {func(t *testing.T, p string) {
-			spoil(t, p, "snapshots", "a", 30)
-			spoil(t, p, "events", "a", 5, 15)
+			corruptValues(t, p, "snapshots", "a", 30)
+			corruptValues(t, p, "events", "a", 5, 15)
 		}, "snapshot", 20, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestDamage_Rebuild_TriesInOrder(t *testing.T) {
 				assert.EqualValues(t, 30-c.from, r.Replayed)
 				require.Len(t, r.Tried, c.tried)
 				for _, a := range r.Tried {
-					says(t, errors.New(a.String()), nil, "snapshot", "ledger", `"a"`)
+					assertError(t, errors.New(a.String()), nil, "snapshot", "ledger", `"a"`)
 				}
 			}
 			if c.tried > 0 {
@@ -89,7 +89,7 @@ func TestDamage_Rebuild_FromASave(t *testing.T) {
 		heads = append(heads, st.Head)
 	}
 	require.NoError(t, db.Close())
-	spoil(t, path, "snapshots", "a", 0)
+	corruptValues(t, path, "snapshots", "a", 0)
 
 	db, s = reopen(t, path, k, nil)
 	st, err := s.Load(ctx, "a")
@@ -134,7 +134,7 @@ func TestDamage_Rebuild_KeysSurvive(t *testing.T) {
 	require.NoError(t, db.Close())
 	for _, seqs := range [][]uint64{{5}, {5, 0}} {
 		p := copied(t, path)
-		spoil(t, p, "snapshots", "a", seqs...)
+		corruptValues(t, p, "snapshots", "a", seqs...)
 		_, s = reopen(t, p, k, nil)
 		h, err := s.Append(ctx, "a", entry(1), savepoint.Key("one"))
 		require.NoError(t, err)
@@ -231,7 +231,7 @@ func TestDamage_Rebuild_WithoutSnapshots(t *testing.T) {
 func TestDamage_Rebuild_FromALaterSnapshot(t *testing.T) {
 	k := ledgerKind(10)
 	path := ledgers(t, k, nil, 25, "a")
-	spoil(t, path, "events", "a", 5)
+	corruptValues(t, path, "events", "a", 5)
 	db, s := reopen(t, path, k, nil)
 	well(t, s, "a", 25)
 	assert.Empty(t, db.Quarantined())
@@ -245,7 +245,7 @@ func TestDamage_Rebuild_FromALaterSnapshot(t *testing.T) {
 		require.ErrorIs(t, err, savepoint.ErrCorrupt)
 	}
 	_, err := s.Verify(t.Context(), "a")
-	says(t, err, savepoint.ErrCorrupt, "event 5")
+	assertError(t, err, savepoint.ErrCorrupt, "event 5")
 }
 
 // TestDamage_Rebuild_AtTimeNeverShowsAnOlderState corrupts records in the middle and at the end of
@@ -268,7 +268,7 @@ func TestDamage_Rebuild_AtTimeNeverShowsAnOlderState(t *testing.T) {
 			if st == savepoint.SnapshotOnly {
 				bucket = "snapshots"
 			}
-			spoil(t, path, bucket, "a", 5, 10)
+			corruptValues(t, path, bucket, "a", 5, 10)
 			_, s = reopen(t, path, k, &savepoint.Options{Now: c.Now})
 			for i := 1; i <= 11; i++ {
 				st, err := s.At(t.Context(), "a", savepoint.AtTime(start.Add(time.Duration(i)*time.Minute)))

@@ -35,13 +35,13 @@ func TestDamage_Recover_Partial(t *testing.T) {
 			k := ledgerKind(-1)
 			k.Strategy = st
 			path := ledgers(t, k, nil, 100, "a", "b")
-			spoil(t, path, "events", "a", 58)
+			corruptValues(t, path, "events", "a", 58)
 			db, s := reopen(t, path, k, nil)
 			ctx := t.Context()
 
 			for range 2 {
 				_, err := s.Load(ctx, "a")
-				says(t, err, savepoint.ErrQuarantined, `"a"`, "event 58", "since")
+				assertError(t, err, savepoint.ErrQuarantined, `"a"`, "event 58", "since")
 				var c *savepoint.CorruptError
 				require.ErrorAs(t, err, &c)
 				assert.Equal(t, [4]any{"ledger", "a", "event", uint64(58)}, [4]any{c.Kind, c.ID, c.Part, c.Seq})
@@ -73,7 +73,7 @@ func TestDamage_Recover_Partial(t *testing.T) {
 			require.ErrorIs(t, err, savepoint.ErrCorrupt)
 
 			rep, err := s.Recover(ctx, "a", savepoint.RecoverOptions{})
-			require.ErrorIs(t, err, savepoint.ErrCorrupt, "nothing is given up without Partial")
+			require.ErrorIs(t, err, savepoint.ErrCorrupt, "nothing is discarded without Partial")
 			require.NotNil(t, rep)
 			assert.Equal(t, report.Failed, rep.Status)
 			require.NotEmpty(t, rep.Tried)
@@ -134,7 +134,7 @@ func TestDamage_Recover_Partial(t *testing.T) {
 						if seq <= 100 {
 							require.ErrorAs(t, err, &gap)
 							assert.Equal(t, savepoint.GapError{From: 58, To: 100}, *gap)
-							says(t, err, nil, "58 to 100", "discarded by a recovery")
+							assertError(t, err, nil, "58 to 100", "discarded by a recovery")
 						}
 					}
 				}
@@ -176,13 +176,13 @@ func TestDamage_Recover_PartialTwice(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 10, "a")
 	ctx := t.Context()
-	spoil(t, path, "events", "a", 4)
+	corruptValues(t, path, "events", "a", 4)
 	db, s := reopen(t, path, k, nil)
 	_, err := s.Recover(ctx, "a", savepoint.RecoverOptions{Partial: true})
 	require.NoError(t, err)
 	write(t, s, "a", 4, 9) // seqs 12 to 17
 	require.NoError(t, db.Close())
-	spoil(t, path, "events", "a", 15)
+	corruptValues(t, path, "events", "a", 15)
 	_, s = reopen(t, path, k, nil)
 	_, err = s.Recover(ctx, "a", savepoint.RecoverOptions{Partial: true})
 	require.NoError(t, err)
@@ -222,7 +222,7 @@ func TestDamage_RecoverAll(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
 	for _, i := range []int{3, 7, 9} {
-		spoil(t, path, "events", fmt.Sprintf("m-%02d", i), 3)
+		corruptValues(t, path, "events", fmt.Sprintf("m-%02d", i), 3)
 	}
 	db, s = reopen(t, path, k, o)
 	docs, err = savepoint.Register(db, document.Kind("wallet"))
@@ -300,7 +300,7 @@ func TestDamage_RecoverAll_InTheBackground(t *testing.T) {
 	write(t, s, "a", 1, 9)
 	write(t, s, "b", 1, 9)
 	unclean := copied(t, path) // the file as a crash leaves it
-	spoil(t, unclean, "events", "a", 5)
+	corruptValues(t, unclean, "events", "a", 5)
 	rebuilt := func(path string, o savepoint.Options) bool {
 		t.Helper()
 		h := messages{slog.DiscardHandler, make(chan string, 100)}
@@ -339,7 +339,7 @@ func TestDamage_RecoverAll_InTheBackground(t *testing.T) {
 func TestDamage_Recover_RefusedWrite(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 7, "a")
-	spoil(t, path, "events", "a", 5)
+	corruptValues(t, path, "events", "a", 5)
 	_, s := reopen(t, path, k, &savepoint.Options{MaxState: 1})
 	rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
 	require.ErrorIs(t, err, savepoint.ErrTooLarge)

@@ -309,10 +309,10 @@ func TestDamage_Salvage(t *testing.T) {
 	}
 	all, found := 0, 0
 	for _, how := range damages {
-		t.Logf("%-30s %6d whole records, %6d salvaged, %d purged machines back", how.name, whole[how.name], there[how.name], back[how.name])
+		t.Logf("%-30s %6d intact records, %6d salvaged, %d purged machines back", how.name, whole[how.name], there[how.name], back[how.name])
 		all, found = all+whole[how.name], found+there[how.name]
 	}
-	t.Logf("%d of %d whole records: %.2f %%", found, all, 100*float64(found)/float64(max(1, all)))
+	t.Logf("%d of %d intact records: %.2f %%", found, all, 100*float64(found)/float64(max(1, all)))
 	assert.GreaterOrEqual(t, found, all*99/100)
 }
 

@@ -39,7 +39,7 @@ func TestDamage_NewerValues_AreNotDamage(t *testing.T) {
 			})
 			db, s := reopen(t, path, ledgerKind(-1), nil)
 			_, err := s.Load(t.Context(), "a")
-			says(t, err, savepoint.ErrNewer, `"a"`, "format 2")
+			assertError(t, err, savepoint.ErrNewer, `"a"`, "format 2")
 			require.NotErrorIs(t, err, savepoint.ErrCorrupt)
 			_, err = s.Append(t.Context(), "a", entry(6))
 			require.ErrorIs(t, err, savepoint.ErrNewer)
@@ -230,7 +230,7 @@ func TestDamage_MovedRecords(t *testing.T) {
 		"snapshots swapped":        {move("snapshots", 5, 10, swap), true, nil},
 		"snapshot moved":           {move("snapshots", 10, 12, moved), true, nil},
 		"snapshot moved to an old": {move("snapshots", 5, 3, moved), true, nil},
-		"base as the newest":       {move("snapshots", 0, 12, duplicate), true, nil},
+		"base as the latest":       {move("snapshots", 0, 12, duplicate), true, nil},
 		"another machine's event": {func(t *testing.T, p string) {
 			inFile(t, p, func(tx *bolt.Tx) error {
 				b := tx.Bucket([]byte("events"))
@@ -260,7 +260,7 @@ func TestDamage_MovedRecords(t *testing.T) {
 				well(t, s, "a", 12)
 			} else {
 				_, err := s.Load(ctx, "a")
-				says(t, err, savepoint.ErrQuarantined, `"a"`)
+				assertError(t, err, savepoint.ErrQuarantined, `"a"`)
 				require.ErrorIs(t, err, savepoint.ErrCorrupt)
 				assert.Len(t, db.Quarantined(), 1)
 			}
@@ -314,9 +314,9 @@ func TestDamage_Chain_ExchangedRecord(t *testing.T) {
 	inFile(t, path, func(tx *bolt.Tx) error { return tx.Bucket([]byte("events")).Put(valueKey(t, tx, "a", 4), v) })
 	_, s = reopen(t, path, k, nil)
 	_, err := s.Load(t.Context(), "a")
-	says(t, err, savepoint.ErrQuarantined, "chain", "digest")
+	assertError(t, err, savepoint.ErrQuarantined, "chain", "digest")
 	_, err = s.Verify(t.Context(), "a")
-	says(t, err, savepoint.ErrCorrupt, "digest")
+	assertError(t, err, savepoint.ErrCorrupt, "digest")
 }
 
 // TestDamage_OneMachineOfAHundred corrupts all values of one machine. The other 99 must still
@@ -372,7 +372,7 @@ func TestDamage_OneMachineOfAHundred(t *testing.T) {
 func TestDamage_Snapshot_CanBeDeleted(t *testing.T) {
 	k := ledgerKind(5)
 	path := ledgers(t, k, nil, 12, "a")
-	spoil(t, path, "snapshots", "a", 5)
+	corruptValues(t, path, "snapshots", "a", 5)
 	_, s := reopen(t, path, k, nil)
 	var list []string
 	for info, err := range s.Snapshots(t.Context(), "a", savepoint.SnapshotRange{}) {
@@ -381,7 +381,7 @@ func TestDamage_Snapshot_CanBeDeleted(t *testing.T) {
 	}
 	assert.Equal(t, []string{"0 false", "5 true", "10 false"}, list)
 	_, err := s.Verify(t.Context(), "a")
-	says(t, err, savepoint.ErrCorrupt, "snapshot 5")
+	assertError(t, err, savepoint.ErrCorrupt, "snapshot 5")
 	found, err := s.DeleteSnapshot(t.Context(), "a", 5)
 	require.NoError(t, err)
 	assert.True(t, found)
@@ -493,10 +493,10 @@ func TestDamage_MissingRecord_IsNotWrittenOver(t *testing.T) {
 		_, rebuilt := s.Rebuild(ctx, "a", savepoint.RebuildOptions{})
 		redacted := s.Redact(ctx, "a", []uint64{2}, func(*savepoint.Record[ledger]) error { return nil })
 		_, verified := s.Verify(ctx, "a")
-		for verb, err := range map[string]error{"Rebuild": rebuilt, "Redact": redacted, "Verify": verified} {
+		for method, err := range map[string]error{"Rebuild": rebuilt, "Redact": redacted, "Verify": verified} {
 			var c *savepoint.CorruptError
-			if assert.ErrorAs(t, err, &c, "%s without record %d", verb, seq) {
-				assert.Equal(t, seq, c.Seq, verb)
+			if assert.ErrorAs(t, err, &c, "%s without record %d", method, seq) {
+				assert.Equal(t, seq, c.Seq, method)
 			}
 		}
 		after, err := s.Load(ctx, "a")

@@ -106,7 +106,7 @@ func TestDamage_Verify_ExchangedRecord(t *testing.T) {
 			inFile(t, path, func(tx *bolt.Tx) error { return tx.Bucket([]byte("events")).Put(valueKey(t, tx, "a", uint64(seq)), v) })
 			_, s = reopen(t, path, k, nil)
 			_, err = s.Verify(t.Context(), "a")
-			says(t, err, savepoint.ErrCorrupt, "chain", "digest", in)
+			assertError(t, err, savepoint.ErrCorrupt, "chain", "digest", in)
 			if in == "snapshot" { // a load starts after the record
 				well(t, s, "a", 8)
 			}

@@ -125,7 +125,7 @@ func TestMachine_Delete_Errors(t *testing.T) {
 		add(t, s, "g", 1)
 		var kept *savepoint.Machine[tally]
 		_, err = s.Update(t.Context(), "nobody", func(m *savepoint.Machine[tally]) error { kept = m; _ = m.Delete(); return nil })
-		says(t, err, savepoint.ErrNotFound, `"nobody"`)
+		assertError(t, err, savepoint.ErrNotFound, `"nobody"`)
 		assert.NotErrorIs(t, err, savepoint.ErrDeleted)
 		assert.ErrorContains(t, kept.Delete(), "after its callback")
 		_, err = s.Update(t.Context(), "g", func(m *savepoint.Machine[tally]) error {
@@ -133,7 +133,7 @@ func TestMachine_Delete_Errors(t *testing.T) {
 			_ = m.Delete()
 			return nil
 		})
-		says(t, err, savepoint.ErrDeleted, `"g"`)
+		assertError(t, err, savepoint.ErrDeleted, `"g"`)
 		err = db.Update(t.Context(), func(tx *savepoint.Tx) error {
 			for _, id := range []string{"g", "nobody"} {
 				m, err := s.In(tx, id)
@@ -142,7 +142,7 @@ func TestMachine_Delete_Errors(t *testing.T) {
 			}
 			return nil
 		})
-		says(t, err, savepoint.ErrNotFound, `"nobody"`)
+		assertError(t, err, savepoint.ErrNotFound, `"nobody"`)
 		st, err := s.Load(t.Context(), "g")
 		require.NoError(t, err)
 		assert.EqualValues(t, 1, st.Seq)
@@ -283,7 +283,7 @@ func TestDelete_SaveStartsFromNew(t *testing.T) {
 		}))
 		must(t)(s.Delete(ctx, "c"))
 		_, err := s.Save(ctx, "c", hoard{Gold: hoardFull})
-		says(t, err, savepoint.ErrIllegal, `"open" to "over"`)
+		assertError(t, err, savepoint.ErrIllegal, `"open" to "over"`)
 		_, err = s.Load(ctx, "c")
 		require.ErrorIs(t, err, savepoint.ErrDeleted)
 	})

@@ -24,7 +24,7 @@ import (
 
 func TestDocs_NoDates(t *testing.T) {
 	for _, doc := range markdown(t) {
-		assert.Empty(t, datesIn(prose(t, doc)), "%s: a page says what is so today", doc)
+		assert.Empty(t, datesIn(prose(t, doc)), "%s: a page must describe the current product", doc)
 	}
 }
 

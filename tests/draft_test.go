@@ -38,16 +38,16 @@ func TestDraft_BadEvents(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				_, err := s.Append(ctx, "g", c.ev)
-				says(t, err, savepoint.ErrBadEvent, c.words...)
-				says(t, s.Go(ctx, "g", c.ev).Err(), savepoint.ErrBadEvent, c.words...)
+				assertError(t, err, savepoint.ErrBadEvent, c.words...)
+				assertError(t, s.Go(ctx, "g", c.ev).Err(), savepoint.ErrBadEvent, c.words...)
 				_, err = s.Append(ctx, "g", c.ev, savepoint.Key("k"))
-				says(t, err, savepoint.ErrBadEvent, c.words...)
+				assertError(t, err, savepoint.ErrBadEvent, c.words...)
 				_, err = s.Update(ctx, "g", func(m *savepoint.Machine[table]) error {
 					require.NoError(t, m.Append(&noted{Text: "before"}))
 					_ = m.Append(c.ev)
 					return nil
 				})
-				says(t, err, savepoint.ErrBadEvent, c.words...)
+				assertError(t, err, savepoint.ErrBadEvent, c.words...)
 			})
 		}
 		_, err := savepoint.Register(db, savepoint.Kind[table]{Name: "pointers", Events: savepoint.Events[table]{"moved": &moved{}}})
@@ -55,7 +55,7 @@ func TestDraft_BadEvents(t *testing.T) {
 		p, err := savepoint.Register(db, savepoint.Kind[table]{Name: "pointers", Events: savepoint.Events[table]{"moved": &moved{}}})
 		require.NoError(t, err)
 		_, err = p.Append(ctx, "g", moved{To: "turn"})
-		says(t, err, savepoint.ErrBadEvent, "append a pointer")
+		assertError(t, err, savepoint.ErrBadEvent, "append a pointer")
 		assert.Equal(t, before, load(t, s, "g"))
 		assert.Equal(t, groups, db.Stats().Groups)
 	})
@@ -91,10 +91,10 @@ func TestDraft_EventTooLarge(t *testing.T) {
 			for _, n := range []int{fits + 1, fits + 2, 10 * limit} {
 				big := &noted{Text: strings.Repeat("x", n)}
 				_, err = s.Append(ctx, "g", big)
-				says(t, err, savepoint.ErrTooLarge, `"noted"`, `"g"`, fmt.Sprint(limit-fits+n, " bytes"), "MaxEvent 1000")
-				says(t, s.Go(ctx, "g", big).Err(), savepoint.ErrTooLarge)
+				assertError(t, err, savepoint.ErrTooLarge, `"noted"`, `"g"`, fmt.Sprint(limit-fits+n, " bytes"), "MaxEvent 1000")
+				assertError(t, s.Go(ctx, "g", big).Err(), savepoint.ErrTooLarge)
 				_, err = s.Update(ctx, "g", func(m *savepoint.Machine[table]) error { return m.Append(&noted{Text: "a"}, big) })
-				says(t, err, savepoint.ErrTooLarge)
+				assertError(t, err, savepoint.ErrTooLarge)
 			}
 			assert.Equal(t, groups, db.Stats().Groups, "nothing was queued")
 			assert.Zero(t, db.Stats().Queue.Steps)
@@ -120,11 +120,11 @@ func TestDraft_StateTooLarge(t *testing.T) {
 			begin(t, s, "g", 1)
 			before, groups := load(t, s, "g"), db.Stats().Groups
 			_, err = s.Save(ctx, "g", big)
-			says(t, err, savepoint.ErrTooLarge, `"g"`, "state", "MaxState 1000")
+			assertError(t, err, savepoint.ErrTooLarge, `"g"`, "state", "MaxState 1000")
 			_, err = s.Update(ctx, "g", func(m *savepoint.Machine[table]) error { return m.Save(big) })
-			says(t, err, savepoint.ErrTooLarge, "MaxState 1000")
+			assertError(t, err, savepoint.ErrTooLarge, "MaxState 1000")
 			_, err = s.Append(ctx, "g", &noted{Text: big.Note}) // this event triggers a snapshot
-			says(t, err, savepoint.ErrTooLarge, "MaxState 1000")
+			assertError(t, err, savepoint.ErrTooLarge, "MaxState 1000")
 			assert.Equal(t, before, load(t, s, "g"))
 			assert.Equal(t, groups, db.Stats().Groups)
 			note(t, s, "g", 1)
@@ -134,7 +134,7 @@ func TestDraft_StateTooLarge(t *testing.T) {
 			only, err := savepoint.Register(db, k)
 			require.NoError(t, err)
 			_, err = only.Append(ctx, "g", &noted{Text: big.Note})
-			says(t, err, savepoint.ErrTooLarge, "MaxState 1000")
+			assertError(t, err, savepoint.ErrTooLarge, "MaxState 1000")
 			_, err = only.Load(ctx, "g")
 			require.ErrorIs(t, err, savepoint.ErrNotFound)
 		})
@@ -221,12 +221,12 @@ func TestDraft_CallbackFailsOrPanics(t *testing.T) {
 					},
 				} {
 					err := write()
-					says(t, err, c.is, "table", `"g"`)
+					assertError(t, err, c.is, "table", `"g"`)
 					var p *savepoint.PanicError
 					if c.in != "" && assert.ErrorAs(t, err, &p, way) {
 						assert.Equal(t, c.in, p.In)
 						assert.NotEmpty(t, p.Stack)
-						says(t, err, nil, "panic in "+c.in)
+						assertError(t, err, nil, "panic in "+c.in)
 					}
 					assert.Equal(t, before, load(t, s, "g"))
 				}
@@ -234,20 +234,20 @@ func TestDraft_CallbackFailsOrPanics(t *testing.T) {
 		}
 		panics := func(*savepoint.Machine[table]) error { panic("in fn") }
 		_, err = s.Update(ctx, "g", panics)
-		says(t, err, nil, `"g"`, "panic in the callback", "in fn")
-		says(t, s.GoUpdate(ctx, "g", panics).Err(), nil, "panic in the callback")
+		assertError(t, err, nil, `"g"`, "panic in the callback", "in fn")
+		assertError(t, s.GoUpdate(ctx, "g", panics).Err(), nil, "panic in the callback")
 		_, err = s.Update(ctx, "g", nil)
-		says(t, err, nil, `"g"`, "callback is nil")
-		says(t, db.Update(ctx, func(*savepoint.Tx) error { panic("in fn") }), nil, "panic in the callback")
-		says(t, db.Update(ctx, nil), nil, "callback is nil")
-		says(t, db.Update(ctx, func(tx *savepoint.Tx) error {
+		assertError(t, err, nil, `"g"`, "callback is nil")
+		assertError(t, db.Update(ctx, func(*savepoint.Tx) error { panic("in fn") }), nil, "panic in the callback")
+		assertError(t, db.Update(ctx, nil), nil, "callback is nil")
+		assertError(t, db.Update(ctx, func(tx *savepoint.Tx) error {
 			m, err := s.In(tx, "g")
 			require.NoError(t, err)
 			require.NoError(t, m.Append(plays[2]))
 			return errJudged
 		}), errJudged)
-		says(t, s.View(ctx, "g", func(*savepoint.State[table]) error { panic("in fn") }), nil, `"g"`, "panic in the callback")
-		says(t, s.View(ctx, "g", nil), nil, `"g"`, "callback")
+		assertError(t, s.View(ctx, "g", func(*savepoint.State[table]) error { panic("in fn") }), nil, `"g"`, "panic in the callback")
+		assertError(t, s.View(ctx, "g", nil), nil, `"g"`, "callback")
 		assert.Equal(t, before, load(t, s, "g"))
 		assert.Equal(t, groups, db.Stats().Groups)
 		_, err = s.Append(ctx, "g", plays[2], savepoint.IfSeq(3)) // the machine is not locked, and the committer runs
@@ -258,14 +258,14 @@ func TestDraft_CallbackFailsOrPanics(t *testing.T) {
 		n, err := savepoint.Register(db, k)
 		require.NoError(t, err)
 		_, err = n.Append(ctx, "g", deal())
-		says(t, err, errJudged, "panic in New")
+		assertError(t, err, errJudged, "panic in New")
 		_, err = n.Load(ctx, "g")
-		says(t, err, errJudged, "panic in New")
+		assertError(t, err, errJudged, "panic in New")
 		k.Name, k.New, k.Phase = "phase panics", nil, func(*table) string { panic(errJudged) }
 		n, err = savepoint.Register(db, k)
 		require.NoError(t, err)
 		_, err = n.Append(ctx, "g", deal())
-		says(t, err, errJudged, "panic in Phase")
+		assertError(t, err, errJudged, "panic in Phase")
 		assert.Empty(t, db.Quarantined())
 	})
 }
@@ -279,9 +279,9 @@ func TestDraft_IllegalPhaseAndWrongSeq(t *testing.T) {
 		begin(t, s, "g", 2)
 		before := load(t, s, "g")
 		_, err := s.Append(ctx, "g", moved{To: "waiting"})
-		says(t, err, savepoint.ErrIllegal, `"g"`, `"moved"`, `"turn"`, `"waiting"`, "Legal")
+		assertError(t, err, savepoint.ErrIllegal, `"g"`, `"moved"`, `"turn"`, `"waiting"`, "Legal")
 		_, err = s.Save(ctx, "g", table{Phase: "nowhere"})
-		says(t, err, savepoint.ErrIllegal, `"g"`, `"turn"`, `"nowhere"`)
+		assertError(t, err, savepoint.ErrIllegal, `"g"`, `"turn"`, `"nowhere"`)
 		assert.EqualValues(t, 2, db.Stats().Illegal)
 
 		for want, write := range map[uint64]func(o ...savepoint.WriteOption) error{
@@ -301,10 +301,10 @@ func TestDraft_IllegalPhaseAndWrongSeq(t *testing.T) {
 			var c *savepoint.ConflictError
 			require.ErrorAs(t, err, &c)
 			assert.Equal(t, savepoint.ConflictError{Kind: "table", ID: "g", Want: want, Have: 3}, *c)
-			says(t, err, savepoint.ErrConflict, `"g"`, "is at seq 3", fmt.Sprint("expected ", want), "reload it and retry")
+			assertError(t, err, savepoint.ErrConflict, `"g"`, "is at seq 3", fmt.Sprint("expected ", want), "reload it and retry")
 		}
 		_, err = s.Append(ctx, "new", deal(), savepoint.IfSeq(1))
-		says(t, err, savepoint.ErrConflict, `"new"`, "is at seq 0", "expected 1")
+		assertError(t, err, savepoint.ErrConflict, `"new"`, "is at seq 0", "expected 1")
 		assert.Equal(t, before, load(t, s, "g"))
 		assert.EqualValues(t, 7, db.Stats().Conflicts)
 	})

@@ -90,15 +90,15 @@ func TestEncryption_OfAProgram(t *testing.T) {
 	for _, path := range []string{path, backup} {
 		for _, o := range []*savepoint.Options{nil, {ReadOnly: true}, {Encryption: encryption.File(keyFile(t, 1))}, {Encryption: encryption.File("none")}} {
 			_, err = savepoint.Open(path, o)
-			says(t, err, savepoint.ErrKey, path)
+			assertError(t, err, savepoint.ErrKey, path)
 		}
 		s = register(t, open(t, path, encrypted))
 		require.Equal(t, want, answers(s))
 	}
 	_, err = savepoint.Open(path, &savepoint.Options{Encryption: encrypted.Encryption, Engine: newFaulty()})
-	says(t, err, nil, "Options.Engine")
+	assertError(t, err, nil, "Options.Engine")
 	_, err = open(t, savepoint.Memory, encrypted).Rekey(ctx)
-	says(t, err, savepoint.ErrUnsupported)
+	assertError(t, err, savepoint.ErrUnsupported)
 }
 
 // TestAdoptCopy_Encrypted checks that a copy of an encrypted database can be adopted with its keys,
@@ -115,7 +115,7 @@ func TestAdoptCopy_Encrypted(t *testing.T) {
 		return err
 	}))
 	_, err := savepoint.AdoptCopy(copied)
-	says(t, err, savepoint.ErrKey, copied)
+	assertError(t, err, savepoint.ErrKey, copied)
 	now, err := os.ReadFile(copied)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(have, now), "it was changed")
@@ -166,8 +166,8 @@ func TestEncryption_Outside(t *testing.T) {
 	writeKeys(t, keys, 2)
 	_, s := reopen(t, path, ledgerKind(10), &o)
 	rep, err := s.Unarchive(t.Context(), "a")
-	says(t, err, savepoint.ErrKey)
-	assert.Equal(t, 1, rep.Segments, "the newest one has the new key")
+	assertError(t, err, savepoint.ErrKey)
+	assert.Equal(t, 1, rep.Segments, "the latest one has the new key")
 	writeKeys(t, keys, 1, 2)
 	rep, err = s.Unarchive(t.Context(), "a")
 	require.NoError(t, err)
@@ -192,8 +192,8 @@ func TestEncryption_MirrorMends(t *testing.T) {
 	db, s := reopen(t, path, ledgerKind(10), o)
 	write(t, s, "a", 1, 20)
 	require.NoError(t, db.Close())
-	spoilFirst(t, path)
-	spoil(t, path, "snapshots", "a", 10, 20)
+	corruptFirst(t, path)
+	corruptValues(t, path, "snapshots", "a", 10, 20)
 	writeKeys(t, keys, 1, 2)
 	_, s = reopen(t, path, ledgerKind(10), o)
 	rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
@@ -242,7 +242,7 @@ func TestEncryption_HiddenIDs(t *testing.T) {
 		assert.Len(t, found, machines)
 		assert.True(t, found["player-77"])
 		for _, err := range counters.List(ctx, savepoint.ListOptions{Prefix: "player"}) {
-			says(t, err, savepoint.ErrUnsupported)
+			assertError(t, err, savepoint.ErrUnsupported)
 		}
 		fed := map[string]bool{}
 		for r, err := range db.Feed(ctx, 0) {
@@ -278,7 +278,7 @@ func TestEncryption_HiddenIDs(t *testing.T) {
 	require.NoError(t, s.DB().Close())
 	o.HideIDs = true
 	_, err = savepoint.Open(path, o)
-	says(t, err, savepoint.ErrUnsupported, "1 machines")
+	assertError(t, err, savepoint.ErrUnsupported, "1 machines")
 	_, err = savepoint.Open(path, &savepoint.Options{HideIDs: true})
-	says(t, err, nil, "Encryption")
+	assertError(t, err, nil, "Encryption")
 }

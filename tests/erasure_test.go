@@ -112,7 +112,7 @@ func TestPurge_ArchiveFails(t *testing.T) {
 	write(t, s, "a", 1, 20)
 	_, err := s.Compact(t.Context(), "a", savepoint.AtSeq(10))
 	require.NoError(t, err)
-	says(t, s.Purge(t.Context(), "a"), errDisk, "archive", "call Purge again")
+	assertError(t, s.Purge(t.Context(), "a"), errDisk, "archive", "call Purge again")
 	require.NotEmpty(t, grep(t, dir, "says a word"))
 	a.err = nil
 	err = s.Purge(t.Context(), "a")
@@ -178,7 +178,7 @@ func TestErasable_Purge(t *testing.T) {
 
 	db, s = reopen(t, place("backup.db"), erasable(), &savepoint.Options{KeyStore: keys})
 	_, err = s.Load(t.Context(), "a")
-	says(t, err, keystore.ErrNoKey, `"a"`, "has since been purged")
+	assertError(t, err, keystore.ErrNoKey, `"a"`, "has since been purged")
 	assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 	st, err := s.Load(t.Context(), "b")
 	require.NoError(t, err)
@@ -331,7 +331,7 @@ func TestErasable_Switched(t *testing.T) {
 	assert.Equal(t, fromTo(1, 45), history(t, s, "a", savepoint.EventRange{}).seqs)
 
 	_, err := savepoint.Register(open(t, savepoint.Memory, nil), erasable())
-	says(t, err, nil, "Erasable", "Options.KeyStore")
+	assertError(t, err, nil, "Erasable", "Options.KeyStore")
 }
 
 // TestRedact removes a player's name from a game: from its events, the states after them, and their
@@ -372,9 +372,9 @@ func TestRedact(t *testing.T) {
 				} {
 					require.Error(t, s.Redact(ctx, "a", seqs, fn), name)
 				}
-				says(t, s.Redact(ctx, "a", []uint64{0}, nil), savepoint.ErrCompacted)
-				says(t, s.Redact(ctx, "a", []uint64{71}, nil), savepoint.ErrNoPoint)
-				says(t, s.Redact(ctx, "b", []uint64{1}, nil), savepoint.ErrNotFound)
+				assertError(t, s.Redact(ctx, "a", []uint64{0}, nil), savepoint.ErrCompacted)
+				assertError(t, s.Redact(ctx, "a", []uint64{71}, nil), savepoint.ErrNoPoint)
+				assertError(t, s.Redact(ctx, "b", []uint64{1}, nil), savepoint.ErrNotFound)
 				now, err := s.Load(ctx, "a")
 				require.NoError(t, err)
 				require.Contains(t, now.Value.Last, player, "nothing was changed")
@@ -439,7 +439,7 @@ func TestRedact_DamagedSnapshots(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.NoError(t, db.Close())
-		spoil(t, path, "snapshots", "a", damaged...)
+		corruptValues(t, path, "snapshots", "a", damaged...)
 
 		db, s = reopen(t, path, k, o)
 		require.NoError(t, s.Redact(t.Context(), "a", []uint64{4, 5, 6}, func(r *savepoint.Record[ledger]) error {

@@ -22,40 +22,40 @@ import (
 // TestErrors_Prefix makes every method of DB and Store fail in many ways. Each error must start
 // with the library's name and contain it only once.
 func TestErrors_Prefix(t *testing.T) {
-	type call = func(ctx context.Context, db *savepoint.DB, s *savepoint.Store[nest], v verb) error
+	type call = func(ctx context.Context, db *savepoint.DB, s *savepoint.Store[nest], v dbMethod) error
 	fails := map[string]call{
-		"not found": func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v verb) error {
+		"not found": func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v dbMethod) error {
 			return v.call(ctx, "nobody")
 		},
-		"bad id": func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v verb) error {
+		"bad id": func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v dbMethod) error {
 			return v.call(ctx, "")
 		},
-		"deleted": func(ctx context.Context, _ *savepoint.DB, s *savepoint.Store[nest], v verb) error {
+		"deleted": func(ctx context.Context, _ *savepoint.DB, s *savepoint.Store[nest], v dbMethod) error {
 			_, err := s.Delete(ctx, "a")
 			return errors.Join(err, v.call(ctx, "a"))
 		},
-		"closed": func(ctx context.Context, db *savepoint.DB, _ *savepoint.Store[nest], v verb) error {
+		"closed": func(ctx context.Context, db *savepoint.DB, _ *savepoint.Store[nest], v dbMethod) error {
 			return errors.Join(db.Close(), v.call(ctx, "a"))
 		},
-		"ctx has ended": func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v verb) error {
+		"ctx is done": func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v dbMethod) error {
 			ctx, cancel := context.WithCancel(ctx)
 			cancel()
 			return v.call(ctx, "a")
 		},
-		"nested": func(ctx context.Context, _ *savepoint.DB, s *savepoint.Store[nest], v verb) (err error) {
+		"nested": func(ctx context.Context, _ *savepoint.DB, s *savepoint.Store[nest], v dbMethod) (err error) {
 			_ = s.View(ctx, "a", func(*savepoint.State[nest]) error { err = v.call(ctx, "a"); return nil })
 			return err
 		},
 	}
 	for _, f := range []string{"New", "Apply", "Check", "Validate", "Phase", "MarshalBinary", "UnmarshalBinary", "Merge"} {
-		fails["panic in "+f] = func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v verb) error {
+		fails["panic in "+f] = func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v dbMethod) error {
 			nestHook.set(f, func() { panic("no") })
 			defer nestHook.set("", nil)
 			return v.call(ctx, "a")
 		}
 	}
 	for why, sentinel := range map[string]error{"stopped": errDisk, "disk full": errors.Join(engine.ErrNothingStored, engine.ErrDiskFull)} {
-		fails[why] = func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v verb) error {
+		fails[why] = func(ctx context.Context, _ *savepoint.DB, _ *savepoint.Store[nest], v dbMethod) error {
 			nestCommit = sentinel
 			defer func() { nestCommit = nil }()
 			return v.call(ctx, "a")
@@ -64,12 +64,12 @@ func TestErrors_Prefix(t *testing.T) {
 	seen, bad := 0, map[string]bool{}
 	for way, fail := range fails {
 		synctest.Test(t, func(t *testing.T) {
-			for i, verbs := 0, 1; i < verbs; i++ {
+			for i, methods := 0, 1; i < methods; i++ {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				db, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
 				require.True(t, alive(t, ctx, s, "a"))
-				all := verbsOf(t, db, s)
-				verbs = len(all)
+				all := methodsOf(t, db, s)
+				methods = len(all)
 				if err := fail(ctx, db, s, all[i]); err != nil {
 					seen++
 					text := err.Error()

@@ -132,7 +132,7 @@ func TestExport_GivenUp(t *testing.T) {
 	t.Parallel()
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 10, "a")
-	spoil(t, path, "events", "a", 4)
+	corruptValues(t, path, "events", "a", 4)
 	command := func(in []byte, args ...string) (int, []byte, string) {
 		var out, errs bytes.Buffer
 		code := cli.Run(t.Context(), args, bytes.NewReader(in), &out, &errs, cli.Kind(k))

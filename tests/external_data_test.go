@@ -117,7 +117,7 @@ func TestOutside_Copy(t *testing.T) {
 			require.NoError(t, s.Purge(t.Context(), "new"), "it has made the key itself")
 			err = s.Purge(t.Context(), "a")
 			if place != "in its place" {
-				says(t, err, keystore.ErrNoKey, "copy", "games.db", "Options.OnlyUser")
+				assertError(t, err, keystore.ErrNoKey, "copy", "games.db", "Options.OnlyUser")
 				well(t, s, "a", 12)
 				_, err = s.Unarchive(t.Context(), "a")
 				require.NoError(t, err)

@@ -108,9 +108,9 @@ func harm(v []byte) []byte {
 	return v
 }
 
-// spoil corrupts values of a machine. In the events or snapshots bucket it corrupts those with the
-// given seqs, including the copy of a base. In the machines bucket it corrupts the head.
-func spoil(t testing.TB, path, bucket, id string, seqs ...uint64) {
+// corruptValues corrupts values of a machine. In the events or snapshots bucket it corrupts those
+// with the given seqs, including the copy of a base. In the machines bucket it corrupts the head.
+func corruptValues(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {
 		if bucket == "machines" {
@@ -133,9 +133,9 @@ func spoil(t testing.TB, path, bucket, id string, seqs ...uint64) {
 	})
 }
 
-// spoilFirst corrupts the first block of events. It works even if the file hides which machine the
-// block belongs to.
-func spoilFirst(t testing.TB, path string) {
+// corruptFirst corrupts the first block of events. It works even if the file hides which machine
+// the block belongs to.
+func corruptFirst(t testing.TB, path string) {
 	t.Helper()
 	inFile(t, path, func(tx *bolt.Tx) error {
 		b := tx.Bucket([]byte("events"))

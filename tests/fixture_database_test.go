@@ -59,9 +59,9 @@ func onEachFeed(t *testing.T, fn func(t *testing.T, db *savepoint.DB)) {
 	}
 }
 
-// says checks that err matches sentinel, unless that is nil, and that its message contains all the
-// words, which cover what is wrong, where, and what to do.
-func says(t testing.TB, err, sentinel error, words ...string) {
+// assertError checks that err matches sentinel, unless that is nil, and that its message contains
+// all the words, which cover what is wrong, where, and what to do.
+func assertError(t testing.TB, err, sentinel error, words ...string) {
 	t.Helper()
 	if !assert.Error(t, err) {
 		return

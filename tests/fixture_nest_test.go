@@ -105,15 +105,15 @@ func nestKind(name string, st savepoint.Strategy, version uint16) savepoint.Kind
 	return k
 }
 
-// verb is an exported method of DB or Store, with arguments generated from its parameter types.
-type verb struct {
+// dbMethod is an exported method of DB or Store, with arguments generated from its parameter types.
+type dbMethod struct {
 	name string
 	call func(ctx context.Context, id string) error
 }
 
-// verbsOf returns all exported methods of the database and the store. Callbacks do nothing, and
+// methodsOf returns all exported methods of the database and the store. Callbacks do nothing, and
 // iterators are read to their end. The error is the last result, or the last error of an iterator.
-func verbsOf(t *testing.T, db *savepoint.DB, s *savepoint.Store[nest]) (all []verb) {
+func methodsOf(t *testing.T, db *savepoint.DB, s *savepoint.Store[nest]) (all []dbMethod) {
 	for _, on := range []any{db, s} {
 		v := reflect.ValueOf(on)
 		for i := range v.NumMethod() {
@@ -124,10 +124,10 @@ func verbsOf(t *testing.T, db *savepoint.DB, s *savepoint.Store[nest]) (all []ve
 					return db.Update(ctx, func(tx *savepoint.Tx) error { _, err := s.In(tx, id); return err })
 				}
 			}
-			all = append(all, verb{fmt.Sprintf("%T.%s", on, name), call})
+			all = append(all, dbMethod{fmt.Sprintf("%T.%s", on, name), call})
 		}
 	}
-	all = append(all, verb{"Save with IfSeq", func(ctx context.Context, id string) error {
+	all = append(all, dbMethod{"Save with IfSeq", func(ctx context.Context, id string) error {
 		_, err := s.Save(ctx, id, nest{N: 5}, savepoint.IfSeq(1))
 		return err
 	}})

@@ -146,7 +146,7 @@ func TestFromNew_NotProven(t *testing.T) {
 			db, s := openFaulty(t, f, savepoint.Options{}, k)
 			registered.Store(true)
 			_, err := s.Load(ctx, "g")
-			says(t, err, savepoint.ErrQuarantined, "snapshot 0", "a flipped bit")
+			assertError(t, err, savepoint.ErrQuarantined, "snapshot 0", "a flipped bit")
 			for seq := range uint64(13) {
 				_, err := s.At(ctx, "g", savepoint.AtSeq(seq))
 				require.ErrorIs(t, err, savepoint.ErrCorrupt, "seq %d", seq)

@@ -85,7 +85,7 @@ func TestInPlay_WritesThatTheNoteLacks(t *testing.T) {
 
 func TestInPlay_AUselessNoteCostsOneScan(t *testing.T) {
 	name := record.NotePlay + "0/bout"
-	for what, spoil := range map[string]func(*boutStore, *savepoint.Kind[bout]) error{
+	for what, corruptValues := range map[string]func(*boutStore, *savepoint.Kind[bout]) error{
 		"missing": func(b *boutStore, _ *savepoint.Kind[bout]) error {
 			return b.SetNote(t.Context(), record.NotePlay+"1/bout", nil)
 		},
@@ -106,7 +106,7 @@ func TestInPlay_AUselessNoteCostsOneScan(t *testing.T) {
 				appendAll(t, s, finishedBout(3), boutStaged{"late"})
 			})
 			b.run(t, noPasses, k, func(s *savepoint.Store[bout]) { lobbyOf(t, s) })
-			require.NoError(t, spoil(b, &k))
+			require.NoError(t, corruptValues(b, &k))
 			for _, scans := range []bool{true, false} {
 				b.run(t, noPasses, k, func(s *savepoint.Store[bout]) {
 					assert.Equal(t, openBoutIDs, lobbyOf(t, s))

@@ -17,7 +17,7 @@ import (
 func TestDamage_Head_Inspected(t *testing.T) {
 	k := ledgerKind(5)
 	path := ledgers(t, k, nil, 12, "a", "b", "c")
-	spoil(t, path, "machines", "b")
+	corruptValues(t, path, "machines", "b")
 	db, _ := reopen(t, path, k, nil)
 	page := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }})
 	get := func(view string) string {
@@ -41,7 +41,7 @@ func TestDamage_Event_Inspected(t *testing.T) {
 	k := ledgerKind(5)
 	k.Strategy = savepoint.EventSourced
 	path := ledgers(t, k, nil, 12, "a")
-	spoil(t, path, "events", "a", 9)
+	corruptValues(t, path, "events", "a", 9)
 	db, s := reopen(t, path, k, nil)
 	page := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }, Actions: func(*http.Request) (string, bool) { return "", true }})
 	ask := func(method, address, body string) string {

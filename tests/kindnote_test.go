@@ -78,15 +78,15 @@ func TestRegister_ChangedFields(t *testing.T) {
 			_, err := tryWith(t, at, savepoint.Options{}, givenKind[coins](version))
 			require.ErrorAs(t, err, &ke)
 			assert.Len(t, ke.Problems, 3)
-			says(t, err, nil, "the state: the database has the field Gold", `event "given": the database has the field To.Gold`, "if it was renamed to Coins", "alias:Gold", "Kind.Without", `"given.Was.Gold"`)
+			assertError(t, err, nil, "the state: the database has the field Gold", `event "given": the database has the field To.Gold`, "if it was renamed to Coins", "alias:Gold", "Kind.Without", `"given.Was.Gold"`)
 			_, err = tryWith(t, at, savepoint.Options{}, givenKind[silver](version, all[:2]...))
 			require.ErrorAs(t, err, &ke)
 			assert.Len(t, ke.Problems, 1)
-			says(t, err, nil, `"given.Was.Gold"`)
+			assertError(t, err, nil, `"given.Was.Gold"`)
 			_, err = tryWith(t, at, savepoint.Options{}, givenKind[texts](version, all...))
 			require.ErrorAs(t, err, &ke)
-			assert.Len(t, ke.Problems, 3, "a field of another type cannot be left out")
-			says(t, err, nil, "Gold is stored as int64, and string cannot hold that")
+			assert.Len(t, ke.Problems, 3, "a field of another type cannot be omitted")
+			assertError(t, err, nil, "Gold is stored as int64, and string cannot hold that")
 		}
 		same, err := tryWith(t, at, savepoint.Options{}, givenKind[purse](v1))
 		require.NoError(t, err, "a refused kind changes nothing")
@@ -101,7 +101,7 @@ func TestRegister_ChangedFields(t *testing.T) {
 		require.NoError(t, err)
 	})
 	_, err := tryWith(t, at, savepoint.Options{}, givenKind[floats](savepoint.V(1, 0, 0)))
-	says(t, err, nil, "Silver is stored as int64, and float64 cannot hold that")
+	assertError(t, err, nil, "Silver is stored as int64, and float64 cannot hold that")
 	alias, err := tryWith(t, at, savepoint.Options{}, givenKind[aliased](savepoint.V(1, 0, 0)))
 	require.NoError(t, err)
 	assert.Equal(t, aliased{1000, 5}, alias.Value)
@@ -163,7 +163,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 				require.NoError(t, err)
 			})
 			_, err := tryWith(t, at, savepoint.Options{}, old)
-			says(t, err, nil, "run the newer ", "SAVEPOINT_ACCEPT_LOST_FIELDS=true")
+			assertError(t, err, nil, "run the newer ", "SAVEPOINT_ACCEPT_LOST_FIELDS=true")
 			var log bytes.Buffer
 			st, err := tryWith(t, at, savepoint.Options{AcceptLostFields: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, old)
 			require.NoError(t, err)
@@ -186,7 +186,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 	}
 	t.Setenv("SAVEPOINT_ACCEPT_LOST_FIELDS", "perhaps")
 	_, err := savepoint.Open(savepoint.Memory, nil)
-	says(t, err, nil, "SAVEPOINT_ACCEPT_LOST_FIELDS", "use true or false")
+	assertError(t, err, nil, "SAVEPOINT_ACCEPT_LOST_FIELDS", "use true or false")
 }
 
 // TestRegister_FieldsOfFormat1 reads data in format 1 with a field that the application later
@@ -206,7 +206,7 @@ func TestRegister_FieldsOfFormat1(t *testing.T) {
 	storeRecords(t, eng, 1, "purse", "a", marshal(before{1, 1, 1}),
 		record.Envelope{Name: "given", Payload: marshal(given[before]{To: before{10, 20, 30}})})
 	_, err := tryWith(t, at, savepoint.Options{}, givenKind[silver](savepoint.V(1, 0, 0)))
-	says(t, err, nil, "the database has the field Gold")
+	assertError(t, err, nil, "the database has the field Gold")
 	var log bytes.Buffer
 	for range 2 {
 		log.Reset()

@@ -85,7 +85,7 @@ func TestRegister_UnknownPhase(t *testing.T) {
 	_, err := savepoint.Register(db, renamed)
 	var ke *savepoint.KindError
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `2 machines in phase "turn"`, "Legal does not list", "migration")
+	assertError(t, err, nil, `2 machines in phase "turn"`, "Legal does not list", "migration")
 	migrated := renamed
 	migrated.Version = savepoint.V(2, 0, 0)
 	migrated.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: savepoint.V(2, 0, 0), Up: func(d savepoint.Doc) (savepoint.Doc, error) {
@@ -136,12 +136,12 @@ func TestMigration_UnknownPhase(t *testing.T) {
 					require.NoError(t, err)
 					assert.Equal(t, 3, rep.Migrated)
 					require.Len(t, rep.Failed, 1)
-					says(t, rep.Failed[0], savepoint.ErrProgram, `"g"`, `phase "turn"`, "Legal does not list")
+					assertError(t, rep.Failed[0], savepoint.ErrProgram, `"g"`, `phase "turn"`, "Legal does not list")
 				}
 				_, err := s.Load(ctx, "g")
-				says(t, err, savepoint.ErrProgram, `phase "turn"`)
+				assertError(t, err, savepoint.ErrProgram, `phase "turn"`)
 				_, err = s.Append(ctx, "g", &noted{Text: "no"})
-				says(t, err, savepoint.ErrProgram, `phase "turn"`)
+				assertError(t, err, savepoint.ErrProgram, `phase "turn"`)
 				if strategy != savepoint.SnapshotOnly {
 					then, err := s.At(ctx, "past", savepoint.AtSeq(2))
 					require.NoError(t, err)
@@ -208,9 +208,9 @@ func TestKind_FormerNames(t *testing.T) {
 				break
 			}
 			_, err = savepoint.Register(s.DB(), tableKind())
-			says(t, err, nil, `belong to the registered kind "round"`)
+			assertError(t, err, nil, `belong to the registered kind "round"`)
 			_, err = s.Append(ctx, "g", &noted{}, savepoint.IfSeq(3))
-			says(t, err, savepoint.ErrConflict, `round "g"`)
+			assertError(t, err, savepoint.ErrConflict, `round "g"`)
 		})
 		renamed.FormerNames = nil
 		useWith(t, at, opt, renamed, func(s *savepoint.Store[table]) {
@@ -241,15 +241,15 @@ func TestKind_FormerNames_Refused(t *testing.T) {
 	_, err := savepoint.Register(db, lobby)
 	var ke *savepoint.KindError
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `1 under "lobby", 2 under "table"`, "purge")
+	assertError(t, err, nil, `1 under "lobby", 2 under "table"`, "purge")
 	s := register(t, db)
 	lobby.Name = "hall"
 	_, err = savepoint.Register(db, lobby)
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `belong to the registered kind "table"`)
+	assertError(t, err, nil, `belong to the registered kind "table"`)
 	lobby.FormerNames = []string{"\n"}
 	_, err = savepoint.Register(db, lobby)
-	says(t, err, nil, "FormerNames", "control character")
+	assertError(t, err, nil, "FormerNames", "control character")
 	assert.Equal(t, uint64(2), load(t, s, "g").Seq)
 }
 

@@ -240,9 +240,9 @@ func TestKind_Labels_Refused(t *testing.T) {
 		return l.Players
 	})
 	_, err = s.Append(ctx, "a", entered{"bob"})
-	says(t, err, nil, "panic in Labels: not ann")
+	assertError(t, err, nil, "panic in Labels: not ann")
 	_, err = s.Append(ctx, "b", entered{"\n"})
-	says(t, err, nil, `Labels returned the invalid label "\n"`, "control character")
+	assertError(t, err, nil, `Labels returned the invalid label "\n"`, "control character")
 	assert.Empty(t, found(t, s, savepoint.ListOptions{Label: "ann"}))
 	_, err = s.Mark(ctx, "a", 1, nil)
 	require.NoError(t, err)

@@ -271,7 +271,7 @@ func TestStore_List_Damaged(t *testing.T) {
 			var got []string
 			for h, err := range s.List(ctx, o) {
 				if got = append(got, h.ID); h.ID == "b" {
-					says(t, err, savepoint.ErrCorrupt, "head", `"b"`)
+					assertError(t, err, savepoint.ErrCorrupt, "head", `"b"`)
 				} else {
 					require.NoError(t, err)
 				}

@@ -82,7 +82,7 @@ func TestMaxState_Events(t *testing.T) {
 					require.NoError(t, err, "write %d", i)
 					want = next
 				} else {
-					says(t, err, savepoint.ErrTooLarge, `"g"`, "MaxState 1000")
+					assertError(t, err, savepoint.ErrTooLarge, `"g"`, "MaxState 1000")
 					refused++
 				}
 				got, err := s.Load(ctx, "g")
@@ -121,7 +121,7 @@ func TestMaxState_Passed(t *testing.T) {
 				for n = 1; err == nil && n <= 64; n++ {
 					_, err = s.Append(ctx, "g", piled{Keep: 1 << 20, Text: "y"})
 				}
-				says(t, err, savepoint.ErrTooLarge, "MaxState 20000")
+				assertError(t, err, savepoint.ErrTooLarge, "MaxState 20000")
 				before, err := s.Load(ctx, "g")
 				require.NoError(t, err)
 				require.Greater(t, len(before.Value.Text), 30_000)

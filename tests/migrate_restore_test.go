@@ -180,13 +180,13 @@ func restoreWithNew(t *testing.T, at place, st savepoint.Strategy) {
 		}
 		back := savepoint.MigrateOptions{To: v1, Restore: true}
 		rep, err := s.Migrate(ctx, back)
-		says(t, err, nil, "3 machines still have a version newer than")
+		assertError(t, err, nil, "3 machines still have a version newer than")
 		require.Len(t, rep.Failed, 3)
 		for _, err := range rep.Failed {
 			var loss *savepoint.LossError
 			require.ErrorAs(t, err, &loss)
 			assert.Equal(t, []any{uint64(1), uint64(3), 3}, []any{loss.From, loss.To, loss.Records})
-			says(t, err, nil, "no state of version 1.0.0", "deleted", "TakeBack")
+			assertError(t, err, nil, "no state of version 1.0.0", "deleted", "TakeBack")
 		}
 		back.TakeBack = true
 		for _, back.DryRun = range []bool{true, false} {
@@ -297,7 +297,7 @@ func TestMigrate_RestoreDamaged(t *testing.T) {
 		_, err := s.Append(ctx, "a", lap{2})
 		require.NoError(t, err)
 	})
-	spoil(t, path, "snapshots", "a", 1)
+	corruptValues(t, path, "snapshots", "a", 1)
 	use(t, file, k, func(s *savepoint.Store[race]) {
 		rep, err := s.Migrate(ctx, savepoint.MigrateOptions{To: v1, Restore: true, TakeBack: true})
 		require.Error(t, err)

@@ -336,7 +336,7 @@ func TestMigration_RecoverBeforeAnyWrite(t *testing.T) {
 			st, err := s.Load(ctx, "d")
 			require.NoError(t, err)
 			assert.False(t, st.Upcast)
-			assert.EqualValues(t, 6, st.Seq, "the restored record has the whole state, so no record of a migration is needed")
+			assert.EqualValues(t, 6, st.Seq, "the restored record has the full state, so no record of a migration is needed")
 			assert.Equal(t, 5, st.Value.Left)
 			rep, err := s.Verify(ctx, "d")
 			require.NoError(t, err)

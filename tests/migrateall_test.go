@@ -147,7 +147,7 @@ func TestMigrate_DryRun(t *testing.T) {
 			assert.Equal(t, []int{4, 4, 0, 4}, []int{rep.Machines, rep.Migrated, len(rep.Failed), len(rep.Changes)})
 			c := rep.Changes[2]
 			assert.Equal(t, []any{"d-2", uint64(4), v1, v2}, []any{c.ID, c.Seq, c.From, c.To})
-			assert.Contains(t, c.Differences, `Phase: "turn" != "playing"`, "the differences are those of the newest state")
+			assert.Contains(t, c.Differences, `Phase: "turn" != "playing"`, "the differences are from the latest state")
 			assert.Contains(t, c.Differences, `Pot: (absent) != 4`)
 			assert.Equal(t, before, everything(t, s), "nothing is written")
 			assert.Equal(t, map[savepoint.Version]int64{v1: 4}, counts(t, s))
@@ -319,7 +319,7 @@ func checksThePast(t *testing.T, k savepoint.Kind[race], want string) {
 			rep, err := s.Migrate(ctx, savepoint.MigrateOptions{DryRun: dry})
 			require.NoError(t, err)
 			require.Equal(t, []int{2, 0, 2}, []int{rep.Machines, rep.Migrated, len(rep.Failed)})
-			says(t, rep.Failed[0], savepoint.ErrProgram, want)
+			assertError(t, rep.Failed[0], savepoint.ErrProgram, want)
 			var me *savepoint.MigrationError
 			require.ErrorAs(t, rep.Failed[0], &me)
 		}

@@ -97,12 +97,12 @@ func mirrored(t *testing.T, m mirror.Mirror, n int) (path string, k savepoint.Ki
 	t.Helper()
 	k = ledgerKind(10)
 	path = ledgers(t, k, &savepoint.Options{Mirrors: []mirror.Mirror{m}}, n, "a", "b")
-	spoil(t, path, "events", "a", 5)
+	corruptValues(t, path, "events", "a", 5)
 	var snapshots []uint64
 	for seq := 10; seq <= n; seq += 10 {
 		snapshots = append(snapshots, uint64(seq))
 	}
-	spoil(t, path, "snapshots", "a", snapshots...)
+	corruptValues(t, path, "snapshots", "a", snapshots...)
 	return path, k
 }
 
@@ -179,9 +179,9 @@ func TestMirrors_NextWrite(t *testing.T) {
 			}
 			require.NoError(t, db.Close())
 			if strategy != savepoint.SnapshotOnly {
-				spoil(t, path, "events", "a", 5)
+				corruptValues(t, path, "events", "a", 5)
 			}
-			spoil(t, path, "snapshots", "a", seqs...)
+			corruptValues(t, path, "snapshots", "a", seqs...)
 
 			db, s = reopen(t, path, k, o)
 			well(t, s, "a", 20)
@@ -322,7 +322,7 @@ func TestMirrors_RefusedRedact(t *testing.T) {
 	db, s := reopen(t, "limited", ledgerKind(10), o)
 	write(t, s, "a", 1, 80)
 	err := s.Redact(t.Context(), "a", fromTo(1, 80), func(*savepoint.Record[ledger]) error { return nil })
-	says(t, err, savepoint.ErrTooLarge)
+	assertError(t, err, savepoint.ErrTooLarge)
 	require.NoError(t, db.Close())
 	assert.Len(t, m.names(), 1)
 }
@@ -344,7 +344,7 @@ func TestMirrors_DeletedSnapshot(t *testing.T) {
 // environment is a directory.
 func TestMirrors_Options(t *testing.T) {
 	_, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Mirrors: []mirror.Mirror{nil}})
-	says(t, err, nil, "Options.Mirrors", "nil")
+	assertError(t, err, nil, "Options.Mirrors", "nil")
 
 	one, two := filepath.Join(t.TempDir(), "one"), filepath.Join(t.TempDir(), "two")
 	list, err := json.Marshal([]string{one, two})
@@ -360,5 +360,5 @@ func TestMirrors_Options(t *testing.T) {
 	assert.Contains(t, env.Sources(), "variable SNAPSHOT_STORES")
 	t.Setenv("SNAPSHOT_STORES", "games")
 	_, err = savepoint.FromEnv(nil)
-	says(t, err, nil, "variable SNAPSHOT_STORES", "games", "not a directory path")
+	assertError(t, err, nil, "variable SNAPSHOT_STORES", "games", "not a directory path")
 }

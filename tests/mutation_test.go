@@ -25,8 +25,8 @@ type pouch struct {
 	Items map[string]int
 }
 
-// spoil makes a change that only Apply is allowed to make.
-func (p *pouch) spoil() {
+// corruptValues makes a change that only Apply is allowed to make.
+func (p *pouch) corruptValues() {
 	p.Gold += 1000
 	p.Items["stolen"]++
 }
@@ -42,7 +42,7 @@ func (s *spoiler) at(where string, p *pouch) {
 	if s.where != where {
 		return
 	}
-	p.spoil()
+	p.corruptValues()
 	if s.then != nil {
 		s.then()
 	}
@@ -118,12 +118,12 @@ var trespasses = map[string]func(ctx context.Context, s *savepoint.Store[pouch])
 		return 0, err
 	},
 	"the callback of an Update, before an event": func(ctx context.Context, s *savepoint.Store[pouch]) (int, error) {
-		return one(s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error { m.State().spoil(); return m.Append(earned{Gold: 1}) }))
+		return one(s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error { m.State().corruptValues(); return m.Append(earned{Gold: 1}) }))
 	},
 	"the callback of an Update, after an event": func(ctx context.Context, s *savepoint.Store[pouch]) (int, error) {
 		return one(s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error {
 			err := m.Append(earned{Gold: 1})
-			m.State().spoil()
+			m.State().corruptValues()
 			return err
 		}))
 	},
@@ -131,12 +131,12 @@ var trespasses = map[string]func(ctx context.Context, s *savepoint.Store[pouch])
 		return one(s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error {
 			st := m.State()
 			err := m.Append(earned{Gold: 1})
-			st.spoil()
+			st.corruptValues()
 			return err
 		}))
 	},
 	"the callback of an Update, without an event": func(ctx context.Context, s *savepoint.Store[pouch]) (int, error) {
-		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error { m.State().spoil(); return nil })
+		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error { m.State().corruptValues(); return nil })
 		return 0, err
 	},
 	"the callback of an Update, of several machines": func(ctx context.Context, s *savepoint.Store[pouch]) (int, error) {
@@ -145,12 +145,12 @@ var trespasses = map[string]func(ctx context.Context, s *savepoint.Store[pouch])
 			if err != nil {
 				return err
 			}
-			m.State().spoil()
+			m.State().corruptValues()
 			return m.Append(earned{Gold: 1})
 		})
 	},
 	"the callback of a View": func(ctx context.Context, s *savepoint.Store[pouch]) (int, error) {
-		return 0, s.View(ctx, "a", func(st *savepoint.State[pouch]) error { st.Value.spoil(); return nil })
+		return 0, s.View(ctx, "a", func(st *savepoint.State[pouch]) error { st.Value.corruptValues(); return nil })
 	},
 }
 
@@ -164,13 +164,13 @@ var refusals = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) e
 		return err
 	},
 	"an Update": func(ctx context.Context, s *savepoint.Store[pouch]) error {
-		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error { m.State().spoil(); return errRefused })
+		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error { m.State().corruptValues(); return errRefused })
 		return err
 	},
 	"an Update after an event": func(ctx context.Context, s *savepoint.Store[pouch]) error {
 		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[pouch]) error {
 			err := m.Append(earned{Gold: 1})
-			m.State().spoil()
+			m.State().corruptValues()
 			return errors.Join(err, errRefused)
 		})
 		return err
@@ -179,7 +179,7 @@ var refusals = map[string]func(ctx context.Context, s *savepoint.Store[pouch]) e
 		return s.DB().Update(ctx, func(tx *savepoint.Tx) error {
 			m, err := s.In(tx, "a")
 			if err == nil {
-				m.State().spoil()
+				m.State().corruptValues()
 			}
 			return errors.Join(err, errRefused)
 		})
@@ -361,7 +361,7 @@ func TestMutation_IsNotStored(t *testing.T) {
 				var kept *savepoint.State[pouch]
 				require.NoError(t, s.View(t.Context(), "a", func(st *savepoint.State[pouch]) error { kept = st; return nil }))
 				earn(t, s, 1)
-				kept.Value.spoil()
+				kept.Value.corruptValues()
 				if keep != nil {
 					n := int(keep(s))
 					want.Gold, want.Items["coin"] = n, n
@@ -380,10 +380,10 @@ func TestMutation_OneIsFound(t *testing.T) {
 		earn(t, s, 20)
 		var kept *savepoint.State[pouch]
 		require.NoError(t, s.View(t.Context(), "a", func(st *savepoint.State[pouch]) error { kept = st; return nil }))
-		kept.Value.spoil()
+		kept.Value.corruptValues()
 		_, err := s.Append(t.Context(), "b", earned{Gold: 1})
 		require.NoError(t, err)
-		require.NoError(t, s.View(t.Context(), "b", func(st *savepoint.State[pouch]) error { st.Value.spoil(); return nil }))
+		require.NoError(t, s.View(t.Context(), "b", func(st *savepoint.State[pouch]) error { st.Value.corruptValues(); return nil }))
 		has(t, s, pouch{Gold: 20, Items: map[string]int{"coin": 20}})
 	})
 }

@@ -79,7 +79,7 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 			long.Sample(t, n%3 == 0)
 			bubble(t, func(t *testing.T, ctx context.Context) {
 				refused := 0
-				for i, verbs := 0, 1; i < verbs; i++ {
+				for i, methods := 0, 1; i < methods; i++ {
 					for j, id := range []string{"a", "other"} {
 						if long.Quick() && i > 0 && i%2 == j { // the first iteration determines the number of methods
 							continue
@@ -92,8 +92,8 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 						if c.warm {
 							alive(t, ctx, s, "a", "other")
 						}
-						all := verbsOf(t, db, s)
-						verbs = len(all)
+						all := methodsOf(t, db, s)
+						methods = len(all)
 						called := false
 						c.run(ctx, db, s, func() {
 							called = true
@@ -125,12 +125,12 @@ func TestNested_Text(t *testing.T) {
 	ctx := t.Context()
 	nestHook.set("Validate", func() {
 		_, err := s.Load(ctx, "a")
-		says(t, err, savepoint.ErrNested, `"a"`, "Store.Load was called from ", "nestKind.func", "which Store.Append is running")
+		assertError(t, err, savepoint.ErrNested, `"a"`, "Store.Load was called from ", "nestKind.func", "which Store.Append is running")
 	})
 	require.True(t, alive(t, ctx, s, "a"))
 	nestHook.set("Check", func() {
 		_, err := s.Load(ctx, "a")
-		says(t, err, savepoint.ErrNested, "Store.Load was called from ", ".egg.Check", "which Store.Update is running")
+		assertError(t, err, savepoint.ErrNested, "Store.Load was called from ", ".egg.Check", "which Store.Update is running")
 	})
 	_, err := s.Update(ctx, "a", func(m *savepoint.Machine[nest]) error { return m.Append(egg{1}) })
 	require.NoError(t, err)
@@ -162,7 +162,7 @@ func TestNested_LegalWaits(t *testing.T) {
 				require.NoError(t, err)
 				return second.View(ctx, "a", func(*savepoint.State[nest]) error {
 					_, err := first.Load(ctx, "a")
-					says(t, err, savepoint.ErrNested, "Store.View")
+					assertError(t, err, savepoint.ErrNested, "Store.View")
 					return nil
 				})
 			}))
@@ -210,7 +210,7 @@ func TestNested_FullQueue(t *testing.T) {
 		db, s := openFaulty(t, newFaulty(), savepoint.Options{Queue: 1}, tallyKind("tally", savepoint.Hybrid, noPolicy))
 		_, err := s.Update(ctx, "a", func(m *savepoint.Machine[tally]) error {
 			_, err := s.Append(ctx, "b", added{N: 1})
-			says(t, err, savepoint.ErrNested, "a queue slot", "Store.Append", "Store.Update")
+			assertError(t, err, savepoint.ErrNested, "a queue slot", "Store.Append", "Store.Update")
 			return m.Append(added{N: 2})
 		})
 		require.NoError(t, err)
@@ -263,9 +263,9 @@ func TestWaiting_OneStuckMachine(t *testing.T) {
 				go func() { errs <- write(func() {}) }()
 			}
 			synctest.Wait()
-			require.Len(t, errs, waiting, "calls that are refused at once")
+			require.Len(t, errs, waiting, "calls that are rejected immediately")
 			for range waiting {
-				says(t, <-errs, savepoint.ErrBusy, "20 calls are already waiting")
+				assertError(t, <-errs, savepoint.ErrBusy, "20 calls are already waiting")
 			}
 			add(t, s, "other", 100)
 			close(end)
@@ -299,7 +299,7 @@ func TestNested_Register(t *testing.T) {
 				if !called {
 					called = true
 					if err := call(db); name == "Register" {
-						says(t, err, savepoint.ErrNested, "Register")
+						assertError(t, err, savepoint.ErrNested, "Register")
 					} else {
 						assert.NoError(t, err)
 					}
@@ -327,5 +327,5 @@ func TestNested_Iterator(t *testing.T) {
 		}
 		return nil
 	})
-	says(t, err, savepoint.ErrNested, "Store.Events was called from ", "which Store.Update is running")
+	assertError(t, err, savepoint.ErrNested, "Store.Events was called from ", "which Store.Update is running")
 }

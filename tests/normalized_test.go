@@ -235,7 +235,7 @@ func TestNormalized_FalseAndUnencodable(t *testing.T) {
 	}
 	_, err := s.Snapshot(t.Context(), "q")
 	require.Error(t, err)
-	says(t, s.Go(t.Context(), "q", quarried{}).Err(), savepoint.ErrBadEvent, "Any holds a chan int")
+	assertError(t, s.Go(t.Context(), "q", quarried{}).Err(), savepoint.ErrBadEvent, "Any holds a chan int")
 	dig(t, s, 1, quarried{Do: "clean up"})
 	bridge.Of(s.DB()).EvictAll()
 	assert.Equal(t, 22, loadQuarry(t, s).Digs)

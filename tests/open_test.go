@@ -66,7 +66,7 @@ func refuses(t *testing.T, path string, is []error, words ...string) {
 		}
 		matches := slices.ContainsFunc(is, func(e error) bool { return errors.Is(err, e) })
 		assert.True(t, matches, "%d bytes: %v", len(before), err)
-		says(t, err, nil, append(words, path)...)
+		assertError(t, err, nil, append(words, path)...)
 	}
 	after, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -82,15 +82,15 @@ func TestOpen_Locked_SameProcess(t *testing.T) {
 	path := made(t)
 	db := open(t, path, nil)
 	_, err := savepoint.Open(path, soon())
-	says(t, err, savepoint.ErrLocked, path, "this", holder(os.Getpid()))
+	assertError(t, err, savepoint.ErrLocked, path, "this", holder(os.Getpid()))
 	o := soon()
 	o.ReadOnly = true
 	_, err = savepoint.Open(path, o)
-	says(t, err, savepoint.ErrLocked, path)
+	assertError(t, err, savepoint.ErrLocked, path)
 	link := filepath.Join(t.TempDir(), "link.db")
 	require.NoError(t, os.Symlink(path, link))
 	_, err = savepoint.Open(link, soon())
-	says(t, err, savepoint.ErrLocked, link)
+	assertError(t, err, savepoint.ErrLocked, link)
 	assert.EqualValues(t, 3, load(t, register(t, db), "a").Seq)
 	require.NoError(t, db.Close())
 	open(t, path, soon())
@@ -120,11 +120,11 @@ func TestOpen_Locked_ChildProcess(t *testing.T) {
 	require.True(t, lines.Scan())
 	require.Equal(t, "holding", lines.Text())
 	_, err = savepoint.Open(path, soon())
-	says(t, err, savepoint.ErrLocked, path, "is open in", holder(child.Process.Pid))
+	assertError(t, err, savepoint.ErrLocked, path, "is open in", holder(child.Process.Pid))
 	o := soon()
 	o.ReadOnly = true
 	_, err = savepoint.Open(path, o)
-	says(t, err, savepoint.ErrLocked, path)
+	assertError(t, err, savepoint.ErrLocked, path)
 
 	require.NoError(t, child.Process.Kill()) // the system releases its lock
 	in.Close()
@@ -139,19 +139,19 @@ func TestOpen_NoFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "no", "such", "game.db")
 	_, err := savepoint.Open(path, nil)
-	says(t, err, fs.ErrNotExist, path, "create it first")
+	assertError(t, err, fs.ErrNotExist, path, "create it first")
 	assert.NoDirExists(t, filepath.Join(dir, "no"))
 	_, err = savepoint.Open("", nil)
-	says(t, err, nil, "path is empty", "savepoint.Memory")
+	assertError(t, err, nil, "path is empty", "savepoint.Memory")
 	_, err = savepoint.Open(dir, nil)
-	says(t, err, savepoint.ErrForeign, dir, "is a directory", "specify a file in it")
+	assertError(t, err, savepoint.ErrForeign, dir, "is a directory", "specify a file in it")
 	path = filepath.Join(dir, "game.db")
 	_, err = savepoint.Open(path, &savepoint.Options{ReadOnly: true})
-	says(t, err, fs.ErrNotExist, path, "not created when ReadOnly is set")
+	assertError(t, err, fs.ErrNotExist, path, "not created when ReadOnly is set")
 	require.NoError(t, os.WriteFile(path, []byte("x"), 0o600))
 	below := filepath.Join(path, "game.db")
 	_, err = savepoint.Open(below, nil)
-	says(t, err, nil, below)
+	assertError(t, err, nil, below)
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	assert.Len(t, left, 1)
@@ -166,7 +166,7 @@ func TestOpen_NotWritable(t *testing.T) {
 	path := made(t)
 	require.NoError(t, os.Chmod(path, 0o400))
 	_, err := savepoint.Open(path, nil)
-	says(t, err, fs.ErrPermission, path, "ReadOnly")
+	assertError(t, err, fs.ErrPermission, path, "ReadOnly")
 	db := open(t, path, &savepoint.Options{ReadOnly: true})
 	assert.EqualValues(t, 3, load(t, register(t, db), "a").Seq)
 }
@@ -294,7 +294,7 @@ func TestOpen_ReadOnly_TwoAtOnce(t *testing.T) {
 				return db.Update(ctx, func(tx *savepoint.Tx) error { _, err := s.In(tx, "b"); return err })
 			},
 		} {
-			says(t, write(), savepoint.ErrReadOnly, path, "Options.ReadOnly")
+			assertError(t, write(), savepoint.ErrReadOnly, path, "Options.ReadOnly")
 			assert.EqualValues(t, 4, load(t, s, "b").Seq, name)
 		}
 		docs, err := savepoint.Register(db, document.Kind("not in the file"))
@@ -302,7 +302,7 @@ func TestOpen_ReadOnly_TwoAtOnce(t *testing.T) {
 		_, err = docs.Load(ctx, "b")
 		require.ErrorIs(t, err, savepoint.ErrNotFound)
 		_, err = savepoint.Open(path, soon())
-		says(t, err, savepoint.ErrLocked, path)
+		assertError(t, err, savepoint.ErrLocked, path)
 		require.NoError(t, db.Flush(ctx))
 	}
 	after, err := os.ReadFile(path)

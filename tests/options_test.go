@@ -28,7 +28,7 @@ func TestOptions_BadValues(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "game.db")
 		_, err := savepoint.Open(path, o)
-		says(t, err, nil, "savepoint: Options", field)
+		assertError(t, err, nil, "savepoint: Options", field)
 		assert.NoFileExists(t, path)
 	}
 }
@@ -38,7 +38,7 @@ func TestOptions_BadValues(t *testing.T) {
 func TestOptions_MustExist(t *testing.T) {
 	path := engines["file"](t)
 	_, err := savepoint.Open(path, &savepoint.Options{MustExist: true})
-	says(t, err, fs.ErrNotExist, path, "check the path")
+	assertError(t, err, fs.ErrNotExist, path, "check the path")
 	assert.NoFileExists(t, path)
 	require.NoError(t, open(t, path, nil).Close())
 	open(t, path, &savepoint.Options{MustExist: true})

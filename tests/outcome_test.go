@@ -93,7 +93,7 @@ func TestOutcome_EachWrite(t *testing.T) {
 					f.set(func() { f.gate, f.fail = nil, nil })
 					if name == "Snapshot" || name == "Compact" {
 						assert.Empty(t, d.Token)
-						says(t, err, nil, "the call is safe to retry")
+						assertError(t, err, nil, "the call is safe to retry")
 						require.NoError(t, db.Close())
 						return
 					}

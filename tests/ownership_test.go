@@ -260,9 +260,9 @@ func (l *lying) Commit(ctx context.Context, steps []engine.Step, out []engine.Re
 // wrong.
 func TestEngine_Lies(t *testing.T) {
 	for name, c := range map[string]struct {
-		head func(*engine.Head)
-		is   error
-		says string
+		head        func(*engine.Head)
+		is          error
+		assertError string
 	}{
 		"another token":   {func(h *engine.Head) { h.Token[15]++ }, savepoint.ErrCorrupt, "its token"},
 		"a seq too large": {func(h *engine.Head) { h.Seq++ }, savepoint.ErrCorrupt, "records 4 to 4 are missing"},
@@ -278,7 +278,7 @@ func TestEngine_Lies(t *testing.T) {
 			l.head = c.head
 			_, err := s.Load(t.Context(), "g")
 			require.ErrorIs(t, err, c.is)
-			require.ErrorContains(t, err, c.says)
+			require.ErrorContains(t, err, c.assertError)
 			l.head = nil
 			require.NoError(t, db.Close())
 		})

@@ -69,7 +69,7 @@ func TestPlaces_Settings(t *testing.T) {
 				}
 				t.Setenv(variable, text)
 				_, err := savepoint.FromEnv(nil)
-				says(t, err, nil, "variable "+variable)
+				assertError(t, err, nil, "variable "+variable)
 			}
 			for _, name := range []string{"a, b", "it's", "a~b", "a b"} {
 				t.Setenv(variable, filepath.Join(dir, name))
@@ -83,7 +83,7 @@ func TestPlaces_Settings(t *testing.T) {
 	require.NoError(t, err)
 	path := filepath.Join(dir, "games.db")
 	_, err = savepoint.Open(path, o)
-	says(t, err, os.ErrNotExist, "variable BACKUP_DIRECTORY", "create it")
+	assertError(t, err, os.ErrNotExist, "variable BACKUP_DIRECTORY", "create it")
 	require.NoFileExists(t, path)
 }
 
@@ -94,7 +94,7 @@ func TestPlaces_LongNames(t *testing.T) {
 		dir := t.TempDir()
 		path, other := filepath.Join(dir, name), filepath.Join(t.TempDir(), name)
 		_, err := savepoint.Open(path+"ab", nil)
-		says(t, err, nil, "223")
+		assertError(t, err, nil, "223")
 		db, s := reopen(t, path, ledgerKind(10), &savepoint.Options{Admin: true})
 		write(t, s, "a", 1, 12)
 		require.FileExists(t, path+".admin")

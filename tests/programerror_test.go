@@ -58,7 +58,7 @@ func TestProgramError_EachFunction(t *testing.T) {
 					use(t, at, bad, func(s *savepoint.Store[tally]) {
 						for range 2 {
 							_, err := s.Load(ctx, "a")
-							says(t, err, savepoint.ErrProgram, `"a"`, "is broken", "fix the application")
+							assertError(t, err, savepoint.ErrProgram, `"a"`, "is broken", "fix the application")
 							assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 							assert.NotErrorIs(t, err, savepoint.ErrShape)
 							assert.NotErrorIs(t, err, savepoint.ErrQuarantined)
@@ -105,7 +105,7 @@ func TestProgramError_Shape(t *testing.T) {
 	storeRecords(t, eng, 1, "purse", "state", marshal(purse{}), good, record.Envelope{Name: "_replaced", Reason: "saved", Payload: marshal(other{Gold: "much"})})
 	for id, path := range map[string]string{"event": "To.Gold", "state": "Gold"} {
 		_, err := s.Load(t.Context(), id)
-		says(t, err, savepoint.ErrShape, path, "a string is stored")
+		assertError(t, err, savepoint.ErrShape, path, "a string is stored")
 		require.ErrorIs(t, err, savepoint.ErrProgram)
 		assert.NotErrorIs(t, err, savepoint.ErrCorrupt)
 		var pe *savepoint.ProgramError
@@ -151,18 +151,18 @@ func TestMigration_ResultDoesNotFit(t *testing.T) {
 			k.Migrations = []savepoint.Migration{{From: v1, To: v2, Up: c.up}, {From: v1, To: v2, Event: "given", Drop: true}}
 			use(t, at, k, func(s *savepoint.Store[small]) {
 				_, err := s.Load(ctx, "a")
-				says(t, err, savepoint.ErrShape, c.words...)
+				assertError(t, err, savepoint.ErrShape, c.words...)
 				var me *savepoint.MigrationError
 				require.ErrorAs(t, err, &me)
 				assert.Equal(t, []savepoint.Version{v1, v2}, []savepoint.Version{me.From, me.To})
 				rep, err := s.Migrate(ctx, savepoint.MigrateOptions{DryRun: true})
 				require.NoError(t, err)
 				require.Len(t, rep.Failed, 1)
-				says(t, rep.Failed[0], savepoint.ErrShape, c.words...)
+				assertError(t, rep.Failed[0], savepoint.ErrShape, c.words...)
 				_, err = s.Append(ctx, "a", given[small]{})
 				require.ErrorIs(t, err, savepoint.ErrShape)
 			})
-			use(t, at, givenKind[purse](v1), func(s *savepoint.Store[purse]) { t.Log("the old program goes on") })
+			use(t, at, givenKind[purse](v1), func(s *savepoint.Store[purse]) { t.Log("the old release keeps working") })
 		})
 	}
 }

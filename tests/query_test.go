@@ -334,7 +334,7 @@ func TestQuery_Refuses(t *testing.T) {
 	_, err = s.Query(t.Context(), savepoint.Query{Kind: "doc"})
 	require.ErrorContains(t, err, "DB.Query")
 	_, err = db.Query(t.Context(), savepoint.Query{Cursor: page.Next})
-	require.ErrorIs(t, err, savepoint.ErrBadCursor, "the cursor is of a query of one kind")
+	require.ErrorIs(t, err, savepoint.ErrBadCursor, "the cursor belongs to a query of one kind")
 	_, err = db.Query(t.Context(), savepoint.Query{ID: "a"})
 	require.ErrorContains(t, err, "Kind")
 	_, err = db.Query(t.Context(), savepoint.Query{Kind: "table", ID: "a\x00"})

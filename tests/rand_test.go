@@ -202,8 +202,8 @@ func TestMeta_Rand_Travels(t *testing.T) {
 	require.Zero(t, cli.Run(ctx, []string{"export", path("first")}, nil, &lines, &errs, cli.Kind(kind)), errs.String())
 	require.Zero(t, cli.Run(ctx, []string{"import", path("imported")}, &lines, &errs, &errs, cli.Kind(kind)), errs.String())
 	sameIn("imported", 1)
-	spoil(t, path("backup"), "events", "a", 5)
-	spoil(t, path("backup"), "snapshots", "a", 8, 16)
+	corruptValues(t, path("backup"), "events", "a", 5)
+	corruptValues(t, path("backup"), "snapshots", "a", 8, 16)
 	sameIn("backup", 16) // from the mirror
 
 	db, s = in(path("first"))

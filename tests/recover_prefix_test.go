@@ -143,7 +143,7 @@ func TestRecover_GivenUpComesBack(t *testing.T) {
 		}
 	})
 	rep, err := s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(7), Partial: true})
-	require.NoError(t, err, "the newest state is damaged too")
+	require.NoError(t, err, "the latest state is corrupt too")
 	assert.Equal(t, []any{uint64(3), uint64(4), uint64(10), 6}, []any{rep.Seq, rep.LostFrom, rep.LostTo, rep.TakenBack})
 	seqs := func(givenUp bool) (seqs []uint64, gaps []savepoint.GapError) {
 		for rec, err := range s.Events(ctx, "g", savepoint.EventRange{GivenUp: givenUp}) {

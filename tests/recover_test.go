@@ -155,7 +155,7 @@ func TestStore_Recover_StateThatIsNotKept(t *testing.T) {
 		require.True(t, found)
 		for _, seq := range []uint64{2, 7} {
 			_, err := s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(seq), Partial: true})
-			require.ErrorIs(t, err, savepoint.ErrNoPoint, "the machine is healthy, so nothing is given up")
+			require.ErrorIs(t, err, savepoint.ErrNoPoint, "the machine is healthy, so nothing is discarded")
 			require.NotErrorIs(t, err, savepoint.ErrCorrupt)
 		}
 		st, err := s.Load(ctx, "g")
@@ -207,7 +207,7 @@ func TestStore_Recover_Deleted(t *testing.T) {
 func TestStore_Recover_PartialAfterElse(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 8, "a")
-	spoil(t, path, "events", "a", 5)
+	corruptValues(t, path, "events", "a", 5)
 	_, s := reopen(t, path, k, nil)
 	o := savepoint.RecoverOptions{Else: []savepoint.Point{savepoint.AtSnapshot(99), savepoint.AtSeq(99)}, Partial: true}
 	rep, err := s.Recover(t.Context(), "a", o)

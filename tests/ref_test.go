@@ -137,7 +137,7 @@ func TestRef_TimesNeverGoBack(t *testing.T) {
 	last := savepoint.Meta{}
 	for rec, err := range s.Events(t.Context(), "g-1", savepoint.EventRange{}) {
 		require.NoError(t, err)
-		require.False(t, rec.Time.Before(last.Time), "record %d is of %v, the one before it of %v", rec.Seq, rec.Time, last.Time)
+		require.False(t, rec.Time.Before(last.Time), "record %d has time %v, and the one before it %v", rec.Seq, rec.Time, last.Time)
 		last = rec.Meta
 	}
 	assert.EqualValues(t, 3200, last.Seq)

@@ -266,7 +266,7 @@ func (r *ruledTest) testVerb(t *testing.T, ctx context.Context, v ruledVerb, fun
 		no, ok := errors.AsType[*savepoint.RefusedError](err)
 		require.Equal(t, f.refusal, ok, "%s: %v", way, err)
 		if ok {
-			assert.Equal(t, err.Error(), no.Error(), "the whole text is for the log")
+			assert.Equal(t, err.Error(), no.Error(), "the full text is for the log")
 			assert.Equal(t, []string{"ruled", "g", strings.TrimPrefix(event, "_replaced")}, []string{no.Kind, no.ID, no.Event})
 			assert.EqualError(t, no.Why, player, "the player gets the rule's own text")
 		}

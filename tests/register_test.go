@@ -59,7 +59,7 @@ func TestRegister_UnregisteredKindStaysIntact(t *testing.T) {
 	assert.Equal(t, 4, rep.Healthy)
 	assert.Equal(t, 4, rep.Machines, "only machines of registered kinds")
 	_, err = db.RecoverAll(ctx, savepoint.RecoverAllOptions{Kinds: []string{"table"}})
-	says(t, err, nil, "table", "not registered")
+	assertError(t, err, nil, "table", "not registered")
 	require.NoError(t, db.Close())
 
 	db = open(t, path, nil)
@@ -84,19 +84,19 @@ func TestRegister_Twice(t *testing.T) {
 	var ke *savepoint.KindError
 	_, err = savepoint.Register(db, document.Kind("table"))
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `"table"`, "savepoint.Doc", "savepoint_test.table")
+	assertError(t, err, nil, `"table"`, "savepoint.Doc", "savepoint_test.table")
 	k := tableKind()
 	k.Events["moved"] = &moved{}
 	_, err = savepoint.Register(db, k)
-	says(t, err, nil, `"table"`, "moved")
+	assertError(t, err, nil, `"table"`, "moved")
 	k = tableKind()
 	delete(k.Events, "moved")
 	_, err = savepoint.Register(db, k)
-	says(t, err, nil, `"table"`, "events")
+	assertError(t, err, nil, `"table"`, "events")
 	k = tableKind()
 	k.Version = savepoint.V(1, 1, 0)
 	_, err = savepoint.Register(db, k)
-	says(t, err, nil, `"table"`, "1.0.0", "1.1.0")
+	assertError(t, err, nil, `"table"`, "1.0.0", "1.1.0")
 	begin(t, s, "g", 1) // the first store still works
 }
 
@@ -115,7 +115,7 @@ func TestRegister_Twice_EachFieldCounts(t *testing.T) {
 		f := reflect.ValueOf(&k).Elem().Field(i)
 		f.Set(another(t, f))
 		_, err := savepoint.Register(db, k)
-		says(t, err, nil, `"table"`, "a different "+name)
+		assertError(t, err, nil, `"table"`, "a different "+name)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestRegister_BadKinds(t *testing.T) {
 			var ke *savepoint.KindError
 			require.ErrorAs(t, err, &ke)
 			assert.Len(t, ke.Problems, 1)
-			says(t, err, nil, c.words...)
+			assertError(t, err, nil, c.words...)
 		})
 	}
 	t.Run("all at once", func(t *testing.T) {
@@ -205,15 +205,15 @@ func TestRegister_BadKinds(t *testing.T) {
 		k.Name = "refused"
 		k.Events["_x"], k.Events["secret"], k.Events["walked"] = piped{}, secretMove{}, moved{}
 		_, err := savepoint.Register(db, k)
-		says(t, err, nil, `"_x"`, "piped.C", "secretMove.secret", `"walked"`)
+		assertError(t, err, nil, `"_x"`, "piped.C", "secretMove.secret", `"walked"`)
 	})
 	t.Run("state", func(t *testing.T) {
 		_, err := savepoint.Register(db, savepoint.Kind[secretive]{Name: "refused"})
 		var ke *savepoint.KindError
 		require.ErrorAs(t, err, &ke)
-		says(t, err, nil, "secretive.hand", "unexported")
+		assertError(t, err, nil, "secretive.hand", "unexported")
 		_, err = savepoint.Register(db, savepoint.Kind[struct{ F func() }]{Name: "refused"})
-		says(t, err, nil, "F", "func")
+		assertError(t, err, nil, "F", "func")
 	})
 	_, err := savepoint.Register(db, savepoint.Kind[table]{Name: "refused"})
 	require.NoError(t, err, "nothing of the refused kind is kept")
@@ -253,15 +253,15 @@ func TestRegister_LostEventsAndOlderVersions(t *testing.T) {
 	lost := again(func(k *savepoint.Kind[table]) { delete(k.Events, "noted"); delete(k.Events, "played") })
 	var ke *savepoint.KindError
 	require.ErrorAs(t, lost, &ke)
-	says(t, lost, nil, `3 records of event "noted"`, `3 records of event "played"`, "list it")
+	assertError(t, lost, nil, `3 records of event "noted"`, `3 records of event "played"`, "list it")
 	require.NoError(t, again(func(k *savepoint.Kind[table]) { delete(k.Events, "moved") }), "the database has no such event")
 
 	older := again(func(k *savepoint.Kind[table]) { k.Version = savepoint.V(1, 1, 9) })
-	says(t, older, savepoint.ErrNewer, `"table"`, "1.2.0", "1.1.9")
+	assertError(t, older, savepoint.ErrNewer, `"table"`, "1.2.0", "1.1.9")
 	require.NotErrorIs(t, older, savepoint.ErrCorrupt)
 	major := again(func(k *savepoint.Kind[table]) { k.Version = savepoint.V(2, 0, 0) })
 	require.ErrorAs(t, major, &ke)
-	says(t, major, nil, `"table"`, "1.2.0", "2.0.0", "major version")
+	assertError(t, major, nil, `"table"`, "1.2.0", "2.0.0", "major version")
 	require.NoError(t, again(func(*savepoint.Kind[table]) {}), "nothing of the refused kind is kept")
 	require.NoError(t, again(func(k *savepoint.Kind[table]) { k.Version = savepoint.V(1, 3, 0) }))
 	require.NoError(t, again(func(*savepoint.Kind[table]) {}), "the newer version has written nothing")
@@ -278,9 +278,9 @@ func TestRegister_AllReasons(t *testing.T) {
 	_, err := savepoint.Register(open(t, path, o), k)
 	var ke *savepoint.KindError
 	require.ErrorAs(t, err, &ke)
-	says(t, err, nil, `event "dealt"`, `event "played"`, "the database has the field Seats", `in phase "turn"`)
+	assertError(t, err, nil, `event "dealt"`, `event "played"`, "the database has the field Seats", `in phase "turn"`)
 	k.Events = savepoint.Events[shorter]{"_x": nil}
 	k.Retention.ArchiveAfter = time.Hour
 	_, err = savepoint.Register(open(t, savepoint.Memory, nil), k)
-	says(t, err, nil, `"_x"`, "Options.Archive")
+	assertError(t, err, nil, `"_x"`, "Options.Archive")
 }

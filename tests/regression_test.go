@@ -220,7 +220,7 @@ func TestOriginal_08_SnapshotsInNumericOrder(t *testing.T) {
 	assert.Equal(t, []uint64{12, 11, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0}, order)
 	rep, err := s.Recover(ctx, "g", savepoint.RecoverOptions{})
 	require.NoError(t, err)
-	assert.EqualValues(t, 12, rep.From, "the recovery starts from the newest snapshot")
+	assert.EqualValues(t, 12, rep.From, "the recovery starts from the latest snapshot")
 	assert.Zero(t, rep.Replayed)
 	rep, err = s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSnapshot(9)})
 	require.NoError(t, err)
@@ -249,7 +249,7 @@ func TestOriginal_09_ChecksumsAreCompared(t *testing.T) {
 			got, err := s.Load(ctx, "a")
 			if st == savepoint.SnapshotOnly {
 				require.Equal(t, 1, tampered)
-				says(t, err, savepoint.ErrQuarantined, "snapshot 6", `"a"`)
+				assertError(t, err, savepoint.ErrQuarantined, "snapshot 6", `"a"`)
 				require.ErrorIs(t, err, savepoint.ErrCorrupt)
 				at5, err := s.At(ctx, "a", savepoint.AtSeq(5))
 				require.NoError(t, err)

@@ -56,7 +56,7 @@ func TestRetention_ByCountInTheBackground(t *testing.T) {
 		f.set(func() { f.delay = func() { time.Sleep(time.Millisecond) } }) // so that concurrent writes share a commit group
 		time.Sleep(10 * time.Minute)
 		assert.Equal(t, 24, recordsOf(t, s, "few"), "a batch has to gather")
-		assert.Equal(t, 20, recordsOf(t, s, "many 7"), "the newest 20 records are kept")
+		assert.Equal(t, 20, recordsOf(t, s, "many 7"), "the latest 20 records are kept")
 		st, err := s.Load(ctx, "many 7")
 		require.NoError(t, err)
 		assert.Equal(t, want, st)
@@ -133,7 +133,7 @@ func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 			time.Sleep(9 * 24 * time.Hour)
 			assert.Equal(t, 50, recordsOf(t, s, "g"))
 			time.Sleep(2 * 24 * time.Hour)
-			assert.Equal(t, 10, recordsOf(t, s, "g"), "what was written 31 days ago is removed, whatever its time says")
+			assert.Equal(t, 10, recordsOf(t, s, "g"), "what was written 31 days ago is removed, regardless of its timestamp")
 			verified(t, s, "g")
 			st, err := s.Load(context.Background(), "g")
 			require.NoError(t, err)
@@ -264,7 +264,7 @@ func TestRetention_FinishedMachinesAreArchivedAndComeBack(t *testing.T) {
 		assert.Equal(t, 14, recordsOf(t, s, "finished"))
 		verified(t, s, "finished")
 		_, err = s.Unarchive(ctx, "open")
-		require.NoError(t, err, "a log that is whole has nothing to bring back")
+		require.NoError(t, err, "a complete log has nothing to restore")
 		_, err = s.Unarchive(ctx, "missing")
 		require.ErrorIs(t, err, savepoint.ErrNotFound)
 		require.NoError(t, db.Close())
@@ -326,7 +326,7 @@ func TestRetention_BadPolicies(t *testing.T) {
 	k = kindOf(savepoint.SnapshotOnly)
 	k.Retention.ArchiveAfter = time.Hour
 	_, err = savepoint.Register(db, k)
-	says(t, err, nil, "ArchiveAfter", "snapshot_only", "keeps no records")
+	assertError(t, err, nil, "ArchiveAfter", "snapshot_only", "keeps no records")
 	k = tableKind()
 	k.Final, k.Phase, k.Legal = []string{"end"}, nil, nil
 	_, err = savepoint.Register(db, k)

@@ -87,9 +87,9 @@ func TestMachine_RevertTo_Refused(t *testing.T) {
 	}
 	require.ErrorIs(t, revert("nobody", savepoint.Latest()), savepoint.ErrNotFound)
 	write(t, s, "a", 1, 5)
-	says(t, revert("a", savepoint.AtSeq(6)), savepoint.ErrNoPoint, "revert to seq 6", `"a"`)
+	assertError(t, revert("a", savepoint.AtSeq(6)), savepoint.ErrNoPoint, "revert to seq 6", `"a"`)
 	well(t, s, "a", 5)
-	require.NoError(t, revert("a", savepoint.Latest()), "the moment before this Update")
+	require.NoError(t, revert("a", savepoint.Latest()), "the point before this Update")
 	st, err := s.Load(ctx, "a")
 	require.NoError(t, err)
 	assert.Equal(t, after(5), st.Value)

@@ -270,7 +270,7 @@ func TestRewrite_PurgeDuringCompaction(t *testing.T) {
 				return
 			}
 			require.NoError(t, err)
-			assert.Equal(t, 1, recordsOf(t, s, "a"), "the point is that of the new machine")
+			assert.Equal(t, 1, recordsOf(t, s, "a"), "the point refers to the new machine")
 		})
 	}
 }
@@ -358,7 +358,7 @@ func TestRedact_UnarchivedRecords(t *testing.T) {
 		shelf := newHookedArchive(t)
 		s := unarchived(t, shelf)
 		shelf.deleteErr = fs.ErrPermission
-		says(t, renameFinder(s, 2), fs.ErrPermission, "archive", "call Redact again")
+		assertError(t, renameFinder(s, 2), fs.ErrPermission, "archive", "call Redact again")
 		shelf.deleteErr = nil
 		require.NoError(t, renameFinder(s, 2))
 		assert.NotContains(t, archivedText(t, shelf), "secret")
@@ -366,7 +366,7 @@ func TestRedact_UnarchivedRecords(t *testing.T) {
 	t.Run("the archive cannot delete", func(t *testing.T) {
 		shelf := newShelf()
 		s := unarchived(t, shelf)
-		says(t, renameFinder(s, 2), savepoint.ErrUnsupported, "Options.Archive", "Redact", "archive.Lister")
+		assertError(t, renameFinder(s, 2), savepoint.ErrUnsupported, "Options.Archive", "Redact", "archive.Lister")
 		assert.Contains(t, loadState(t, s, "a").Value.Names, "secret", "nothing is changed")
 		clear(shelf.chapters)
 		require.NoError(t, renameFinder(s, 2))

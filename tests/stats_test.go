@@ -189,7 +189,7 @@ func TestStats_Health(t *testing.T) {
 
 	db, s = openOn(t, memory.New(), savepoint.Options{Health: report.HealthLimits{WriteLatency: 1}})
 	add(t, s, "g", 3)
-	assert.Equal(t, "write_latency", db.Health().Reasons[0].What, "the limits are those of the options")
+	assert.Equal(t, "write_latency", db.Health().Reasons[0].What, "the limits come from the options")
 
 	file := open(t, engines["file"](t), nil)
 	stats := file.Stats()

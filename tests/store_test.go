@@ -299,7 +299,7 @@ func TestStore_CallersAreIsolated(t *testing.T) {
 	hand["ann"] = "changed"
 	st, err := s.Load(ctx, "g")
 	require.NoError(t, err)
-	assert.Equal(t, map[string]any{"ann": int64(7)}, st.Value.Hand, "an int in an any is int64 at once, not only after a restart")
+	assert.Equal(t, map[string]any{"ann": int64(7)}, st.Value.Hand, "an int in an any is int64 immediately, not only after a restart")
 	st.Value.Hand["ann"] = "changed"
 	again, err := s.Load(ctx, "g")
 	require.NoError(t, err)
@@ -380,26 +380,26 @@ func TestStore_BadIDs(t *testing.T) {
 		groups := db.Stats().Groups
 		for id, why := range bad {
 			_, err := s.Append(ctx, id, deal())
-			says(t, err, savepoint.ErrBadID, why)
+			assertError(t, err, savepoint.ErrBadID, why)
 			assert.Less(t, len(err.Error()), 1000, "a long id is not repeated in full")
 			_, err = s.Load(ctx, id)
-			says(t, err, savepoint.ErrBadID, why)
+			assertError(t, err, savepoint.ErrBadID, why)
 			_, err = s.At(ctx, id, savepoint.AtSeq(0))
-			says(t, err, savepoint.ErrBadID, why)
+			assertError(t, err, savepoint.ErrBadID, why)
 			for _, err := range s.Events(ctx, id, savepoint.EventRange{}) {
-				says(t, err, savepoint.ErrBadID, why)
+				assertError(t, err, savepoint.ErrBadID, why)
 			}
-			says(t, s.Go(ctx, id, deal()).Err(), savepoint.ErrBadID, why)
-			says(t, s.View(ctx, id, func(*savepoint.State[table]) error { return nil }), savepoint.ErrBadID, why)
-			says(t, s.Purge(ctx, id), savepoint.ErrBadID, why)
-			says(t, s.Warm(ctx, "good", id), savepoint.ErrBadID, why)
+			assertError(t, s.Go(ctx, id, deal()).Err(), savepoint.ErrBadID, why)
+			assertError(t, s.View(ctx, id, func(*savepoint.State[table]) error { return nil }), savepoint.ErrBadID, why)
+			assertError(t, s.Purge(ctx, id), savepoint.ErrBadID, why)
+			assertError(t, s.Warm(ctx, "good", id), savepoint.ErrBadID, why)
 			_, err = s.Recover(ctx, id, savepoint.RecoverOptions{})
-			says(t, err, savepoint.ErrBadID, why)
+			assertError(t, err, savepoint.ErrBadID, why)
 			_, err = s.Verify(ctx, id)
-			says(t, err, savepoint.ErrBadID, why)
+			assertError(t, err, savepoint.ErrBadID, why)
 			_, err = s.Fork(ctx, "good", savepoint.Latest(), id)
-			says(t, err, savepoint.ErrBadID, why)
-			says(t, db.Update(ctx, func(tx *savepoint.Tx) error { _, err := s.In(tx, id); return err }), savepoint.ErrBadID, why)
+			assertError(t, err, savepoint.ErrBadID, why)
+			assertError(t, db.Update(ctx, func(tx *savepoint.Tx) error { _, err := s.In(tx, id); return err }), savepoint.ErrBadID, why)
 		}
 		assert.Equal(t, groups, db.Stats().Groups, "nothing was queued")
 		assert.Zero(t, db.Stats().Queue.Steps)

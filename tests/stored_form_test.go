@@ -315,7 +315,7 @@ func TestLiveState_ReplayThatShares(t *testing.T) {
 	sharesPartners.Store(true)
 	use(t, at, k, func(s *savepoint.Store[cardTable]) {
 		_, err := s.Load(t.Context(), "g")
-		says(t, err, savepoint.ErrProgram, "Current is the same pointer as Seats[0]")
+		assertError(t, err, savepoint.ErrProgram, "Current is the same pointer as Seats[0]")
 		require.NotErrorIs(t, err, savepoint.ErrCorrupt)
 	})
 	sharesPartners.Store(false)

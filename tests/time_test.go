@@ -42,7 +42,7 @@ func TestTime_Borders(t *testing.T) {
 		now = at
 		h, err := s.Append(t.Context(), id, dated{At: at})
 		if err != nil {
-			says(t, err, nil, "Options.Now", "cannot be stored")
+			assertError(t, err, nil, "Options.Now", "cannot be stored")
 			_, err = s.Load(t.Context(), id)
 			require.ErrorIs(t, err, savepoint.ErrNotFound)
 			now = time.Unix(1, 0)
@@ -74,7 +74,7 @@ func TestTime_BeyondWhatIsStored(t *testing.T) {
 			assert.Equal(t, uint64(3), st.Seq, name)
 			past := time.Unix(-far.Unix(), 0)
 			_, err = s.At(ctx, "g", savepoint.AtTime(past))
-			says(t, err, savepoint.ErrNoPoint, "created after that time")
+			assertError(t, err, savepoint.ErrNoPoint, "created after that time")
 			for _, q := range []struct {
 				savepoint.Query
 				want int
@@ -90,6 +90,6 @@ func TestTime_BeyondWhatIsStored(t *testing.T) {
 		_, err := s.Compact(ctx, "g", savepoint.AtSeq(2))
 		require.NoError(t, err)
 		_, err = s.At(ctx, "g", savepoint.AtTime(time.Unix(0, 0)))
-		says(t, err, savepoint.ErrNoPoint, "created after that time")
+		assertError(t, err, savepoint.ErrNoPoint, "created after that time")
 	})
 }

@@ -57,11 +57,11 @@ func TestBeforeLast(t *testing.T) {
 	is("[a b]", undo)
 	is("[a b c]", redo)
 	is("[a b c d]", redo)
-	says(t, back(t, s, "g", redo), savepoint.ErrNoPoint)
+	assertError(t, back(t, s, "g", redo), savepoint.ErrNoPoint)
 	is("[a b]", undo, undo)
 	enter("e")
-	says(t, back(t, s, "g", redo), savepoint.ErrNoPoint, "newer than any undo")
-	says(t, back(t, s, "g", redo), savepoint.ErrRefused)
+	assertError(t, back(t, s, "g", redo), savepoint.ErrNoPoint, "newer than any undo")
+	assertError(t, back(t, s, "g", redo), savepoint.ErrRefused)
 	is("[a]", undo, undo)
 	is("[a b]", redo)
 	_, err = s.Save(ctx, "g", lobby{Players: []string{"x"}})
@@ -69,7 +69,7 @@ func TestBeforeLast(t *testing.T) {
 	is("[a b]", undo)
 	is("[x]", redo)
 	is("[]", undo, undo, undo)
-	says(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "no earlier event")
+	assertError(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "no earlier event")
 	var no *savepoint.RefusedError
 	require.ErrorAs(t, back(t, s, "g", undo), &no)
 	assert.EqualError(t, no.Why, "there is nothing to undo")
@@ -77,12 +77,12 @@ func TestBeforeLast(t *testing.T) {
 
 	_, err = s.Delete(ctx, "g")
 	require.NoError(t, err)
-	says(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "is not an event")
+	assertError(t, back(t, s, "g", undo), savepoint.ErrNoPoint, "is not an event")
 	_, err = s.Update(ctx, "h", func(m *savepoint.Machine[lobby]) error {
 		require.NoError(t, m.Append(entered{"a"}, entered{"b"}))
 		return m.RevertTo(undo)
 	})
-	says(t, err, savepoint.ErrNotFound)
+	assertError(t, err, savepoint.ErrNotFound)
 }
 
 // slate is a state of one number.
@@ -193,11 +193,11 @@ func TestBeforeLast_Model(t *testing.T) {
 func TestBeforeLast_Damaged(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 5, "a")
-	spoil(t, path, "events", "a", 5)
+	corruptValues(t, path, "events", "a", 5)
 	_, s := reopen(t, path, k, nil)
 	for _, p := range []savepoint.Point{undo, redo} {
 		_, err := s.At(t.Context(), "a", p)
-		says(t, err, savepoint.ErrCorrupt)
+		assertError(t, err, savepoint.ErrCorrupt)
 	}
 }
 

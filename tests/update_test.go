@@ -594,7 +594,7 @@ func TestDB_Update_Key(t *testing.T) {
 			require.NoError(t, err)
 			require.ErrorIs(t, transfer(s, "three", "a", "c"), savepoint.ErrKeyReused)
 			err = s.DB().Update(ctx, func(tx *savepoint.Tx) error { _, err := s.In(tx, "a", savepoint.Key("own")); return err })
-			says(t, err, savepoint.ErrUnsupported, "pass it to DB.Update")
+			assertError(t, err, savepoint.ErrUnsupported, "pass it to DB.Update")
 			assert.Equal(t, []int64{4, 2, 4}, sums(s))
 		})
 	})

@@ -122,11 +122,11 @@ func TestVacuum_SlowReaders(t *testing.T) {
 	assert.EqualValues(t, 600, st.Value.N)
 
 	_, err = open(t, savepoint.Memory, nil).Vacuum(t.Context())
-	says(t, err, savepoint.ErrUnsupported, "savepoint: ", "vacuum: the database is not in a file")
+	assertError(t, err, savepoint.ErrUnsupported, "savepoint: ", "vacuum: the database is not in a file")
 	ended, end := context.WithCancel(t.Context())
 	end()
 	_, err = open(t, filepath.Join(t.TempDir(), "game.db"), nil).Vacuum(ended)
-	says(t, err, context.Canceled, "savepoint: ")
+	assertError(t, err, context.Canceled, "savepoint: ")
 }
 
 // TestVacuum_AtOpen opens a file with a lot of free space. The file shrinks only if the option is

@@ -118,7 +118,7 @@ func TestVerifyAll_InTheBackground(t *testing.T) {
 func TestScrub_InTheBackground(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 9, "a", "b", "c")
-	spoil(t, path, "events", "b", 4)
+	corruptValues(t, path, "events", "b", 4)
 	for range 2 {
 		db := open(t, path, nil)
 		bridge.Of(db).ScrubOnce()
@@ -141,7 +141,7 @@ func TestScrub_InTheBackground(t *testing.T) {
 	bridge.Of(db).ScrubOnce()
 	kept, err := db.Damages(t.Context())
 	require.NoError(t, err)
-	assert.Empty(t, kept, "what a recovery has given up is not reported again")
+	assert.Empty(t, kept, "what a recovery has discarded is not reported again")
 	assert.Zero(t, db.Stats().Scrub.Damaged)
 }
 
@@ -160,7 +160,7 @@ func TestScrub_GivenUp(t *testing.T) {
 			db, s := reopen(t, path, c.k, &c.o)
 			write(t, s, "a", 1, 9)
 			require.NoError(t, db.Close())
-			spoilFirst(t, path)
+			corruptFirst(t, path)
 			db, s = reopen(t, path, c.k, &c.o)
 			bridge.Of(db).ScrubOnce()
 			found, err := db.Damages(t.Context())
@@ -183,8 +183,8 @@ func TestScrub_GivenUp(t *testing.T) {
 func TestScrub_Purged(t *testing.T) {
 	k := ledgerKind(-1)
 	path := ledgers(t, k, nil, 9, "a", "b")
-	spoil(t, path, "events", "a", 4)
-	spoil(t, path, "events", "b", 4)
+	corruptValues(t, path, "events", "a", 4)
+	corruptValues(t, path, "events", "b", 4)
 	db, s := reopen(t, path, k, nil)
 	bridge.Of(db).ScrubOnce()
 	require.NoError(t, s.Purge(t.Context(), "b"))

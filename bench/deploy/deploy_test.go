@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var keepIn = flag.String("dir", "", "keep the file and the servers' log in this `directory`, and reuse a file that is there")
+var keepIn = flag.String("dir", "", "keep the file and the servers' log in this `directory`, and reuse an existing file")
 
 func BenchmarkDeploy(b *testing.B) {
 	s, dir := fullSize, *keepIn

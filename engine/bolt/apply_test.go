@@ -198,7 +198,7 @@ func requireSame(t *testing.T, rng *rand.Rand, e, r *Engine) {
 	if a[len(a)-1].After == e.counters.pos { // an era without a position is replaced
 		a = a[:len(a)-1]
 	}
-	require.Equal(t, a, b[:len(b)-1], "the copy has a new era after those of the file")
+	require.Equal(t, a, b[:len(b)-1], "the copy has a new era after the file's eras")
 	ca, err := e.Counts(t.Context())
 	require.NoError(t, err)
 	cb, err := r.Counts(t.Context())

@@ -126,7 +126,7 @@ func requireBackup(t *testing.T, path string, rep engine.BackupReport) (seqs [8]
 			require.NoError(t, err)
 			require.Equal(t, head.Seq+1, next)
 			if side == 'b' {
-				require.Equal(t, seqs[pair], head.Seq, "both machines of a pair are of one moment")
+				require.Equal(t, seqs[pair], head.Seq, "both machines of a pair are from the same point in time")
 			}
 			seqs[pair] = head.Seq
 		}

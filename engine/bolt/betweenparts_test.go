@@ -138,7 +138,7 @@ func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	e = openAt(t, path, o)
 	use, err := e.Rekey(t.Context())
 	require.NoError(t, err)
-	require.Len(t, use, 1, "key 1 is not needed any more")
+	require.Len(t, use, 1, "key 1 is no longer needed")
 	killBolt(e) // Close would release the free pages of such a small file
 
 	o.keys = format.NewKeyring(testSecrets{2})

@@ -100,7 +100,7 @@ func TestAdoptCopy_Rebuilt(t *testing.T) {
 		first, inOrder, adopt := rng.IntN(len(r.files)), n%4 > 0, n%3 > 0
 		require.NoError(t, os.WriteFile(path, r.copied(rng, first, inOrder), 0o600))
 		results[judgeRebuilt(t, r, path, first, adopt)]++
-		require.False(t, t.Failed(), "seed %d, copy %d, from moment %d on, in order: %v, adopted: %v", seed, n, first, inOrder, adopt)
+		require.False(t, t.Failed(), "seed %d, copy %d, from commit %d on, in order: %v, adopted: %v", seed, n, first, inOrder, adopt)
 	}
 	t.Logf("seed %d: %v", seed, results)
 	assert.Positive(t, results["right"])
@@ -187,7 +187,7 @@ func judgeRebuilt(t *testing.T, r *writtenFile, path string, first int, adopt bo
 		}
 	}
 	at := slices.Index(r.acked, have)
-	if !assert.True(t, at >= 0 || have == [8]uint64{}, "it shows no moment: %v", have) {
+	if !assert.True(t, at >= 0 || have == [8]uint64{}, "it matches no commit: %v", have) {
 		return "wrong"
 	}
 	if adopt && !e.report.Copy.Complete {

@@ -196,13 +196,13 @@ func TestReserve_LargeGroup(t *testing.T) {
 				return err
 			}
 			require.NoError(t, commitSteps(e, steps...))
-			require.Positive(t, full, "it fits at once: the test shows nothing")
+			require.Positive(t, full, "it fits immediately, so the test proves nothing")
 			for _, s := range steps {
 				h, err := e.Load(t.Context(), s.Writes[0].Machine, everything, func(engine.Item) error { return nil })
 				require.NoError(t, err)
 				require.Zero(t, h.Seq)
 			}
-			require.NoError(t, commitSteps(e, stepOf(writeOf("new", 0, 1))), "games go on")
+			require.NoError(t, commitSteps(e, stepOf(writeOf("new", 0, 1))), "games continue")
 			require.NoError(t, e.Close())
 			checkBolt(t, path)
 		})

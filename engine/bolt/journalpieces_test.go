@@ -65,7 +65,7 @@ func TestPieces(t *testing.T) {
 	head := make([]byte, 4)
 	_, err := f.ReadAt(head, 400)
 	require.NoError(t, err)
-	require.Equal(t, "head", string(head), "before the records offsets are those of the file")
+	require.Equal(t, "head", string(head), "before the records, offsets are file offsets")
 	n, err := piecesFile{file[:930], &p}.WriteAt(make([]byte, 150), 410)
 	require.ErrorIs(t, err, io.ErrShortWrite)
 	require.Equal(t, 120, n)
@@ -155,7 +155,7 @@ func TestJournal_PiecesAtOpening(t *testing.T) {
 		require.Equal(t, want, holds(t, e))
 		spare := false
 		require.NoError(t, e.view(func(tx *txn) error { spare = tx.tx.Bucket(bucketSpare) != nil; return nil }))
-		require.False(t, spare, "pieces that nobody uses")
+		require.False(t, spare, "unused pieces")
 		size := journalSize(e)
 		require.NoError(t, e.Close())
 		if size == large.journalBytes {

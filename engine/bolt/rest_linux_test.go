@@ -37,7 +37,7 @@ func roomy(t *testing.T) *Engine {
 	t.Cleanup(func() { require.NoError(t, e.Close()) })
 	e.journal.checkpointer.stop()
 	if free, _ := diskSpace(e.file); free < 256<<20 {
-		t.Skip("the disk has too little space for a vacuum that nobody has asked for")
+		t.Skip("the disk has too little space for an automatic vacuum")
 	}
 	return e
 }

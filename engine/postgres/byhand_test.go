@@ -71,7 +71,7 @@ func (h *hand) statement() *contender {
 	return &contender{name: "by hand, in one statement", size: h.size, events: &h.events, append: func(ctx context.Context, w int) error {
 		tag, err := h.pool.Exec(ctx, sql, fmt.Sprint("m", w), h.versions[w], benchEvent.What)
 		if err == nil && tag.RowsAffected() != 1 {
-			err = fmt.Errorf("version %d is not the newest one", h.versions[w])
+			err = fmt.Errorf("version %d is not the latest one", h.versions[w])
 		}
 		return h.appended(w, err)
 	}}

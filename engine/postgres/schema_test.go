@@ -31,7 +31,7 @@ func TestOpen_Refuses(t *testing.T) {
 		says string
 	}{
 		"no URL":                {"what is this", postgres.Options{}, nil, "parse"},
-		"nobody listens":        {fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres", free.port()), postgres.Options{}, engine.ErrUnavailable, "refused"},
+		"no server listens":     {fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres", free.port()), postgres.Options{}, engine.ErrUnavailable, "refused"},
 		"no such database":      {c.urlAs("savepoint", "nowhere", ""), postgres.Options{}, nil, `"nowhere" does not exist`},
 		"no such role":          {c.urlAs("me", "postgres", ""), postgres.Options{}, nil, `"me" does not exist`},
 		"no rights":             {c.urlAs("nobody", "postgres", ""), postgres.Options{}, fs.ErrPermission, "the role needs"},

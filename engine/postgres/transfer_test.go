@@ -58,7 +58,7 @@ func TestTransfer(t *testing.T) {
 	}
 	db, s := tallies(t, open(t, postgres.Options{Shard: shard}), savepoint.Options{})
 	pos, err := db.FeedPos(t.Context(), "reader")
-	require.NoError(t, err, "the readers of the feed go on")
+	require.NoError(t, err, "the readers of the feed continue")
 	require.EqualValues(t, 100, pos)
 	for m := range 8 {
 		if m != 5 {
@@ -90,7 +90,7 @@ func requireCopy(t *testing.T, from, to transfer.Source) {
 	have, err := transfer.Digest(t.Context(), to)
 	require.NoError(t, err)
 	require.Equal(t, want, have)
-	require.Equal(t, lostOf(t, from), lostOf(t, to), "the feed says where records are missing")
+	require.Equal(t, lostOf(t, from), lostOf(t, to), "the feed reports where records are missing")
 	again, err := transfer.Copy(t.Context(), from, to, nil)
 	require.NoError(t, err)
 	require.Zero(t, again.Copied+again.Removed, "there is nothing left to copy")

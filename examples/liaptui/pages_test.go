@@ -24,7 +24,7 @@ var notRun = []struct{ command, why string }{
 	{`^(mkdir cards |go get |go install |go run \.$)`, "needs a module proxy: the CI step installable installs the same from one"},
 	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
 	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
-	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long proof, which CI runs in a smaller size; that of etcd only make long runs"},
+	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long test, which CI runs at a smaller size; only make long runs the one for etcd"},
 	{`go test .*-bench|go run (-C bench )?\./cmd/(compare|tables)`, "measures for minutes: the CI steps bench-short and modules run it briefly"},
 	{`liaptui -http \S+$`, "serves until it is stopped: TestRun_Page"},
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},

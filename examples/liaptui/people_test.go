@@ -242,7 +242,7 @@ func TestPeople_Seats(t *testing.T) {
 		}
 	}
 	assert.Equal(t, 3, seated)
-	assert.Equal(t, m.Step, ann.watch(func(*seen) bool { return true }).Step, "somebody has moved for another one")
+	assert.Equal(t, m.Step, ann.watch(func(*seen) bool { return true }).Step, "a player has moved for another player")
 }
 
 // TestPeople_TimeUp lets a player's time run out. A bot makes the move, and the player can continue

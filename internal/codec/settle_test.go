@@ -75,7 +75,7 @@ func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 			require.NoError(t, checked, "seed %d: %v", seed, typ)
 		}
 		if err != nil {
-			require.Error(t, checked, "seed %d: %v: Settle says %v", seed, typ, err)
+			require.Error(t, checked, "seed %d: %v: Settle returns %v", seed, typ, err)
 			return err
 		}
 		require.NoError(t, s.Unsettled(v.Interface()), "seed %d: a settled %v", seed, typ)

@@ -198,18 +198,18 @@ func TestChecked_Lies(t *testing.T) {
 				it.Seq = 1
 			}
 		}}, load(engine.LoadRange{Events: true, To: engine.All})},
-		"events out of order, newest first": {liar{item: func(n int, it *engine.Item) {
+		"events out of order, latest first": {liar{item: func(n int, it *engine.Item) {
 			if n == 3 {
 				it.Seq = 5
 			}
 		}}, load(engine.LoadRange{Events: true, To: engine.All, Newest: true})},
-		"positions that go back":   {liar{item: func(n int, it *engine.Item) { it.Pos = uint64(100 - n) }}, load(engine.LoadRange{Events: true, To: engine.All})},
-		"an event outside":         {liar{item: func(_ int, it *engine.Item) { it.Seq += 3 }}, load(engine.LoadRange{Events: true, After: 1, To: 4})},
-		"no position of events":    {liar{item: func(_ int, it *engine.Item) { it.Pos = 0 }}, load(newest)},
-		"a seq that is too small":  {liar{head: func(h *engine.Head) { h.Seq-- }}, load(everything)},
-		"a seq that is too large":  {liar{head: func(h *engine.Head) { h.Seq = engine.MaxSeq + 1 }}, load(everything)},
-		"a head that is not there": {liar{head: func(h *engine.Head) { h.Number = 0 }}, load(engine.LoadRange{})},
-		"a position of the head":   {liar{head: func(h *engine.Head) { h.Pos = 1 }}, load(everything)},
+		"positions that go back":  {liar{item: func(n int, it *engine.Item) { it.Pos = uint64(100 - n) }}, load(engine.LoadRange{Events: true, To: engine.All})},
+		"an event outside":        {liar{item: func(_ int, it *engine.Item) { it.Seq += 3 }}, load(engine.LoadRange{Events: true, After: 1, To: 4})},
+		"no position of events":   {liar{item: func(_ int, it *engine.Item) { it.Pos = 0 }}, load(newest)},
+		"a seq that is too small": {liar{head: func(h *engine.Head) { h.Seq-- }}, load(everything)},
+		"a seq that is too large": {liar{head: func(h *engine.Head) { h.Seq = engine.MaxSeq + 1 }}, load(everything)},
+		"a missing head":          {liar{head: func(h *engine.Head) { h.Number = 0 }}, load(engine.LoadRange{})},
+		"a position of the head":  {liar{head: func(h *engine.Head) { h.Pos = 1 }}, load(everything)},
 
 		"machines outside the prefix": {liar{}, scan("b", "", 0)},
 		"machines before the start":   {liar{}, scan("", "a", 0)},
@@ -228,7 +228,7 @@ func TestChecked_Lies(t *testing.T) {
 		"a feed with too many":       {liar{}, feed(0, 3)},
 		"a feed that reads less":     {liar{upTo: 3}, feed(0, 0)},
 		"a query that goes back":     {liar{record: position(4, 3)}, query(engine.Query{})},
-		"a query that goes on":       {liar{record: position(4, 9)}, query(engine.Query{Newest: true})},
+		"a query that does not stop": {liar{record: position(4, 9)}, query(engine.Query{Newest: true})},
 		"a query that is outside":    {liar{record: position(1, 7)}, query(engine.Query{Before: 7})},
 		"a query with a record more": {liar{}, query(engine.Query{Limit: 2})},
 	} {

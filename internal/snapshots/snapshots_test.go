@@ -43,7 +43,7 @@ func TestPrune_Limits(t *testing.T) {
 	assert.Empty(t, x.Prune(Policy{Newest: -1}, 0, 10))
 	assert.Equal(t, []uint64{6000, 4000, 2001}, x.Prune(Policy{Newest: 1}, 0, 10))
 	assert.Equal(t, []uint64{2001}, x.Prune(Policy{Newest: 1, Spread: true}, 0, 10))
-	assert.Equal(t, []uint64{4000, 2001}, x.Prune(Policy{Newest: 1, Spread: true, MaxAge: 5 * time.Microsecond}, 0, 10), "the age counts for all but the newest")
+	assert.Equal(t, []uint64{4000, 2001}, x.Prune(Policy{Newest: 1, Spread: true, MaxAge: 5 * time.Microsecond}, 0, 10), "the age counts for all but the latest")
 }
 
 // Snapshots that save a slow replay are thinned later and less than others, but still thinned.

@@ -119,7 +119,7 @@ func (g *game) differs(machine string, seq uint64) string {
 	case !maps.Equal(g.Sizes, want.Sizes):
 		return "sizes are wrong"
 	case !bytes.Equal(g.Last, want.Last):
-		return "the newest body is wrong"
+		return "the latest body is wrong"
 	}
 	return ""
 }

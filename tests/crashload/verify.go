@@ -104,7 +104,7 @@ func (l *reading) same(o *reading) error {
 	for name, m := range l.machines {
 		other := o.machines[name]
 		if other == nil {
-			return fmt.Errorf("%s existed and does not any more", name)
+			return fmt.Errorf("%s existed, but no longer does", name)
 		}
 		if a, b := m.head, other.head; a.Seq != b.Seq || a.Pos != b.Pos || a.Phase != b.Phase || a.Revision != b.Revision ||
 			!a.Created.Equal(b.Created) || !a.Updated.Equal(b.Updated) || m.tags != other.tags {
@@ -222,7 +222,7 @@ func (l *reading) records(s *savepoint.Store[game], id, name string, m *seen) er
 		return errors.New("its strategy stores no records, and reading them does not say so")
 	}
 	if want != m.head.Seq || pos != m.head.Pos {
-		return fmt.Errorf("records end at %d (position %d), the head says %d (%d)", want, pos, m.head.Seq, m.head.Pos)
+		return fmt.Errorf("records end at %d (position %d), the head has %d (%d)", want, pos, m.head.Seq, m.head.Pos)
 	}
 	if s.Kind() == versioned && m.head.Revision != revision {
 		return fmt.Errorf("revision is %d after %d saves", m.head.Revision, revision)
@@ -266,7 +266,7 @@ func checkRecord(rec *savepoint.Record[game], name string, revision uint64) erro
 	}
 	switch {
 	case rec.Kind+"/"+rec.ID != name:
-		return fmt.Errorf("is of %s/%s", rec.Kind, rec.ID)
+		return fmt.Errorf("belongs to %s/%s", rec.Kind, rec.ID)
 	case rec.Name != wantName:
 		return fmt.Errorf("is %q, not %q", rec.Name, wantName)
 	case seq != rec.Seq:
@@ -315,7 +315,7 @@ func (l *reading) whole(name string, m *seen) error {
 		}
 	}
 	if p := mine(m.step, name); p.Hi != m.head.Seq {
-		return fmt.Errorf("the newest record is %d, of a step %v", m.head.Seq, m.step)
+		return fmt.Errorf("the latest record is %d, from step %v", m.head.Seq, m.step)
 	}
 	return l.complete(m.step)
 }
@@ -331,7 +331,7 @@ func (l *reading) complete(step []part) error {
 		}
 		for seq := p.Lo; seq <= p.Hi && m.records != nil; seq++ {
 			if other := stepOf(&m.records[seq-1]); !slices.Equal(other, step) {
-				return fmt.Errorf("half a step: %v, and record %d of %s is of another, %v", step, seq, p.Machine, other)
+				return fmt.Errorf("half a step: %v, and record %d of %s belongs to another step, %v", step, seq, p.Machine, other)
 			}
 		}
 	}
@@ -368,7 +368,7 @@ func (l *reading) points(s *savepoint.Store[game], id, name string, m *seen) err
 		newest = info.Seq
 	}
 	if m.records == nil && newest != head {
-		return fmt.Errorf("the newest state is of %d, the head %d", newest, head)
+		return fmt.Errorf("the latest state is at seq %d, but the head is at %d", newest, head)
 	}
 	tags, err := tagged(s, id)
 	if err != nil {

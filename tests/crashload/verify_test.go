@@ -45,7 +45,7 @@ func output(t *testing.T, path string) string {
 
 func TestVerify_WhatIsRight(t *testing.T) {
 	none := output(t, filepath.Join(t.TempDir(), dbName))
-	assert.Equal(t, "OK\n", none, "a file that is not there")
+	assert.Equal(t, "OK\n", none, "a missing file")
 
 	path := written(t, func(w *world) {
 		for _, k := range kinds {

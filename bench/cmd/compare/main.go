@@ -119,7 +119,7 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.Uint64Var(&c.seed, "seed", 1, "random seed for the order of the peers in each round")
 	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file that contains the recorded games")
 	f.StringVar(&c.traces, "traces", "", "tail: save a trace in this directory whenever an append takes over 50 ms, for go tool trace")
-	f.StringVar(&c.profile, "cpuprofile", "", "write a CPU profile of the whole run to this file")
+	f.StringVar(&c.profile, "cpuprofile", "", "write a CPU profile of the entire run to this file")
 	if err := f.Parse(args); err != nil {
 		return nil, err
 	}

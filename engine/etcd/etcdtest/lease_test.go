@@ -58,11 +58,11 @@ func TestLease_Locked(t *testing.T) {
 	require.NoError(t, e.Close())
 	addr, err = etcd.OwnerOf(ctx, client, opt.Shard)
 	require.NoError(t, err)
-	require.Empty(t, addr, "nobody owns it")
+	require.Empty(t, addr, "it has no owner")
 	e, err = etcd.Open(ctx, client, opt)
 	require.NoError(t, err)
 	require.NoError(t, e.Close())
-	reader.Shard = "nobody made it"
+	reader.Shard = "it was never created"
 	_, err = etcd.Open(ctx, client, reader)
 	require.ErrorContains(t, err, "does not exist")
 }
@@ -86,7 +86,7 @@ func TestLease_Over(t *testing.T) {
 	require.Eventually(t, func() bool { return owner.Held() == nil }, 10*time.Second, 5*time.Millisecond)
 	select {
 	case <-owner.Lost():
-		require.Fail(t, "nobody has taken the shard")
+		require.Fail(t, "no process has taken the shard")
 	default:
 	}
 }

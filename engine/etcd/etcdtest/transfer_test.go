@@ -59,7 +59,7 @@ func TestTransfer(t *testing.T) {
 
 	db, rooms = openRooms(t, shard())
 	pos, err := db.FeedPos(ctx, "reader")
-	require.NoError(t, err, "the readers of the feed go on")
+	require.NoError(t, err, "the readers of the feed continue")
 	require.EqualValues(t, 200, pos)
 	_, err = rooms.Append(ctx, "room 0", moved{"in the shard"})
 	require.NoError(t, err)

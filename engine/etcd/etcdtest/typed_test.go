@@ -119,7 +119,7 @@ func TestKill(t *testing.T) {
 	progress := func() {
 		t.Helper()
 		from := acks.Load()
-		require.Eventually(t, func() bool { return acks.Load() > from+200 }, time.Minute, time.Millisecond, "the writers do not go on")
+		require.Eventually(t, func() bool { return acks.Load() > from+200 }, time.Minute, time.Millisecond, "the writers do not continue")
 	}
 	progress()
 	longest, rng := time.Duration(0), rand.New(rand.NewPCG(long.Seed(t), 0))
@@ -170,7 +170,7 @@ func TestKill(t *testing.T) {
 		require.Zero(t, there[move], "%s was refused", move)
 	}
 	for move, n := range there {
-		require.Equal(t, 1, n, "%s is there twice", move)
+		require.Equal(t, 1, n, "%s appears twice", move)
 	}
 	assert.Empty(t, all.doubt)
 	assert.Equal(t, len(there), len(all.stored)+len(slices.DeleteFunc(all.doubt, func(move string) bool { return there[move] == 0 })))

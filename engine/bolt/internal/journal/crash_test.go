@@ -114,7 +114,7 @@ func TestCrash_Pictures(t *testing.T) {
 		w.disk.during = nil
 		w.finish()
 	}
-	t.Logf("%d pictures, %d with the group in flight whole, %d with its header only, %d recovered and gone on", pictures, intact, torn, second)
+	t.Logf("%d images, %d with the group in flight intact, %d with its header only, %d recovered and continued", pictures, intact, torn, second)
 	if !long.Repeats() {
 		assert.Greater(t, pictures, 1500*rounds)
 		assert.Greater(t, intact, 40*rounds)

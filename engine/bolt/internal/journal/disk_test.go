@@ -16,7 +16,7 @@ import (
 
 const sector = 512
 
-var errDisk = errors.New("the disk says no")
+var errDisk = errors.New("injected disk failure")
 
 // disk simulates a file with a page cache over a platter. Data that was written and synced is on
 // the platter; after a power failure, any sector of the rest may or may not be. After a failed sync
@@ -63,7 +63,7 @@ func (d *disk) op(name string) bool {
 func (d *disk) WriteAt(p []byte, off int64) (int, error) {
 	end := off + int64(len(p))
 	require.True(d.t, off >= d.area[0] && end <= d.area[1], "write of %d to %d is outside the record area %v", off, end, d.area)
-	require.True(d.t, off%Align == 0 && len(p)%Align == 0, "write of %d bytes at %d is not of whole pages", len(p), off)
+	require.True(d.t, off%Align == 0 && len(p)%Align == 0, "write of %d bytes at %d is not aligned to pages", len(p), off)
 	d.mu.Lock()
 	d.writes++
 	c := change{off, slices.Clone(p)}

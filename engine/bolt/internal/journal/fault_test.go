@@ -110,7 +110,7 @@ func TestFault_StopDuringSync(t *testing.T) {
 	_, rerr := w.j.Read(2, nil)
 	require.ErrorIs(t, rerr, ErrNoRecord)
 	b, rerr := w.j.Read(1, nil)
-	require.NoError(t, rerr, "reading goes on")
+	require.NoError(t, rerr, "reads still work")
 	require.Equal(t, "before", string(b))
 	require.Equal(t, err, w.j.Stop(errors.New("another")), "the first cause stays")
 }

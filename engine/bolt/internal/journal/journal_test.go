@@ -83,7 +83,7 @@ func TestRead_Damage(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, w.groups[4], string(b))
 	require.Same(t, &buf[:1][0], &b[:1][0], "the caller's buffer")
-	require.Equal(t, cap(buf), cap(b), "whole, for the next call")
+	require.Equal(t, cap(buf), cap(b), "intact, for the next call")
 	require.NoError(t, w.append("damage does not stop the writer"))
 }
 
