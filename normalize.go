@@ -22,7 +22,8 @@ import (
 //  4. The declaration is checked by each walk that is not skipped, and before the state is encoded
 //     to be stored. After a failed check no more records are marked.
 
-// normalization is what a kind knows about the walk after Apply.
+// normalization holds what a kind needs in order to decide whether the state must be normalized
+// after an Apply. Normalizing visits the entire state, which this file calls a walk.
 type normalization struct {
 	declared  bool         // Kind.Normalized
 	disproved atomic.Bool  // an Apply has broken that promise
@@ -32,17 +33,18 @@ type normalization struct {
 	report func(id, by string, problem error) // set by Register
 }
 
-// trusted reports whether the kind has a declaration that no check has disproved.
+// trusted reports whether Kind.Normalized is set and no check has found it to be false.
 func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load() }
 
-// skipsWalk reports whether the draft's next event is applied without a walk.
+// skipsWalk reports whether normalizing the state (the walk) can be skipped after the draft's next
+// event.
 func (d *draft) skipsWalk() bool {
 	n := &d.m.kind.normal
 	return n.trusted() && d.m.walked && !d.state.compared && d.stateSize() > smallState && !n.testing.Load()
 }
 
-// normalize walks through a state, a *S, after an event of type t. It fails if encoding the state
-// would lose data.
+// normalize normalizes value, a *S, in place after an event of type t was applied to it. It fails
+// if encoding the state would lose data.
 func (k *kind) normalize(id string, t *eventType, value any) (err error) {
 	if k.settler == nil || t.settled || k.normal.trusted() && k.checkDeclaration(id, t, value) {
 		return nil
@@ -54,8 +56,9 @@ func (k *kind) normalize(id string, t *eventType, value any) (err error) {
 	return nil
 }
 
-// checkDeclaration reports whether a state, a *S, is normalized, and disproves Kind.Normalized if
-// it is not. t is the type of the event to blame, or nil if that is unknown.
+// checkDeclaration reports whether value, a *S, is already normalized, as Kind.Normalized promises.
+// If it is not, the kind stops trusting that promise. t is the type of the event to blame, or nil
+// if that is unknown.
 func (k *kind) checkDeclaration(id string, t *eventType, value any) bool {
 	if k.settler == nil {
 		return true
@@ -74,9 +77,10 @@ func (k *kind) checkDeclaration(id string, t *eventType, value any) bool {
 	return problem == nil
 }
 
-// makeUpWalks normalizes a state, a *S, after events whose walks were skipped. They cannot be
-// rejected now, so a pointer or map that is reached twice becomes two, as it would in a snapshot. A
-// state that cannot be encoded is left unchanged for the next event to repair.
+// makeUpWalks normalizes value, a *S, belatedly, after events for which normalization was skipped.
+// It is too late to reject those events. So if the state refers to the same pointer or map twice,
+// each reference gets its own copy, as it would in a snapshot. A state that cannot be encoded is
+// left unchanged for the next event to repair.
 func (k *kind) makeUpWalks(id string, value any) {
 	if k.checkDeclaration(id, nil, value) {
 		return
@@ -90,8 +94,8 @@ func (k *kind) makeUpWalks(id string, value any) {
 	}
 }
 
-// checkSkipped checks the declaration for the events that have skipped their walks on the live
-// state, and reports whether it holds.
+// checkSkipped reports whether the live state is normalized, as Kind.Normalized promises. It
+// examines the state only if normalization was skipped for some events.
 func (m *machine) checkSkipped() bool {
 	if m.unwalked {
 		m.unwalked = !m.kind.checkDeclaration(m.id, nil, m.kind.value(m.live))
@@ -100,8 +104,9 @@ func (m *machine) checkSkipped() bool {
 	return !m.unwalked
 }
 
-// applyLive applies a decoded event to the live state, audits the result in the given scope and
-// normalizes it, unless the draft skips the walk.
+// applyLive applies a decoded event to the live state. Unless the draft skips normalization, it
+// then audits the new state for data that encoding would lose, and normalizes it. scope selects
+// what the audit examines.
 func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) error {
 	m, k := d.m, d.m.kind
 	d.state.touched = true
@@ -136,7 +141,8 @@ func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) err
 	return nil
 }
 
-// applyEvent is like applyLive for a replay of an event of type r.typ.
+// applyEvent is the counterpart of draft.applyLive for a replay. ev has the type r.typ. unwalked
+// reports whether normalization was skipped when the event was first appended.
 func (r *replay) applyEvent(ev any, unwalked bool) error {
 	k, value := r.kind, r.kind.value(r.st)
 	if r.unwalked && !unwalked {
@@ -155,14 +161,17 @@ func (r *replay) applyEvent(ev any, unwalked bool) error {
 	return nil
 }
 
-// A kind gets a hint after it has had hintAfter more slow walks than other walks. A walk is slow if
-// it takes longer than Apply and than slowWalk, which is several times the rest of a write.
+// These constants determine when noteWalk suggests Kind.Normalized: once a kind's slow
+// normalizations outnumber its other ones by hintAfter. A normalization is slow if it takes longer
+// than both Apply and slowWalk. slowWalk is several times as long as the rest of a write takes.
 const (
 	hintAfter = 256
 	slowWalk  = 50 * time.Microsecond
 )
 
-// noteWalk suggests Kind.Normalized, once per kind, if walks dominate the cost of its events.
+// noteWalk takes the time that Apply took and the time that normalizing the state took (walk). If
+// normalizing dominates the cost of a kind's events, it logs a suggestion to set Kind.Normalized,
+// once per kind.
 func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
 	k := d.m.kind
 	if k.settler == nil || t.settled || k.normal.declared {
@@ -174,7 +183,8 @@ func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
 	}
 }
 
-// tally counts evidence for and against a warning. It returns true once, when count reaches limit.
+// tally decides when to log a one-time warning. It increments count if evidence is true, and
+// otherwise decrements it, but not below zero. It returns true only once, when count reaches limit.
 func tally(count *atomic.Int32, evidence bool, limit int32) bool {
 	n := count.Load()
 	switch {
@@ -187,7 +197,8 @@ func tally(count *atomic.Int32, evidence bool, limit int32) bool {
 	return false
 }
 
-// reportNotNormalized reports that Kind.Normalized is false.
+// reportNotNormalized logs and counts that a kind sets Kind.Normalized, but has a state that is not
+// normalized. by names the Apply that produced the state.
 func (db *DB) reportNotNormalized(k *kind, id, by string, problem error) {
 	text := fmt.Sprintf("%s leaves a %s that is not normalized, so Kind.Normalized is ignored: %v; correct the Apply, or remove Kind.Normalized",
 		by, k.name, problem)

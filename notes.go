@@ -54,8 +54,9 @@ func (db *DB) swapNote(ctx context.Context, name string, old, value []byte) (boo
 	return db.eng.SwapNote(ctx, name, old, value)
 }
 
-// lockForNote locks db.storing, if possible between two checkpoints. A file stores a note only
-// after a running checkpoint, which can take seconds, and all commits would wait with it.
+// lockForNote locks db.storing, if possible while no checkpoint is running. The file engine makes a
+// note wait until a running checkpoint has ended, which can take seconds. Holding db.storing during
+// that wait would block all commits.
 func (db *DB) lockForNote() {
 	const maxWaits = 3 // Under full load, one checkpoint follows another.
 	db.storing.Lock()

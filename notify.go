@@ -11,9 +11,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// waitForCommit waits until the subscription is notified. It returns an error if no further
-// notification is possible. stopped is the error that ended all writing, if any. waited reports
-// whether the reader has waited before, and is set by this call.
+// waitForCommit waits until the subscription is signaled. It returns an error if no further signal
+// is possible. stopped is the error that made the database stop accepting writes, or nil.
+// waitForCommit sets *waited, so that the check for a call from inside a callback runs only on a
+// reader's first wait.
 func (db *DB) waitForCommit(ctx context.Context, sub *subscription, stopped *error, waited *bool) error {
 	if stopped != nil {
 		return fmt.Errorf("%w: %w", ErrStopped, *stopped)
@@ -81,8 +82,8 @@ func (n *notifier) drop(machine string) {
 	n.waiting.Store(len(n.subscriptions) > 0)
 }
 
-// notify signals the subscriptions to the machines that a group wrote, or all of them
-// when writing has stopped.
+// notify signals the subscriptions for the machines that the committed steps wrote to. If stopped
+// is set, the database has stopped accepting writes, and notify signals all subscriptions.
 func (n *notifier) notify(steps []engine.Step, stopped bool) {
 	if stopped {
 		n.heard("")
@@ -150,7 +151,8 @@ func (n *notifier) heard(machine string) {
 	n.signal(machine)
 }
 
-// wake signals the subscription to one machine, but not the readers of all records.
+// wake signals the subscription for one machine. Unlike notify, it does not signal the readers that
+// wait for a record of any machine.
 func (n *notifier) wake(machine string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -13,23 +13,25 @@ import (
 	"github.com/liap-tui/savepoint/internal/ownership"
 )
 
-// owns reports whether the database may delete a segment.
+// owns reports whether an archive segment belongs to this database, which may therefore delete it.
 func (db *DB) owns(s *archive.Segment, h *outsideHistory) bool {
 	return db.opt.OnlyUser || s.Owner == db.tag() || s.Owner == "" && len(db.claim.Older) == 0 && h.has(s.To, s.Digest)
 }
 
-// mayOwn reports whether a segment that the database may not delete could still hold its records,
-// because the database that it was copied from, or the first release, stored the segment.
+// mayOwn reports whether an archive segment of uncertain ownership could hold records of this
+// database. That is so if the segment was stored by a database from which this one was copied, or
+// by the first release of savepoint, which recorded no owner.
 func (db *DB) mayOwn(s *archive.Segment) bool {
 	return s.Owner == "" && db.claim.Untagged ||
 		slices.ContainsFunc(db.claim.Older, func(tag [4]byte) bool { return s.Owner == hex.EncodeToString(tag[:]) })
 }
 
-// tag returns the database's tag in hex.
+// tag returns, in hex, the identifier with which this database marks the data that it stores
+// outside its file.
 func (db *DB) tag() string { return hex.EncodeToString(db.claim.Tag[:]) }
 
-// mayBelongToOthers returns why the database must not delete data outside its file, or nil if it
-// may.
+// mayBelongToOthers returns an error that explains why data outside the file may belong to another
+// database and must not be deleted. It returns nil if Options.OnlyUser allows the deletion.
 func (db *DB) mayBelongToOthers() error {
 	const only = "if no other database needs the data, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat the call"
 	switch {
@@ -41,8 +43,9 @@ func (db *DB) mayBelongToOthers() error {
 	return fmt.Errorf("the data was stored by the first released version of savepoint, which did not record which database owns it: %s", only)
 }
 
-// readClaim reads the claim, which identifies the data outside the file that belongs to this
-// database. It updates the claim if the file is not the same one as at the last Open.
+// readClaim reads the database's claim: the note that identifies which data in the key store, the
+// archive and the mirrors belongs to this database. It updates the claim if the file has been moved
+// or copied since the last Open.
 func (db *DB) readClaim() {
 	if db.opt.KeyStore == nil && db.opt.Archive == nil && len(db.opt.Mirrors) == 0 {
 		return

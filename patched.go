@@ -15,14 +15,17 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// This file supports the kinds of package keep, whose events are patches. Other events are migrated
-// and then applied to the migrated state. A patch cannot be migrated, so it is applied to the state
-// of its own version, which is migrated afterwards. See patch.WithOrigin.
+// This file supports the kinds of package keep, whose events are patches: the differences between
+// two saved states. Other events are migrated and then applied to the migrated state. A patch
+// cannot be migrated, so it is applied to the state of its own version, which is migrated
+// afterwards. A state that was migrated in memory therefore carries its "origin", which is the same
+// state as it is stored, before migration. See patch.WithOrigin.
 
 // untyped reports whether k is a kind of package keep that was registered without its game type.
 func (k *kind) untyped() bool { return k.patched != nil && k.patched.Untyped }
 
-// shown returns an encoded state without its origin.
+// shown returns an encoded state in the form that callers see. It removes the unmigrated copy (the
+// origin) that a state of package keep may carry; see patch.WithOrigin.
 func (k *kind) shown(enc []byte) []byte {
 	if k.patched != nil {
 		enc, _ = patch.SplitOrigin(enc)
@@ -30,7 +33,9 @@ func (k *kind) shown(enc []byte) []byte {
 	return enc
 }
 
-// adopt returns an encoded state as it is stored under the kind's version.
+// adopt prepares an encoded state for being stored under the kind's current version. For a kind of
+// package keep, it removes the unmigrated copy (the origin) that the state may carry. It fails if
+// the state needs a conversion, but the kind was registered without its game type.
 func (k *kind) adopt(enc []byte) ([]byte, error) {
 	if k.patched == nil {
 		return enc, nil
@@ -42,8 +47,8 @@ func (k *kind) adopt(enc []byte) ([]byte, error) {
 	return enc, nil
 }
 
-// savedBy reports whether a version has computed the phase and the labels in a game's document. It
-// has not if a rollback wrote the document.
+// savedBy reports whether the phase and the labels in doc, an encoded game of package keep, were
+// computed by version v of the kind. That is not the case if a rollback wrote doc.
 func savedBy(doc []byte, v Version) bool {
 	i, ok := codec.Lookup(doc, 0, patch.MetaKey)
 	if !ok {
@@ -69,8 +74,8 @@ func (d *draft) checkUntypedWrite() error {
 	return err
 }
 
-// checkSaved rejects the state that a game of package keep has before its first save. No game can
-// be loaded from it, so a fork or a revert must not lead there.
+// checkSaved returns an error if st is the empty state that a game of package keep has before its
+// first save. No game can be loaded from that state, so a fork or a revert must not restore it.
 func (k *kind) checkSaved(st any) error {
 	if k.patched == nil {
 		return nil
@@ -110,7 +115,8 @@ func (db *DB) logStart(ctx context.Context, k *kind, id string) (state []byte, b
 	return state, h.Base, err
 }
 
-// patchedState runs a course of migrations on the stored state b. The result has b as its origin.
+// patchedState runs the migrations c on b, a stored state of package keep. The result also carries
+// b itself, so that later patches of the old version can still be applied; see patch.WithOrigin.
 func (u *upcaster) patchedState(seq, version uint64, c course, b []byte) ([]byte, error) {
 	if u.kind.patched.Untyped {
 		return patch.WithOrigin(b, b), nil
@@ -127,15 +133,17 @@ func (u *upcaster) patchedState(seq, version uint64, c course, b []byte) ([]byte
 
 // olderState is the state of a replay while it applies the patches of an older version.
 type olderState struct {
-	// deferred lets replay.st fall behind until upcastOlder is called, so that a run of patches
-	// costs one migration.
+	// deferred postpones the migration of doc into replay.st until upcastOlder is called, so that
+	// consecutive patches need only one migration.
 	deferred bool
 
 	doc          []byte // nil if replay.st is current
 	seq, version uint64 // of the latest patch
 }
 
-// applyOlderPatch applies record seq, a patch of a version that migrations convert.
+// applyOlderPatch applies record seq, a patch that was written by an older version of the kind. It
+// applies the patch to the unmigrated state, and then migrates the result unless r.older.deferred
+// is set.
 func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 	o := &r.older
 	doc := o.doc
@@ -158,7 +166,8 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 	return r.upcastOlder()
 }
 
-// upcastOlder brings r.st up to date with the patches that applyOlderPatch has deferred.
+// upcastOlder migrates the older version's state, to which applyOlderPatch has applied patches, and
+// stores the result in r.st. It does nothing if r.st is up to date.
 func (r *replay) upcastOlder() error {
 	o := &r.older
 	doc := o.doc
@@ -176,7 +185,8 @@ func (r *replay) upcastOlder() error {
 	return err
 }
 
-// catchUp is upcastOlder for an attempt. If it fails, the attempt has no state.
+// catchUp calls upcastOlder on the attempt's replay, and makes the migrated state the attempt's
+// result. If the migration fails, the attempt is left without a state.
 func (a *attempt) catchUp() error {
 	if a.replay.older.doc == nil {
 		return nil
@@ -189,8 +199,8 @@ func (a *attempt) catchUp() error {
 	return nil
 }
 
-// foldPatches applies the records of t to its state. Unlike other events, patches need no code of
-// the version that wrote them.
+// foldPatches applies the patches in t.Records to t.State, and removes them from t.Records. Unlike
+// other events, patches can be applied without the code of the version that wrote them.
 func foldPatches(t *record.StateTail) error {
 	if record.IsStateTail(t.State) {
 		return errors.New("the state was written by a kind with events, so the changes saved by package keep cannot be applied to it")
@@ -207,18 +217,21 @@ func foldPatches(t *record.StateTail) error {
 	return err
 }
 
-// unknownGraph is the shape of the games of a kind that was imported without its types.
+// unknownGraph is stored in place of the game type's shape when a kind of package keep is imported
+// without its Go types.
 const unknownGraph = "?"
 
-// importedUntyped reports whether a kind was created by an import without its types. Its games may
-// have been rolled back, and such an import cannot tell, or correct the names of their phases.
+// importedUntyped reports whether a kind of package keep was created by an import that did not have
+// its Go types. The imported games may have been rolled back from a newer version, and then have
+// that version's phase names. Such an import can neither detect nor correct this.
 func importedUntyped(n *kindnote.Note) bool {
 	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
 		return s.Event == record.GraphShape && s.Text == unknownGraph
 	})
 }
 
-// checkGraphs rejects a kind of package keep whose types cannot hold what its games may contain.
+// checkGraphs checks a kind of package keep against the stored shapes of its game type. It returns
+// a problem for each piece of stored data that the current types would lose.
 func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
 	if u.patched == nil || u.patched.Untyped {
 		return nil, nil

@@ -62,15 +62,16 @@ func (e *HistoryError) Error() string {
 	return fmt.Sprintf("savepoint: position %d is from another timeline (was a backup restored?); resume from %d, the last common position", e.At, e.Common)
 }
 
-// positionEras is the maximum number of eras that are stored with a position. Of the eras that
-// assigned positions up to it, these are the latest, the 2nd, 4th, 8th and so on up to the 512th
-// latest, and the oldest, so that even an old backup is found to share a beginning with the file.
+// positionEras is the maximum number of eras (see [engine.Era]) that are encoded with a position.
+// Only a sample of the eras up to the position is encoded: the latest, the 2nd, 4th, 8th and so on
+// up to the 512th latest, and the oldest. The sample lets commonPosition find a shared position
+// even after a very old backup has been restored.
 const positionEras = 11
 
-// appendPosition appends a position and its eras, latest first. The layout is the position and the
-// number of eras as uvarints, and then for each era its ID in 8 bytes and a uvarint. That uvarint
-// is the last position that the next era in the list assigned or, for the final era, the last
-// position assigned before it.
+// appendPosition appends to b a position and a sample of the eras (see [engine.Era]) up to it,
+// latest first. The layout is the position and the number of eras as uvarints, and then for each
+// era its ID in 8 bytes and a uvarint. That uvarint is the last position that the next era in the
+// list assigned. For the final era in the list, it is the last position assigned before that era.
 func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 	var eras []engine.Era
 	list := func(era engine.Era, end uint64) {
@@ -151,8 +152,9 @@ func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) 
 	return nil
 }
 
-// commonPosition returns the last position that the history of pos is known to share with have, or
-// 0 if that is unknown. eras is the list that appendPosition stores.
+// commonPosition compares two histories: the one in which pos was assigned, described by eras, and
+// the file's own, have. It returns the last position, at most pos, up to which they are known to
+// have the same records, or 0 if none is known. eras is the list that appendPosition encodes.
 func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
 	if len(eras) == 0 && pos <= have.Last {
 		return pos
@@ -173,7 +175,8 @@ func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
 	return 0
 }
 
-// readEras reads the eras of the file, which stay the same while it is open.
+// readEras reads the file's eras (see [engine.Era]) and its last position. The eras do not change
+// while the file is open.
 func (db *DB) readEras() error {
 	f, ok := contract.As[engine.Feeder](db.eng)
 	if !ok {

@@ -50,9 +50,9 @@ func (m *Machine[S]) Preview(p Point) (r Reversal[S], err error) {
 	return r, nil
 }
 
-// preview returns the state at a point. It calls move for each move that is in effect either now or
-// at the point, but not both. Undos make the history a tree, so it follows both branches back to
-// where they meet.
+// preview implements [Machine.Preview], and returns the state at point p. It calls move for each
+// move that reverting to p would undo (undone is true) or redo. Undos make the history a tree, so
+// preview follows the branch of the current state and the branch of p back to where they meet.
 func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, undone bool)) (h Head, st any, err error) {
 	k := d.m.kind
 	if !k.strategy.keepsEvents() {

@@ -14,11 +14,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Background passes over a large kind visit the machines that were written since a stored position.
-// They cover the others with a sweep, which visits a fixed number per pass, in the order of their
-// keys, and resumes after a restart. So the work per start does not depend on the age of the file.
+// Background passes over a large kind (see DB.largeKind) visit the machines that were written since
+// a stored position. They cover the other machines with a sweep, which visits a fixed number per
+// pass, in the order of their keys, and resumes after a restart. So the work after each start does
+// not grow with the age of the file.
 
-// kindProgress is the note that records the progress of those passes. Losing it only repeats work.
+// kindProgress is the note that records how far the background passes over a large kind have got.
+// If the note is lost, some work is merely repeated.
 type kindProgress struct {
 	Verified  uint64 // the machines written up to this position have been verified
 	Surveyed  uint64 // the version of the kind whose survey is complete
@@ -28,13 +30,15 @@ type kindProgress struct {
 	Verify, Crash, Retain sweep
 }
 
-// A sweep is the state of a walk over all machines of a kind.
+// A sweep is the progress of a background task that visits all machines of a kind in key order, a
+// limited number in each pass. One round from the first machine to the last is a lap.
 type sweep struct {
 	Next string // the ID to visit next; empty at the beginning of a lap
-	Laps int    // how often it has yet to reach the last machine
+	Laps int    // how many more times the sweep must reach the last machine; 0 = finished
 }
 
-// renew makes the sweep visit every machine once more, starting where it is.
+// renew makes the sweep visit every machine at least once more. A sweep that is in the middle of a
+// lap finishes that lap and then makes a complete one.
 func (s *sweep) renew() {
 	if s.Laps = 1; s.Next != "" {
 		s.Laps = 2
@@ -75,8 +79,9 @@ func (db *DB) updateProgress(ctx context.Context, k *kind, change func(*kindProg
 	}
 }
 
-// continueSweep advances the sweep that which selects, passing its next sweepSize IDs to visit a
-// page at a time. It reports whether the sweep has ended.
+// continueSweep visits the next sweepSize machines of a sweep, and stores its progress. The
+// function which selects the sweep from the kind's progress. visit is called with the IDs, a page
+// at a time. continueSweep reports whether the sweep has ended.
 func (db *DB) continueSweep(ctx context.Context, k *kind, which func(*kindProgress) *sweep, visit func(ids []string) error) (ended bool, err error) {
 	page := int(db.largeKind())
 	for left := int(db.sweepSize()); ; left -= page {
@@ -109,8 +114,9 @@ func (db *DB) continueSweep(ctx context.Context, k *kind, which func(*kindProgre
 	}
 }
 
-// moveSweep moves a sweep to the machine after last, if it is still at from. k.noting is held, so
-// that the ID of a purged machine is not stored.
+// moveSweep advances a sweep to the machine that follows the ID last, provided that the sweep's
+// next ID is still from. The caller must hold k.noting, so that the ID of a purged machine is not
+// stored.
 func (db *DB) moveSweep(ctx context.Context, k *kind, which func(*kindProgress) *sweep, from, last string) error {
 	next, err := db.idsAfter(ctx, k, last, 1)
 	if err != nil {
@@ -131,7 +137,8 @@ func verifySweep(p *kindProgress) *sweep { return &p.Verify }
 func crashSweep(p *kindProgress) *sweep  { return &p.Crash }
 func retainSweep(p *kindProgress) *sweep { return &p.Retain }
 
-// moveSweepsPast moves the sweeps that are at a purged machine. k.noting is held.
+// moveSweepsPast advances each sweep whose next machine is id, which has been purged, so that the
+// ID does not remain in the progress note. The caller must hold k.noting.
 func (db *DB) moveSweepsPast(ctx context.Context, k *kind, id string) error {
 	p, _, err := db.readProgress(ctx, k)
 	for _, which := range []func(*kindProgress) *sweep{verifySweep, crashSweep, retainSweep} {
@@ -165,13 +172,14 @@ func (db *DB) lastPosition(ctx context.Context) (uint64, error) {
 	return h.Last, err
 }
 
-// written describes a range of the feed.
+// written lists the machines of one kind that were written to within a range of positions.
 type written struct {
-	ids      []string // of the machines of one kind that have records in it, sorted
-	complete bool     // every position in it has a record, of any kind
+	ids      []string // sorted
+	complete bool     // no record is missing from the range, whatever its kind
 }
 
-// writtenBetween reads the feed after one position, up to another.
+// writtenBetween reads the feed to find the machines of kind k that have records at positions in
+// the range (after, upTo].
 func (db *DB) writtenBetween(ctx context.Context, k *kind, after, upTo uint64) (w written, err error) {
 	f, ok := contract.As[engine.Feeder](db.eng)
 	if !ok || after >= upTo {
@@ -191,7 +199,8 @@ func (db *DB) writtenBetween(ctx context.Context, k *kind, after, upTo uint64) (
 	return written{slices.Sorted(maps.Keys(found)), records == upTo-after}, err
 }
 
-// headsOfIDs is headsOf for any number of IDs in any order, which may repeat.
+// headsOfIDs calls fn with the stored head of each machine in ids that exists. Unlike headsOf, it
+// accepts any number of IDs, unsorted and with duplicates.
 func (db *DB) headsOfIDs(ctx context.Context, k *kind, ids []string, fn func(key string, stored *engine.Head)) error {
 	for page := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(ids))), listPage) {
 		keys := make([]string, len(page))
@@ -205,8 +214,8 @@ func (db *DB) headsOfIDs(ctx context.Context, k *kind, ids []string, fn func(key
 	return nil
 }
 
-// activeIDs returns the machines in play, which a pass visits first. It returns none for a kind
-// whose machines never finish, since that would be all of them.
+// activeIDs returns the IDs of the machines in play, which background passes visit first. For a
+// kind whose machines never finish, it returns none, because every machine would count as in play.
 func (db *DB) activeIDs(ctx context.Context, k *kind) (ids []string, err error) {
 	if len(k.final) == 0 {
 		if s, err := db.playSetOf(ctx, k); s == nil {
@@ -222,5 +231,6 @@ func (db *DB) activeIDs(ctx context.Context, k *kind) (ids []string, err error) 
 	return ids, nil
 }
 
-// recentFrom returns the position after which records count as recent, given the last one.
+// recentFrom returns the position after which records count as recent: savePlayEvery positions
+// before last, the database's last position.
 func (db *DB) recentFrom(last uint64) uint64 { return last - min(last, uint64(db.savePlayEvery())) }

@@ -9,9 +9,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/projection"
 )
 
-// reportPassed reports a loss for each projection that is in the middle of archived records which
-// are about to be restored. That is needed if the engine's feed marks only the last of them: the
-// projection has then passed the others unknowingly, and restoring them removes the mark.
+// reportPassed is called before archived records are restored to the log. It logs and counts a loss
+// for each projection whose position lies among those records.
+//
+// This is needed for an engine whose feed leaves a marker only for the last of a range of removed
+// records. Such a projection has skipped the earlier records without noticing. Restoring the
+// records removes the marker, so the projection would never learn of the loss.
 func (db *DB) reportPassed(ctx context.Context, k *kind, id string, records []archive.Record) error {
 	feed, ok := contract.As[engine.Feeder](db.eng)
 	if !ok || len(records) < 2 {

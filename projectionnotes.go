@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Names of the notes that serve projections.
+// Names of the notes that keep track of projections.
 const (
 	noteProjections = record.NoteProjections // a list of enrolledProjection
 	notePurges      = record.NotePurges      // a list of unreadPurge
@@ -20,11 +20,11 @@ const (
 	noteLease       = record.NoteLease       // see package lease
 )
 
-// enrolledProjection is a name that project.Run has been called with. Its position is stored
-// separately, where FeedPos reads it.
+// An enrolledProjection is the stored entry for a projection that project.Run has been called for.
+// The projection's position is stored separately, where FeedPos reads it.
 type enrolledProjection struct {
 	Name     []byte // not necessarily UTF-8
-	Timeline int64  // the Time of the latest timelineStart that it knows of
+	Timeline int64  // the Time of the latest timelineStart that it has been told about
 
 	Goal    uint64        // retention is waiting for the projection to get here; 0 if it is not
 	Since   time.Duration // when the wait began, on the clock of [ages]

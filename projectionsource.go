@@ -23,7 +23,8 @@ type projectionSource struct {
 	saved  []byte       // the position as Save last stored it under the current lease
 }
 
-// handoverWait limits how long a lease takes to release, and how long Close waits for that.
+// handoverWait is the timeout for releasing a projection's lease, and the longest that Close waits
+// for the release.
 const handoverWait = 2 * time.Second
 
 func (db *DB) openProjection(name string) (projection.Source[AnyRecord], error) {
@@ -82,7 +83,8 @@ func (s *projectionSource) Lead(ctx context.Context, fn func(context.Context) er
 	return fn(ctx)
 }
 
-// delayClose makes Shutdown keep the engine open until done is closed, for at most handoverWait.
+// delayClose makes Shutdown keep the engine open until the channel done is closed, but for no
+// longer than handoverWait.
 func (db *DB) delayClose(ctx context.Context, done <-chan struct{}) error {
 	if err := db.kinds.registering.Acquire(ctx, db.callbacks, callback.Call); err != nil { // see awaitTasks
 		return err
@@ -117,8 +119,10 @@ func (s *projectionSource) Save(ctx context.Context, pos uint64) error {
 	return s.db.saveFeedPos(ctx, s.name, pos, s.swapPosition)
 }
 
-// swapPosition replaces a position only if this process stored it, or read it before it last found
-// that it held the lease. Either way, a successor's progress cannot be overwritten.
+// swapPosition saves a projection's position without ever overwriting the progress of a process
+// that has taken over the lease. It uses compare-and-swap. The expected value is either the
+// position that this process last saved, or one that it read before verifying that it still holds
+// the lease.
 func (s *projectionSource) swapPosition(ctx context.Context, note string, value []byte) (err error) {
 	for old := s.saved; ; old = nil {
 		if old == nil {
@@ -155,7 +159,8 @@ func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn
 	})
 }
 
-// feedItem decodes a record for a projection. Unlike Feed, it reports why an event is a document.
+// feedItem decodes a record for a projection. Like Feed, it falls back to a document if it cannot
+// decode the event into its Go type. Unlike Feed, it also reports the reason.
 func (db *DB) feedItem(rec *engine.Record) projection.Item[AnyRecord] {
 	var item projection.Item[AnyRecord]
 	out, env, err := db.parseFeedRecord(rec)
@@ -164,7 +169,7 @@ func (db *DB) feedItem(rec *engine.Record) projection.Item[AnyRecord] {
 			item.State = projection.Unregistered
 			out, err = documentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env)
 		} else if out, err = (&upcaster{kind: k, id: out.ID}).record(rec.Seq, rec.Pos, &env); err != nil {
-			out, _ = documentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env) // err has the better reason
+			out, _ = documentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env) // the first error is more informative
 		}
 	}
 	switch item.Record = out; {

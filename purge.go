@@ -107,7 +107,8 @@ func (db *DB) purgeOutside(ctx context.Context, k *kind, id string, h *outsideHi
 	return db.vacuumPurged(ctx)
 }
 
-// purgeArchive removes those segments of a purged machine that this database owns.
+// purgeArchive deletes a purged machine's segments from the archive, except for segments that may
+// belong to another database.
 func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHistory) error {
 	again := func(err error) error {
 		return fmt.Errorf("the archive still has records of the machine: call Purge again: %w", err)
@@ -144,16 +145,19 @@ func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHi
 	return nil
 }
 
-// outsideHistory holds digests of a machine's records by seq. The first release stored data outside
-// the file without an owner, and these digests prove which of that data belongs to the machine.
+// outsideHistory holds digests of a machine's records, by seq. The first release of savepoint did
+// not record which database owns an archive segment or a mirrored snapshot. If such data has a
+// matching digest, that proves that it belongs to this machine.
 type outsideHistory struct{ digests map[uint64]string }
 
 func (h *outsideHistory) has(seq uint64, digest string) bool {
 	return h != nil && len(digest) >= 16 && strings.HasPrefix(h.digests[seq], digest)
 }
 
-// historyOf returns the digests of a machine's records at each seq where a segment or mirrored
-// snapshot without an owner ends, or nil if there are none. Call it before changing the machine.
+// historyOf collects the digests that can prove that an archive segment or a mirrored snapshot
+// without a recorded owner belongs to a machine. It returns the digest of the machine's records at
+// each seq where such a segment or snapshot ends, or nil if there is no such data. Call it before
+// changing the machine.
 func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory {
 	if db.opt.OnlyUser || !db.claim.Untagged {
 		return nil
@@ -163,7 +167,7 @@ func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory
 		h.digests[v.snapshot.Seq] = ""
 	}
 	if l, ok := db.opt.Archive.(archive.Lister); ok {
-		all, _ := listSegments(ctx, l, k.stored, id) // On error, less can be proven.
+		all, _ := listSegments(ctx, l, k.stored, id) // After an error, fewer segments are proven to be ours.
 		for i := range all {
 			if all[i].Owner == "" {
 				h.digests[all[i].To] = ""
@@ -205,15 +209,16 @@ func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory
 	return h
 }
 
-// mirrored is a snapshot that a mirror holds under a name from before the database got its current
-// tag.
+// mirrored is a snapshot that a mirror holds under an outdated name. Names in a mirror depend on
+// the database's ownership tag (see DB.tag), and this one dates from before the current tag.
 type mirrored struct {
 	in       *mirrorqueue.Queue
 	name     string
 	snapshot record.Snapshot // zero if it cannot be read
 }
 
-// mirroredBefore returns the snapshots of a machine that mirrors hold under such older names.
+// mirroredBefore returns the snapshots of a machine that were mirrored before the database got its
+// current ownership tag.
 func (db *DB) mirroredBefore(ctx context.Context, key string) (all []mirrored) {
 	if db.mirrors == nil {
 		return nil
@@ -237,8 +242,8 @@ func (db *DB) mirroredBefore(ctx context.Context, key string) (all []mirrored) {
 	return all
 }
 
-// forgetMirroredBefore removes those results of mirroredBefore that provably belong to this
-// database.
+// forgetMirroredBefore removes from the mirrors the snapshots that mirroredBefore returns, if they
+// provably belong to this database. It returns an error if it has to leave any.
 func (db *DB) forgetMirroredBefore(ctx context.Context, key string, h *outsideHistory) error {
 	waiting, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()

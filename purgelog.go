@@ -22,7 +22,8 @@ type unreadPurge struct {
 	Earlier  int    // how many earlier entries of the same kind were merged into this one
 }
 
-// maxUnreadPurges bounds the list while a projection is not running.
+// maxUnreadPurges limits the length of the stored list of unreadPurge entries, which keeps growing
+// while a projection is not running.
 const maxUnreadPurges = 1000
 
 // logPurge records the upcoming purge of a machine if a projection has not read all its records. It
@@ -47,7 +48,8 @@ func (db *DB) logPurge(ctx context.Context, m *machine) error {
 	})
 }
 
-// lastRecordOf returns the entry for a machine. Its Pos is 0 if the machine never had a record.
+// lastRecordOf returns an unreadPurge that describes the last record of a machine. Its Pos is 0 if
+// the machine never had a record.
 func (db *DB) lastRecordOf(ctx context.Context, m *machine) (unreadPurge, error) {
 	log := db.logAt(m.key)
 	if db.erasure != nil { // the key may be gone already, and positions are not encrypted
@@ -81,8 +83,10 @@ func mergePurges(all []unreadPurge) []unreadPurge {
 	return all
 }
 
-// purgedFrom returns an item for each purged machine whose last record is missing from records,
-// which are what the feed returned for the positions after after, up to upTo.
+// purgedFrom returns the items that tell a projection about machines that were purged before it
+// read them. records is what the feed returned for the positions in the range (after, upTo]. There
+// is one item for each purged machine whose last record was in that range and is missing from
+// records.
 func (db *DB) purgedFrom(ctx context.Context, records []engine.Record, after, upTo uint64) (items []projection.Item[AnyRecord], err error) {
 	if after+uint64(len(records)) >= upTo { // no position is missing
 		return nil, nil

@@ -9,8 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// checkAfterCrash rebuilds the machines of a kind once after an unclean close, to find those that
-// cannot be rebuilt. After a clean close it resumes a check that an earlier process has left.
+// checkAfterCrash rebuilds the machines of a kind once after an unclean close, to find any that
+// cannot be rebuilt. After a clean close, it only resumes a check that an earlier process left
+// unfinished.
 func (db *DB) checkAfterCrash(ctx context.Context, k *kind) {
 	partial := db.opt.RecoverPartial
 	c := crashCheck{allRecoverer: allRecoverer{db: db, opt: RecoverAllOptions{Workers: 1, Partial: partial, DryRun: !partial}}, kind: k}
@@ -30,10 +31,11 @@ type crashCheck struct {
 	rep  report.RecoverAll
 }
 
-// run reports whether there was anything to check. It checks a large kind in two parts: the
-// machines in play and those written last immediately, and the others in a sweep at the pace of the
-// verification. With RecoverPartial the sweep does not pause between its passes, because a corrupt
-// machine is unusable until the sweep reaches it.
+// run performs the check, and reports whether there was anything to check. A large kind is checked
+// in two parts. The machines in play and the recently written ones are checked immediately. The
+// others are checked gradually by a [sweep], at the same pace as the background verification. With
+// RecoverPartial the sweep does not pause between its passes, because a corrupt machine is unusable
+// until the sweep reaches it.
 func (c *crashCheck) run(ctx context.Context) (checked bool, err error) {
 	db, k := c.db, c.kind
 	if db.report.Clean {

@@ -47,8 +47,8 @@ func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func
 	})
 }
 
-// redact implements [Store.Redact]. If toEnd is set, seqs is the first record to redact, and all
-// later ones are redacted too. That record does not have to exist yet.
+// redact implements [Store.Redact]. If toEnd is set, seqs holds only the first record to redact,
+// and all later records are redacted too. That first record does not have to exist yet.
 func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, toEnd bool, fn func(*AnyRecord) error) error {
 	r := redactor{db: db, kind: k, id: id, seqs: slices.Sorted(slices.Values(seqs)), toEnd: toEnd}
 	r.change = func(seq, pos uint64, env *record.Envelope) error {
@@ -83,7 +83,8 @@ const reasonRedacted = record.Redacted
 
 var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", ErrUnsupported)
 
-// errNoRecords ends a redaction to the end of the log that finds no record there.
+// errNoRecords stops a redaction with toEnd whose first record does not exist yet. It is not
+// reported to the caller.
 var errNoRecords = errors.New("there are no records to redact")
 
 // redactor changes records of one machine.
@@ -146,7 +147,8 @@ func (r *redactor) run(ctx context.Context) error {
 	return err
 }
 
-// write returns the write with the changed records, and sets the head after it.
+// write returns the engine write that stores the redacted records. It updates r.head to the head
+// that the machine will have after that write.
 func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, err error) {
 	stored, err := r.read(ctx, log)
 	if err != nil {
@@ -228,8 +230,8 @@ func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head,
 	return stored, wrapEngineError(k, r.id, err)
 }
 
-// next applies a record. If the record is to be redacted, it first changes it, both in the entry
-// and in the copy.
+// next replays one record. If the record is to be redacted, next changes it first, and updates its
+// bytes in both ev and r.copied.
 func (r *redactor) next(ctx context.Context, ev *machinelog.Entry) error {
 	k, env := r.kind, *ev.Record
 	if env.Version != k.packed {

@@ -16,8 +16,9 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// difference describes how a second registration, u, differs from the first, k. Functions are
-// compared by their code, since the variables that a closure captures are unknown.
+// difference describes how u, a kind that is being registered a second time, differs from its first
+// registration, k. Functions are compared only by their code, because the variables that a closure
+// captures cannot be inspected.
 func difference(k, u *kind) []string {
 	if k.state != u.state {
 		return []string{fmt.Sprintf("it is already registered with state type %s, not %s", k.state, u.state)}
@@ -131,8 +132,8 @@ func (r *kindRegister) nextNumber(ctx context.Context) (uint32, error) {
 	}
 }
 
-// checkVersions rejects a kind whose version is older than its stored machines, or cannot be
-// reached from theirs by migrations.
+// checkVersions rejects a kind if stored machines have a newer version than the kind, or an older
+// version from which there is no migration path.
 func (r *kindRegister) checkVersions(ctx context.Context, u *kind, _ *kindnote.Note) (problems []string, err error) {
 	counts, err := engine.Versions(ctx, r.eng, u.number, u.packed)
 	for _, v := range inOrder(counts) {
@@ -172,7 +173,7 @@ func (r *kindRegister) checkEvents(ctx context.Context, u *kind, n *kindnote.Not
 		return nil, err
 	}
 	there := map[string]bool{}
-	complete := true // Otherwise a machine whose key may come back could have the event.
+	complete := true // False if a machine was skipped for lack of its key; it could contain the event.
 	for _, key := range keys {
 		log := machinelog.Log{Source: r.eng, Key: key}
 		if _, err := log.Walk(ctx, machinelog.Records(0, engine.All).DespiteHead(), func(e *machinelog.Entry) error {
@@ -254,9 +255,9 @@ func (r *kindRegister) checkPhases(ctx context.Context, u *kind, n *kindnote.Not
 	return problems, nil
 }
 
-// readsUnchanged returns the name and the type under which this build reads an event stored by the
-// given version, or the state if event is empty. The type is nil if a migration transforms the
-// value, or if it cannot be read.
+// readsUnchanged returns the name and the Go type with which this build decodes an event that the
+// given version stored. If event is empty, it returns the type of the state instead. The type is
+// nil if a migration transforms or drops the value, or if this build cannot read it.
 func (k *kind) readsUnchanged(event string, version uint64) (string, reflect.Type) {
 	path, err := k.path(unpackVersion(version))
 	if err != nil {

@@ -58,7 +58,7 @@ func (db *DB) Rehearse(ctx context.Context) error {
 	return nil
 }
 
-// A rehearser is one call of Rehearse.
+// A rehearser holds the state of one Rehearse call.
 type rehearser struct {
 	db       *DB
 	rep      *rehearsal.Report
@@ -104,8 +104,8 @@ func (r *rehearser) skip(kind, id string, err error) {
 	r.db.log.Warn("the rehearsal skipped a machine that cannot be read, so this release was not tested against it", "kind", kind, "id", id, "error", err)
 }
 
-// unregistered reports a kind that the application lacks, unless its machines are known to be
-// finished.
+// unregistered adds a problem to the report for a stored kind that the application has not
+// registered, unless all its machines are known to be finished.
 func (r *rehearser) unregistered(ctx context.Context, info *KindInfo) error {
 	note, _, _, err := r.db.readPlayNotes(ctx, r.db.kinds.any(info.Name))
 	n := info.Machines
@@ -159,7 +159,8 @@ func (r *rehearser) registered(ctx context.Context, k *kind) error {
 	return nil
 }
 
-// judge adds the results of a kind's trials to the report.
+// judge adds the results for the machines of one kind to the report. trials[i] is the result for
+// ids[i], and unsteady holds the names of the events that are known to be nondeterministic.
 func (r *rehearser) judge(k *kind, ids []string, trials []trial, unsteady map[string]bool) {
 	var keyless []int
 	withKey := 0
@@ -196,8 +197,9 @@ func (r *rehearser) judge(k *kind, ids []string, trials []trial, unsteady map[st
 	}
 }
 
-// idsToRehearse returns the sorted IDs of the machines in play, and possibly of others. With load
-// it builds the kind's playSet if necessary, which a writable database then stores.
+// idsToRehearse returns the sorted IDs of the machines in play. The result may include other
+// machines too. If load is set, it first builds the kind's playSet if necessary, and a writable
+// database then stores that set.
 func (db *DB) idsToRehearse(ctx context.Context, k *kind, load bool) (ids []string, err error) {
 	s := k.play.set.Load()
 	if load {

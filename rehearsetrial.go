@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// A trial is the rehearsal of one machine.
+// A trial holds the result of rehearsing one machine.
 type trial struct {
 	err         error
 	sealed      bool // the machine has its own key
@@ -23,7 +23,8 @@ type trial struct {
 	replayed    []string // events since the last stored state
 }
 
-// A suspectDivergence is a divergence with the events that may have caused it.
+// A suspectDivergence is a difference between a replay and a stored state, with the names of the
+// events that may have caused it.
 type suspectDivergence struct {
 	report.Divergence
 	events []string
@@ -49,7 +50,8 @@ func (t *trial) run(ctx context.Context, db *DB, k *kind, id string) error {
 }
 
 // intact reports whether the base, all snapshots and all records of a machine can be read, without
-// using the kind's types. If they can, a failure to decode them is the application's.
+// using the kind's types. If they can, a failure to decode them is a fault in the application, not
+// corruption.
 func (l storedLog) intact(ctx context.Context) bool {
 	head, h, err := l.readHead(ctx)
 	if err != nil {
@@ -76,7 +78,8 @@ func (l storedLog) intact(ctx context.Context) bool {
 	return err == nil
 }
 
-// replay is like run, but may take an error of the application's decoders for corruption.
+// replay does the work of run. It may report an error from the application's decoders as
+// corruption, which run then corrects.
 func (t *trial) replay(ctx context.Context, db *DB, k *kind, id string) error {
 	stored, h, err := db.logOf(k, id).readHead(ctx)
 	if err != nil {
@@ -120,7 +123,8 @@ func (t *trial) replay(ctx context.Context, db *DB, k *kind, id string) error {
 	return nil
 }
 
-// tryFunctions calls what a server calls for a loaded machine before and after its next move.
+// tryFunctions calls the kind's functions that a server would call on a loaded machine, such as
+// Phase, Timer and Labels, and encodes the state. It returns the first error.
 func (db *DB) tryFunctions(k *kind, h Head, s *rebuiltState) error {
 	if _, err := db.phaseOfRebuilt(k, h.ID, &s.st); err != nil {
 		return err
@@ -148,8 +152,8 @@ type functionError struct{ error }
 
 func (e functionError) Unwrap() []error { return []error{ErrProgram, withoutRefusal(e.error)} }
 
-// verdict returns the machine's first problem. It ignores the divergences that one of the unsteady
-// events can explain.
+// verdict returns the machine's first problem, or nil. It ignores a divergence that a
+// nondeterministic event can explain. unsteady holds the names of those events.
 func (t *trial) verdict(unsteady map[string]bool) error {
 	if t.err != nil {
 		return t.err

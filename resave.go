@@ -8,8 +8,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A kind is warned about once it has had this many more saves of a large state that barely changed
-// than saves of a large state that did.
+// A Save is wasteful if the state has at least largeState bytes and has barely changed. A warning
+// is logged once a kind's wasteful saves outnumber its other saves of large states by
+// wastefulSaves.
 const (
 	wastefulSaves = 32
 	largeState    = 8 << 10 // encoded bytes
@@ -31,8 +32,9 @@ func (d *draft) noteSave(enc []byte) {
 	}
 }
 
-// similar estimates whether most of b, which has at least largeState bytes, also occurs in a. It
-// looks for a few short pieces of b near their old places, so its cost does not depend on the size.
+// similar estimates whether most of b also occurs in a. b must have at least largeState bytes. It
+// takes a few short pieces of b and looks for each near the corresponding offset in a, so its cost
+// does not depend on the size.
 func similar(a, b []byte) bool {
 	const pieces, length, reach, mayDiffer = 16, 24, 1 << 10, 3
 	missing := 0

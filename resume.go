@@ -11,15 +11,17 @@ import (
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
-// A resumption is an earlier state, prepared to become the current one.
+// A resumption is an earlier state that is about to become the current one, with the adjustments
+// that keep its deadlines from having expired in the meantime.
 type resumption struct {
 	enc       []byte
 	paused    time.Duration // the argument of Kind.Resume
 	postponed int64         // see record.Timing
 }
 
-// resume prepares an earlier state of the machine id as Kind.Resume describes. It leaves s
-// unchanged.
+// resume prepares s, an earlier state of the machine id, to become the current state. It lets
+// Kind.Resume move the deadlines in the state, and postpones the timer if it would still be
+// overdue. It leaves s unchanged.
 func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resumption, err error) {
 	k := d.m.kind
 	if r.enc, err = k.encode(k.value(s.st)); err == nil {
@@ -55,10 +57,11 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 	return r, nil
 }
 
-// lostCredit returns what to add to r.paused so that the timer of s has as much time left as it had
-// at since. If Timer adds DB.Downtime from a time in the state, Resume can move that time past an
-// outage, which then no longer counts. The result is 0 if no amount would help, as for a fixed
-// date.
+// lostCredit returns how much to add to r.paused, so that the timer of s has as much time left now
+// as it had at the time since. This is needed if Kind.Timer extends its deadline by the DB.Downtime
+// after some time in the state. Kind.Resume can move that time past an outage, and the outage then
+// no longer extends the deadline. The result is 0 if no amount would help, as for a deadline on a
+// fixed date.
 func (d *draft) lostCredit(s *rebuiltState, r resumption, since, due int64) time.Duration {
 	k, limit := d.m.kind, d.db.creditSince(0)
 	if limit == 0 || due == never || s.head.Timing.Postponed != 0 {
@@ -81,9 +84,9 @@ func (d *draft) lostCredit(s *rebuiltState, r resumption, since, due int64) time
 	}
 }
 
-// endOf returns when a state stopped being the current one: the time of the next activity, or the
-// draft's time if there has been none. If the log does not show that, it returns when the state
-// began.
+// endOf returns the time at which s stopped being the machine's current state. That is the time of
+// the next record that counts as activity (see Head.Updated), or the draft's time if there is no
+// such record. If the log cannot tell, endOf returns the time at which s became current.
 func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, error) {
 	if s.stored.Number == 0 || s.seq >= s.stored.Seq && (id != d.m.id || s.seq >= d.m.seq) {
 		return d.now, nil
@@ -108,7 +111,7 @@ func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, e
 	return ended, wrapEngineError(d.m.kind, id, err)
 }
 
-// never is the time at which a state without a timer is due.
+// never is the due time of a state that has no timer.
 const never = math.MaxInt64
 
 // dueOf returns when the timer of a state is due.
@@ -130,8 +133,9 @@ func (d *draft) dueFromNow(s *rebuiltState) int64 {
 	return d.dueOf(current)
 }
 
-// postponement returns the microseconds to add to the timer of a state that becomes current now, so
-// that it has as much time left as from since until due. It is 0 unless the timer would be overdue.
+// postponement returns the microseconds by which to delay the timer of s, a state that becomes
+// current now. The delay leaves the timer as much time as it originally had, which is due minus
+// since. The result is 0 unless the timer would otherwise be overdue.
 func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
 	if due == never || due <= since {
 		return 0
@@ -142,13 +146,14 @@ func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
 	return 0
 }
 
-// restartClock is like postponement, for a record that would otherwise be maintenance. The result
-// is never 0, which makes that record count as activity.
+// restartClock is like postponement, for a maintenance record such as a rebuild or a rollback. Such
+// a record normally does not count as activity (see Head.Updated). The result is never 0, because a
+// nonzero postponement makes the record count.
 func (d *draft) restartClock(s *rebuiltState) int64 {
 	return max(1, d.postponement(s, s.head.Active(), d.dueOf(s)))
 }
 
-// addResumed adds a record that replaces the state with a resumed one.
+// addResumed adds a record that replaces the machine's state with the state in r.
 func (d *draft) addResumed(env *record.Envelope, r resumption) error {
 	if err := d.checkStateSize(r.enc); err != nil {
 		return err

@@ -34,7 +34,8 @@ type ageNote struct {
 	Marks []ageMark
 }
 
-// maxAgeMarks is how many marks are kept. Fewer marks make records count as younger.
+// maxAgeMarks is the maximum number of marks. Beyond it, every other mark is dropped, which can
+// only make records count as younger than they are.
 const maxAgeMarks = 512
 
 // load reads the stored marks, unless it has done so before.
@@ -65,7 +66,7 @@ func (a *ages) load(ctx context.Context, db *DB) error {
 // open returns for how long the file has been open in total.
 func (a *ages) open() time.Duration { return a.before + time.Since(a.start) }
 
-// mark adds a mark for the records up to pos.
+// mark notes that the records up to position pos exist by now, so that they start to age.
 func (a *ages) mark(pos uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -84,7 +85,7 @@ func (a *ages) mark(pos uint64) {
 	}
 }
 
-// older returns the last position that is known to be older than d, or 0.
+// older returns the last position whose record is known to be older than d, or 0 if there is none.
 func (a *ages) older(d time.Duration) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()

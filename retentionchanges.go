@@ -8,12 +8,13 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A machine can only come to exceed a limit if it is written to, or if one of its records reaches
-// an age. Both are ranges of the feed, so a background pass over a large kind examines just the
-// machines in those ranges. A sweep finds the rare changes that the feed does not show, such as an
-// Unarchive.
+// A machine can only come to exceed a limit if it is written to, or if one of its records grows old
+// enough. The new records and the newly old records each form a range of positions, so a background
+// pass over a large kind examines just the machines with records in those ranges. A [sweep] finds
+// the rare changes that the feed does not show, such as an Unarchive.
 
-// retainedUpTo describes the last pass that left no machine of a kind over a limit.
+// retainedUpTo describes the last retention pass after which no machine of a kind was over a limit.
+// The next pass needs to examine only what has changed since.
 type retainedUpTo struct {
 	Policy   string // the limits and Kind.Final
 	Written  uint64 // the last position when the pass began
@@ -21,7 +22,8 @@ type retainedUpTo struct {
 	Archived uint64 // the last position that was older than ArchiveAfter
 }
 
-// examineLarge examines the machines of a large kind, and raises top as examineKind does.
+// examineLarge is like examineKind for a kind with many machines. If possible, it examines only the
+// machines that may have passed a limit since the last complete pass.
 func (p *retentionPass) examineLarge(k *kind, top *uint64) (err error) {
 	db, r := p.db, &k.retention
 	now := retainedUpTo{Policy: fmt.Sprintf("%d %d %d %d %d %q", r.MaxRecords, r.Batch, r.MaxBytes, r.MaxAge, r.ArchiveAfter, k.finalPhases())}
@@ -75,7 +77,8 @@ func (p *retentionPass) examineLarge(k *kind, top *uint64) (err error) {
 	return err
 }
 
-// examineIDs examines some machines, and finishes their compactions.
+// examineIDs examines the given machines, compacts any that are over a limit, and waits for the
+// compactions.
 func (p *retentionPass) examineIDs(k *kind, ids []string) error {
 	var due []overdue
 	if err := p.db.headsOfIDs(p.ctx, k, ids, func(key string, stored *engine.Head) {
@@ -92,7 +95,8 @@ func (p *retentionPass) examineIDs(k *kind, ids []string) error {
 	return p.flush()
 }
 
-// storeReached lets later passes skip what this one has examined, unless it has left work undone.
+// storeReached stores how far this pass has got in each large kind, so that later passes can skip
+// what it has examined. It stores nothing if the pass has left work undone.
 func (p *retentionPass) storeReached() error {
 	if p.rep.Waiting > 0 || p.incomplete {
 		return nil
@@ -105,7 +109,8 @@ func (p *retentionPass) storeReached() error {
 	return nil
 }
 
-// everSpared returns the machines of a kind that passes skip, or have skipped until recently.
+// everSpared returns the IDs of a kind's machines that are exempt from retention after an
+// Unarchive, or were until recently; see spare.
 func (r *retention) everSpared(k *kind) (ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -49,7 +49,8 @@ func (db *DB) beginHold(ctx context.Context) (h retentionHold, err error) {
 	return h, err
 }
 
-// limit returns the last record of a machine that may be removed now, which is at most d.to.
+// limit returns the seq of the last record of a machine that retention may remove now. That is
+// d.to, or less if a projection has not read all records up to d.to.
 func (h *retentionHold) limit(ctx context.Context, log storedLog, d overdue) (to uint64, err error) {
 	if h.readUpTo == engine.All {
 		return d.to, nil
@@ -72,7 +73,8 @@ func (h *retentionHold) limit(ctx context.Context, log storedLog, d overdue) (to
 	return to, err
 }
 
-// endHold starts the clock for each projection that the pass has had to wait for.
+// endHold starts the Options.RetainUnread timeout for each projection whose unread records the pass
+// had to keep, unless that timeout is already running.
 func (db *DB) endHold(ctx context.Context, h *retentionHold) error {
 	if h.withheld == 0 {
 		return nil

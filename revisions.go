@@ -68,8 +68,8 @@ func (db *DB) revisions(ctx context.Context, k *kind, id string, yield func(Head
 	}
 }
 
-// revisionHead returns the head after the record of a revision, or the entry's gap as the
-// error.
+// revisionHead returns the head that the machine had after e, a record that saved a revision. If e
+// is a gap in the log, it returns the gap as the error.
 func revisionHead(log *logPages, e *logEntry) (Head, error) {
 	if e.gap != nil {
 		return Head{Kind: log.kind.name, ID: log.id, Seq: e.gap.From}, e.gap

@@ -149,9 +149,10 @@ func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 	return ack
 }
 
-// amendHead queues a write that changes nothing but a machine's stored head, if amend returns true.
-// It returns no Ack if the machine is missing or has unsaved writes. Otherwise the caller
-// must wait for the Ack and call dropUnused.
+// amendHead calls amend with a machine's stored head. If amend returns true, amendHead queues a
+// write that stores the amended head and changes nothing else. The Ack is nil if nothing was
+// queued, which also happens if the machine is missing or has unsaved writes. If there is an Ack,
+// the caller must wait for it and then call dropUnused.
 func (db *DB) amendHead(ctx context.Context, at address, amend func(h *record.Head, seq uint64) bool) (*machine, *Ack, error) {
 	for {
 		m, err := db.locked(ctx, at, callback.Library)

@@ -14,7 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// migrateBack converts the state of a draft's machine to version To and records it.
+// migrateBack rolls a draft's machine back to the older version m.opt.To. It adds a record with the
+// state in that version's form.
 func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, error) {
 	k, to := m.kind, m.opt.To
 	u := &upcaster{kind: k, id: d.m.id}
@@ -74,8 +75,8 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 	return c, nil
 }
 
-// removeCreated deletes a machine that a newer version created. Where no records are kept, a
-// tagged snapshot keeps its state.
+// removeCreated deletes a machine that a rollback cannot keep because a newer version created it.
+// Under SnapshotOnly, it first saves the machine's state in a tagged snapshot.
 func removeCreated(ctx context.Context, d *draft) error {
 	err := d.migrate()
 	if err == nil && !d.m.kind.strategy.keepsEvents() {
@@ -87,9 +88,10 @@ func removeCreated(ctx context.Context, d *draft) error {
 	return d.remove()
 }
 
-// olderState returns the machine's state in the form of version To. That is the result of Down on
-// the current state now or, with Restore, the state that lastOfVersion finds. It records in c
-// which state was restored, or that there is none.
+// olderState returns the machine's state in the form of the older version m.opt.To. Normally it
+// runs the Down migrations on now, the encoded current state. With the option Restore, it instead
+// returns the stored state that lastOfVersion finds, and records in c which state that is, or that
+// there is none.
 func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange, now []byte) (p olderPoint, err error) {
 	if !m.opt.Restore {
 		p.version = m.opt.To.pack()
@@ -156,8 +158,9 @@ func (m *migrator) checkOlderProgram(ctx context.Context) error {
 	return nil
 }
 
-// olderPoint is the latest state that a machine had under a version, or under an older one that a
-// build with this version can read.
+// An olderPoint is the state to which a rollback returns a machine: the latest state that the
+// machine had under the target version, or under a still older version that the target version can
+// read.
 type olderPoint struct {
 	seq     uint64 // the state is right after this record
 	version uint64
@@ -170,8 +173,9 @@ type olderPoint struct {
 	byMigration bool // the state comes from a snapshot that a migration or a rollback took
 }
 
-// lastOfVersion returns the latest state that a machine had under a version or an older one:
-// the state after the last record that such a version wrote, or its latest snapshot.
+// lastOfVersion returns the latest state that a machine had under the given version or an older
+// one. That is the state after the last record that such a version wrote, or else the latest
+// snapshot that such a version stored.
 func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uint64) (p olderPoint, err error) {
 	log := db.logOf(k, id)
 	var damage error
@@ -237,8 +241,8 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 	return p, nil
 }
 
-// restoredSeq returns the record whose state a rollback with Restore has brought back, if env is
-// the record of such a rollback.
+// restoredSeq examines whether env is the record of a rollback with the option Restore. If so, it
+// returns the seq of the record whose state the rollback restored.
 func restoredSeq(env *record.Envelope) (seq uint64, ok bool) {
 	if env.Name != replacedName || env.Reason != reasonMigrated {
 		return 0, false
@@ -248,9 +252,10 @@ func restoredSeq(env *record.Envelope) (seq uint64, ok bool) {
 	return seq, err == nil
 }
 
-// olderPhase returns the older version's name for the phase of the state up, which is about to be
-// rolled back. Only the older build knows for sure, so the result is the name that it last stored
-// for a state in the same phase, or "" if there is none. See [DB.correctPhases].
+// olderPhase returns the older version's name for the phase of up, a state that is about to be
+// rolled back. Only the older build can compute that name, so olderPhase looks at the last state
+// that the older version stored for the machine. If this build puts that state and up in the same
+// phase, it returns the name that was stored then. Otherwise it returns "". See [DB.correctPhases].
 func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint, up any) string {
 	if m.opt.Restore {
 		return old.phase
@@ -277,11 +282,12 @@ func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint,
 	return last.phase
 }
 
-// correctPhases stores the right phase in the heads that a newer version has rolled back, since it
-// may have stored its own name for the phase. Lists, counts, timers and retention read only heads.
+// correctPhases recomputes the stored phases of the machines that a newer build has rolled back to
+// this version. The newer build may have stored its own names for the phases. That matters because
+// lists, counts, timers and retention read the phase from the head, without loading the state.
 //
-// A rollback cannot compute the digest of the older state either, so only heads without that
-// digest are corrected, and the correction adds it.
+// A rollback cannot compute the digest of the older state either. So correctPhases corrects only
+// the heads that lack that digest, and adds the digest as it does so.
 func (db *DB) correctPhases(ctx context.Context, k *kind) error {
 	last, err := db.lastPosition(ctx)
 	if err != nil {

@@ -9,10 +9,11 @@ import (
 // After a rollback, or an import without the game's type, every later Register calls correctPhases.
 // A large kind records up to which position that is done, so that it need not read all heads again.
 
-// correctedUpTo means that one version of a kind has corrected the machines written up to Pos.
+// correctedUpTo records that correctPhases, run by the given version of a kind, has handled all
+// machines written up to position Pos.
 type correctedUpTo struct{ Version, Pos uint64 }
 
-// eachUncorrected calls fn with the heads that may need correcting.
+// eachUncorrected calls fn with each head whose phase correctPhases may still have to correct.
 func (db *DB) eachUncorrected(ctx context.Context, k *kind, fn func(key string, stored *engine.Head)) error {
 	p, _, err := db.readProgress(ctx, k)
 	if err != nil {
@@ -41,7 +42,8 @@ func (db *DB) eachUncorrected(ctx context.Context, k *kind, fn func(key string, 
 	})
 }
 
-// setCorrected records that no machine written up to pos needs correcting.
+// setCorrected records that correctPhases has handled all machines written up to position pos. It
+// does so only for a large kind.
 func (db *DB) setCorrected(ctx context.Context, k *kind, pos uint64) error {
 	if large, err := db.isLarge(ctx, k); !large || k.untyped() {
 		return err
@@ -50,7 +52,9 @@ func (db *DB) setCorrected(ctx context.Context, k *kind, pos uint64) error {
 	return db.updateProgress(ctx, k, func(p *kindProgress) { p.Corrected = correctedUpTo{k.packed, pos} })
 }
 
-// extendCorrected adds the writes of this process to what setCorrected has recorded.
+// extendCorrected advances the position that setCorrected has recorded to the database's last
+// position, because the writes of this process need no correction. It does nothing if other
+// processes write too.
 func (db *DB) extendCorrected(ctx context.Context, k *kind) error {
 	if !k.corrected.Load() || db.othersWrite() {
 		return nil

@@ -111,7 +111,8 @@ func (d *draft) snapshotDue() (reason string, due bool) {
 	return "", false
 }
 
-// flushDue reports whether the draft, a Go under SnapshotOnly, must store the state immediately.
+// flushDue reports whether a write by Store.Go under SnapshotOnly must store the state now, instead
+// of leaving the change in memory.
 func (d *draft) flushDue() bool {
 	p := &d.m.kind.policy
 	since := d.seq - d.m.queued

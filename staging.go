@@ -13,12 +13,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/ownership"
 )
 
-// stage implements the Stage method of [bridge.Import].
-//
-//  1. db keeps its file locked throughout, so no write by another process can be lost.
-//  2. The copy is in a temporary directory beside the file. If the process is killed, the next
+// stage implements the Stage method of [bridge.Import]. It calls fn with a copy of the database. If
+// fn succeeds and has changed the copy, stage replaces the database's file with the copy and closes
+// db. This is safe for three reasons:
+//   - db keeps its file locked throughout, so no write by another process can be lost.
+//   - The copy is in a temporary directory beside the file. If the process is killed, the next
 //     import or backup there removes it.
-//  3. The copy is closed, and therefore durable, before one rename puts it in place of the file.
+//   - The copy is closed, and therefore durable, before one rename puts it in place of the file.
 func (db *DB) stage(ctx context.Context, o Options, fn func(staged any) (changed bool, err error)) error {
 	path, err := filepath.EvalSymlinks(db.path)
 	if err != nil {
@@ -59,8 +60,8 @@ func (db *DB) stage(ctx context.Context, o Options, fn func(staged any) (changed
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// openCopy copies the database to path and opens the copy. Unlike other copies it owns the same
-// keys, archive segments and mirrored snapshots as db, whose place it is going to take.
+// openCopy copies the database to path and opens the copy. The copy is going to replace db. So,
+// unlike other copies, it owns the same keys, archive segments and mirrored snapshots as db.
 func (db *DB) openCopy(ctx context.Context, path string, o Options) (*DB, error) {
 	if _, err := db.BackupFile(ctx, path); err != nil {
 		return nil, err
@@ -71,7 +72,7 @@ func (db *DB) openCopy(ctx context.Context, path string, o Options) (*DB, error)
 		return nil, err
 	}
 	timeline, err := db.eng.Note(ctx, noteTimeline)
-	if err == nil { // Open has taken the copy for a restored backup.
+	if err == nil { // Open has mistaken the copy for a restored backup; undo that.
 		err = staged.setNote(ctx, noteTimeline, timeline)
 	}
 	if err != nil {

@@ -104,7 +104,8 @@ func (k *kind) copier(value any, enc []byte) (reflect.Type, func() (any, error))
 }
 
 // statesFrom calls give with the state in from, and then with the state after each later record. If
-// the log is rewritten concurrently, it continues with the states that the new log produces.
+// the log is rewritten concurrently, for example by a redaction, it continues with the states that
+// the new log produces.
 func (db *DB) statesFrom(ctx context.Context, k *kind, head Head, from *rebuiltState, give func(*Head, any) error) error {
 	if err := give(&head, from.st); err != nil {
 		return err
@@ -124,7 +125,8 @@ func (db *DB) statesFrom(ctx context.Context, k *kind, head Head, from *rebuiltS
 	})
 }
 
-// statesAfter calls give with the state after each record that follows from, and advances head.
+// statesAfter replays the records that follow the state from. After each record, it updates *head
+// and calls give with the new state.
 func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuiltState, give func(*Head, any) error) error {
 	r := replay{kind: k, id: head.ID, st: from.st, unwalked: from.unwalked}
 	stored := outcomes{log: db.logOf(k, head.ID)}
@@ -158,7 +160,7 @@ func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuil
 	})
 }
 
-// after advances the head past the record e.
+// after updates h to be the machine's head after the record e.
 func (h *Head) after(k *kind, e *logEntry) {
 	if h.Seq == 0 {
 		h.Created = stored(e.env.Time)
@@ -226,7 +228,7 @@ type storedReader struct {
 	later []uint64
 }
 
-// first passes the state at the point to give.
+// first makes the first call of r.give, with the latest stored state at or before the point.
 func (r *storedReader) first() error {
 	r.given = true
 	head := r.head
@@ -240,7 +242,8 @@ func (r *storedReader) first() error {
 	return r.give(&head, r.enc)
 }
 
-// next advances by one record.
+// next processes the next record of the log. Once the point is passed, it calls r.give with each
+// stored state up to that record.
 func (r *storedReader) next(ctx context.Context, e *logEntry) error {
 	if !r.given && e.seq > r.to {
 		if err := r.first(); err != nil {
@@ -253,7 +256,7 @@ func (r *storedReader) next(ctx context.Context, e *logEntry) error {
 		}
 	}
 	switch {
-	case e.gap == nil && e.env.Name == replacedName && !record.IsStateTail(e.env.Payload): // a tail needs Apply
+	case e.gap == nil && e.env.Name == replacedName && !record.IsStateTail(e.env.Payload): // a StateTail cannot be read without Apply
 		r.enc, r.lost, r.head.Deleted = e.env.Payload, nil, false
 	case e.gap == nil && e.env.Name == deletedName:
 		r.enc, r.lost, r.head.Deleted = encodedNil, nil, true
@@ -273,10 +276,11 @@ func (r *storedReader) next(ctx context.Context, e *logEntry) error {
 	return r.give(&r.head, r.enc)
 }
 
-// encodedNil is the state of a machine that was deleted.
+// encodedNil is the encoding of nil, which stands for the state of a deleted machine.
 var encodedNil = []byte{0xc0}
 
-// snapshots passes the states of the remaining snapshots, up to record to, to give.
+// snapshots calls r.give with the state in each snapshot that it has not yet processed, up to
+// record to.
 func (r *storedReader) snapshots(ctx context.Context, to uint64) error {
 	for len(r.later) > 0 && r.later[0] <= to {
 		seq := r.later[0]

@@ -46,5 +46,6 @@ func (s Strategy) validate() error {
 // keepsEvents reports whether records are stored.
 func (s Strategy) keepsEvents() bool { return s != SnapshotOnly }
 
-// byPolicy reports whether the snapshot policy adds snapshots to appends.
+// byPolicy reports whether the strategy takes automatic snapshots in addition to records, as the
+// SnapshotPolicy specifies.
 func (s Strategy) byPolicy() bool { return s == Hybrid || s == Versioned }

@@ -14,8 +14,9 @@ type timelineStart struct {
 	Time     int64 // microseconds since 1970
 }
 
-// newProjectionWindow is for how long a timelineStart is reported to a projection without a saved
-// position. After that, such a projection is taken to be new.
+// newProjectionWindow is how long after a restore or an import a projection without a saved
+// position is told about it. After that time, such a projection is assumed to be new, so it has no
+// outdated results.
 const newProjectionWindow = 7 * 24 * time.Hour
 
 // recordTimeline stores that a restore or an import has just happened.
@@ -69,7 +70,9 @@ func (s *projectionSource) Announce(ctx context.Context, saved uint64, report fu
 	}))
 }
 
-// otherTimeline is a HistoryError for a projection whose own position is unknown.
+// otherTimeline is the error that tells a projection about a restore or an import. It wraps a
+// HistoryError but has its own text, because it is not known how far the projection had read
+// before.
 type otherTimeline struct {
 	err  *HistoryError
 	text string

@@ -81,8 +81,8 @@ type timerRun struct {
 	expire func(ctx context.Context, id string) error
 }
 
-// runTimers runs the timers of a kind. expire is nil unless the kind belongs to package keep, whose
-// timers call it instead of appending an event.
+// runTimers runs the timers of a kind. For a kind of package keep, a due timer calls expire instead
+// of appending an event. For other kinds, expire is nil.
 func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Context, string) error) error {
 	if err := db.callbacks.Check(); err != nil { // It would hold the callback's machine forever.
 		return outwardf("run timers: %w", err)
@@ -152,7 +152,8 @@ func (db *DB) canFire() error {
 	return db.writable()
 }
 
-// next returns the next machine to check, or how long to wait before it is called again.
+// next returns the next machine whose timer may be due. If there is none, it returns nil and how
+// long to wait before calling next again.
 func (r *timerRun) next() (c *timers.Check, pause time.Duration) {
 	now := r.db.opt.Now()
 	if r.db.opt.wallClock && r.jumps.Held(now) {
@@ -211,8 +212,8 @@ func (r *timerRun) read(ctx context.Context) error {
 	}
 }
 
-// readAll schedules the timers of all machines in play. If a migration reopens a finished machine,
-// the survey schedules it later.
+// readAll schedules the timers of all machines in play. A new migration may put a finished machine
+// back in play; the background [survey] schedules the timer of such a machine later.
 func (r *timerRun) readAll(ctx context.Context) error {
 	return r.retryUnavailable(ctx, func() error {
 		if err := r.look(ctx, r.db.formerlyInPlay(ctx, r.kind)); err != nil {
@@ -234,8 +235,8 @@ func (r *timerRun) readAll(ctx context.Context) error {
 	})
 }
 
-// look schedules the timers of stored machines. It bypasses the cache, so that it evicts no machine
-// that players are using.
+// look reads the given machines from the engine and schedules their timers. It bypasses the cache,
+// so that it evicts no machine that players are using.
 func (r *timerRun) look(ctx context.Context, ids []string) error {
 	db, k := r.db, r.kind
 	workers := max(1, runtime.GOMAXPROCS(0)/2) // Leave some processors for the players.
@@ -279,8 +280,8 @@ func (r *timerRun) lookAt(ctx context.Context, id string) error {
 	return err
 }
 
-// follow reschedules the machines that other processes write to. It checks a busy machine at most
-// once a second.
+// follow reads the feed and reschedules the timers of the machines that other processes write to.
+// It checks a busy machine at most once a second.
 func (r *timerRun) follow(ctx context.Context, feed engine.Feeder, from uint64) error {
 	db := r.db
 	prefix := r.kind.keyOf("")
@@ -340,8 +341,9 @@ func (r *timerRun) logFailure(what, id string, err error) {
 
 var errNotLive = errors.New("the state is not in memory")
 
-// timerOf returns when the timer of a state is due, or the zero time if it has none, and its event.
-// h and timing belong to the state.
+// timerOf calls Kind.Timer on a state. It returns when the timer is due, or the zero time if there
+// is no timer, and the event to append at that time. h and timing are the machine's head and timing
+// at that state.
 func (db *DB) timerOf(k *kind, st *any, h Head, timing record.Timing) (due time.Time, ev any, err error) {
 	if !k.hasTimer(&h) {
 		return due, nil, nil
@@ -377,14 +379,15 @@ func (d *draft) timerOf() (due time.Time, ev any, err error) {
 	return d.db.timerOf(d.m.kind, &d.m.live, d.head(), d.h.Timing)
 }
 
-// timerAt describes a timer of the state at a head for the queue. The state is identified by its
-// digest, because a purge or a redaction leads to a different state at the same seq.
+// timerAt returns the timer queue's entry for a timer that is due at the given time, in the state
+// whose head is h. The entry identifies the state by the digest of its records, not by its seq,
+// because after a purge or a redaction the same seq can have a different state.
 func timerAt(due time.Time, h *record.Head) timers.Timer {
 	state := max(1, binary.BigEndian.Uint64(h.Digest[:])) // The digest is zero after an import without records.
 	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: state}
 }
 
-// A draftTimer is the timer of the state that a draft leads to.
+// A draftTimer is the timer that a machine will have once a draft is accepted.
 type draftTimer struct {
 	timers.Timer
 	outcome uint8
@@ -398,7 +401,8 @@ const (
 	timerSet
 )
 
-// askTimer finds the timer of the state that a draft leads to, for noteTimer.
+// askTimer calls Kind.Timer on the draft's new state, and saves the result in d.timer for
+// noteTimer.
 func (d *draft) askTimer() {
 	k := d.m.kind
 	if k.timer == nil || !k.timers.Running() || d.seq == d.m.seq {
@@ -429,7 +433,8 @@ func (d *draft) askTimer() {
 	}
 }
 
-// noteTimer passes the result of askTimer to the queue, once the draft is accepted.
+// noteTimer passes the result of askTimer to the kind's timer queue. It is called once the draft is
+// accepted.
 func (d *draft) noteTimer() {
 	switch q := &d.m.kind.timers; d.timer.outcome {
 	case timerUnknown:

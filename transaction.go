@@ -307,7 +307,8 @@ var (
 	errDone    = errors.New("an Update with this Key has already been committed: return from the callback, and DB.Update returns the earlier result")
 )
 
-// lock returns a machine with its lock held, which run releases.
+// lock locks a machine for the Tx, unless the Tx already holds it, and returns the machine. Tx.run
+// releases the lock.
 func (tx *Tx) lock(k *kind, id string) (*machine, error) {
 	for _, m := range tx.locked {
 		if m.kind == k && m.id == id {

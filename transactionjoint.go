@@ -4,14 +4,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A record is encoded before it is known whether its transaction writes to another machine. A
-// transaction therefore assumes the same answer as for the previous one, and corrects its records
-// if that was wrong.
+// Meta.Joint says whether a record's transaction wrote to more than one machine. That is not yet
+// known when the record is encoded. A transaction therefore assumes the same answer as for the
+// previous transaction, and corrects its records if the guess was wrong.
 
-// guessJoint returns the Meta.Joint that the records of a new transaction are encoded with.
+// guessJoint predicts whether a new transaction will write to more than one machine. Its records
+// are first encoded with this value for Meta.Joint.
 func (db *DB) guessJoint() bool { return !db.lastTxAlone.Load() }
 
-// settleJoint corrects Meta.Joint in the records of a transaction.
+// settleJoint runs once it is known whether a transaction writes to more than one machine. It
+// corrects Meta.Joint in the transaction's records if guessJoint was wrong.
 func (db *DB) settleJoint(drafts []*draft) error {
 	writers := 0
 	for _, d := range drafts {
@@ -34,8 +36,8 @@ func (db *DB) settleJoint(drafts []*draft) error {
 	return nil
 }
 
-// setJoint encodes the draft's records again, and updates the digests in the head and the
-// snapshots.
+// setJoint encodes the draft's records again with the given Meta.Joint, and updates the digests in
+// the head and the snapshots to match.
 func (d *draft) setJoint(joint bool) error {
 	digest, grown := d.m.h.Digest, uint64(0)              // grown wraps around if the records shrink.
 	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.

@@ -47,7 +47,7 @@ func (d *draft) revertError(p Point, err error) error {
 	return err
 }
 
-// nothingTo holds the messages for a player who goes one step too far.
+// nothingTo holds the messages for a player who asks for an undo or a redo when none is possible.
 var nothingTo = map[Point]error{BeforeLast(): errors.New("there is nothing to undo"), BeforeUndo(): errors.New("there is nothing to redo")}
 
 // revert adds a record with the state that the machine had at a point.
@@ -65,8 +65,9 @@ func (d *draft) revert(ctx context.Context, p Point) error {
 		Reason: d.opt.because, Took: time.Since(start)})
 }
 
-// revertTarget returns the state that RevertTo restores, and the record that the point follows.
-// That record may be one of the draft's own, if it has the same state as a stored one.
+// revertTarget returns the state that RevertTo restores for p, and the seq of the record right
+// before p. That record may be one that the draft has added and that is not stored yet, provided
+// that the state after it equals the state after a stored record.
 func (d *draft) revertTarget(ctx context.Context, p Point) (s *rebuiltState, seq uint64, err error) {
 	m, k := d.m, d.m.kind
 	if m.seq == 0 {
@@ -105,8 +106,9 @@ func (d *draft) pointReader(p Point) *pointReader {
 	return &pointReader{db: d.db, storedLog: d.db.logOf(d.m.kind, d.m.id), point: p, draft: d}
 }
 
-// stateAt returns the state at a point for a draft. Under SnapshotOnly the latest writes of Go may
-// exist only in memory; the result is the same as if they had just been stored.
+// stateAt returns the state of the draft's machine at a point. Under SnapshotOnly, the latest
+// writes by Store.Go may exist only in memory; the result is the same as if they had just been
+// stored.
 func (d *draft) stateAt(ctx context.Context, p Point) (*rebuiltState, error) {
 	m := d.m
 	if m.unsaved == nil {
@@ -131,9 +133,9 @@ func (d *draft) stateAt(ctx context.Context, p Point) (*rebuiltState, error) {
 	return s, err
 }
 
-// lastMove returns the latest record up to seq that is still in effect, skipping maintenance and
-// whatever an undo or a recovery has reverted. If the result is not after the base of the log, env
-// is zero.
+// lastMove returns the latest record up to seq that is still in effect. It skips maintenance
+// records, such as migrations, and whatever an undo or a recovery has reverted. If the search
+// reaches the base of the log, it returns a seq at or before the base, and a zero env.
 func (r *pointReader) lastMove(ctx context.Context, seq uint64) (_ uint64, env record.Envelope, _ error) {
 	for seq > r.head.Base {
 		env, rep, err := r.record(ctx, seq)
@@ -218,8 +220,10 @@ func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error
 	return seq, stored, err
 }
 
-// previous returns the record at which the search for an undo or a redo continues from record seq,
-// which is not a move. After a rollback with Restore, the records in between no longer count.
+// previous returns the seq at which the backward search for an undo or a redo continues after the
+// maintenance record e, whose seq is given. That is normally seq-1. If e is a rollback with the
+// option Restore, the search jumps to the record whose state was restored, because the records in
+// between are no longer in effect.
 func previous(seq uint64, e *record.Envelope) uint64 {
 	if restored, ok := restoredSeq(e); ok {
 		return min(restored, seq-1)

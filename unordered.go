@@ -15,8 +15,9 @@ import (
 // for maps. Where such methods are involved, different bytes do not prove that two values differ,
 // and the functions in this file compare the decoded values instead.
 
-// reencodings is how often a state is encoded again to find out whether its bytes vary. Go ranges
-// over a map of two entries in the same order seven times out of eight.
+// reencodings is how many times a state is encoded again to find out whether its bytes vary. The
+// number is high because Go iterates over a map of two entries in the same order seven times out of
+// eight.
 const reencodings = 128
 
 // sameStates reports whether two encoded states decode to equal values.
@@ -48,7 +49,8 @@ func (k *kind) stateDifferences(a, b []byte) []string {
 	return how
 }
 
-// compareStates reports whether two *State[S] are stored as equal values, and where they differ.
+// compareStates reports whether a and b, each a *State[S], would be stored as equal values. If not,
+// how lists where they differ.
 func (k *kind) compareStates(a, b any) (same bool, how []string) {
 	if same, how = k.equal(k.value(a), k.value(b)); same || !k.selfCoded() {
 		return same, how
@@ -59,8 +61,9 @@ func (k *kind) compareStates(a, b any) (same bool, how []string) {
 	return false, how
 }
 
-// sumVaries reports whether st, a *State[S] that was just found to have the digest sum, has other
-// digests too. A stored digest proves nothing about such a state.
+// sumVaries reports whether encoding st, a *State[S], again can give a digest other than sum, which
+// was just computed for it. If so, a mismatch with a stored digest does not prove that the state
+// differs.
 func (k *kind) sumVaries(st any, sum record.StateSum) bool {
 	if !k.selfCoded() {
 		return false
@@ -73,7 +76,9 @@ func (k *kind) sumVaries(st any, sum record.StateSum) bool {
 	return false
 }
 
-// encodingCaveat returns what else may explain a digest that does not match, or "".
+// encodingCaveat returns text to append to a message about a mismatched state digest. The text says
+// that one of the state's own encoding methods may be the cause. It is "" if the state has no such
+// methods.
 func (k *kind) encodingCaveat() string {
 	if !k.selfCoded() {
 		return ""
@@ -85,8 +90,10 @@ func caveatFor(a *codec.Auditor) string {
 	return " (or " + a.Encoder() + " does not always write the same bytes for the same value)"
 }
 
-// beginRecord is like begin for a write of one record: an event of type t, or a state if t is nil.
-// If the write's key was used for other bytes that may mean the same, it compares the values.
+// beginRecord is like begin for a write of one record. payload is an encoded event of type t, or an
+// encoded state if t is nil. If the write's idempotency key was used before with different bytes,
+// the two may still encode the same value. In that case beginRecord compares the decoded values
+// before it reports ErrKeyReused.
 func (d *draft) beginRecord(ctx context.Context, t *eventType, payload []byte) (done bool, err error) {
 	if d.opt.key == "" {
 		return d.begin(0)
@@ -123,8 +130,9 @@ func (d *draft) beginRecord(ctx context.Context, t *eventType, payload []byte) (
 	return true, reused
 }
 
-// storedPayload returns the payload of record seq, or nil if the log no longer contains it in the
-// form of this version. The payload of a record with another name is empty.
+// storedPayload returns the payload of record seq. The result is nil if the log no longer contains
+// the record, or if another version of the kind wrote it. The result is empty but not nil if the
+// record's name differs from name.
 func (d *draft) storedPayload(ctx context.Context, seq uint64, name string) (payload []byte, err error) {
 	m, k := d.m, d.m.kind
 	if !k.strategy.keepsEvents() {

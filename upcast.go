@@ -24,8 +24,8 @@ type upcaster struct {
 	path []*hop
 }
 
-// hops returns the path from the given version to the kind's version. It caches the last path,
-// because consecutive records usually have the same version.
+// hops returns the migration steps from the given version to the kind's version. It caches the last
+// result, because consecutive records usually have the same version.
 func (u *upcaster) hops(from uint64) ([]*hop, error) {
 	if from == u.kind.packed {
 		return nil, nil
@@ -131,8 +131,9 @@ type course struct {
 	from []string                           // the schemas that the value may have; see codec.Shape
 }
 
-// runUp runs a course of Up functions on the encoded value b. It returns an error unless the result
-// fits t, the type of the state or of the named event, because a field that t lacks would be lost.
+// runUp runs the Up functions in c on the encoded value b. t is the Go type of the state or, if
+// event is not empty, of that event. runUp returns an error unless the result can be decoded into
+// t, because a field that t lacks would be lost.
 func (u *upcaster) runUp(seq uint64, c course, b []byte, t reflect.Type, event string) ([]byte, error) {
 	up, err := u.run(seq, c, b, kindnote.ShapeOf(t))
 	if err != nil || len(c.list) == 0 {
@@ -155,7 +156,8 @@ func (u *upcaster) runUp(seq uint64, c course, b []byte, t reflect.Type, event s
 	return up, nil
 }
 
-// run runs a course on the encoded value b. to is the schema of the result, or "" if it is unknown.
+// run runs the migrations in c on the encoded value b. to is the shape of the result, or "" if it
+// is unknown.
 func (u *upcaster) run(seq uint64, c course, b []byte, to string) ([]byte, error) {
 	if len(c.list) == 0 {
 		return b, nil
@@ -205,11 +207,12 @@ func notNil(d Doc, err error) (Doc, error) {
 	return d, err
 }
 
-// valueField is the Doc field that holds a state or an event that has no fields itself. No struct
-// field can have this name.
+// valueField is the key under which a Doc holds a state or an event that has no fields of its own,
+// such as a number or a slice. No struct field can have this name.
 const valueField = ""
 
-// document decodes a value with one of the given schemas as a Doc.
+// document decodes b as a Doc. shapes lists the shapes that the value may have. They supply the
+// field names if the value was encoded as a list without names.
 func document(b []byte, shapes ...string) (Doc, error) {
 	v, err := codec.Document(b)
 	if err != nil {
@@ -231,7 +234,7 @@ func document(b []byte, shapes ...string) (Doc, error) {
 	return Doc{valueField: v}, nil
 }
 
-// encodeDoc encodes a Doc for a type with the given schema, which is "" if it is unknown.
+// encodeDoc encodes a Doc for a type with the given shape, which is "" if it is unknown.
 func encodeDoc(d Doc, shape string) ([]byte, error) {
 	if v, ok := d[valueField]; ok && len(d) == 1 && !hasNames(shape) {
 		return codec.Marshal(v)
@@ -239,7 +242,7 @@ func encodeDoc(d Doc, shape string) ([]byte, error) {
 	return codec.Marshal(d)
 }
 
-// hasNames reports whether values with the given schema have named fields or keys.
+// hasNames reports whether values with the given shape have named fields or keys.
 func hasNames(shape string) bool {
 	return slices.ContainsFunc([]string{"{", "(", "msg(", "map[string]", "map[key("}, func(start string) bool { return strings.HasPrefix(shape, start) })
 }
@@ -274,10 +277,10 @@ func (u *upcaster) failed(seq, version uint64, event string, err error) error {
 	return &MigrationError{Kind: u.kind.name, ID: u.id, Seq: seq, Event: event, From: unpackVersion(version), To: u.kind.version, Err: err}
 }
 
-// fieldDifferences compares the schemas of an older version and the kind's version. It lists the
-// fields in which the encoded state now, of the kind's version, differs from any state of the older
-// version. A field is shown with its value, or with its type if the path goes through a slice or a
-// map.
+// fieldDifferences compares the state's shape in an older version with its shape in the kind's
+// version, and returns a line for each field that differs. now is the encoded current state, from
+// which an added field is shown with its value. Other fields, and fields inside a slice or a map,
+// are shown with their types.
 func (u *upcaster) fieldDifferences(version uint64, now []byte) (lines []string, err error) {
 	shapes, shape := u.kind.fields.Shapes("", version), kindnote.ShapeOf(u.kind.state)
 	if len(shapes) == 0 {

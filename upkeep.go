@@ -24,7 +24,8 @@ const (
 	upkeepAtClose    = 5 * time.Second // the longest that Close waits for each part of it
 )
 
-// kindUpkeep is the bookkeeping of one kind.
+// kindUpkeep is the bookkeeping that saves a large kind from visiting all its machines at each
+// start.
 type kindUpkeep struct {
 	play           playIndex
 	derived        derivedCache
@@ -34,8 +35,8 @@ type kindUpkeep struct {
 	corrected      atomic.Bool   // Register has corrected all phases that a rollback left
 }
 
-// upkeep runs the background tasks for that bookkeeping. It has no goroutine while there is no
-// work.
+// upkeep runs the background tasks that maintain the kindUpkeep of each kind. It has no goroutine
+// while there is no work.
 type upkeep struct {
 	large  atomic.Int64 // replaces defaultLargeKind in tests
 	writes atomic.Int64 // records since Open
@@ -55,7 +56,8 @@ type upkeepTask struct {
 	what string
 }
 
-// largeKind returns the number of machines from which bookkeeping is worth its cost.
+// largeKind returns the number of machines at which a kind counts as large. Only for a large kind
+// is it worth storing bookkeeping (see kindUpkeep) to avoid reading all machines.
 func (db *DB) largeKind() int64 {
 	if n := db.upkeep.large.Load(); n > 0 {
 		return n
@@ -63,8 +65,9 @@ func (db *DB) largeKind() int64 {
 	return defaultLargeKind
 }
 
-// newYielder returns a Yielder for work that visits many machines after a start, when players are
-// reconnecting. It returns nil for a store on the network, where that work mostly waits anyway.
+// newYielder returns a Yielder that lets background work give way to writes. It is for work that
+// visits many machines after a start, when players are reconnecting. The result is nil for a store
+// on the network, where such work mostly waits anyway.
 func (db *DB) newYielder() *pace.Yielder {
 	if db.owner != nil || db.othersWrite() {
 		return nil
@@ -136,9 +139,12 @@ func (u *upkeep) stop() {
 	}
 }
 
-// endUpkeep stops the background tasks, and stores what the next start needs. Shutdown calls it
-// after the last write to a machine's log. A waiting successor is not delayed for it if it can
-// catch up from the feed: prepareClose has just stored all but the last few writes.
+// endUpkeep stops the background tasks, and stores the bookkeeping for the next start. Shutdown
+// calls it after the last write to a machine's log.
+//
+// leaving means that another process is waiting to take over. To avoid delaying that process,
+// endUpkeep stores nothing if the process can catch up from the feed. That is cheap, because
+// prepareClose has just stored the bookkeeping for all but the last few writes.
 func (db *DB) endUpkeep(ctx context.Context, leaving bool) {
 	db.upkeep.stop()
 	kinds, _ := db.kinds.named(nil) // It only fails for a name.

@@ -61,9 +61,10 @@ func (db *DB) verifyInBackground(ctx context.Context) {
 	}
 }
 
-// verifyAll makes one pass over the machines that were written since the previous pass. seen
-// contains the last position of each kind that the passes have seen. If it is nil, all machines are
-// verified, even of a large kind. verifyAll calls pause after each piece of work.
+// verifyAll makes one pass over the machines that were written since the previous pass. seen holds,
+// for each kind, the last position that earlier passes have covered, and verifyAll updates it. If
+// seen is nil, all machines are verified, even in a large kind. verifyAll calls pause after each
+// piece of work.
 func (db *DB) verifyAll(ctx context.Context, seen map[*kind]uint64, pause func(worked time.Duration) error) error {
 	everything := seen == nil
 	if everything {
@@ -215,8 +216,8 @@ func (v *verification) end(ctx context.Context) {
 	}
 }
 
-// scrubbed returns the store that the scrub works on. ok is false if the engine does not support
-// scrubbing.
+// scrubbed returns the scrub.Store through which package scrub accesses this database. ok is false
+// if the engine does not support scrubbing.
 func (db *DB) scrubbed() (store scrub.Store, ok bool) {
 	e, ok := contract.As[engine.Scrubber](db.eng)
 	store = scrub.Store{Engine: e, Log: db.log, Every: db.opt.ScrubEvery, Note: db.eng.Note, Rest: pace.Rest,

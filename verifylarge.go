@@ -16,9 +16,14 @@ type largeVerification struct {
 	done  map[string]bool // verified machines that the feed may name again
 }
 
-// verifyLarge verifies the machines in play if this is the first pass of the process, then those
-// that were written since the stored position, and then the next part of the sweep. Any start may
-// be the first of a release with a changed Apply, so the first pass renews the sweep.
+// verifyLarge makes one verification pass over a large kind, and returns the database's last
+// position at the start of the pass. It verifies, in this order:
+//   - the machines in play, if this is the first pass of the process
+//   - the machines that were written since the stored position
+//   - the next machines of the [sweep]
+//
+// Any process may be the first to run a release with a changed Apply, so the first pass also makes
+// the sweep visit every machine again.
 func (db *DB) verifyLarge(ctx context.Context, k *kind, first bool, pause func(time.Duration) error) (last uint64, err error) {
 	v := largeVerification{db: db, kind: k, pause: pause, done: map[string]bool{}}
 	if v.last, err = db.lastPosition(ctx); err != nil {
@@ -56,7 +61,8 @@ func (v *largeVerification) inPlay(ctx context.Context) error {
 	return err
 }
 
-// writtenAfter verifies each machine with records after from once, and stores its progress.
+// writtenAfter verifies, once each, the machines that have records after position from. It stores
+// its progress as it goes.
 func (v *largeVerification) writtenAfter(ctx context.Context, from uint64) error {
 	db, k := v.db, v.kind
 	for from < v.last {

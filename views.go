@@ -31,16 +31,18 @@ func (db *DB) subscribeView(k *kind, id string) bridge.Subscription {
 	return s
 }
 
-// wakeViews wakes the views of a locked machine after a write that stays in memory, which the
-// committer does not see. Their read then stores it, as Load does.
+// wakeViews wakes the views that watch a locked machine. It is called after a write that stays in
+// memory under SnapshotOnly, because the committer does not see such a write. When a view then
+// reads the machine, the write is stored, as it is by Load.
 func (db *DB) wakeViews(m *machine) {
 	if m.kind.viewed.Load() > 0 {
 		db.notifier.wake(m.key)
 	}
 }
 
-// checkSee runs call, which passes state to the see function of a view, and reports a mutation.
-// The state is a copy, so there is nothing to undo and the kind's other functions stay trusted.
+// checkSee runs call, which passes state to the see function of a view. If see has modified the
+// state, checkSee logs and counts that. The state is a copy, so there is nothing to undo, and no
+// reason to check the kind's other functions more often.
 func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call func()) {
 	before, err := k.encode(state)
 	call()
