@@ -13,25 +13,31 @@ import (
 )
 
 // Watchers must not get the live state: their see function may block, call the database or return
-// parts of the state. A copy for each move is safe, but costs as much as the state is large. So if
-// a state changes faster than we can afford to copy it, its watchers get a replica, to which each
-// new record is applied outside the machine's lock.
+// parts of the state. A copy for each move is safe, but its cost grows with the size of the state.
+// So if a state changes faster than we can afford to copy it, its watchers get a replica. A replica
+// is a private copy of the state that is kept up to date by applying each new record to it, outside
+// the machine's lock.
 //
 // A replica is wrong if see modifies it or Apply is not deterministic. It is therefore compared
 // with the live state whenever a copy is affordable, even if the game has stopped moving by then.
 const (
-	// minReplica is the encoded size up to which a state is always copied.
+	// minReplica is the encoded size, in bytes, up to which watchers always get a copy of the state
+	// instead of a replica.
 	minReplica = 4 << 10
-	// copyInterval is the time between two copies or comparisons, per byte of the encoded state. It
-	// keeps them at a few ten-thousandths of a CPU for each machine.
+	// copyInterval, multiplied by the size of the encoded state in bytes, is the time between two
+	// copies or comparisons of a large state. It limits their cost to a few ten-thousandths of a
+	// CPU for each machine.
 	copyInterval = 100 * time.Microsecond
-	// maxDoublings is how often that time is doubled while the comparisons of a replica succeed.
+	// maxDoublings limits how many times the interval between comparisons is doubled while a
+	// replica keeps matching the live state.
 	maxDoublings = 4
-	// checkedBytes limits the first calls of see, which get checked copies, by their total size.
+	// checkedBytes limits the total size of the states that are copied for the first calls of a see
+	// function, which are checked for modifications. After that, replicas may be used.
 	checkedBytes = 1 << 20
 )
 
-// A viewSource implements bridge.Source.
+// A viewSource reads the latest state of one machine for package view, either as a fresh copy or as
+// a replica that it keeps up to date. It implements bridge.Source.
 type viewSource struct {
 	db  *DB
 	at  address
@@ -44,7 +50,8 @@ type viewSource struct {
 	compare   *time.Timer // set if a replica was shown but not compared yet; causes a read at nextCopy
 }
 
-// viewInput is what a read takes from the locked machine.
+// viewInput is the data that viewSource.take collects while the machine is locked. The state for
+// the watchers is built from it after the lock is released.
 type viewInput struct {
 	digest  record.Digest
 	encoded []byte // the live state; nil if no copy is due
@@ -53,8 +60,9 @@ type viewInput struct {
 	from   encodedState // the records that the replica lacks; with state, a new replica starts there
 }
 
-// Read returns the latest durable state. A read sees queued writes, which may still be rolled back.
-// That must not end a watch, so it reads again.
+// Read returns the latest durable state. A read waits for the queued writes that it has seen, and
+// fails if one of them is rolled back. Such a failure must not end a watch, so Read then tries
+// again.
 func (s *viewSource) Read(ctx context.Context) (bridge.Latest, error) {
 	latest, err := s.read(ctx)
 	if errors.Is(err, ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
@@ -120,7 +128,8 @@ func (s *viewSource) read(ctx context.Context) (latest bridge.Latest, err error)
 	return latest, err
 }
 
-// take decides between a copy and the replica, and takes what that needs from a locked machine.
+// take decides whether watchers get a fresh copy of the state or the replica, and collects the data
+// for that from the locked machine.
 func (s *viewSource) take(m *machine) (in viewInput, err error) {
 	in.digest = m.h.Digest
 	due := !time.Now().Before(s.nextCopy)
@@ -142,8 +151,9 @@ func (s *viewSource) take(m *machine) (in viewInput, err error) {
 	return in, nil
 }
 
-// leadsTo reports whether a locked machine has the records after seq in memory, and whether they
-// continue a log with the given digest. They do not after a redaction or a purge.
+// leadsTo reports whether a replica at record seq, whose records have the given digest, can be
+// brought up to date from the records that the locked machine holds in memory. It cannot if some
+// records after seq are no longer in memory, or if a redaction or a purge has changed the log.
 func leadsTo(m *machine, seq uint64, digest record.Digest) bool {
 	e := &m.encoded
 	if seq < e.seq || seq > m.seq {
@@ -157,15 +167,16 @@ func leadsTo(m *machine, seq uint64, digest record.Digest) bool {
 	return chain.At() == m.h.Digest
 }
 
-// mayFollow reports whether a replica can stand in for copies of a locked machine.
+// mayFollow reports whether the watchers of a locked machine may be given a replica instead of a
+// fresh copy of each state.
 func (s *viewSource) mayFollow(m *machine) bool {
 	k, size, calls := m.kind, len(m.encoded.state), int(s.see.Calls.Load())
 	return size > minReplica && k.strategy.keepsEvents() && k.patched == nil && !k.mutations.unsteady.Load() &&
 		!s.see.NoReplica.Load() && !s.see.Caught.Load() && (calls >= comparedFirst || calls >= checkedBytes/size+1)
 }
 
-// advance applies the new records to the replica. It compares the result with the live state if in
-// contains that, and otherwise arranges for a later comparison.
+// advance applies the new records to the replica. If in.encoded holds the live state, advance
+// compares the replica with it. Otherwise it schedules a comparison for later.
 func (s *viewSource) advance(in *viewInput) error {
 	k, r := s.at.kind, s.replica
 	s.Abandon() // Apply may call runtime.Goexit.
@@ -196,8 +207,9 @@ func (s *viewSource) advance(in *viewInput) error {
 	return nil
 }
 
-// distrust ends the use of replicas for a view after one of them was wrong. The next calls of see
-// are checked, which names it if it is the cause.
+// distrust stops the use of replicas for a view, after a replica turned out to differ from the live
+// state. It also has the next calls of the view's see function checked for modifications, so that
+// see is reported if it is the cause.
 func (s *viewSource) distrust(err error) {
 	s.version.Corrections++
 	if !s.see.NoReplica.Swap(true) {

@@ -87,7 +87,8 @@ type conditions struct {
 	mustExist        bool
 }
 
-// newWriteOptions returns the result of applying opts. It must not be modified.
+// newWriteOptions returns the result of applying opts. The result may be shared, so the caller must
+// not modify it.
 func newWriteOptions(opts []WriteOption) *writeOptions {
 	if len(opts) == 0 {
 		return defaultWriteOptions
@@ -104,7 +105,8 @@ var defaultWriteOptions = func() *writeOptions {
 	return o
 }()
 
-// add applies opts and derives the origin again unless an option sets one.
+// add applies opts. Unless an option has set the origin explicitly, add then derives it from the
+// actor: OriginSystem if the actor starts with "system", and otherwise OriginUser.
 func (o *writeOptions) add(opts []WriteOption) {
 	given := o.origin
 	if o.derived {

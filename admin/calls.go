@@ -70,7 +70,8 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 	return s.ability(ctx, q, w)
 }
 
-// state returns a state that the server can rebuild, not an older one that is stored.
+// state returns the state at the requested point. If the server cannot rebuild it because the kind
+// is not registered, state returns an error rather than an older stored state.
 func (s *Server) state(ctx context.Context, q *request) (st State, err error) {
 	if s.db.State != nil {
 		return s.db.State(ctx, q.Machine, q.After, q.Moment)
@@ -113,10 +114,12 @@ func after(d time.Duration) <-chan struct{} {
 	return c
 }
 
-// some returns a non-nil copy of list, which gob can send as a value.
+// some returns a non-nil copy of list, so that gob can send it even if it is empty. It passes err
+// through.
 func some[T any](list []T, err error) (any, error) { return append([]T{}, list...), err }
 
-// ability executes a call that needs one of the optional engine interfaces.
+// ability executes a call that needs one of the optional engine interfaces, such as engine.Feeder.
+// It returns ErrUnsupported if the engine lacks that interface, or if the call is unknown.
 func (s *Server) ability(ctx context.Context, q *request, w *frameWriter) (any, error) {
 	send := func(r engine.Record) error {
 		sent := record{Record: r, Damage: toRemote(r.Err)}

@@ -102,8 +102,8 @@ func (c *Client) get(ctx context.Context, q *request, value any) error {
 	return err
 }
 
-// assign stores v in *to, which must have one of the result types, and reports whether the types
-// match.
+// assign stores v in *to, and reports whether v has the right type for that. to must point to one
+// of the types that calls return.
 func assign(to, v any) bool {
 	switch to := to.(type) {
 	case *engine.Limits:

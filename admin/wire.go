@@ -63,8 +63,8 @@ type frame struct {
 	Err   *remoteError
 }
 
-// These are the wire forms of the values that an engine passes to callbacks. Damage carries their
-// error.
+// These are the wire forms of the values that an engine passes to callbacks. gob cannot send the
+// Err field of such a value, so the error travels in Damage instead.
 type (
 	item struct {
 		engine.Item
@@ -81,7 +81,7 @@ type (
 	}
 )
 
-// register registers the types of frame.Value with gob.
+// register registers with gob the concrete types that frame.Value can hold.
 var register = sync.OnceFunc(func() {
 	for _, v := range []any{
 		engine.Head{}, engine.Limits{}, engine.Size{}, engine.History{}, engine.Usage{}, engine.CheckReport{}, engine.OpenReport{}, engine.BackupReport{},
@@ -91,7 +91,7 @@ var register = sync.OnceFunc(func() {
 	}
 })
 
-// note is the value of a note, which may be empty or missing.
+// note is the wire form of a note's value. There distinguishes an empty note from a missing one.
 type note struct {
 	There bool
 	Bytes []byte
@@ -104,14 +104,17 @@ type Status struct {
 	Health  report.Health
 }
 
-// sentinels are the errors that a client can distinguish. Their order is part of the protocol.
+// sentinels are errors that a client can still match with errors.Is after they have crossed the
+// socket. Their order is part of the protocol.
 var sentinels = []error{
 	engine.ErrDamaged, engine.ErrChanged, engine.ErrTrimmed, engine.ErrCorrupt, engine.ErrNewer, engine.ErrUnsupported, engine.ErrDiskFull, engine.ErrReadOnly,
 	engine.ErrStopped, engine.ErrClosed, engine.ErrUnavailable, fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, context.Canceled,
 }
 
-// known returns the sentinels, those of the root package, and those added after 0.2.0. The protocol
-// sends indexes into this list, so new errors go at its very end. Older clients ignore them.
+// known returns all errors that a client can match with errors.Is: sentinels, then the root
+// package's errors, and then the errors added after release 0.2.0. The protocol sends indexes into
+// this list, so new errors must go at its very end. Older clients ignore indexes that they do not
+// know.
 func known() []error {
 	return slices.Concat(sentinels, bridge.Errors, []error{advice.ErrSalvage, advice.ErrKeyStore})
 }

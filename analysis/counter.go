@@ -7,7 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/histogram"
 )
 
-// counter counts records. All its tables are bounded.
+// A counter accumulates the statistics for a Report. All its maps have a maximum size.
 type counter struct {
 	o      Options
 	out    Report
@@ -107,7 +107,8 @@ func countTimed[K comparable](c *counter, table map[K]*timed, key K) *histogram.
 	return &t.took
 }
 
-// countName increments the count of key, or Other if key is new and the table is full.
+// countName increments the count of key. If key is new and the table is full, it increments
+// Report.Other instead.
 func (c *counter) countName(table map[string]int, key string) {
 	if _, ok := table[key]; !ok && len(table) >= maxDistinct {
 		c.out.Other++

@@ -20,8 +20,9 @@ type pruneState struct {
 	warned  bool      // a rejected delete was logged
 }
 
-// prune removes what has expired. It runs once per period. f is a recent view of the target, or
-// nil.
+// prune removes the expired parts of the backup. It runs after each full copy, and after each
+// periodic self-check that does not lead to a copy. f is a recent listing of the target, or nil if
+// the caller has none.
 func (m *copier) prune(ctx context.Context, f *finder) {
 	if m.release(ctx); time.Since(m.pruning.refused).Abs() < m.k.opt.maxCopyAge() {
 		return
@@ -36,8 +37,9 @@ func (m *copier) prune(ctx context.Context, f *finder) {
 	}
 }
 
-// removeExpired is like Prune, but measures KeepFor from the present. Finding unused chunks means
-// reading every manifest, so it does that only when a copy has expired, or after maxCopyAge.
+// removeExpired is like Prune, but counts KeepFor back from the current time. Finding unused chunks
+// means reading every manifest, so it looks for them only when a full copy has expired, or when it
+// has not looked for Options.maxCopyAge.
 func (m *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
 	c, o, state := m.c.onFailure(nil), &m.k.opt, &m.pruning
 	if f == nil {

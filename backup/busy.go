@@ -13,22 +13,25 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// While a full copy is in progress, a marker with its start time keeps a prune from removing
-// chunks.
+// While a full copy is in progress, no manifest lists its new chunks yet. A marker object, which
+// contains the copy's start time, therefore keeps a prune from removing chunks.
 
-// busyFor is how long a full copy may take. An older marker was left by a process that was killed.
+// busyFor is the longest that a full copy may take. An older marker of a copy in progress is
+// assumed to have been left by a process that was killed.
 const busyFor = 24 * time.Hour
 
 func busyName(opening uint64) string { return fmt.Sprintf("%s%016x", busyIn, opening) }
 
-// begin stores the marker of a full copy.
+// begin stores the marker object that keeps a prune from removing chunks while a full copy is in
+// progress.
 func (m *copier) begin(ctx context.Context) error {
 	m.busy = busyName(m.k.writer.g.opening)
 	return m.c.put(ctx, m.busy, []byte(storedTime(time.Now()).Format(time.RFC3339)))
 }
 
-// release removes the marker of a full copy. If the target denies the delete, it backdates the
-// marker instead, so that a Prune with other credentials is not held up.
+// release removes the marker object that begin has stored. If the target denies the delete, release
+// overwrites the marker with a time long past, so that the marker does not block a Prune that runs
+// with other credentials.
 func (m *copier) release(ctx context.Context) {
 	if m.busy == "" {
 		return
@@ -47,8 +50,8 @@ func (m *copier) release(ctx context.Context) {
 	}
 }
 
-// endCopies removes the markers left by earlier processes of this database. If the target denies
-// the delete, they expire after busyFor.
+// endCopies removes the markers of full copies in progress that earlier processes of this database
+// have left behind. If the target denies the delete, the markers expire after busyFor.
 func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era) error {
 	busy, err := c.list(ctx, busyIn)
 	if err != nil {
@@ -67,7 +70,8 @@ func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era)
 	return nil
 }
 
-// copiesInProgress removes the markers that have expired, and returns the names of the others.
+// copiesInProgress returns the names of the marker objects of the full copies that may still be in
+// progress. It removes the markers that are older than busyFor.
 func copiesInProgress(ctx context.Context, c *client) (busy []string, err error) {
 	names, err := c.list(ctx, busyIn)
 	if err != nil {

@@ -81,7 +81,8 @@ func (g *generation) last() (n uint64) {
 	return n
 }
 
-// reach returns the last change that follows the change from in the log without a gap.
+// reach returns the last change that can be reached by replaying the generation's log from the
+// change from onward, without crossing a gap.
 func (g *generation) reach(from uint64) uint64 {
 	for _, s := range g.log { // sorted by first change
 		if s.first <= from+1 {
@@ -197,7 +198,7 @@ func isMissing(err error) bool {
 	return errors.Is(err, engine.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)
 }
 
-// refresh lists the segments of a generation again.
+// refresh lists the target again to update g.log, and reports whether it succeeded.
 func (g *generation) refresh(ctx context.Context, c *client) bool {
 	all, err := readCatalog(ctx, c)
 	i := slices.IndexFunc(all, func(now *generation) bool { return now.name == g.name })
@@ -208,8 +209,8 @@ func (g *generation) refresh(ctx context.Context, c *client) bool {
 	return true
 }
 
-// readFrom reads the longest segment that contains a change. If that segment is corrupt, it tries
-// the others.
+// readFrom returns all changes of the longest segment that contains the given change. If that
+// segment is corrupt, it tries the other segments that contain the change.
 func (g *generation) readFrom(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
 	err := fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.name, change)
 	for i := range g.log {
@@ -228,8 +229,8 @@ func (g *generation) readFrom(ctx context.Context, c *client, change uint64) ([]
 	return nil, err
 }
 
-// readCurrent is like readFrom, but also finds a change whose segment has been joined with others
-// since the generation was listed.
+// readCurrent is like readFrom, but lists the generation again if the segment no longer exists. It
+// may have been merged into a larger one since the last listing.
 func (g *generation) readCurrent(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
 	changes, err := g.readFrom(ctx, c, change)
 	if errors.Is(err, fs.ErrNotExist) && g.refresh(ctx, c) {
@@ -238,7 +239,8 @@ func (g *generation) readCurrent(ctx context.Context, c *client, change uint64) 
 	return changes, err
 }
 
-// gaps returns the ranges of changes that are in no segment, up to the last segment or full copy.
+// gaps returns the ranges of changes that are missing from the generation's log, up to its last
+// segment or full copy.
 func (g *generation) gaps() (gaps []Gap) {
 	all := slices.Clone(g.log)
 	// Unless changes were dropped, the log contains every change up to a full copy.

@@ -29,9 +29,9 @@ func chunkName(id [sha256.Size]byte) string {
 	return chunksIn + text[:2] + "/" + text
 }
 
-// packedID returns the ID of a chunk that may be compressed, given the hash of its content. Format
-// 1 uses that hash as the ID, so a release that cannot decompress neither reuses nor overwrites the
-// chunk.
+// packedID returns the ID of a chunk that may be stored compressed, given the hash of its content.
+// Format 1 uses that hash itself as the ID. The IDs differ so that an older release, which cannot
+// decompress, neither reuses nor overwrites a compressed chunk.
 func packedID(hash [sha256.Size]byte) [sha256.Size]byte { return sha256.Sum256(hash[:]) }
 
 // packChunk returns a chunk compressed with a codec, or unchanged if it does not shrink.
@@ -44,8 +44,8 @@ func packChunk(chunk []byte, codec byte) []byte {
 	return chunk
 }
 
-// unpackChunk returns the content of the object b, and reports whether it is the chunk with the
-// given ID and length. It never decodes more than that length.
+// unpackChunk decompresses the stored object b if necessary, and returns its content. ok reports
+// whether the content has the given ID and length. It never decompresses more than length bytes.
 func unpackChunk(b []byte, id [sha256.Size]byte, length int64) (chunk []byte, ok bool) {
 	var err error
 	switch {
@@ -78,7 +78,8 @@ func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int6
 	return chunk, err
 }
 
-// stored yields the indexes and IDs of a copy's chunks, except for the chunks of zeros.
+// stored yields the index and the ID of each chunk of a full copy that is stored in the target. It
+// skips chunks of zeros, which are not stored.
 func (h *copyHead) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
 	return func(yield func(int, [sha256.Size]byte) bool) {
 		zeros := h.zeros()
@@ -90,8 +91,8 @@ func (h *copyHead) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Siz
 	}
 }
 
-// missingChunk returns the name of a chunk of the copy that is not in the set there, or "" if none
-// is missing.
+// missingChunk returns the name of a chunk that the full copy needs but the target lacks, or "" if
+// none is missing. there is the set of the chunk names in the target.
 func (h *copyHead) missingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
 	for _, id := range h.stored(chunks) {
 		if name := chunkName(id); !there[name] {
@@ -103,8 +104,9 @@ func (h *copyHead) missingChunk(chunks [][sha256.Size]byte, there map[string]boo
 
 const (
 	chunkDirs = 256 // the number of directories that contain chunks
-	// fewChunks is the number of chunks per directory up to which one call of List can return all
-	// chunks in time. An object store needs 64 requests for them.
+	// fewChunks is the number of chunks per directory up to which all chunks are listed with a
+	// single call of List. With more, that call could time out. At this limit, an object store
+	// needs 64 requests for the list.
 	fewChunks = 250
 )
 

@@ -33,18 +33,21 @@ func newClient(t Target) *client {
 	return &client{to: t, doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), running: new(atomic.Int64)}
 }
 
-// onFailure returns a copy of the client with a different failing function.
+// onFailure returns a copy of the client that reports the errors of a repeatedly failing request to
+// failing, which may be nil.
 func (c *client) onFailure(failing func(error)) *client {
 	d := *c
 	d.failing = failing
 	return &d
 }
 
-// sizeClass returns the same number for sizes that are similar.
+// sizeClass groups sizes by their order of magnitude, so that the duration of a request can be
+// compared with requests of a similar size.
 func sizeClass(size int64) int { return bits.Len64(uint64(size)) / 4 }
 
-// put stores an object. If tries have overlapped it reads the object back, because a canceled one
-// may have left an incomplete object in place of the complete one.
+// put stores an object. If several attempts were running at the same time, it reads the object back
+// to verify it, because a canceled attempt may have overwritten the complete object with an
+// incomplete one.
 func (c *client) put(ctx context.Context, name string, data []byte) error {
 	size := int64(len(data))
 	for try := 1; ; try++ {
@@ -81,7 +84,8 @@ func (c *client) get(ctx context.Context, name string, limit int64) ([]byte, err
 	})
 }
 
-// read passes an object of at most limit bytes to check, and reads it again if it is corrupt.
+// read reads an object of at most limit bytes and passes it to check. If the object appears to be
+// corrupt, read tries again, up to maxReads times in all.
 func (c *client) read(ctx context.Context, name string, limit int64, check func(b []byte) error) error {
 	for try := 1; ; try++ {
 		b, err := c.get(ctx, name, limit)

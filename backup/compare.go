@@ -40,8 +40,10 @@ func compare(ctx context.Context, target any, id string, file engine.History, ot
 	return nil, nil
 }
 
-// editedElsewhere reports whether a history contains an edit, such as a purge, that was made after
-// the last generation written by a file with the given eras. The file must contain all its records.
+// editedElsewhere reports whether another copy of a database file has made an edit, such as a
+// purge, that the file itself lacks. eras are the file's eras. It examines the history that ends
+// with the generation end, after the last generation that the file wrote. The file must contain all
+// records of that history.
 func (f *finder) editedElsewhere(ctx context.Context, end *generation, eras []engine.Era) (bool, error) {
 	for _, g := range f.ancestors(end) {
 		if f.starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.opening }) {

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// shipEvery is the default of Options.Delay. It leaves the target a quarter of the second within
-// which a change is stored. Tests shorten it.
+// shipEvery is the default of Options.Delay. A change must be backed up within a second, and this
+// interval leaves a quarter of that second for the upload. Tests shorten it.
 var shipEvery = 750 * time.Millisecond
 
 const (
@@ -85,8 +85,8 @@ func (k *Continuous) Opened(o engine.Origin) {
 	k.origin, k.since = o, time.Now()
 }
 
-// opened reports whether the store publishes its changes. It does not if its file could only be
-// opened read-only.
+// opened reports whether the engine has called Opened, and will therefore deliver its changes. It
+// has not if the file could only be opened read-only.
 func (k *Continuous) opened() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -114,7 +114,8 @@ func (k *Continuous) Restore(ctx context.Context, path string, at time.Time, key
 // The range of times that object names and headers can represent.
 var firstTime, lastTime = time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 
-// storedTime returns t as it is stored.
+// storedTime returns t as the backup stores it: in UTC, truncated to microseconds, and limited to
+// the range from firstTime to lastTime.
 func storedTime(t time.Time) time.Time {
 	if t = t.UTC().Truncate(time.Microsecond); t.Before(firstTime) {
 		return firstTime
@@ -163,7 +164,8 @@ func signal(c chan struct{}) {
 	}
 }
 
-// last returns the segment to which c should be added. The caller holds mu.
+// last returns the queued segment to which c should be added. It starts a new segment if the last
+// one is full, or if c does not follow it directly. The caller holds mu.
 func (k *Continuous) last(c *engine.Change) *packed {
 	if n := len(k.queue); n > 0 {
 		if p := k.queue[n-1]; p.head.Last+1 == c.Number && len(p.body)+len(c.Bytes) < segmentSize {
@@ -184,8 +186,9 @@ func (k *Continuous) needCopy(change uint64) {
 	signal(k.copyNow)
 }
 
-// beginRound returns the latest change. The writer is about to store everything up to it, which
-// satisfies any request for a flush.
+// beginRound is called when the log writer starts a round of uploads. It returns the number of the
+// latest change. The writer will store all changes up to that one, so beginRound also clears any
+// pending request for a flush.
 func (k *Continuous) beginRound() (last uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -208,7 +211,8 @@ func (k *Continuous) take(last uint64) (p *packed) {
 	return p
 }
 
-// keepSpare is how long spare buffers are kept when they are much larger than the segments need.
+// keepSpare is how long the buffers of uploaded segments are kept for reuse if recent segments have
+// filled less than a quarter of their buffers.
 const keepSpare = time.Minute
 
 // reuse keeps the memory of a stored segment for the next ones, to reduce garbage collection.

@@ -15,9 +15,9 @@ import (
 )
 
 // A directory implements conditional writes without locks, so that they work on network file
-// systems and a frozen process blocks no other. Version N of an object is the file
-// NAME.versions/N/value. A writer renames a prepared directory to the next number, which fails if
-// that number exists.
+// systems, and a frozen process cannot block others. Version N of an object is the file
+// NAME.versions/N/value. A writer prepares a temporary directory and renames it to the next version
+// number. The rename fails if another writer has already created that version.
 
 const versionsSuffix = ".versions"
 
@@ -63,7 +63,8 @@ func (d dir) Read(_ context.Context, name string) ([]byte, string, error) {
 	}
 }
 
-// Swap implements Swapper. For an object stored by Put, it only detects that the object exists.
+// Swap implements Swapper. An object that was stored by Put has no version, so Swap cannot replace
+// it, and returns ErrChanged.
 func (d dir) Swap(_ context.Context, name, version string, data []byte) (string, error) {
 	parent, numbers, err := d.versions(name)
 	if err != nil {
@@ -94,7 +95,8 @@ func (d dir) Swap(_ context.Context, name, version string, data []byte) (string,
 	return next, nil
 }
 
-// keptVersions is how many versions stay, so that a reader that lists during a Swap finds one.
+// keptVersions is how many versions of an object Swap keeps. It keeps several so that a reader that
+// lists the versions during a Swap still finds one.
 const keptVersions = 4
 
 // addVersion stores a version, or returns ErrChanged if it exists.

@@ -57,8 +57,8 @@
 //     time at which the file was created, or last rescued by package salvage. The body has one line
 //     per era, with the era's ID and the last position before the era.
 //   - generations/NAME/log/FIRST-LAST-pPOSITION-TIME-TIME: a segment with the changes FIRST to
-//     LAST. POSITION is the position after the last change. The two times are those of the earliest
-//     and the latest change.
+//     LAST. POSITION is the position after the last change. The two TIMEs are the times of the
+//     earliest and the latest change.
 //   - generations/NAME/copies/CHANGE-pPOSITION-TIME: the manifest of a full copy. The header gives
 //     the copy's last change, position and time. "tail" is "edit" if an edit followed the copy's
 //     last record, "record" if no edit did, and absent if that is unknown. "lsn", if present, is

@@ -12,13 +12,13 @@ import (
 // chunkRequests is how many chunks a restore reads concurrently.
 const chunkRequests = 32
 
-// download is the work of writing a full copy to a file.
+// A download lists the chunks that must be fetched to write a full copy to a file.
 type download struct {
 	head   *copyHead
 	chunks []wantedChunk
 }
 
-// wantedChunk is a stored chunk, and its indexes in the full copy.
+// A wantedChunk is a chunk to fetch. at lists the indexes at which it occurs in the full copy.
 type wantedChunk struct {
 	hash [sha256.Size]byte
 	at   []int

@@ -8,35 +8,41 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// An edit is a write that removes or rewrites something without taking a position: a purge, a
-// redaction or a compaction, for example. So a position does not identify a state of the database.
+// An edit is a write that removes or rewrites data without adding a record: a purge, a redaction or
+// a compaction, for example. An edit does not advance the position, so a position alone does not
+// identify a state of the database.
 
-// tail describes what came last before a full copy: a record or an edit. Notes and new snapshots,
-// which every Close stores, do not count. The values are stored.
+// A tail says whether the last write before a full copy added a record or was an edit, such as a
+// purge. After an edit, the copy differs from the state that the database had when it reached the
+// copy's position. Notes and new snapshots, which every Close stores, do not count as writes here.
+// The values are stored in manifests, so they must not change.
 type tail string
 
 const (
-	tailUnknown tail = ""       // It happened before Open, or an earlier release made the copy.
-	tailRecord  tail = "record" // It took the copy's position.
-	tailEdit    tail = "edit"   // It was an edit.
+	tailUnknown tail = ""       // The last write was before Open, or an earlier release made the copy.
+	tailRecord  tail = "record" // The last write added the record at the copy's position.
+	tailEdit    tail = "edit"   // The last write was an edit.
 )
 
-// tails tracks the tail of the stream of changes. A full copy learns which change it ends with only
-// after later ones have been committed, so every switch is remembered while a copy is being made.
+// tails tracks whether the latest write added a record or was an edit; see [tail]. A full copy
+// learns which change it ends with only after later changes have been committed. So, once
+// trackTails has been called, tails remembers every switch between records and edits since the
+// latest full copy.
 type tails struct {
 	last, pos, lsn uint64 // the number, position and LSN of the latest change
 	switches       []tailSwitch
 	copying        bool
 }
 
-// tailSwitch is a change after which the tail is different.
+// A tailSwitch is a change that is an edit after a record, or a record after an edit.
 type tailSwitch struct {
 	change uint64
 	tail   tail
 }
 
-// add records the next change. The changes that Open repeats, and the notes that follow
-// them, do not reveal the tail.
+// add processes the next change. repeated is the number of changes that Open has delivered again
+// from the journal. Those changes, and the change of notes that follows them, do not show whether
+// the last write was a record or an edit.
 func (t *tails) add(c *engine.Change, repeated uint64) {
 	advanced := c.Pos > t.pos
 	t.last, t.pos, t.lsn = c.Number, c.Pos, c.LSN
@@ -55,7 +61,8 @@ func (t *tails) add(c *engine.Change, repeated uint64) {
 	}
 }
 
-// after returns the tail after a change that was the latest one at some time during the copy.
+// after returns whether the last write up to the given change was a record or an edit, or
+// tailUnknown if t does not remember that.
 func (t *tails) after(change uint64) tail {
 	for _, s := range slices.Backward(t.switches) {
 		if s.change <= change && change <= t.last {
@@ -65,14 +72,16 @@ func (t *tails) after(change uint64) tail {
 	return tailUnknown
 }
 
-// trackTails starts remembering tails for a full copy.
+// trackTails makes k.tails remember every switch between records and edits from now on, instead of
+// only the last one. It must be called before the first full copy.
 func (k *Continuous) trackTails() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.tails.copying = true
 }
 
-// describeEnd sets the tail of a full copy and, if it ends with the latest change, its LSN.
+// describeEnd sets h.Tail, which says whether a full copy ends with a record or an edit. If the
+// copy ends with the latest change, it also sets h.LSN.
 func (k *Continuous) describeEnd(h *copyHead) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -84,8 +93,9 @@ func (k *Continuous) describeEnd(h *copyHead) {
 // groupChange is the first byte of a change that writes to machines rather than to notes.
 const groupChange = 'g'
 
-// findEdits marks the generations of a rolled-back file that was edited but received no records.
-// By positions alone, they cannot be told from a copy that was only read.
+// findEdits fills in f.edited. It looks for generations that were written by an outdated file, and
+// that contain an edit, such as a purge, but no new records. Judged by positions alone, such a
+// generation looks like an old copy of the file that was only read.
 func (f *finder) findEdits(ctx context.Context) error {
 	var suspects []*generation
 	var furthest uint64
@@ -112,8 +122,9 @@ func (f *finder) findEdits(ctx context.Context) error {
 	return err
 }
 
-// hasEdits reports whether a generation that began at pos and wrote no records contains an edit.
-// A snapshot in the log counts as one, unless it is in the range except.
+// hasEdits reports whether a generation contains an edit, such as a purge. The generation must have
+// begun at position pos and added no records. The log does not distinguish an edit from a write
+// that only stores snapshots, so such a write also counts, unless it is in the range except.
 func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64, except uneditedHead) (bool, error) {
 	var copied uint64
 	if n := len(g.copies); n > 0 {
@@ -126,7 +137,8 @@ func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64, except
 	return g.logHasEdits(ctx, c, copied, pos, except)
 }
 
-// logHasEdits is like hasEdits for the log after a change, which left the position at pos.
+// logHasEdits is like hasEdits, but examines only the log after the given change. pos is the
+// position after that change.
 func (g *generation) logHasEdits(ctx context.Context, c *client, change, pos uint64, except uneditedHead) (bool, error) {
 	var plan []placedSegment
 	covered := change

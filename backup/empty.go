@@ -12,7 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// archiveIn is where a backup with a URL keeps the archive.
+// archiveIn is the prefix of the archive's objects, which share the target with a backup that is
+// configured by Options.URL.
 const archiveIn = "archive/"
 
 // unused reports whether a generation belongs to a new database that stopped before it had stored a
@@ -25,8 +26,9 @@ func (f *finder) unused(g *generation) bool {
 	return !slices.ContainsFunc(s.eras, func(e engine.Era) bool { return e.After > 0 }) // s.Pos excludes the journal.
 }
 
-// requireBackup returns nil if a generation may contain something to restore. Otherwise it returns
-// a *MomentError, which matches ErrEmpty only if the target contains no trace of an earlier backup.
+// requireBackup returns nil if some generation in the target may contain something to restore.
+// Otherwise it returns a *MomentError, which matches ErrEmpty only if the target contains no trace
+// of an earlier backup.
 func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 	known := map[string]bool{}
 	for _, g := range f.all {
@@ -69,9 +71,11 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 	return &MomentError{Wanted: when, Why: ErrEmpty}
 }
 
-// firstCopyInterrupted reports whether chunks can be explained by a new database that stopped
-// during its first full copy: its marker is among busy, or its log begins with the first change,
-// which the prune after a complete copy removes.
+// firstCopyInterrupted reports whether the target shows signs of a new database that stopped during
+// its first full copy, which would explain chunks without a manifest. There are two signs. One is
+// that busy, the list of markers of copies in progress, includes that database's marker. The other
+// is that its log still begins with change 1, which the prune after a complete copy would have
+// removed.
 func (f *finder) firstCopyInterrupted(busy []string) bool {
 	return slices.ContainsFunc(f.all, func(g *generation) bool {
 		return f.unused(g) && (g.reach(0) > 0 || slices.Contains(busy, busyName(g.opening)))

@@ -10,8 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// followed returns the change of g that a store continues when it has just been opened, or nil if
-// changes may be missing in between.
+// followed determines whether a database that has just been opened, as described by o, continues
+// the generation g. If so, it returns the link to the change of g at which it continues. It returns
+// nil if changes may be missing in between.
 func followed(ctx context.Context, c *client, g *generation, o *engine.Origin) *link {
 	var l *link
 	if o.Restored > 0 {
@@ -25,8 +26,9 @@ func followed(ctx context.Context, c *client, g *generation, o *engine.Origin) *
 	return l
 }
 
-// followedRestart returns the link of the file that wrote g. Its journal must contain every group
-// after the last one that g has stored.
+// followedRestart implements followed for the file that wrote g and has now been reopened. The
+// file's journal must still contain every group after the last one that g has stored; otherwise the
+// result is nil.
 func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Origin) *link {
 	at := func(change, lsn uint64) *link {
 		if lsn < o.LSN || lsn-o.LSN > o.Repeated {
@@ -65,9 +67,10 @@ func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Or
 	return at(max(last, s.Follows.First-1), s.Follows.Next-1)
 }
 
-// followedRestore returns the link of a file that was restored to a change of g. Later segments of
-// g are no obstacle, because a route leaves g at the link. A later full copy is: the writer of g is
-// then likely to be running, and to prune the copy that the link needs.
+// followedRestore implements followed for a file that was restored to the given change of g. It
+// does not matter if g has later segments, because a restore switches to the new generation at the
+// link. But if g has a later full copy, the result is nil. The server that writes g is then
+// probably still running, and may prune the older copy that the link depends on.
 func followedRestore(g *generation, change uint64) *link {
 	if n := len(g.copies); change > g.last() || n > 0 && g.copies[n-1].change > change {
 		return nil
@@ -75,9 +78,13 @@ func followedRestore(g *generation, change uint64) *link {
 	return &link{Generation: g.name, Change: change, First: 1}
 }
 
-// followedCopy returns the name of the full copy on which the last generation depends, unless that
-// began more than age before now. Until it has a record of its own, it is not the end of a history
-// if the generation that it follows has received late segments.
+// followedCopy returns a set with the name of the full copy that the last generation is restored
+// from, so that a prune keeps that copy. The set is empty if the generation continues no other, or
+// began more than age before now.
+//
+// The copy needs this protection while the generation has no records of its own. If the generation
+// that it continues has received more segments since, the last generation does not count as the end
+// of a history.
 func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool {
 	g := f.all[len(f.all)-1]
 	routes := f.routes(target{g: g, change: g.last()})
@@ -87,8 +94,10 @@ func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool 
 	return map[string]bool{routes[0].g.object(routes[0].copy.name()): true}
 }
 
-// leftAt returns the last change of g that belongs to the history of end, if a link leaves g there
-// and has repeated none of its later records. Otherwise it returns 0.
+// leftAt returns the change at which the history that ends with the generation end branched off
+// from the earlier generation g. Later changes of g do not belong to that history. It returns 0 if
+// no generation of the history continues g, or if the one that does has repeated later records of
+// g.
 func (f *finder) leftAt(g, end *generation) uint64 {
 	for next := end; next != nil && next.number > g.number; {
 		s := f.starts[next]
@@ -110,8 +119,9 @@ func (f *finder) leftAt(g, end *generation) uint64 {
 	return 0
 }
 
-// withoutLate replaces a target that lies in segments which arrived after the history of end had
-// left their generation.
+// withoutLate adjusts the restore target to, if it lies in segments that were added to its
+// generation after the history that ends with end had branched off. It then returns the point of
+// the branch instead; see leftAt.
 func (f *finder) withoutLate(to target, end *generation) target {
 	if left := f.leftAt(to.g, end); left > 0 && to.change > left {
 		return target{g: to.g, change: left, pos: min(to.pos, f.own(to.g, end)), parted: to.parted}

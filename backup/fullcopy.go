@@ -134,8 +134,8 @@ func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 	return report, stored, m.storeManifest(ctx, &h, s.chunks)
 }
 
-// storeManifest completes a full copy, once the target contains all its chunks and the log up to
-// it.
+// storeManifest completes a full copy by storing its manifest. It first checks that the target has
+// all the copy's chunks, and waits until the log is stored up to the copy's last change.
 func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha256.Size]byte) error {
 	there, err := readChunks(ctx, m.c)
 	if err != nil {
@@ -165,10 +165,11 @@ func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha25
 	return nil
 }
 
-// knownChunks returns the chunks that are in the target or belong to its latest full copy, and
-// whether the target has no copy yet. The value is true for chunks that can be reused without being
-// read: the latest copy lists them, or this process has stored or read them. Others may have been
-// left incomplete by a killed process.
+// knownChunks returns a map with the names of the chunks that are in the target or belong to its
+// latest full copy. A chunk's value is true if it can be reused without being verified, because it
+// exists and either the latest copy lists it or this process has stored or read it. Other chunks
+// may have been left incomplete by a killed process. first reports that the target has no full copy
+// yet.
 func (m *copier) knownChunks(ctx context.Context) (known map[string]bool, first bool, err error) {
 	there, err := readChunks(ctx, m.c)
 	if err != nil {
@@ -210,11 +211,12 @@ func readLatestChunks(ctx context.Context, c *client) (chunks [][sha256.Size]byt
 	return nil, len(copies) == 0, nil
 }
 
-// maxDeflated is the number of new chunks above which a copy uses the faster compression.
+// maxDeflated is the number of new chunks above which a full copy is compressed with Snappy, which
+// is faster, instead of DEFLATE.
 const maxDeflated = 1024
 
-// storeChunks stores the chunks that a spool has kept, except those that are intact in the target,
-// and returns the number of bytes stored.
+// storeChunks uploads the chunks that the spool s has buffered, except for chunks that the target
+// already has intact. It returns the number of bytes uploaded.
 func (m *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err error) {
 	if err := s.flush(); err != nil {
 		return 0, err

@@ -51,7 +51,8 @@ func (e *HistoriesError) Error() string {
 	return fmt.Sprintf("the backup contains the histories of several copies of the database; specify the generation to restore: %s", strings.Join(parts, "; "))
 }
 
-// finder locates points in time in a backup.
+// A finder holds a listing of a backup's generations. It works out how they form histories, and
+// locates points in time in them.
 type finder struct {
 	c      *client
 	all    []*generation
@@ -93,8 +94,8 @@ func (f *finder) named(name string) *generation {
 	return nil
 }
 
-// ofOpening returns the generation for the Open that o describes. If the target does not contain it
-// yet, an empty one is added to the finder.
+// ofOpening returns the generation that belongs to the Open of the database that o describes. If
+// the target does not contain that generation yet, an empty one is added to the finder.
 func (f *finder) ofOpening(o *engine.Origin) *generation {
 	for _, g := range slices.Backward(f.all) {
 		if g.opening == o.Opening && (f.starts[g] != nil || g.last() > 0) {
@@ -106,8 +107,8 @@ func (f *finder) ofOpening(o *engine.Origin) *generation {
 	return g
 }
 
-// next returns the generation that begins with the Open that o describes, and its start object with
-// Follows unset.
+// next creates, in memory, the generation that begins with the Open that o describes. It also
+// returns the generation's start object, with Follows unset.
 func (f *finder) next(o *engine.Origin) (*generation, *startHead) {
 	number := uint64(1)
 	for _, g := range f.all {
@@ -140,8 +141,8 @@ func (f *finder) erasOf(g *generation) []engine.Era {
 	return eras
 }
 
-// linkedEras returns the eras of a generation written by release 0.1, as far as they can be derived
-// from the generations that it continues.
+// linkedEras returns the eras of a generation written by release 0.1, which did not store them. It
+// derives them, as far as possible, from the chain of generations that g continues.
 func (f *finder) linkedEras(g *generation, s *startHead) (eras []engine.Era) {
 	own := engine.Era{ID: g.opening, After: s.Pos}
 	if s.Follows != nil {
@@ -154,7 +155,8 @@ func (f *finder) linkedEras(g *generation, s *startHead) (eras []engine.Era) {
 	return append(eras, own)
 }
 
-// posAfter returns the position after a change that is the last one of a segment.
+// posAfter returns the position after the given change, which should be the last change of a
+// segment. Otherwise it returns the generation's last position.
 func (g *generation) posAfter(change uint64) uint64 {
 	for i := range g.log {
 		if g.log[i].last == change {
@@ -199,7 +201,8 @@ func (f *finder) common(a, b *generation) uint64 {
 	return f.unrelated(a, b, x, y)
 }
 
-// unrelated is like common, for a generation a and a later one b that share no era.
+// unrelated is like common, for a generation a and a later one b that share no era. x and y are
+// their eras.
 func (f *finder) unrelated(a, b *generation, x, y []engine.Era) uint64 {
 	switch s, t := f.starts[a], f.starts[b]; {
 	case t == nil: // The start is corrupt. Assume a single history, as in most backups.
@@ -215,9 +218,9 @@ func (f *finder) unrelated(a, b *generation, x, y []engine.Era) uint64 {
 // histories returns the last generation of each history, the latest first.
 func (f *finder) histories() []*generation { return f.endsOf(f.all) }
 
-// endsOf returns the last generation of each history among some generations. A generation is part
-// of another one's history if the other contains all its records, unless it is an older file that
-// was edited later.
+// endsOf returns the last generation of each history that the generations in all form. A generation
+// is not the end of a history if another generation contains all its records. The exception is a
+// generation in which an outdated file was later edited, for example by a purge; see findEdits.
 func (f *finder) endsOf(all []*generation) (ends []*generation) {
 	edited := map[*generation]bool{}
 	for _, g := range slices.Backward(all) {
@@ -242,9 +245,9 @@ func (f *finder) endsOf(all []*generation) (ends []*generation) {
 	return ends
 }
 
-// history returns the generations that hold states on the way to the end of one, the latest first.
-// That includes a generation that the history left before its first record: it may be the only one
-// that holds the state in which it began.
+// history returns the generations that hold states of the history that ends with the generation
+// end, latest first. That includes a generation from which the history branched off before that
+// generation's first record, because no other generation may hold the state at the branch.
 func (f *finder) history(end *generation) (all []*generation) {
 	for _, g := range slices.Backward(f.all) {
 		if g.number > end.number || g.last() == 0 {
@@ -262,8 +265,8 @@ func (f *finder) history(end *generation) (all []*generation) {
 	return all
 }
 
-// ancestors is like history, but omits the copies of the database that were opened between two
-// generations of which one is known to continue the other.
+// ancestors is like history, but stricter. If one generation is known to continue another, it omits
+// the generations that lie between those two, which were written by other copies of the database.
 func (f *finder) ancestors(end *generation) []*generation {
 	all := f.history(end)
 	for g := end; f.starts[g] != nil && f.starts[g].Follows != nil; {
@@ -308,7 +311,8 @@ func (f *finder) describe(when Moment, ends []*generation) *MomentError {
 	return &MomentError{Wanted: when, Why: why}
 }
 
-// latestOfHistory returns the latest Moment of the history that contains to.
+// latestOfHistory returns the latest point in time of the history that contains the restore target
+// to.
 func (f *finder) latestOfHistory(to target) Moment {
 	g, ends := to.g, f.histories()
 	if slices.Contains(ends, g) {
@@ -322,8 +326,9 @@ func (f *finder) latestOfHistory(to target) Moment {
 	return *g.latestMoment(math.MaxUint64)
 }
 
-// copied returns the time of the latest full copy whose manifest is intact and from which the log
-// reaches a change, or the zero time if there is none.
+// copied returns the time of the latest full copy from which the given change of g can be restored,
+// or the zero time if there is none. The copy's manifest must be intact, and the log from the copy
+// to that change must have no gap.
 func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time.Time, error) {
 	for _, way := range f.routes(target{g: g, change: change}) {
 		if !way.complete() {
@@ -343,7 +348,8 @@ func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time
 	return time.Time{}, nil
 }
 
-// belongsTo reports whether the target is empty or contains generations of the given store.
+// belongsTo reports whether the target is empty, or contains generations of the database with the
+// ID store.
 func (f *finder) belongsTo(store string) bool {
 	empty := true
 	for g, s := range f.starts {

@@ -15,23 +15,26 @@ const (
 	minJoinSegments = 8         // segments; a shorter run is not worth uploading again
 	largeSegment    = 256 << 10 // bytes of changes in a segment that is large enough already
 
-	// joinSpan limits the time that a batch spans, and the age of changes that are joined from
-	// memory. Otherwise joining could keep changes beyond their expiry, or bring them back.
+	// joinSpan limits the time between the first and the last change of a batch. It also limits how
+	// old a batch may be for its changes to be taken from memory instead of the target. Otherwise
+	// joining could keep changes beyond their expiry, or store changes again that a prune has
+	// removed.
 	joinSpan = time.Hour
 
 	keptBatches    = 2    // waiting batches whose changes stay in memory; others are read back
 	waitingBatches = 2000 // about a day; the segments of further batches stay as they are
 )
 
-// A batch is a run of consecutive segments that one segment is to replace.
+// A batch is a run of consecutive small segments that will be replaced by one joined segment.
 type batch struct {
 	parts  []segment
 	joint  *packed // their changes; nil if they have to be read from the target
 	stored bool    // the target contains the joined segment
 }
 
-// A joiner replaces small segments with larger ones, in a goroutine of its own. The log is complete
-// at every step. If the process ends before all parts are deleted, Prune deletes the rest.
+// A joiner merges small segments into larger ones, in a goroutine of its own. It stores the joined
+// segment before it deletes the small ones, so the log is always complete. If the process ends
+// before all of them are deleted, Prune deletes the rest.
 type joiner struct {
 	w    *logWriter
 	open batch         // used by the writer only
@@ -123,7 +126,7 @@ func (j *joiner) joinAll(ctx context.Context, c *client) error {
 // join stores the joined segment of a batch, and deletes its parts.
 func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 	g := &j.w.g
-	if !j.mayDelete { // Deleting a missing object shows whether the upload can replace anything.
+	if !j.mayDelete { // Deleting a missing object tests for permission, without which joining is pointless.
 		if err := c.delete(ctx, g.object("log/probe")); err != nil {
 			return err
 		}
@@ -142,7 +145,8 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 			return err
 		}
 		b.joint, b.stored = nil, true
-		// A list that is under way may have passed the new name, and must still find the parts.
+		// A listing in progress may have missed the joined segment, so it must still find the
+		// parts.
 		if !sleep(ctx, 8*shipEvery) {
 			return context.Cause(ctx)
 		}

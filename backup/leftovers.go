@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// dropLeftovers makes the finder ignore what a killed process has left, if that prevents a restore
-// of the latest state and contains nothing that could be restored. It reports whether it has
-// dropped anything.
+// dropLeftovers makes the finder ignore incomplete objects that a killed process has left, if they
+// prevent a restore of the latest state and contain nothing that could be restored. It does not
+// change the target. It reports whether it found any.
 func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 	ends := f.current()
 	if len(ends) == 1 {
@@ -33,8 +33,8 @@ func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// completeLog returns the log without its last segment, if that is incomplete and nothing follows
-// it.
+// completeLog returns the generation's log. It omits the last segment if that segment was only
+// partly stored and nothing follows it.
 func (g *generation) completeLog(ctx context.Context, c *client) ([]segment, error) {
 	n := len(g.log) - 1
 	if n < 0 || g.log[n].last < g.last() || !g.endsWith(g.log[n].first) {
@@ -55,8 +55,9 @@ func unlessMissing(err error) error {
 	return err
 }
 
-// abortive reports whether a generation ended before it had a full copy to start from, and has no
-// record or edit that the earlier generations lack.
+// abortive reports whether a generation can be ignored because it was cut short. That is the case
+// if it ended before there was a complete full copy to restore it from, and it has no record or
+// edit that the earlier generations lack.
 func (f *finder) abortive(ctx context.Context, g *generation) (bool, error) {
 	s, pos := f.starts[g], g.pos()
 	if s == nil || !slices.ContainsFunc(f.all, func(h *generation) bool {

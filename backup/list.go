@@ -186,8 +186,9 @@ func (k *checker) segment(ctx context.Context, g *generation, s *segment) error 
 	return k.add(ctx, g.object(s.name()), err, &k.found.Segments, bytes)
 }
 
-// gapsAfter is like gaps, but ignores the log before the first of a backup's full copies. No
-// restore needs it, and a prune removes its segments in any order.
+// gapsAfter is like gaps, but ignores the part of the log before the backup's first full copy. No
+// restore needs that part, and gaps in it are normal, because a prune removes its segments in any
+// order.
 func (g *generation) gapsAfter(copies []placed) []Gap {
 	if len(copies) == 0 || g.number > copies[0].g.number {
 		return g.gaps()

@@ -46,8 +46,9 @@ func (w *logWriter) run(ctx context.Context) {
 	}
 }
 
-// ship stores the segments that are waiting. Segments that begin in the meantime are left for the
-// next call; otherwise a busy database would make one request per round trip.
+// ship uploads the segments that are waiting when it is called. It leaves segments that begin later
+// for the next call. Otherwise a busy database would upload a small segment as soon as the previous
+// request had returned.
 func (w *logWriter) ship(ctx context.Context) error {
 	err := w.start(ctx)
 	for last := w.k.beginRound(); err == nil; {

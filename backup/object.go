@@ -22,7 +22,8 @@ const (
 	objectFor = "savepoint backup " // prefix of the "object" field; the type and the format follow
 	format    = " 1"
 
-	// copyObject is the type of the manifests that are written. Their chunks may be compressed.
+	// copyObject is the "object" field of the manifests that this release writes. In this format,
+	// chunks may be compressed.
 	copyObject = objectFor + "copy 2"
 
 	maxLog      = 80 << 20 // maximum size of a segment; a single change is at most 64 MiB
@@ -30,7 +31,7 @@ const (
 	maxStart    = 1 << 20
 )
 
-// startHead is the object that begins a generation.
+// startHead is the header of a generation's start object.
 type startHead struct {
 	Object  string    `json:"object"`
 	Store   string    `json:"store"`   // the ID of the database file
@@ -40,8 +41,8 @@ type startHead struct {
 	Follows *link     `json:"follows,omitempty"`
 	Term    uint64    `json:"term,omitempty"` // of the lease that the writer held; 0 without a lease
 	Made    time.Time `json:"made,omitzero"`  // engine.Origin.Made; zero if release 0.2 or earlier wrote it
-	// Copied is the time of the full copy that this generation continues, whose manifest was found
-	// intact. The next start need not read that manifest again.
+	// Copied is the time of the full copy on which this generation builds, and whose manifest was
+	// found intact. It saves the next Open from reading that manifest again.
 	Copied time.Time `json:"copied,omitzero"`
 
 	eras []engine.Era // the file's eras, one per line after the header; release 0.1 wrote none
@@ -58,7 +59,7 @@ type link struct {
 	Next uint64 `json:"next,omitempty"`
 }
 
-// copyHead describes a full copy. The IDs of its chunks follow, one per line.
+// copyHead is the header of a full copy's manifest. The IDs of the chunks follow it, one per line.
 type copyHead struct {
 	Object   string    `json:"object"`
 	Change   uint64    `json:"change"` // the last change that it includes
@@ -74,12 +75,14 @@ type copyHead struct {
 	Edited time.Time `json:"edited,omitzero"`
 }
 
-// seal encodes an object and appends its checksum. head is one of the structs above.
+// seal encodes an object from its header and body, and appends the checksum line. head is a struct
+// such as startHead or copyHead, and is encoded as JSON.
 func seal(head any, body []byte) ([]byte, error) {
 	return sealInPlace(head, append(make([]byte, headRoom, headRoom+len(body)+endLen), body...))
 }
 
-// headRoom exceeds the length of the longest header.
+// headRoom is the space that is reserved for an object's header in front of its body. It exceeds
+// the length of the longest header.
 const headRoom = 1 << 10
 
 // sealInPlace is like seal, but reuses b, which must contain headRoom spare bytes followed by the
@@ -102,7 +105,8 @@ func sealInPlace(head any, b []byte) ([]byte, error) {
 // errIncomplete means that the process or its host died while the object was being stored.
 var errIncomplete = fmt.Errorf("%w: the object is incomplete", engine.ErrCorrupt)
 
-// unseal verifies an object of the type what, decodes its header into head, and returns its body.
+// unseal reverses seal. It verifies the checksum of the object b, and checks that its type is what,
+// such as "start" or "copy". It decodes the header into head, and returns the body.
 func unseal(b []byte, what string, head any) ([]byte, error) {
 	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endMark)) {
 		return nil, errIncomplete

@@ -101,7 +101,8 @@ type watcher struct {
 	quiet  int  // looks since it last read another name
 }
 
-// look reads the writer object, and signs it unless it contains this server's name.
+// look reads the writer object to find out whether another server is running. Unless the object
+// already contains the name of this server's generation, look then writes that name to it.
 func (w *watcher) look(ctx context.Context) error {
 	own := w.k.writer.g.name
 	if w.signed {
@@ -124,7 +125,7 @@ func (w *watcher) look(ctx context.Context) error {
 	return err
 }
 
-// report records whether another server is running, and logs a change.
+// report records whether another server is running, and logs when that changes.
 func (w *watcher) report(running bool, generation string) {
 	k := w.k
 	k.mu.Lock()

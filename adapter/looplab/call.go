@@ -12,10 +12,10 @@ import (
 
 // A call represents one call of Event. It is stored in the context that the callbacks receive.
 //
-// The library checks the context once more after the last callback that can cancel an event. If the
-// context were canceled between the write and that check, the database would hold the new state,
-// while the FSM would stay in the old one and reject all further events. The caller's cancellation
-// therefore propagates to the call's context only until the transition is stored.
+// The looplab/fsm library checks the context once more after the last callback that can cancel an
+// event. If the context were canceled between the write and that check, the database would hold the
+// new state, while the FSM would stay in the old one and reject all further events. The caller's
+// cancellation therefore propagates to the call's context only until the transition is stored.
 type call struct {
 	outer context.Context           // the caller's context
 	keep  func() bool               // detaches the call from outer; returns false if outer is already done
@@ -37,7 +37,8 @@ func (c *call) running() bool {
 	return c != nil && (!c.ended.Load() || c.from.running())
 }
 
-// begin returns a context for a call. end releases it.
+// begin starts a call, and returns the context for its callbacks. The caller must call end when the
+// call is over.
 func begin(outer context.Context) (ctx context.Context, c *call, end func()) {
 	inner, cancel := context.WithCancelCause(context.WithoutCancel(outer))
 	stop := context.AfterFunc(outer, func() { cancel(context.Cause(outer)) })
@@ -49,7 +50,8 @@ func begin(outer context.Context) (ctx context.Context, c *call, end func()) {
 	}
 }
 
-// beforeEvent returns the before_event callback. own is the application's callback, or nil.
+// beforeEvent returns the before_event callback. That callback saves the event in the current call,
+// and then runs own, the application's callback, if it is not nil.
 func beforeEvent(own fsm.Callback) fsm.Callback {
 	return func(ctx context.Context, e *fsm.Event) {
 		if c := callOf(ctx); c != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // FSM is a fsm.FSM whose state is stored in savepoint. Use it like a fsm.FSM, but call the Event
-// and Transition methods of this type, not those of the embedded fsm.FSM. Avoid SetState: it
+// and Transition methods of this type, not the embedded fsm.FSM's methods. Avoid SetState: it
 // changes the state in memory only, so the next event is rejected because the stored state differs.
 //
 // An FSM is safe for concurrent use. Two FSMs with the same ID do not see each other's transitions.

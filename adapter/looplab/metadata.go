@@ -48,7 +48,8 @@ func (f *FSM) note(ctx context.Context, err error) error {
 	return errors.Join(err, noting)
 }
 
-// save stores an event that takes the machine from one state to the next. The caller must hold mu.
+// save stores ev, an event that takes the machine from the state from to the state next. The caller
+// must hold mu.
 func (f *FSM) save(ctx context.Context, from string, next State, ev savepoint.Event[State]) error {
 	err := f.store.save(ctx, f.id, from, ev)
 	if err == nil {

@@ -93,7 +93,8 @@ func (s *Store) load(ctx context.Context, id string) (State, error) {
 }
 
 // save stores an event, or fails if the machine is not in the state from. It ignores the
-// cancellation of ctx, which would leave it unclear whether the transition happened.
+// cancellation of ctx, because an interrupted write would leave it unclear whether the transition
+// happened.
 func (s *Store) save(ctx context.Context, id, from string, ev savepoint.Event[State]) error {
 	_, err := s.Update(context.WithoutCancel(ctx), id, func(m *savepoint.Machine[State]) error {
 		if have := m.State().State; have != from {

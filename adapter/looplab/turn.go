@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// A turn serializes the calls on one FSM. Without it, the library runs the callbacks of the wrong
-// state if two goroutines fire concurrently. A call from a callback does not wait for a turn,
-// because it would deadlock.
+// A turn is a lock that serializes the calls on one FSM. Without it, the looplab/fsm library runs
+// the callbacks of the wrong state if two goroutines fire concurrently. A call from a callback does
+// not wait for the lock, because it would deadlock.
 type turn chan struct{} // holds a token while no call has the turn
 
 func newTurn() turn {
@@ -37,8 +37,9 @@ func (t turn) begin(ctx context.Context) (end func(), err error) {
 
 func (t turn) end() { t <- struct{}{} }
 
-// inCallback reports whether the caller is an FSM callback or is acting for one. That is the case
-// if ctx belongs to a call in progress, or if run is on the call stack.
+// inCallback reports whether the caller is an FSM callback, or a goroutine that uses the context of
+// one. That is the case if ctx belongs to a call in progress, or if the function run is on the call
+// stack.
 func inCallback(ctx context.Context) bool {
 	if callOf(ctx).running() {
 		return true

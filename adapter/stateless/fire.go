@@ -40,8 +40,9 @@ func (m *Machine) FireCtx(ctx context.Context, trigger stateless.Trigger, args .
 	return m.turn(ctx, trigger, args)
 }
 
-// fireInAction handles or queues a trigger that was fired from an action while a turn is in
-// progress on the machine.
+// fireInAction deals with a trigger that an action fires while the machine is handling another
+// trigger. It handles the trigger at once with FiringImmediate, and otherwise queues it. For any
+// other trigger, it does nothing and done is false.
 func (m *Machine) fireInAction(ctx context.Context, name stateless.Trigger, args []any) (done bool, err error) {
 	if !m.turns.busy() || !inAction(ctx) {
 		return false, nil
@@ -52,7 +53,8 @@ func (m *Machine) fireInAction(ctx context.Context, name stateless.Trigger, args
 	return m.turns.queue(trigger{ctx, name, args}), nil
 }
 
-// turn handles a trigger and any triggers that its actions queue, and then ends the turn.
+// turn handles a trigger and any triggers that its actions queue, and then lets the next Fire call
+// proceed. The caller must have called m.turns.begin.
 func (m *Machine) turn(ctx context.Context, name stateless.Trigger, args []any) (err error) {
 	defer m.turns.end()
 	for next, more := (trigger{ctx, name, args}), true; more; next, more = m.turns.next() {

@@ -11,10 +11,11 @@ import (
 // A firing represents a trigger that is being handled. It is stored in the context of every
 // function that the StateMachine calls for that trigger.
 //
-// The StateMachine calls its mutator before the entry actions only if the trigger changes the
-// state. For a reentry, and for the initial transition into a substate, it calls the mutator after
-// them. Every configured state therefore has storeTransition as its first entry action, and
-// whichever of the two runs first stores the transition.
+// A transition must be stored before its entry actions run. The StateMachine calls its mutator,
+// Machine.save, before the entry actions only if the trigger changes the state. For a reentry, and
+// for the initial transition into a substate, it calls the mutator after them. Every configured
+// state therefore has storeTransition as its first entry action. The transition is stored by
+// Machine.save or storeTransition, whichever runs first.
 type firing struct {
 	machine *Machine
 	trigger stateless.Trigger
@@ -38,7 +39,8 @@ func (f *firing) running() bool {
 	return f != nil && (!f.ended.Load() || f.outer.running())
 }
 
-// storeTransition is the first entry action of each state. ToGraph shows it under this name.
+// storeTransition stores the current transition, unless it is already stored. It is the first entry
+// action of each state, and its name appears in the output of StateMachine.ToGraph.
 func storeTransition(ctx context.Context, args ...any) error {
 	if f := firingOf(ctx); f != nil && f.due {
 		return f.store(ctx, stateless.GetTransition(ctx).Destination, args)

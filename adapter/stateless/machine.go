@@ -74,7 +74,8 @@ func (m *Machine) Configure(state stateless.State) *stateless.StateConfiguration
 	return c
 }
 
-// load is the accessor of the StateMachine.
+// load returns the machine's stored state. It is the accessor function that the StateMachine calls
+// to get its current state.
 func (m *Machine) load(ctx context.Context) (stateless.State, []any, error) {
 	name, err := m.store.load(ctx, m.id)
 	if err != nil {
@@ -90,7 +91,8 @@ func (m *Machine) load(ctx context.Context) (stateless.State, []any, error) {
 	return state, nil, nil
 }
 
-// save is the mutator of the StateMachine.
+// save stores the transition into the state to. It is the mutator function that the StateMachine
+// calls to change its state.
 func (m *Machine) save(ctx context.Context, to stateless.State, args ...any) error {
 	f := firingOf(ctx)
 	if f == nil || f.machine != m {

@@ -12,8 +12,8 @@ const maxNumber = 1<<16 - 1
 // names converts between the states of one type and their names.
 type names struct{ of reflect.Type }
 
-// namesOf returns the names for the type of state, or an error if values of that type cannot be
-// named.
+// namesOf returns the converter for the type of state. It returns an error if values of that type
+// have no names under which they can be stored.
 func namesOf(state any) (names, error) {
 	t := reflect.TypeOf(state)
 	if t == nil {

@@ -9,9 +9,8 @@ import (
 	"github.com/qmuntal/stateless"
 )
 
-// turns serializes the Fire calls on one machine, and queues the triggers that actions fire during
-// a turn.
-//
+// turns serializes the Fire calls on one machine. A turn is the time during which one call has the
+// machine to itself. Triggers that actions fire during a turn are queued.
 //   - A call from outside an action waits for its turn, and returns the result of its own trigger.
 //   - A call from an action never waits for a turn in progress, so two machines whose actions fire
 //     at each other do not deadlock. Its trigger is queued, and is handled before that turn ends.
@@ -52,8 +51,8 @@ func (t *turns) begin(ctx context.Context) error {
 	return nil
 }
 
-// next removes and returns the oldest queued trigger. If the queue is empty, it closes the turn to
-// further triggers.
+// next removes and returns the oldest queued trigger. If the queue is empty, it returns false, and
+// no more triggers can be queued in this turn.
 func (t *turns) next() (trigger, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -91,9 +90,9 @@ func (t *turns) busy() bool {
 	return t.open
 }
 
-// inAction reports whether the caller is a function that a Machine called for a trigger, or is
-// acting for one. That is the case if ctx belongs to a trigger that is being handled, or if handle
-// is on the call stack.
+// inAction reports whether the caller is an action or another function that a Machine called for a
+// trigger, or a goroutine that uses the context of such a function. That is the case if ctx belongs
+// to a trigger that is being handled, or if Machine.handle is on the call stack.
 func inAction(ctx context.Context) bool {
 	if firingOf(ctx).running() {
 		return true
