@@ -57,8 +57,9 @@ func (p *packed) join(next *packed) {
 	p.body = append(p.body, next.body[headRoom:]...)
 }
 
-// seal creates the object, after the last change has been added. A large segment means heavy load,
-// so it gets the codec that takes less processor time from the writes.
+// seal encodes and compresses the segment into p.object. It is called after the last change has
+// been added. A large segment means that the database is busy, so it is compressed with Snappy,
+// which leaves more processor time for the writes than DEFLATE does.
 func (p *packed) seal() error {
 	if len(p.body) >= largeSegment {
 		return p.sealWith(codecSnappy)

@@ -92,7 +92,7 @@ var (
 	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction or compaction; to restore that copy anyway, request its time instead of the position")
 )
 
-// stretch is a part of a log: the changes from first to last of a generation.
+// A stretch is a range of consecutive changes, numbered first to last, in the log of generation g.
 type stretch struct {
 	g           *generation
 	first, last uint64
@@ -106,7 +106,8 @@ type route struct {
 	until uint64 // the position at which to stop; 0 means after the last change
 }
 
-// complete reports whether the names of the segments cover the route's log without a gap.
+// complete reports whether the backup has a segment for every change of the route. It looks only at
+// the names of the segments, and does not read them.
 func (r *route) complete() bool {
 	return !slices.ContainsFunc(r.log, func(s stretch) bool { return s.g.reach(s.first-1) < s.last })
 }
@@ -114,8 +115,9 @@ func (r *route) complete() bool {
 // reached reports whether pos is at or beyond the position at which the route stops.
 func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until }
 
-// direct reports whether the route is a full copy at the requested position. Such a copy is the
-// requested state only if its tail is tailRecord.
+// direct reports whether the route's full copy was made at exactly the requested position, so that
+// no log has to be replayed. Such a copy has the requested state only if no edit, such as a purge,
+// followed its last record (see tailRecord).
 func (r *route) direct() bool { return r.until > 0 && r.copy.pos == r.until }
 
 // target identifies the last change to restore.
@@ -124,11 +126,12 @@ type target struct {
 	change uint64
 	pos    uint64 // the position of the restored state
 	until  uint64 // if not 0, stop after the write that took this position
-	parted bool   // g had records of another history by the requested time; this is the state before them
+	parted bool   // g had already diverged by the requested time; this is the last shared state
 }
 
-// find returns the last change to restore for when. It fails if the state differs between
-// histories, even if only one of them can restore it.
+// find returns the last change that must be restored to reach the point in time when. If the backup
+// has several histories and their states at that point differ, find fails, even if only one of
+// those states can be restored.
 func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 	ends := f.histories()
 	if when == (Moment{}) {
@@ -155,7 +158,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		if err != nil {
 			return to, err
 		}
-		if when.Generation == "" && one.parted { // This history began later.
+		if when.Generation == "" && one.parted { // This history diverged only after the requested time.
 			continue
 		}
 		if !slices.ContainsFunc(found, func(other target) bool { return f.same(one, other) }) {
@@ -196,7 +199,8 @@ func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to t
 	return target{g: end, change: end.last(), pos: end.pos()}, nil
 }
 
-// own returns the last position up to which g belongs to the history that ends with end.
+// own returns the last position up to which the records of g are part of the history that ends with
+// the generation end. If g is end, there is no limit, and own returns math.MaxUint64.
 func (f *finder) own(g, end *generation) uint64 {
 	if g == end {
 		return math.MaxUint64
@@ -204,8 +208,9 @@ func (f *finder) own(g, end *generation) uint64 {
 	return f.common(g, end)
 }
 
-// findPos is findIn for a position. Several generations contain the position at which the database
-// was reopened, and it takes the one with the best route.
+// findPos implements findIn for a Moment that has only a position. If the database was reopened at
+// that position, several generations contain it. findPos then prefers a generation that reaches the
+// position by replaying the log over one that only has a full copy at the position.
 func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 	refused, best := &MomentError{Wanted: when, Why: errNoMoment}, -1
 	for _, g := range f.history(end) {
@@ -220,7 +225,7 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 			case len(routes) == 0:
 			case !routes[0].direct():
 				return one, nil
-			case s == nil || s.Pos < when.Pos: // It wrote the record, so its copies know their tail.
+			case s == nil || s.Pos < when.Pos: // g wrote the record, so its copies know whether an edit followed.
 				rank = 2
 			default:
 				rank = 1
@@ -239,8 +244,9 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 	return to, refused
 }
 
-// findBoth is findIn for a position and a time: the last state at the position that is not later
-// than the time, or else the first state at the position.
+// findBoth implements findIn for a Moment that has both a position and a time. Several states can
+// share a position, because edits add no record. findBoth selects the last of them that is not
+// later than the time. If all of them are later, it selects the first.
 func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (target, error) {
 	for _, g := range f.ancestors(end) {
 		if s := f.starts[g]; s != nil && s.Pos > when.Pos || min(g.pos(), f.own(g, end)) < when.Pos {
@@ -257,8 +263,8 @@ func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (ta
 	return f.findPos(end, when)
 }
 
-// named returns the last change of the full copy or segment whose name has exactly the position and
-// time of when, or 0 if there is none.
+// named looks for a full copy or segment whose object name contains exactly the position and time
+// in when. It returns the number of that object's last change, or 0 if there is no such object.
 func (g *generation) named(when Moment) (change uint64) {
 	for _, c := range g.copies {
 		if c.pos == when.Pos && c.time.Equal(when.Time) {
@@ -273,8 +279,9 @@ func (g *generation) named(when Moment) (change uint64) {
 	return change
 }
 
-// findTime is findIn for a time. Of the generations that had begun by then, it takes the latest one
-// with the most records; the others are copies that were only read.
+// findTime implements findIn for the time t. Among the generations that had begun by t, it selects
+// the one with the most records, and the latest one if there is a tie. A later generation with
+// fewer records comes from an outdated copy of the file that was opened but only read.
 func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t time.Time) (to target, _ error) {
 	better := func(pos uint64) bool {
 		return to.g == nil || pos > to.pos || pos == to.pos && to.parted && len(f.routes(to)) == 0
@@ -309,19 +316,21 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 	return to, nil
 }
 
-// lastShared returns the last state of a generation before it went beyond position own, which it
-// did no later than t.
+// lastShared returns the last state of g at position own, which is the last position that g shares
+// with the requested history. The caller has established that g went beyond that position at or
+// before time t.
 func (g *generation) lastShared(ctx context.Context, c *client, when Moment, t time.Time, own uint64) (target, error) {
 	to, err := g.atTime(ctx, c, when, t, own)
-	if err == nil && to.pos != own { // The histories part in the middle of a change.
+	if err == nil && to.pos != own { // The histories diverge in the middle of a change.
 		to = target{g: g, change: cmp.Or(g.atPos(own), g.last()), pos: own, until: own}
 	}
 	to.parted = true
 	return to, err
 }
 
-// unsure returns an error if changes may be missing between the requested time and the last change
-// before it, which is 0 if there is none.
+// unsure returns an error if the state at the requested time is uncertain, because g's log may lack
+// changes just before that time. change is the last change of g that was found before that time, or
+// 0 if none was found.
 func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 	if change > 0 {
 		if change < g.last() && g.reach(change) == change {
@@ -335,11 +344,13 @@ func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 	return nil
 }
 
-// unsaved reports whether the record after a target was written in a run that did not back it
-// up, because it had no backup or crashed first. It is not known when that record was written.
+// unsaved reports whether the record that follows the target was never backed up. That happens if
+// the server that wrote the record ran without a backup, or crashed before the upload. The time of
+// that record is then unknown, so the target may not be the state at a later time.
 //
-// A jump that starts exactly at the target, after a run that had a backup, is not such a
-// record: the file and the backup then ended with the same one.
+// Skipped positions (see positionJump) do not count as such a record if they start exactly at the
+// target and the preceding run had a backup. In that case, the file and the backup ended with the
+// same record.
 func (f *finder) unsaved(to target, end *generation) bool {
 	eras, pos := f.erasOf(end), to.pos
 	for i, e := range eras[:len(eras)-1] {
@@ -361,7 +372,8 @@ func (f *finder) unsaved(to target, end *generation) bool {
 	return false
 }
 
-// pruned reports whether a generation between g and end is gone that may have begun by time t.
+// pruned reports whether a generation between g and end has been removed from the backup, and may
+// have begun at or before time t.
 func (f *finder) pruned(g, end *generation, t time.Time) bool {
 	number := g.number
 	for _, next := range f.all {
@@ -379,8 +391,9 @@ func (f *finder) pruned(g, end *generation, t time.Time) bool {
 	return false
 }
 
-// until returns the state after a change, or after the latest earlier change that appears in an
-// object name.
+// until returns the Moment right after the given change. Object names give the position and time of
+// only some changes. If the given change is not one of them, until uses the latest earlier change
+// that is.
 func (g *generation) until(change uint64) *Moment {
 	part := *g
 	part.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last > change })
@@ -388,8 +401,8 @@ func (g *generation) until(change uint64) *Moment {
 	return part.latestMoment(math.MaxUint64)
 }
 
-// latestMoment returns the latest state of a generation up to a position, going by the names of its
-// objects, or nil if there is none.
+// latestMoment returns the latest Moment of g whose position is at most upTo, or nil if there is
+// none. It considers only the positions and times in the names of g's objects.
 func (g *generation) latestMoment(upTo uint64) *Moment {
 	var last uint64
 	var latest *segment
@@ -423,14 +436,16 @@ func (g *generation) latestIntactMoment(ctx context.Context, c *client) *Moment 
 	return intact.latestMoment(math.MaxUint64)
 }
 
-// endsWith reports whether nothing was stored after the segment that begins with a change.
+// endsWith reports whether the segment that begins with change number first is at the end of g: no
+// later segment or full copy was stored.
 func (g *generation) endsWith(first uint64) bool {
 	return !slices.ContainsFunc(g.log, func(s segment) bool { return s.first > first }) &&
 		!slices.ContainsFunc(g.copies, func(c full) bool { return c.change >= first })
 }
 
-// atPos returns the first change that reaches pos, or 0 if there is none. It may return a later
-// change of the same segment.
+// atPos returns the number of the first change after which the position is at least pos, or 0 if
+// there is none. It does not read the segments, so it may return a later change in the same
+// segment.
 func (g *generation) atPos(pos uint64) (change uint64) {
 	for _, s := range g.log {
 		if s.pos >= pos && (change == 0 || s.last < change) {
@@ -445,8 +460,8 @@ func (g *generation) atPos(pos uint64) (change uint64) {
 	return change
 }
 
-// atTime returns the last change that is not later than t and does not go beyond position upTo. The
-// target's change is 0 if there is none.
+// atTime returns a target for the last change of g that was committed at or before t and whose
+// position is at most upTo. If there is no such change, the target's change field is 0.
 func (g *generation) atTime(ctx context.Context, c *client, when Moment, t time.Time, upTo uint64) (target, error) {
 	to := target{g: g}
 	for _, f := range g.copies {
@@ -484,9 +499,9 @@ func (g *generation) atTime(ctx context.Context, c *client, when Moment, t time.
 	return to, nil
 }
 
-// routes returns the routes that lead to a target, starting with the one from the latest full copy.
-// Direct routes come last, because their copies may have been made after the requested point in
-// time.
+// routes returns the routes by which a target can be restored, starting with the route from the
+// latest full copy. Direct routes (see route.direct) come last, because their copies may have been
+// made after the requested point in time.
 func (f *finder) routes(to target) (routes []route) {
 	var after []stretch
 	var direct []route

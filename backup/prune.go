@@ -60,12 +60,13 @@ type placed struct {
 	full
 }
 
-// thinAfter is the age beyond which full copies are thinned to one per thinAfter. The states of the
-// removed copies can still be restored from the log.
+// thinAfter is the age at which full copies are thinned out: of the older copies, Prune keeps about
+// one per day. The states of the removed copies can still be restored from the log.
 const thinAfter = 24 * time.Hour
 
-// longestThinned is the longest gap that thinning may leave. The copy before a gap stays until the
-// one after it expires, and so does any data that was purged in between.
+// longestThinned is the longest interval that thinning may leave between two full copies. The limit
+// is needed because a copy is kept until the next one expires. A longer interval would therefore
+// keep purged data in the backup for longer.
 const longestThinned = thinAfter + time.Hour
 
 // redundant reports whether p can be thinned out. before is the last earlier copy that stays, and
@@ -93,14 +94,15 @@ type pruner struct {
 	keep    int
 	keepFor time.Duration
 	most    int             // the maximum number of full copies to remove; 0 means no limit
-	idle    time.Duration   // is added to the age of each copy
+	idle    time.Duration   // added to the age of each copy
 	stays   map[string]bool // manifests that must not be removed
 
 	removed Pruned
 	expired bool // a copy was removed because of its age, not thinned out
 }
 
-// prune is like Prune, but removes no more than most full copies unless that is 0.
+// prune implements Prune. The parameter most limits the number of full copies that it removes; 0
+// means no limit.
 func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most int) (Pruned, error) {
 	f, err := newFinder(ctx, c)
 	if err != nil {
@@ -163,12 +165,14 @@ func (p *pruner) copies(ctx context.Context) error {
 	return nil
 }
 
-// forgetAfter is how long the end of an abandoned history is kept.
+// forgetAfter is how long the last full copies of a history are protected from pruning after the
+// history's last change.
 const forgetAfter = 30 * 24 * time.Hour
 
-// nows returns the times from which the age of a full copy is measured. The first is last, the time
-// of the last generation's latest copy. The others are later copies of histories that began before
-// that generation and kept running.
+// nows returns the times that count as "now" when the age of a full copy is computed. The first is
+// the argument last, which is the time of the latest copy in the last generation. A history that
+// began before that generation may have kept running and made a later copy. The result also
+// contains the time of the latest copy of each such history.
 func (f *finder) nows(last time.Time) []time.Time {
 	nows := []time.Time{last}
 	for _, end := range f.histories() {
@@ -179,9 +183,13 @@ func (f *finder) nows(last time.Time) []time.Time {
 	return nows
 }
 
-// protected returns the names of the latest keep full copies that lead to the end of each history,
-// unless it ended more than age before now. Even a single history needs this: an older file that is
-// open but receives no records is part of it, and makes copies that lack the later records.
+// protected returns the names of the manifests that must not be pruned. For each history, these are
+// the latest full copies, up to keep of them, from which the end of the history can be restored. A
+// history that ended more than age before now is not protected.
+//
+// This is needed even if there is only one history. An outdated copy of the file that is open but
+// receives no records belongs to the same history. Its full copies lack the later records, and must
+// not displace the copies that have those records.
 func (f *finder) protected(now time.Time, keep int, age time.Duration) map[string]bool {
 	stays := f.followedCopy(now, age)
 	for _, end := range append(f.histories(), f.salvagedEnds()...) {
@@ -204,7 +212,8 @@ func (f *finder) protected(now time.Time, keep int, age time.Duration) map[strin
 	return stays
 }
 
-// logs removes the segments that no full copy precedes, and the generations that are then empty.
+// logs removes the segments that are useless because there is no earlier full copy to replay them
+// on. It also removes the generations that this leaves empty.
 func (p *pruner) logs(ctx context.Context) error {
 	busy, err := copiesInProgress(ctx, p.c)
 	if err != nil {
@@ -213,7 +222,7 @@ func (p *pruner) logs(ctx context.Context) error {
 	reached := map[string]bool{} // generations whose log has a full copy before its end
 	for i, g := range p.all {
 		s := p.starts[g]
-		if s == nil && g.started || slices.Contains(busy, busyName(g.opening)) { // It is unreadable, or its first copy may be in progress.
+		if s == nil && g.started || slices.Contains(busy, busyName(g.opening)) { // Its start object is unreadable, or its first copy may be in progress.
 			reached[g.name] = true
 			continue
 		}
@@ -258,8 +267,9 @@ func (p *pruner) removeSegments(ctx context.Context, g *generation, unused func(
 	return p.remove(ctx, names, &p.removed.Segments)
 }
 
-// covered removes the segments whose changes are all in a longer segment that is intact. They
-// remain if a process ends, or a delete fails, after segments were joined.
+// covered removes each segment whose changes are all contained in a longer, intact segment. The
+// backup joins short segments into long ones and then deletes the short ones. They are left behind
+// if the process exits in between, or if the delete fails.
 func (p *pruner) covered(ctx context.Context) error {
 	for _, g := range p.all {
 		var joins [][]segment // each is a segment, followed by the ones that it covers
@@ -297,9 +307,9 @@ func (p *pruner) covered(ctx context.Context) error {
 	return nil
 }
 
-// chunks removes the chunks that no full copy lists. The order of the three lists matters: a chunk
-// in the first belongs to a copy that is either still in progress in the second or complete in the
-// third.
+// chunks removes the chunks that no manifest refers to. It lists the chunks first, then the full
+// copies in progress, and then the manifests. This order protects the chunks of a concurrent copy:
+// if one of its chunks is in the first list, the copy appears in the second list or in the third.
 func (p *pruner) chunks(ctx context.Context) error {
 	unused, err := readChunks(ctx, p.c)
 	if err != nil {

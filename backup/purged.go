@@ -6,10 +6,12 @@ import (
 	"time"
 )
 
-// The latest Options.Keep full copies never expire. So data that an edit has removed leaves the
-// backup only if that many copies follow the edit, even if the database is idle.
+// An edit, such as a purge, removes data from the database, but earlier full copies still contain
+// that data. The latest Options.Keep full copies never expire. The data therefore leaves the backup
+// only if that many copies are made after the edit, even if the database is idle.
 
-// watchEdits starts recording edits, and returns the number of the last change before.
+// watchEdits starts recording which changes are edits. It returns the number of the last change
+// before the recording began.
 func (k *Continuous) watchEdits() uint64 {
 	k.trackTails()
 	k.mu.Lock()
@@ -17,7 +19,8 @@ func (k *Continuous) watchEdits() uint64 {
 	return k.tails.last
 }
 
-// forgetEdits discards the record of the edits before a change, except for its tail.
+// forgetEdits discards the information about edits before the given change. It keeps only the tail
+// at that change, that is, whether an edit had followed the latest record.
 func (k *Continuous) forgetEdits(change uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -34,8 +37,9 @@ func (k *Continuous) edited(first, last uint64) bool {
 	return first <= last && k.tails.after(first) == tailEdit || slices.ContainsFunc(k.tails.switches, within)
 }
 
-// lastEdited returns the field Edited of a new copy. first reports whether it is the target's
-// first.
+// lastEdited returns the value of h.Edited for the new full copy h. That is the copy's own time if
+// an edit may have happened since the previous copy, and otherwise the previous copy's value. first
+// reports whether h is the first full copy in the backup.
 func (m *copier) lastEdited(h *copyHead, first bool) time.Time {
 	b := &m.latest
 	if !first && (b.hidden || !b.watched) || m.k.edited(b.unedited+1, h.Change) || b.head.Edited.After(h.Time) {
@@ -44,8 +48,9 @@ func (m *copier) lastEdited(h *copyHead, first bool) time.Time {
 	return b.head.Edited
 }
 
-// rolledBack reports whether the links from g back to an earlier generation skip changes at the end
-// of a generation. Like purged data, those expire only with the copy before them.
+// rolledBack reports whether any generation after earlier, up to g, continues its predecessor from
+// a change other than the predecessor's last one. The changes after that point were rolled back.
+// Like purged data, they stay in the backup until the full copy before them expires.
 func (f *finder) rolledBack(g, earlier *generation) bool {
 	for g != earlier {
 		link := f.starts[g].Follows
@@ -56,8 +61,9 @@ func (f *finder) rolledBack(g, earlier *generation) bool {
 	return false
 }
 
-// keepsEdited reports whether data from before the time edited would stay in the backup for good
-// without another full copy. ways are the routes to the latest change.
+// keepsEdited reports whether another full copy is needed so that data removed by an edit can
+// expire. That is the case if the latest keep copies, which never expire, or their log may contain
+// data from before the time edited. ways are the routes to the latest change.
 func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	if edited.IsZero() {
 		return false
@@ -72,16 +78,18 @@ func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	return oldest.copy.time.Before(edited) || slices.ContainsFunc(oldest.g.log, straddles)
 }
 
-// uneditedHead describes a range of a generation's changes that contains no edit. The log does not
-// distinguish an edit from the snapshots that Close stores, so without it a restart would be
-// followed by full copies.
+// uneditedHead is the header of an "unedited" object. It states that none of a generation's changes
+// from First to Last is an edit. In the log, an edit looks the same as the snapshots that Close
+// stores. Without this object, the next generation would have to assume an edit, and make full
+// copies after every restart.
 type uneditedHead struct {
 	Object string `json:"object"`
 	First  uint64 `json:"first"`
 	Last   uint64 `json:"last"`
 }
 
-// storeUnedited tells the next generation that no edit has followed the latest copy, if that is so.
+// storeUnedited stores this generation's "unedited" object (see uneditedHead), provided that no
+// edit has followed the latest full copy.
 func (m *copier) storeUnedited(ctx context.Context) {
 	k := m.k
 	k.mu.Lock()
@@ -91,11 +99,12 @@ func (m *copier) storeUnedited(ctx context.Context) {
 		return
 	}
 	if object, err := seal(&h, nil); err == nil {
-		_ = m.c.onFailure(nil).put(ctx, uneditedIn+k.writer.g.name, object) // It only saves work.
+		_ = m.c.onFailure(nil).put(ctx, uneditedIn+k.writer.g.name, object) // A failure only causes extra full copies.
 	}
 }
 
-// readUnedited returns the range of a generation that is known to contain no edit. It may be empty.
+// readUnedited returns the range of g's changes that is known to contain no edit. The range is
+// empty if g has no readable "unedited" object.
 func (g *generation) readUnedited(ctx context.Context, c *client) (h uneditedHead) {
 	b, err := c.get(ctx, uneditedIn+g.name, maxStart)
 	if err == nil {

@@ -9,11 +9,12 @@ import (
 
 // The limits of a readAhead.
 const (
-	segmentRequests = 32   // running concurrently
-	aheadSegments   = 4096 // requested and not yet taken
-	// aheadBytes limits the memory of those segments. A name does not reveal a size, so a running
-	// request counts as much as the recent segments. If sizes jump, the running requests can exceed
-	// the limit, and no more are made until enough has been taken.
+	segmentRequests = 32   // the maximum number of concurrent requests
+	aheadSegments   = 4096 // the maximum number of segments requested but not yet consumed
+	// aheadBytes limits the memory of the segments that have been requested but not yet consumed.
+	// The size of a segment is unknown until it arrives, so it is estimated from recent segments.
+	// If the estimate is too low, the limit can be exceeded. No more requests are then made until
+	// enough segments have been consumed.
 	aheadBytes = 64 << 20
 	// changeMemory is about the size of an engine.Change.
 	changeMemory = 96
@@ -46,7 +47,8 @@ type readAhead struct {
 	running sync.WaitGroup
 }
 
-// startReadAhead starts to read the segments of a plan. The caller must call stop.
+// startReadAhead starts reading the segments in plan in the background. The caller must call stop
+// on the result.
 func startReadAhead(ctx context.Context, c *client, plan []placedSegment) *readAhead {
 	a := &readAhead{results: make(chan *fetched)}
 	ctx, a.cancel = context.WithCancel(ctx)
@@ -62,7 +64,7 @@ func (a *readAhead) stop() {
 func (a *readAhead) run(ctx context.Context, c *client, plan []placedSegment) {
 	defer close(a.results)
 	var window []*fetched       // requested and not yet taken
-	sizes := map[*fetched]int{} // of those that have arrived
+	sizes := map[*fetched]int{} // the sizes of the segments in window that have arrived
 	arrived := make(chan *fetched, segmentRequests)
 	held, estimate := 0, segmentSize
 	hasRoom := func() bool {

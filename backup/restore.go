@@ -126,8 +126,9 @@ func (r *restorer) run(ctx context.Context) error {
 	}
 }
 
-// restorePastLeftovers is like restoreFrom, but if the latest state cannot be restored, it retries
-// without the leftovers of killed processes.
+// restorePastLeftovers is like restoreFrom. However, if the latest state was requested and cannot
+// be restored, it retries while ignoring the incomplete objects that killed processes have left in
+// the backup; see dropLeftovers.
 func (r *restorer) restorePastLeftovers(ctx context.Context, f *finder) error {
 	for {
 		err := r.restoreFrom(ctx, f)
@@ -196,9 +197,10 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 	return atomicfile.SyncDir(dir)
 }
 
-// mark gives the restored file an era of its own. If the file has the latest state of a history,
-// and no corrupt copy was skipped, it can continue the log from there. Any other file starts with a
-// full copy, so that it does not depend on parts of the backup that are corrupt or about to expire.
+// mark starts a new era in the restored file, and records whether the file may continue the
+// backup's log. It may do so only if it has the latest state of a history and the restore skipped
+// no corrupt copy. Otherwise its next generation starts with a full copy, so that it does not
+// depend on parts of the backup that are corrupt or about to expire.
 func (r *restorer) mark(f *finder, to target, path string) error {
 	change := r.applied.change
 	if to.until > 0 || to.change < to.g.last() || len(r.report.Skipped) > 0 || !slices.Contains(f.histories(), to.g) {
@@ -207,11 +209,12 @@ func (r *restorer) mark(f *finder, to target, path string) error {
 	return bolt.MarkRestored(path, r.applied.g.opening, change)
 }
 
-// tryRoutes writes the state at the end of the first route that works to a file.
+// tryRoutes tries the routes in order until one succeeds. It writes the restored database to the
+// file to.
 func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) error {
 	var inLog, inCopy error
 	for i := range routes {
-		if inLog != nil && !routes[i].direct() { // It needs the same part of the log.
+		if inLog != nil && !routes[i].direct() { // This route needs the part of the log that has just failed.
 			continue
 		}
 		switch err := r.follow(ctx, &routes[i], to); {
@@ -244,8 +247,8 @@ func (r *restorer) noRouteError(ctx context.Context, f *finder, to target, why e
 	return r.withFirst(ctx, f, e)
 }
 
-// withFirst sets First in a MomentError if the requested point in time precedes the first
-// restorable one.
+// withFirst returns err. If err is a MomentError that offers no earlier point in time, withFirst
+// first sets its First field to the earliest usable full copy after the requested point.
 func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 	e, ok := errors.AsType[*MomentError](err)
 	if !ok || e.Nearest != nil || errors.As(err, new(*HistoriesError)) {
@@ -292,8 +295,8 @@ func copyFailure(ctx context.Context, err error) error {
 	return err
 }
 
-// follow writes the state at the end of a route to a file. It starts to read the log while the
-// chunks are still being downloaded.
+// follow restores one route into the file to: it downloads the route's full copy and replays the
+// route's log on it. It starts reading the log while the copy's chunks are still being downloaded.
 func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	h, hashes, err := way.g.readCopy(ctx, r.c, &way.copy)
 	if err != nil {
@@ -336,7 +339,8 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	return nil
 }
 
-// changes returns the changes of a route, and records the last one that was applied.
+// changes returns an iterator over the changes of a route. As the changes are applied, it records
+// the latest one in r.applied and r.last.
 func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engine.Change, error] {
 	way := log.way
 	return func(yield func(engine.Change, error) bool) {

@@ -13,27 +13,32 @@ import (
 	"github.com/liap-tui/savepoint/internal/async"
 )
 
-// A request that hangs cannot be told from a slow one. So a try that is overdue keeps running, and
-// a second one starts next to it; the first result counts. The second is replaced every few
-// seconds, which detects the end of an outage. The first is canceled only after minutes, and its
-// successor gets twice as long, which lets a slow link finish.
+// Time limits for the tries of a call to the target.
+//
+// A request that hangs looks the same as one that is slow. So when a try takes longer than
+// overdueAfter, it keeps running, a second try starts in parallel, and the first to succeed
+// provides the result. The second try is restarted every few seconds, so that the call ends soon
+// after an outage does. The first try is canceled only after tryTime. The limit then doubles, so
+// that a request can finish even over a slow link.
 const (
 	overdueAfter = 3 * time.Second
 	tryTime      = 2 * time.Minute
-	timePerByte  = time.Microsecond // added to both
-	// entireListTime replaces tryTime for a list that the target cannot split into pages.
+	timePerByte  = time.Microsecond // extends both limits, for each byte to send
+	// entireListTime is used instead of tryTime for a List call if the target cannot return the
+	// names in pages.
 	entireListTime = 15 * time.Minute
 
-	longestPause = 4 * time.Second // after a failed try
-	reportAfter  = 5               // tries, after which a call is reported as failing
+	longestPause = 4 * time.Second // the longest pause after a failed try
+	reportAfter  = 5               // a call is reported as failing after this many tries
 
-	// How long a call is retried. A method that has never worked may never do so, because of a
+	// retryLimit is how long a call is retried if the target's method has succeeded before. doubt
+	// is the shorter limit for a method that has never succeeded, because the cause may then be a
 	// wrong setting or a missing permission.
 	retryLimit = 10 * time.Minute
 	doubt      = 15 * time.Second
 )
 
-// firstPause follows the first failed try. Tests shorten it.
+// firstPause is the pause after the first failed try of a call. Tests shorten it.
 var firstPause = 100 * time.Millisecond
 
 var errNoTarget = errors.New("backup: no target is set")
@@ -49,7 +54,7 @@ func final(err error) bool {
 type request struct {
 	method, name string
 	size         int           // bytes to send
-	limit        time.Duration // of the first try; 0 means tryTime
+	limit        time.Duration // the time limit of the first try; 0 means tryTime
 	class        any           // requests of one method and class take about equally long
 	overlapped   bool          // set by call if two tries ran at the same time
 }
@@ -62,7 +67,8 @@ type try[T any] struct {
 	value  T
 }
 
-// result returns the channel for the try's error, which is nil if there is no try.
+// result returns the channel that receives the try's error. If t is nil, it returns a nil channel,
+// which blocks forever.
 func (t *try[T]) result() <-chan error {
 	if t == nil {
 		return nil
@@ -70,7 +76,7 @@ func (t *try[T]) result() <-chan error {
 	return t.done
 }
 
-// tries are the running tries of a call.
+// tries holds the running tries of one call. There are at most two.
 type tries[T any] struct {
 	c             *client
 	r             *request
@@ -79,8 +85,10 @@ type tries[T any] struct {
 	count         int
 }
 
-// call calls fn until it succeeds, fails with a final error, ctx is done, or the client runs out of
-// retryLimit. fn is the application's code, so it may block, panic or end its goroutine.
+// call calls fn, which makes one request to the target, and retries it until it succeeds. It gives
+// up if the error is permanent (see final), if ctx is done, or after the time that
+// client.retryLimit returns. fn runs the application's Target, so call tolerates an fn that blocks,
+// panics or exits its goroutine.
 func call[T any](ctx context.Context, c *client, r *request, fn func(context.Context) (T, error)) (value T, err error) {
 	if c.to == nil {
 		return value, errNoTarget
@@ -146,7 +154,7 @@ func withCause(ctx context.Context, last error) error {
 	return fmt.Errorf("%w: %w", last, context.Cause(ctx))
 }
 
-// start starts a try, which replaces the second one.
+// start starts a new try. If two tries are already running, it cancels the second of them.
 func (t *tries[T]) start(ctx context.Context) {
 	next := &try[T]{began: time.Now()}
 	ctx, next.cancel = context.WithCancel(ctx)
@@ -166,8 +174,9 @@ func (t *tries[T]) start(ctx context.Context) {
 	t.second, t.r.overlapped = next, true
 }
 
-// await returns the try that succeeds, or the last one if all fail. If neither happens within wait,
-// it returns only an error. A final error ends the wait immediately.
+// await waits for the running tries. It returns the first try that succeeds or fails with a
+// permanent error (see final). If all tries fail with other errors, it returns the one that failed
+// last. If the duration wait passes or ctx is done before that, it returns a nil try and an error.
 func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T], err error) {
 	for overdue := time.After(wait); ; {
 		select {
@@ -207,7 +216,8 @@ func (t *tries[T]) stop(ctx context.Context) {
 	}
 }
 
-// requestClass is the key under which a client remembers that requests are slow.
+// A requestClass identifies requests that take about equally long. It is the key of client.slow,
+// which records how long slow requests are expected to take.
 type requestClass struct {
 	method string
 	class  any
@@ -222,8 +232,10 @@ func (c *client) overdue(r *request) time.Duration {
 	return least
 }
 
-// succeeded records how long a request took, so that a slow target does not get each one twice. The
-// allowance at most doubles, because a single request may just have waited for an outage to end.
+// succeeded records how long a successful request took, so that overdue allows similar requests
+// more time. Otherwise a slow target would receive every request twice. allowed is the time that
+// overdue allowed this request. That time at most doubles, because the request may have been slow
+// only because of an outage.
 func (c *client) succeeded(r *request, allowed, took time.Duration) {
 	c.worked.Store(r.method, true)
 	if key := (requestClass{r.method, r.class}); 2*took > overdueAfter {
@@ -233,8 +245,9 @@ func (c *client) succeeded(r *request, allowed, took time.Duration) {
 	}
 }
 
-// backoff returns an additional wait before a second try. A target that ignores its context keeps a
-// goroutine for each try that hangs, and this limits them to a few hundred a day.
+// backoff returns an extra delay before a second try starts. The delay grows with the number of
+// running tries. If a target ignores cancellation, each try that hangs leaks a goroutine, and the
+// delay limits those to a few hundred a day.
 func (c *client) backoff() time.Duration {
 	n := time.Duration(c.running.Load())
 	return n * n * time.Millisecond

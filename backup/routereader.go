@@ -7,8 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// routeReader reads the log of a route ahead of its use. If a segment is corrupt, or a running
-// server has joined it with others since it was listed, another segment supplies its changes.
+// A routeReader prefetches the segments of a route and returns their changes in order. A segment
+// may be corrupt, or may be gone because a running server has merged it into a longer one. The
+// reader then looks for another segment with the same changes.
 type routeReader struct {
 	c        *client
 	way      *route
@@ -33,9 +34,9 @@ func readRoute(ctx context.Context, c *client, way *route, planned func(segments
 
 func (l *routeReader) stop() { l.ahead.stop() }
 
-// plan returns the segments that lead from a change of stretch i to the end of the route, or to the
-// first gap. Of those that contain a change, it takes the one that begins first, and then the
-// longest.
+// plan returns the segments to read, in order, starting at change number next in stretch i of the
+// route. The list stops at the end of the route or at the first missing change. If several segments
+// contain a change, plan chooses the one that begins first, or the longest of those.
 func (l *routeReader) plan(i int, next uint64) (plan []placedSegment) {
 	for n, part := range l.way.log[i:] {
 		if n > 0 {
@@ -59,8 +60,9 @@ func (l *routeReader) plan(i int, next uint64) (plan []placedSegment) {
 	return plan
 }
 
-// read returns the changes of a segment that contains a change of stretch i. The change must be the
-// first one of the route that no earlier call has returned.
+// read returns all changes of the segment that contains the given change, which is in stretch i of
+// the route. The route must be read in order: change must be the route's first change that no
+// earlier call has returned.
 func (l *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.Change, error) {
 	g := l.way.log[i].g
 	var missing error

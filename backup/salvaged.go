@@ -6,22 +6,25 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A salvaged file keeps the ID and the positions of the database but may lack any of its records,
-// so positions do not show what only the earlier generations contain.
+// This file handles backups of a database that has been salvaged. A salvaged file keeps the
+// database's ID and positions, but may have lost any of its records. Comparing positions therefore
+// does not reveal which records exist only in the generations from before the salvage.
 
-// positionJump is how far a file advances its position beyond the highest one it finds when its
-// counters are lost, as in a salvage without meta pages. It equals counterSlack in package bolt.
+// positionJump is the number of positions that a file skips if it has lost its counters, as in a
+// salvage without meta pages. The file continues that far beyond the highest position that it
+// finds, so that no position is used twice. positionJump equals counterSlack in package bolt.
 const positionJump = 1 << 40
 
-// recordsAfter returns the number of records after position pos in the history that leads to the
-// end of a generation. Positions that were skipped by a jump do not count.
+// recordsAfter returns the number of records after position pos in the history that ends with the
+// generation end. Skipped positions (see positionJump) do not count.
 func (f *finder) recordsAfter(end *generation, pos uint64) (n uint64) {
 	last := end.pos()
 	advance := func(to uint64) {
 		if to <= pos {
 			return
 		}
-		// A jump starts below pos if the latest records were lost, so round to the nearest one.
+		// If the latest records were lost, the jump started below pos, and span is a little less
+		// than positionJump. So round span to the nearest multiple of positionJump.
 		span := to - pos
 		skipped := (span + positionJump/2) / positionJump * positionJump
 		n, pos = n+span-min(span, skipped), to
@@ -33,7 +36,7 @@ func (f *finder) recordsAfter(end *generation, pos uint64) (n uint64) {
 	return n
 }
 
-// salvagedSince reports whether the file that wrote g came from a salvage after generation older.
+// salvagedSince reports whether the database file was salvaged between the generations older and g.
 func (f *finder) salvagedSince(older, g *generation) bool {
 	s, t := f.starts[older], f.starts[g]
 	switch {
@@ -45,7 +48,8 @@ func (f *finder) salvagedSince(older, g *generation) bool {
 	return t.Made.After(s.Made)
 }
 
-// salvagedEnds returns the last generation of each history as it was before each salvage.
+// salvagedEnds returns the generations that were the last of their history at the time of a
+// salvage. It covers every salvage that the backup shows.
 func (f *finder) salvagedEnds() (ends []*generation) {
 	var before *generation
 	for i, g := range f.all {
@@ -59,8 +63,9 @@ func (f *finder) salvagedEnds() (ends []*generation) {
 	return ends
 }
 
-// lostEras returns the eras that preceded those of a generation if a salvage lost them all. It
-// assumes that the salvaged file is the one that last wrote to the backup.
+// lostEras reconstructs the earlier eras of generation g if a salvage has lost the file's list of
+// eras. eras is the list that g has now. The earlier eras are taken from the last generation before
+// the salvage, on the assumption that the file that was salvaged wrote that generation.
 func (f *finder) lostEras(g *generation, eras []engine.Era) []engine.Era {
 	if eras[0].After == 0 || len(eras) >= maxEras {
 		return nil

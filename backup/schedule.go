@@ -6,37 +6,45 @@ import (
 	"time"
 )
 
-// A full copy reads the entire file, so it is postponed while the log since the last one is short.
+// These constants determine when a full copy is due. A full copy reads the entire file, so it is
+// postponed while the log since the last copy is short.
 const (
-	// logShare is the size of the file divided by the length of a log that calls for a full copy.
+	// logShare sets how long the log must be, relative to the file, to trigger a full copy: at
+	// least the size of the file divided by logShare.
 	logShare = 32
-	// hourlyLog is the length below which a log calls for no copy, per hour of Options.Every. A
-	// copy uploads many chunks for a few changed pages each, which only pays off after that many
-	// changes.
+	// hourlyLog is the minimum size in bytes of a log that triggers a full copy. It is reduced in
+	// proportion if Options.Every is less than an hour. A copy uploads an entire chunk even if only
+	// a few of its pages have changed, so it does not pay off for a shorter log.
 	hourlyLog = 64 << 20
-	// maxIdleLog is the same for a log of only notes and snapshots, which every restart stores.
+	// maxIdleLog is an additional minimum size for a log that contains only notes and snapshots.
+	// Every restart stores those, even if the database is idle.
 	maxIdleLog = 1 << 20
-	// maxSegments is the number of segments that call for a copy, however short they are. Only a
-	// log whose segments cannot be joined reaches it.
+	// maxSegments is the number of segments in the log that triggers a full copy, however short the
+	// segments are. A log has that many only if its segments cannot be joined.
 	maxSegments = 10_000
 	// maxPeriods is the maximum number of periods (Options.Every) for which a copy is postponed if
 	// the database has changed.
 	maxPeriods = 24
 )
 
-// shortPeriod is the Options.Every below which an idle database gets full copies too. Programs use
-// such periods in their tests to wait for the next copy.
+// shortPeriod is a threshold for Options.Every. With a shorter period, full copies are made even if
+// the database is idle. Applications use such periods in tests that wait for the next copy.
 var shortPeriod = time.Second
 
-// maxCopyAge returns the age at which the latest full copy is replaced after any change. Purged
-// data leaves the backup only through later copies, so it is a small part of KeepFor, short enough
-// for Keep copies to fit into KeepFor, and no longer than the distance between thinned copies.
+// maxCopyAge returns the age of the latest full copy at which a new one is due, if the database has
+// changed at all. The age is limited because purged data leaves the backup only after later copies
+// have been made. It is at least Every. Apart from that, it is the smallest of:
+//   - maxPeriods times Every;
+//   - a seventh of KeepFor;
+//   - KeepFor divided by Keep, so that Keep copies fit into KeepFor;
+//   - thinAfter, the interval between old copies that pruning keeps.
 func (o *Options) maxCopyAge() time.Duration {
 	periods := maxPeriods * min(o.Every, thinAfter)
 	return max(o.Every, min(periods, thinAfter, o.KeepFor/time.Duration(max(o.Keep, 7))))
 }
 
-// longLog returns the length of a log that calls for a full copy of a file of the given size.
+// longLog returns the size in bytes at which the log triggers a full copy, for a database file of
+// the given size.
 func (o *Options) longLog(size int64) int64 {
 	return max(size/logShare, int64(min(o.Every.Hours(), 1)*hourlyLog))
 }
@@ -88,7 +96,7 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 		}
 		k.copyFailed(err)
 		wait, pause = 0, min(2*pause, 10*longestWait)
-		select { // A request does not shorten the pause.
+		select { // A request on copyNow does not shorten the pause.
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return
@@ -96,8 +104,8 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 	}
 }
 
-// untilCheck returns the time until the current period ends. Periods are counted from the latest
-// full copy, so a restart neither adds one nor extends one.
+// untilCheck returns the time until the backup's next self-check. Checks happen at intervals of
+// Options.Every, counted from the latest full copy, so that a restart does not shift them.
 func (k *Continuous) untilCheck() time.Duration {
 	age := k.copyAge()
 	if age < 0 {

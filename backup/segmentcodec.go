@@ -16,9 +16,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A segment of format 2 is compressed. It keeps the first and last line of every object, so that a
-// release that knows only format 1 reports ErrNewer. The rest of its head is binary, because a
-// segment often holds a single change.
+// The object type and the header line of a segment in format 2, which is compressed. Such a segment
+// still has a JSON header line and a checksum line like other objects, so that a release that knows
+// only format 1 reports ErrNewer. The fields of logHead are stored in binary to save space, because
+// a segment often holds just one change.
 const (
 	compressedLog  = objectFor + "log 2"
 	compressedLine = `{"object":"` + compressedLog + `"}` + "\n"
@@ -38,8 +39,9 @@ type compressor struct {
 
 var compressors = sync.Pool{New: func() any { return new(compressor) }}
 
-// encodeSegment returns the object of a segment. body is headRoom bytes, which it overwrites,
-// followed by the changes. The result does not share memory with body.
+// encodeSegment returns the object that stores a segment. body must consist of headRoom spare bytes
+// followed by the encoded changes. encodeSegment overwrites the spare bytes. The result does not
+// share memory with body.
 func encodeSegment(h *logHead, body []byte, codec byte) ([]byte, error) {
 	var head []byte
 	for _, n := range []uint64{h.First, h.Last, h.LSN, h.Pos} {

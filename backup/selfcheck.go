@@ -15,34 +15,36 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Once per period, a continuous backup checks that its latest change can be restored. Lists reveal
-// missing objects. Corrupt ones are found by reading the period's log and a sample of the chunks.
+// Once per Options.Every, a continuous backup checks that its latest change can be restored. It
+// lists the objects to detect missing ones. To detect corrupt ones, it reads the new part of the
+// log and a sample of the chunks.
 
-// baseline is the latest full copy, and what is known about the log since then.
+// A baseline describes the latest full copy, and what the self-checks have learned by reading back
+// the log since that copy.
 type baseline struct {
 	name   string // of the manifest; "" until it has been read or written
 	head   copyHead
 	chunks [][sha256.Size]byte
 
 	read     map[string]uint64 // the last change that was read back, by generation
-	segments int               // that were read back
-	bytes    int64             // of the changes that were read back
-	changed  bool              // one of them has taken a position, or may be an edit
-	hidden   bool              // one of them may be an edit that this process has not recorded
+	segments int               // the number of segments read back
+	bytes    int64             // the size of the changes read back
+	changed  bool              // one of those changes added a record, or may be an edit
+	hidden   bool              // one of those changes may be an edit that this process did not record
 	watched  bool              // this process has recorded all edits that were not read back
-	unedited uint64            // no change of this generation up to this one is an edit since the copy
+	unedited uint64            // this generation has no edit between the copy and this change
 }
 
 // checkState is what a continuous backup remembers from one check to the next.
 type checkState struct {
 	turn      int    // counts the checks, from a random start
-	unwatched uint64 // the last change before the edits were recorded
+	unwatched uint64 // the last change before this process began to record edits
 	start     []byte // the generation's start object, which a lifecycle rule may remove
 	lostStart bool
 }
 
-// check checks the backup, and reports whether a full copy is due. If not, it prunes the backup. It
-// returns an error if the target is unreachable.
+// check runs the backup's periodic self-check, and reports whether a full copy is due. If no copy
+// is due, it also prunes the backup. It returns an error if the target is unreachable.
 func (m *copier) check(ctx context.Context) (due bool, err error) {
 	k := m.k
 	k.mu.Lock()
@@ -67,7 +69,7 @@ func (m *copier) check(ctx context.Context) (due bool, err error) {
 	if isMissing(err) {
 		m.requireRepair(err)
 	}
-	if err != nil || due || m.copyDue(f, ways) { // After an error, the copy either repairs or reports it.
+	if err != nil || due || m.copyDue(f, ways) { // After an error, the full copy either repairs the backup or fails and reports it.
 		return true, nil
 	}
 	k.mu.Lock()
@@ -84,7 +86,7 @@ func (m *copier) requireRepair(why error) {
 	known := k.broken > k.copied
 	k.copied, k.broken = 0, max(k.broken, 1)
 	k.mu.Unlock()
-	m.latest.hidden = true // Keep copies replace the ones that are affected.
+	m.latest.hidden = true // Treat it as an edit, so that Options.Keep new copies are made.
 	if !known {
 		k.log.Warn("a part of the continuous backup is missing or corrupt; storing a full copy to repair it; check that no lifecycle rule of the bucket and no other program removes objects from the backup", "error", why)
 	}
@@ -109,9 +111,11 @@ func (m *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways
 	return nil, nil, fmt.Errorf("%w: the latest full copy, or a part of the log since then, is missing", engine.ErrCorrupt)
 }
 
-// rememberStart reads the start of the generation, so that restoreStart can store it again.
+// rememberStart reads the generation's start object and keeps it in memory, so that restoreStart
+// can store it again if it is lost.
 func (m *copier) rememberStart(ctx context.Context) {
-	// Without it, the generation's own full copies can still be restored.
+	// An error is ignored: the generation's own full copies can be restored without the start
+	// object.
 	_ = m.c.onFailure(nil).read(ctx, m.k.writer.g.object(startName), maxStart, func(b []byte) error {
 		_, err := unseal(b, "start", new(startHead))
 		if err == nil {
@@ -121,7 +125,8 @@ func (m *copier) rememberStart(ctx context.Context) {
 	})
 }
 
-// restoreStart stores the start of the generation if a check has found it missing or corrupt.
+// restoreStart stores the generation's start object again if a check has found it missing or
+// corrupt.
 func (m *copier) restoreStart(ctx context.Context) error {
 	if !m.checks.lostStart {
 		return nil
@@ -131,8 +136,8 @@ func (m *copier) restoreStart(ctx context.Context) error {
 	return err
 }
 
-// checkCopy checks the full copy at the beginning of a route, given the names of the target's
-// chunks.
+// checkCopy checks that all chunks of a route's full copy exist, and reads a sample of them. The
+// set there contains the names of all chunks in the target.
 func (m *copier) checkCopy(ctx context.Context, way *route, there map[string]bool) error {
 	b := &m.latest
 	if b.name == "" || m.checks.turn%maxPeriods == 0 {
@@ -166,9 +171,9 @@ func (m *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 	return err
 }
 
-// sampleStep returns the number of checks in which each chunk of a copy is read once. An object
-// store charges for downloads and verifies its own checksums, so a check reads only one chunk from
-// it.
+// sampleStep returns n such that each self-check reads every nth chunk of the full copy. After n
+// checks, every chunk has been read once. An object store charges for downloads and verifies its
+// own checksums, so for such a target a check reads only one chunk.
 func (m *copier) sampleStep(chunks int) int {
 	o := &m.k.opt
 	if _, local := o.Target.(dir); local || strings.HasPrefix(strings.ToLower(o.URL), "file:") {
@@ -177,8 +182,8 @@ func (m *copier) sampleStep(chunks int) int {
 	return chunks
 }
 
-// checkChunks reads the chunks of the latest copy at some indexes, and marks the corrupt ones for
-// the next copy to store again.
+// checkChunks reads the chunks with the given indexes in the latest full copy. It marks those that
+// are missing or corrupt, so that the next copy uploads them again.
 func (m *copier) checkChunks(ctx context.Context, indexes []int) error {
 	var corrupt error
 	err := inParallel(ctx, len(indexes), func(ctx context.Context, n int) error {
@@ -225,7 +230,7 @@ func (m *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 					continue
 				}
 				group := len(c.Bytes) > 0 && c.Bytes[0] == groupChange
-				rekeyed := !group && len(c.Bytes) <= 1 // That is announced by a change without values.
+				rekeyed := !group && len(c.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
 				b.hidden = b.hidden || rekeyed || group && !seen(next)
 				b.changed = b.changed || b.hidden || c.Pos > way.copy.pos || group && own && m.k.edited(next, next)
 				if own && !b.changed {

@@ -9,8 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A spool is an io.Writer that splits a full copy into chunks. It hashes all of them, and keeps in
-// a local file only those that may have to be stored, so a slow target does not hold up the store.
+// A spool is an io.Writer that splits a full copy into chunks and hashes each of them. It saves the
+// chunks that may have to be uploaded in a local file. They are uploaded from there later, so that
+// a slow target does not hold up the database.
 type spool struct {
 	file  *os.File
 	size  int               // of each chunk but the last
@@ -19,7 +20,7 @@ type spool struct {
 
 	bytes   int64               // of the copy
 	chunks  [][sha256.Size]byte // the IDs of the copy's chunks, in order
-	kept    []keptChunk         // in the file, each at its index times size
+	kept    []keptChunk         // the chunks in the local file; chunk i is at offset i*size
 	isKept  map[string]bool
 	partial []byte // the beginning of the next chunk
 }
@@ -47,7 +48,7 @@ func (s *spool) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// writeFile writes the contents of the file at path.
+// writeFile copies the contents of the file at path to s.
 func (s *spool) writeFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -84,7 +85,8 @@ func (s *spool) add(chunk []byte) error {
 	return diskError(err)
 }
 
-// object returns the object for kept chunk i in new memory, which the target may keep.
+// object reads chunk i back from the local file and returns the object to upload. The result is
+// newly allocated, so the target may retain it.
 func (s *spool) object(i int, codec byte) ([]byte, error) {
 	b := make([]byte, s.kept[i].length)
 	if _, err := s.file.ReadAt(b, int64(i)*int64(s.size)); err != nil {

@@ -1,7 +1,7 @@
 package backup
 
-// leaseTerm returns the term of the lease under which a target is written, or 0 if it has no lease.
-// It returns an error until the lease has been acquired.
+// leaseTerm returns the term, or sequence number, of the lease that this server holds on t. It
+// returns 0 if t does not use a lease, and an error if the lease has not been acquired yet.
 func leaseTerm(t Target) (uint64, error) {
 	if leased, ok := t.(interface{ LeaseTerm() (uint64, error) }); ok {
 		return leased.LeaseTerm()
@@ -9,9 +9,10 @@ func leaseTerm(t Target) (uint64, error) {
 	return 0, nil
 }
 
-// current returns the candidate histories for a restore of the latest state. If the history that
-// began last was written under a lease, it is the only candidate: whatever an earlier holder stored
-// too late can be restored only by naming its generation.
+// current returns the last generation of each history that a restore of the latest state may choose
+// from. If the history that began last was written under a lease, it is the only choice. Changes
+// that an earlier lease holder uploaded after losing the lease can then be restored only by naming
+// their generation.
 func (f *finder) current() []*generation {
 	ends := f.histories()
 	if len(ends) > 1 && f.starts[ends[0]] != nil && f.starts[ends[0]].Term > 0 {
