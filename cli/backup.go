@@ -54,8 +54,9 @@ kept.`,
 		}}
 }
 
-// warnedOf reports whether a warning has already named the kept backup. The library logs one, which
-// the command prints only if it made the copy itself rather than through a running server.
+// warnedOf reports whether the command has already printed a warning that the previous backup was
+// kept under the name kept. The library logs that warning. The command sees it only if it made the
+// backup itself, rather than through a running server.
 func warnedOf(c *call, kept string) bool {
 	for text := range c.warned.Range {
 		if strings.Contains(text.(string), "kept "+kept) {
@@ -65,9 +66,11 @@ func warnedOf(c *call, kept string) bool {
 	return false
 }
 
-// keepBefore hard-links the backup at path, which is about to be replaced, under a second name.
-// done removes the link, unless the new backup is corrupt, in which case it returns the link's
-// name. A backup that was kept earlier is not replaced: it is older, and more likely to be intact.
+// keepBefore protects the backup at path, which is about to be replaced, by hard-linking it under a
+// second name. The caller calls done after writing the new backup. If the new backup is corrupt,
+// done keeps the link and returns its name. Otherwise done removes the link and returns "". An
+// existing link from an earlier run is never replaced, because that backup is older and more likely
+// to be intact.
 func keepBefore(path string) (done func(corrupt bool) string) {
 	name := path + ".before-damage"
 	if os.Link(path, name) != nil { // there is no backup yet, or one was kept earlier

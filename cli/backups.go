@@ -201,11 +201,12 @@ A warning lists the machines whose key or archived records are missing.` + backu
 		})}
 }
 
-// restoredCheckTime limits the check of a restored file, because a server waits for the file.
+// restoredCheckTime is the time limit for checkRestored. It is short because a server may be
+// waiting to start on the restored file.
 const restoredCheckTime = 30 * time.Second
 
-// checkRestored looks for the keys and archived records that a restored file needs. The file is
-// valid whatever the result.
+// checkRestored checks that the keys and archived records that a restored file refers to exist. The
+// restore has succeeded even if some are missing.
 func (b *continuous) checkRestored(ctx context.Context, c *call, path string) (x external) {
 	ctx, cancel := context.WithTimeout(ctx, restoredCheckTime)
 	defer cancel()

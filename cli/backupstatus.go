@@ -15,7 +15,7 @@ const (
 	exitUnreachable = 5
 )
 
-// backupStatuses is appended to the help text of these commands.
+// backupStatuses is appended to the help text of the restore and backups commands.
 const backupStatuses = `
 
 The exit status is 1 if the backup is corrupt or incomplete, 4 if there is no
@@ -23,13 +23,14 @@ backup yet, and 5 if the store is unreachable or its directory is missing.`
 
 var errFileExists = errors.New("file already exists: move it aside, or choose another name")
 
-// An outageError comes from a store that may work again later.
+// An outageError wraps an error from remote storage, such as a backup's target, that may be
+// temporary.
 type outageError struct{ error }
 
 func (e outageError) Unwrap() error { return e.error }
 
-// markOutage wraps the error of a store in an outageError, unless the store has given an answer
-// that a retry would not change.
+// markOutage wraps an error from remote storage in an outageError. It returns nil and permanent
+// errors, such as a missing object or permission, unchanged.
 func markOutage(err error) error {
 	for _, answer := range []error{nil, fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported, savepoint.ErrCorrupt, savepoint.ErrNewer} {
 		if errors.Is(err, answer) {

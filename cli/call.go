@@ -83,7 +83,8 @@ const (
 	exitFailed   = 3 // the command failed
 )
 
-// An exitError is an error with an explicit exit status. Other errors exit with exitFailed.
+// An exitError is an error that specifies the exit status. For any other error, the status is
+// exitFailed.
 type exitError struct {
 	code int
 	error
@@ -101,7 +102,7 @@ func problemsf(format string, args ...any) error {
 	return &exitError{exitProblems, fmt.Errorf(format, args...)}
 }
 
-// errHelp means that a flag requested help.
+// errHelp means that the user asked for help with -h or -help.
 var errHelp = errors.New("help")
 
 // run runs the command that the arguments name.

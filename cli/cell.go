@@ -11,7 +11,8 @@ import (
 
 // This file reads the numbers, booleans and identifiers that tables store as text.
 
-// A cell is a value of a CSV file. Unlike a JSON string, it has no type until it is used.
+// A cell is the text of one field in a CSV file. Unlike a JSON string, it may stand for text, a
+// number or a boolean, depending on how the mapping uses it.
 type cell string
 
 // A nullCell is a cell that stands for no value, such as an empty one or NULL.
@@ -20,7 +21,7 @@ type nullCell struct{}
 // numberStyle describes how a file writes numbers.
 type numberStyle struct {
 	decimal  string // "." or ",", or "" if the mapping does not specify it
-	regional bool   // the file's separator suggests that a point may group thousands
+	regional bool   // the CSV separator suggests a locale in which "." groups thousands
 }
 
 var (
@@ -29,9 +30,11 @@ var (
 	groupMark       = regexp.MustCompile(`[^0-9+-]`)
 	ambiguousNumber = regexp.MustCompile(`^[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}$`)
 	scientific      = regexp.MustCompile(`^-?[0-9](?:[.,]([0-9]+))?[eE]\+([0-9]+)$`)
-	// codeLike matches what parses as a number but is more likely a code: 007, +4930123, 4E07.
+	// codeLike matches text that parses as a number but is more likely an identifier, such as 007,
+	// +4930123 or 4E07.
 	codeLike = regexp.MustCompile(`^(\+|-?0[0-9]|[0-9]+[eE][0-9])`)
-	// floatedInteger matches an integer that has passed through a floating-point column.
+	// floatedInteger matches an integer that was formatted as a floating-point number, such as
+	// 12.0.
 	floatedInteger = regexp.MustCompile(`^-?(0|[1-9][0-9]*)\.0$`)
 )
 
@@ -39,7 +42,8 @@ var errNotNumber = errors.New("is not a number")
 
 const decimalHelp = `set "decimal" to "," or "." in the mapping file`
 
-// plain returns a number with a decimal point and without thousands separators.
+// plain rewrites a number with "." as its decimal mark and without thousands separators. For
+// example, 1.234,5 becomes 1234.5.
 func (s numberStyle) plain(text string) (string, error) {
 	mark := s.decimal
 	if mark == "" {
@@ -66,7 +70,7 @@ func (s numberStyle) plain(text string) (string, error) {
 	return number, nil
 }
 
-// number returns an int64, a uint64 or a float64.
+// number parses text as an int64, a uint64 or a float64.
 func (s numberStyle) number(text string) (any, error) {
 	text, err := s.plain(strings.TrimSpace(text))
 	if err != nil {
@@ -79,7 +83,8 @@ func (s numberStyle) number(text string) (any, error) {
 	return n, nil
 }
 
-// integer returns an int64 or a uint64. It accepts 12.0, but not a number that has lost digits.
+// integer parses text as an int64 or a uint64. It accepts 12.0, but rejects a rounded number such
+// as 1.23457E+11.
 func (s numberStyle) integer(text string) (any, error) {
 	text, err := s.plain(strings.TrimSpace(text))
 	if err != nil {
@@ -101,7 +106,8 @@ func (s numberStyle) integer(text string) (any, error) {
 	return n, err
 }
 
-// isExactInteger reports whether f is an integer that no other integer is rounded to.
+// isExactInteger reports whether f is an integer that is small enough for a float64 to distinguish
+// it from the neighboring integers.
 func isExactInteger(f float64) bool { return f == math.Trunc(f) && math.Abs(f) < 1<<53 }
 
 var errRounded = errors.New("has lost digits, as long numbers do in a spreadsheet: export the column as text")
@@ -117,7 +123,8 @@ func isRounded(text string) bool {
 	return exponent >= 6 && exponent > len(part[1])
 }
 
-// boolOf reads the spellings of spreadsheets, PostgreSQL and SQLite.
+// boolOf parses a boolean as spreadsheets, PostgreSQL and SQLite write it, such as "TRUE", "t" or
+// "1".
 func boolOf(text string) (any, error) {
 	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "true", "t", "yes", "1", "wahr", "vrai", "verdadero", "vero", "verdadeiro", "waar":
@@ -128,7 +135,8 @@ func boolOf(text string) (any, error) {
 	return nil, errors.New("is not a boolean: use true or false, t or f, yes or no, 1 or 0")
 }
 
-// infer returns the number or boolean that a cell spells, or else its text.
+// infer guesses the type of a cell. It returns a number or a boolean if the text looks like one,
+// and otherwise the text itself.
 func (s numberStyle) infer(c cell) (any, error) {
 	text := strings.TrimSpace(string(c))
 	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
@@ -151,7 +159,7 @@ func (s numberStyle) infer(c cell) (any, error) {
 	return string(c), nil // too long for a number
 }
 
-// textOf returns a value of a line as text. Large numbers have no exponent.
+// textOf formats a value from the input as text. It writes large numbers without an exponent.
 func textOf(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -170,8 +178,8 @@ func textOf(v any) string {
 	return fmt.Sprint(v)
 }
 
-// identifierOf returns a value as part of an ID, an actor or a seq. It rejects numbers that have
-// lost digits, because two games might then share an ID.
+// identifierOf formats a value from the input for use in an ID, an actor or a seq. It rejects
+// numbers that have been rounded, because two games might then get the same ID.
 func identifierOf(v any) (string, error) {
 	text := textOf(v)
 	switch v := v.(type) {

@@ -28,6 +28,14 @@
 //	backupstatus.go               the exit statuses of the backup commands
 //	external.go                   keys and archived records that a file needs
 //	copy.go                       the command that copies to a database server
+//
+// The source uses these terms:
+//
+//   - line: one unit of the output of export or the input of import. It usually describes a record.
+//   - mapping: a file that tells import how to convert another program's log into records.
+//   - template: a string in a mapping with field names in braces, such as "{payload.phase}".
+//   - row: a line of another program's log while the mapping is applied to it.
+//   - type tag: a JSON object such as {"$time": "..."}, which stands for a value that JSON lacks.
 package cli
 
 import (

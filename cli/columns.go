@@ -15,7 +15,8 @@ type columns struct {
 	right string // the alignment of each column, l or r; the default is l
 	cut   int    // the maximum line length; 0 means no limit
 	fold  bool   // wrap long lines instead of truncating them
-	// If events is set, the last cell is an event, which long IDs and actors must not hide.
+	// events means that the last cell of each row is an event. Part of the event is then shown even
+	// if long IDs or actors fill the line; see minEvent.
 	events bool
 
 	held   []tableRow
@@ -34,8 +35,8 @@ const (
 	maxHeldBytes = 1 << 20
 )
 
-// In a table of events, a cell longer than maxAligned does not widen its column, and a line is cut
-// only after minEvent characters of its last cell.
+// These limits apply if columns.events is set. A cell with more than maxAligned characters does not
+// widen its column. A line that is truncated keeps room for minEvent characters of its last cell.
 const maxAligned, minEvent = 24, 24
 
 // row adds a row.
@@ -107,7 +108,8 @@ func (t *columns) flush() {
 	t.held, t.bytes = t.held[:0], 0
 }
 
-// shorten truncates a line to most characters. A limit of 0 means no limit.
+// shorten truncates line to the number of characters given by most, including a final "...". If
+// most is 0, there is no limit.
 func shorten(line string, most int) string {
 	if most == 0 || utf8.RuneCountInString(line) <= most {
 		return line

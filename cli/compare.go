@@ -69,8 +69,8 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 	return what, err == nil, nil
 }
 
-// snapshotDiffers is like differs, but for a state: the one that the log begins with, or a tagged
-// snapshot.
+// snapshotDiffers is like differs, but for a line that describes a snapshot rather than a record:
+// the base of the log, or a tagged snapshot. It compares only the snapshot's metadata.
 func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uint64) (what string, known bool, err error) {
 	tagged := l.Name == snapshotName
 	for s, err := range i.db.Snapshots(ctx, l.kind, l.id, savepoint.SnapshotRange{}) {
@@ -105,13 +105,13 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uint64, other any) string {
 	note, _, _ := kindnote.Read(ctx, bridge.Of(i.db).Engine(), m.named()) // The kind may have been renamed.
 	log := machinelog.Log{Source: bridge.Of(i.db).Engine(), Key: record.MachineKey(cmp.Or(note.StoredAs, m.named()), m.id)}
-	if s, _ := log.Snapshot(ctx, seq); s != nil { // compare it as stored, whatever its version and form
+	if s, _ := log.Snapshot(ctx, seq); s != nil { // compare the snapshot as stored, whatever its version and form
 		if stored, err := statedoc.Document(s.State); err == nil && codec.Equal(stored, other) {
 			return ""
 		}
 	}
 	head, stored, err := storedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
-	if err != nil || head.Upcast && isKeptGame(other) { // Its type cannot tell the versions apart.
+	if err != nil || head.Upcast && isKeptGame(other) { // All versions of a keep kind share one Go type, so they cannot be compared.
 		return ""
 	}
 	state, err := codec.Document(stored.State)
@@ -128,7 +128,8 @@ func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uin
 	return difference(state, other, text)
 }
 
-// Limits on the pages of existing records that are cached for comparison.
+// Limits on the cache of existing records with which an import compares its lines: the number of
+// machines with a cached page of records, and the records and bytes per page.
 const (
 	pagedMachines = 64
 	pagedRecords  = 256
@@ -170,7 +171,7 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 	return find(), err
 }
 
-// matches reports whether a line describes a record.
+// matches reports whether the line l describes the existing record r, with no difference.
 func (m *importedMachine) matches(l *importedLine, r *existingRecord) bool {
 	return m.difference(l, r, func(doc any) any { return doc }) == ""
 }

@@ -34,8 +34,9 @@ func flagNames(c *call, v *command) (names []string) {
 	return names
 }
 
-// words returns the first word of every command, and for each the words other than file names that
-// may follow it: the second word of a command, or the argument of completion and help.
+// words returns the words that a shell can complete. first lists the first word of every command.
+// second maps a first word to the words that may follow it: the second words of two-word commands,
+// or the arguments of the completion and help commands. File names are not included.
 func words() (first []string, second map[string][]string) {
 	second = map[string][]string{}
 	for _, v := range commands() {

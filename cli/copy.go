@@ -122,7 +122,8 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 	return found
 }
 
-// digests returns the digests of both sides.
+// digests computes a hash of the entire contents of each database: want for the source, and have
+// for the target.
 func (o *copier) digests(ctx context.Context, from, to transfer.Source, machines int64) (want, have string, err error) {
 	done := progress{noun: "machine"}
 	done.total.Store(2 * machines)

@@ -159,7 +159,8 @@ func hasSocket(path string) bool {
 	return err == nil
 }
 
-// dial connects to the server that has the file open. The store is nil if there is none.
+// dial connects to the admin socket of the server that has the file open, and returns an engine
+// that reads through that server. It returns a nil engine if no server is listening.
 func (d *database) dial(ctx context.Context, path string) (engine.Engine, error) {
 	if !hasSocket(path) {
 		return nil, nil
@@ -175,7 +176,8 @@ func (d *database) dial(ctx context.Context, path string) (engine.Engine, error)
 	return live, nil
 }
 
-// quiet disables a server's background work, so that a command does only what it was asked to do.
+// quiet changes o to disable the database's background work, such as scrubs and retention, so that
+// a command does only what it was asked to do.
 func (c *call) quiet(o *savepoint.Options, path string) {
 	o.ScrubEvery, o.RetainEvery, o.NoVerify, o.NoRecoverAll, o.Hooks = -1, -1, true, true, c.hooks
 	if o.Archive == nil {
@@ -183,7 +185,7 @@ func (c *call) quiet(o *savepoint.Options, path string) {
 	}
 }
 
-// openStore opens the store of a file for reading.
+// openStore opens a database file read-only and returns its engine.
 func openStore(path string, o *savepoint.Options) (engine.Engine, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s: %w", path, fs.ErrNotExist)
@@ -199,7 +201,8 @@ func openStore(path string, o *savepoint.Options) (engine.Engine, error) {
 	return hidden, nil
 }
 
-// readStore calls fn with the store of a file that no server has open.
+// readStore opens a database file read-only, calls fn with its engine, and closes it. No server may
+// have the file open.
 func readStore(path string, o *savepoint.Options, fn func(engine.Engine) error) error {
 	store, err := openStore(path, o)
 	if err != nil {
@@ -218,7 +221,8 @@ func (c *call) write(fn func(*savepoint.DB) error) error {
 	return c.writeWith(o, fn)
 }
 
-// writeWith is write with the given settings. It neither takes a lease nor restores a missing file.
+// writeWith is like write, but uses the options o. It disables continuous backup, so it neither
+// takes the backup's lease nor restores a missing file.
 func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) error {
 	path := c.args[0]
 	target, err := targetOf(o, path)
@@ -256,8 +260,8 @@ func hasBackup(target backup.Target) bool {
 	return err != nil || len(generations) > 0
 }
 
-// writable returns an error if the file cannot be written to. It is called before the user is asked
-// for confirmation.
+// writable returns errLive if a running server has the file open. Commands call it before they ask
+// for confirmation, so that they fail early.
 func (c *call) writable(ctx context.Context) error {
 	return c.read(ctx, func(d *database) error {
 		if d.live != nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/readable"
 )
 
-// pretty appends a document, keeping each value on one line if it fits. The document starts at
-// column used, on a line that is indented by indent.
+// pretty appends the document v to dst as indented JSON, keeping each value on one line if it fits.
+// indent is the indentation of the current line, and used is the number of columns that the line
+// already has.
 func pretty(dst []byte, v any, indent, used int) []byte {
 	f := jsonform.Form{Wide: true}
 	one := f.Append(nil, v)

@@ -8,14 +8,15 @@ import (
 	"unicode/utf8"
 )
 
-// misleads reports whether r is a C1 or bidirectional control character. Terminals act on the
-// former, and the latter reorder the rest of a line.
+// misleads reports whether r is a non-ASCII control character that could falsify terminal output.
+// That is either a C1 control, which a terminal executes, or a bidirectional control, which
+// reorders the rest of the line.
 func misleads(r rune) bool {
 	return r >= 0x80 && (r <= 0x9f || unicode.Is(unicode.Bidi_Control, r))
 }
 
-// appendEscaped appends text with those characters written as \uXXXX, which keeps the value of a
-// JSON string.
+// appendEscaped appends text to dst, and writes each character for which misleads returns true as
+// \uXXXX. Inside a JSON string, this escaping does not change the value.
 func appendEscaped(dst, text []byte) []byte {
 	start := 0
 	for i := 0; i < len(text); {

@@ -90,8 +90,9 @@ type exporter struct {
 	renamed  map[string]string // the application's names for kinds whose stored names it no longer lists
 }
 
-// begin fixes the position at which the export ends, so that it contains all or nothing of a write
-// that a running server makes to several machines, and finds the versions of the kinds.
+// begin prepares the export. It fixes the last position to export, so that a transaction that a
+// running server commits meanwhile is not exported in part. It also determines, for each kind, the
+// version that the importing application is likely to have.
 func (e *exporter) begin(ctx context.Context) (err error) {
 	e.last, err = lastPosition(ctx, e.d)
 	if err == nil && len(e.c.args) == 1 && e.kind == "" {
@@ -135,8 +136,8 @@ func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
 // archivedHelp is the advice about records that precede the start of a log.
 const archivedHelp = "run \"compact -undo\" to bring back archived records"
 
-// noteReaders warns about each reader of the feed, because its position is meaningless in the
-// database that imports the records.
+// noteReaders prints a warning for each feed reader that has saved its position in the database. An
+// import assigns new positions, so the saved position will be meaningless afterward.
 func (e *exporter) noteReaders(ctx context.Context) {
 	contents, ok := contract.As[engine.Contents](e.d.store)
 	if !ok {
@@ -163,7 +164,8 @@ const (
 	batchMachines = 256
 )
 
-// pieceBytes is the size at which a piece is sent. A large record can make a piece exceed it.
+// pieceBytes is the amount of output that a printer collects before it sends that output on
+// exported.pieces. A large record can make a piece longer.
 const pieceBytes = 256 << 10
 
 func (e *exporter) run(ctx context.Context) error {
@@ -292,8 +294,9 @@ type lineField struct {
 	value any
 }
 
-// machine prints the states from before a machine's log, the state that the log begins with, and
-// the records, each followed by its snapshot if an import needs that.
+// machine prints all lines of one machine, in this order: the snapshots that were kept from before
+// the start of its log, the base snapshot, and the records. A record is followed by its snapshot if
+// an import needs that snapshot.
 func (p *printer) machine(h *savepoint.Head) error {
 	head, snaps, err := p.snapshots(h)
 	if err != nil {
@@ -309,7 +312,7 @@ func (p *printer) machine(h *savepoint.Head) error {
 			err, initial = p.state(h, s, initial), nil
 		} else if doc, unread := codec.Document(s.State); unread != nil {
 			p.lost.Add(1)
-		} else if head.Base > 0 { // it is kept as the last snapshot of its version
+		} else if head.Base > 0 { // the initial state was kept as the last snapshot of its version
 			initial = map[string]any{"version": versionText(s.Version), "to": s.Phase, "data": doc}
 		} else if !codec.Equal(doc, map[string]any{}) || s.Version != p.versions[h.Kind] {
 			first = []lineField{{"initial", doc}}
@@ -327,8 +330,8 @@ func (p *printer) logOf(h *savepoint.Head) machinelog.Log {
 	return machinelog.Log{Source: bridge.Of(p.d.DB).Engine(), Key: record.MachineKey(h.Kind, h.ID)}
 }
 
-// snapshots returns the head of a machine, and its snapshots except for corrupt ones after the
-// base. Only the first state of the machine has its State.
+// snapshots returns the head and the snapshots of a machine. It omits corrupt snapshots that come
+// after the base. To save memory, the State field is set only in the snapshot at seq 0.
 func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot, error) {
 	log := p.logOf(h)
 	var all []*record.Snapshot
@@ -350,8 +353,9 @@ func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot
 	return head, slices.DeleteFunc(all, func(s *record.Snapshot) bool { return s.Seq > head.Base && s.Version == 0 }), err
 }
 
-// state prints a state that no record in the log produces. If initial is not nil, the line also
-// includes it as the state before record 1.
+// state prints a snapshot from the start of the log or earlier, which an import could not compute
+// from the exported records. If initial is not nil, the line also includes initial, as the
+// machine's state before record 1.
 func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[string]any) error {
 	doc, fields, err := p.stateOf(h, s)
 	if err != nil {
@@ -394,8 +398,10 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: baseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
 }
 
-// snapshot prints the snapshot of a record if it has tags, or is of another version than the one
-// that imports it. Only then does the line contain the state: otherwise import computes it.
+// snapshot prints a line for the snapshot that follows a record, if an import needs one. other
+// reports whether the snapshot's version may differ from the version of the importing application.
+// If so, the line includes the state. Otherwise the import can compute the state, so a line is
+// printed only if the snapshot has tags.
 func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) error {
 	if !other && len(s.Tags) == 0 {
 		return nil
@@ -412,8 +418,8 @@ func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) er
 	return p.line(r, fields...)
 }
 
-// stateOf returns the state of a snapshot, or nil if it is lost, and the fields that its line
-// needs.
+// stateOf reads the state of a snapshot as a document, which is nil if the snapshot is missing or
+// corrupt. It also returns the extra fields for the line that contains this state.
 func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, fields []lineField, err error) {
 	one, err := p.logOf(h).Snapshot(p.ctx, s.Seq)
 	if one == nil {
@@ -426,12 +432,13 @@ func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, field
 	return doc, fields, err
 }
 
-// tailField is true on a line whose data is the document of a record.StateTail.
+// tailField is the name of a field that is true if the line's data is a [record.StateTail] rather
+// than an ordinary state or event.
 const tailField = "tail"
 
 // These values identify the lines of an export that are not records.
 const (
-	baseReason   = record.SnapshotBase // the reason of a _replaced that the log begins with
+	baseReason   = record.SnapshotBase // the reason of a _replaced line that holds the base of a log
 	snapshotName = "_snapshot"         // the event name of a record's snapshot
 )
 

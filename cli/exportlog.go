@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// afterGapField is true on the lines that follow missing records, up to the snapshot from which the
-// state is known again, and likewise on a nondeterministic event and its snapshot. See
-// bridge.Record.AfterGap.
+// afterGapField is the name of a field that marks the lines whose state an import cannot compute by
+// replay. It is true on the lines from a range of missing records up to the next snapshot. It is
+// also true on a nondeterministic event and its snapshot. See bridge.Record.AfterGap.
 const afterGapField = "after_gap"
 
 // logPrinter prints the records of one machine, each followed by its snapshot if an import needs
@@ -26,13 +26,14 @@ type logPrinter struct {
 	snaps []*record.Snapshot // those that may still be printed, oldest first
 	first []lineField        // additional fields of record 1
 
-	// A record is held back until the next one is known.
+	// held is the record to print next, and fields are its extra fields. It is not printed until
+	// the following record has been read, because its line depends on that record.
 	held   savepoint.AnyRecord
 	fields []lineField
 
-	gaps     []*savepoint.GapError // since the held record
+	gaps     []*savepoint.GapError // the gaps that follow the held record
 	detached bool                  // records are missing, and no state has been printed since
-	skipped  uint64                // how many of those are not counted as lost yet
+	skipped  uint64                // the missing records that are not yet counted as lost
 }
 
 func (p *logPrinter) print() error {
@@ -94,12 +95,13 @@ func (p *logPrinter) print() error {
 	return nil
 }
 
-// hold prints the held record, and holds r in its place.
+// hold prints the record in p.held, and makes r the new p.held.
 func (p *logPrinter) hold(r *savepoint.AnyRecord) error {
 	if err := p.flush(r); err != nil {
 		return err
 	}
-	// A full state needs no mark, except where import would mistake it for a part of a log.
+	// A record with a full state needs afterGapField only if it is the machine's first line.
+	// Without the field, import would mistake the lines for a later part of a log.
 	begins := p.held.Seq == 0 && p.head.Base == 0
 	p.held, p.fields = *r, p.fields[:0]
 	if r.Seq == 1 {
@@ -117,7 +119,8 @@ func (p *logPrinter) hold(r *savepoint.AnyRecord) error {
 	return nil
 }
 
-// flush prints the held record and its snapshot. The next record is nil after the last one.
+// flush prints the record in p.held, and its snapshot if an import needs it. next is the following
+// record, or nil at the end of the log.
 func (p *logPrinter) flush(next *savepoint.AnyRecord) error {
 	if p.held.Name == "" { // nothing is held, or it was already printed
 		return nil
@@ -152,7 +155,8 @@ func (p *logPrinter) snapshotAt(seq uint64) *record.Snapshot {
 	return p.snaps[0]
 }
 
-// bridge prints the first snapshot after missing records, with its state.
+// bridge prints the first snapshot after a range of missing records. The line includes the state,
+// so that an import can continue from there.
 func (p *logPrinter) bridge(s *record.Snapshot) error {
 	doc, fields, err := p.stateOf(p.h, s)
 	if err != nil || doc == nil {
@@ -164,7 +168,8 @@ func (p *logPrinter) bridge(s *record.Snapshot) error {
 	return p.line(&savepoint.AnyRecord{Meta: meta, Event: doc}, append(fields, lineField{afterGapField, true})...)
 }
 
-// crossGaps reports the records that are missing before next, which is nil at the end of the log.
+// crossGaps handles the gaps between p.held and next, which is nil at the end of the log. It
+// reports the missing records to the user, and calls standIn if the last of them has a snapshot.
 func (p *logPrinter) crossGaps(next *savepoint.AnyRecord) error {
 	gaps := p.gaps
 	if len(gaps) == 0 {
@@ -196,7 +201,9 @@ func (p *logPrinter) crossGaps(next *savepoint.AnyRecord) error {
 	return nil
 }
 
-// standIn holds a substitute for the missing record that a snapshot belongs to.
+// standIn makes up a record to replace the missing record at the seq of snapshot s, and passes it
+// to hold. The new record restores the snapshot's state, or deletes the machine if the snapshot is
+// of a deleted machine.
 func (p *logPrinter) standIn(s *record.Snapshot) error {
 	doc, fields, err := p.stateOf(p.h, s)
 	if err != nil || doc == nil {

@@ -8,8 +8,8 @@ import (
 	"iter"
 )
 
-// Export marks its first and its last line with additional fields, so that import can tell a
-// complete export from a part of one. Every line remains a record.
+// Export adds fields, called marks, to its first and last lines, so that import can detect a
+// truncated export. There is no separate header or trailer line, so every line is still a record.
 const (
 	firstField     = "export_first" // true, on the first line
 	linesField     = "export_lines" // the number of lines, on the last line
@@ -25,7 +25,8 @@ type markingWriter struct {
 
 const lineEnd = "}\n"
 
-// write writes complete lines. It holds back the end of the last one, which may need a mark.
+// write writes one or more complete lines. It holds back the closing brace and newline of the last
+// line, so that end can still add fields to that line.
 func (w *markingWriter) write(lines []byte) error {
 	if len(lines) == 0 {
 		return nil
@@ -60,7 +61,7 @@ func (w *markingWriter) end(complete bool, lost int64) error {
 	return err
 }
 
-// exportMarks are the marks of one line.
+// exportMarks holds the values of firstField, continuesField, linesField and lostField in one line.
 type exportMarks struct {
 	first, continues bool
 	lines, lost      uint64
@@ -73,14 +74,14 @@ type exportChecker struct {
 
 	began    int                 // the line on which the current export began; 0 between exports
 	lines    uint64              // of the current export so far
-	open     map[machineName]int // the machines whose latest line continues, with that line
+	open     map[machineName]int // the machines whose latest line has continuesField, and that line's number
 	unmarked bool                // there were exported lines outside of any marks
 }
 
 const partialHelp = "or pass -partial if you have filtered or split it on purpose"
 
-// checked returns the lines with History set on those that export has printed. It ends with an
-// error if they are incomplete.
+// checked returns an iterator over lines that sets the History field of each line that comes from
+// an export. The iterator ends with an error if an export is incomplete.
 func (c *exportChecker) checked(lines iter.Seq2[*importedLine, error]) iter.Seq2[*importedLine, error] {
 	return func(yield func(*importedLine, error) bool) {
 		c.open = map[machineName]int{}
@@ -143,7 +144,8 @@ func (c *exportChecker) endOfExport(l *importedLine) error {
 	return nil
 }
 
-// endOfInput returns an error if the input ends within an export or within a write.
+// endOfInput returns an error if the input ends in the middle of an export, or between records that
+// were written together.
 func (c *exportChecker) endOfInput() error {
 	if c.began != 0 && !c.partial {
 		return fmt.Errorf("the export that began on line %d is truncated: its last line is missing; export it again, %s", c.began, partialHelp)

@@ -19,21 +19,22 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// external reports on what a file needs and does not contain: the keys of its erasable machines,
-// and its archived records.
+// external is the result of checking the data that a database needs but keeps outside its file: the
+// keys of its erasable machines, and its archived records.
 type external struct {
 	Missing   []lack
 	Unchecked []string // what could not be checked, and why
 }
 
-// A lack is a key or a range of archived records that a machine refers to and cannot get.
+// A lack describes a key, or a range of archived records, that a machine needs but that is missing
+// or could not be checked.
 type lack struct {
 	Kind, ID string
 	Part     string // partKey or partArchive
 	Why      string
 
 	number    uint64 // the engine's number of the machine, which a purge does not reuse
-	unchecked bool   // the part may exist, and Why describes all such machines
+	unchecked bool   // the part could not be checked, and may exist; Why gives the reason
 }
 
 const (
@@ -91,8 +92,9 @@ func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (
 	return found, err
 }
 
-// confirm drops the findings that a later state of the database does not share. A purge or a
-// redaction deletes keys and segments before that state exists.
+// confirm checks the findings again against later, a more recent state of the database, and returns
+// those that still apply. This avoids false alarms: a purge or a redaction deletes keys and archive
+// segments, which an earlier state of the database still refers to.
 func (k *externalCheck) confirm(ctx context.Context, later engine.Engine, found []lack) (confirmed []lack, err error) {
 	err = parallel.Do(ctx, lookups, len(found), func(i int) (bool, error) {
 		l := found[i]
@@ -167,8 +169,9 @@ func unlessCorrupt(err error) error {
 	return err
 }
 
-// segments reads a machine's archived segments, from the base of its log backward. If one is
-// missing, it completes l and returns it.
+// segments reads a machine's archived segments, starting at the base of its log and going backward.
+// If a segment is missing, unreadable or cannot be checked, it sets l.Why and returns l. Otherwise
+// it returns nil.
 func (k *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *lack, base *record.Snapshot) (*lack, error) {
 	machine := record.MachineKey(l.Kind, l.ID)
 	for base.Removed == record.Archived || base.Removed == record.Unmarked && base.Reason == record.SnapshotCompacted {

@@ -22,8 +22,9 @@ func rejectBinary(c *call, in *bufio.Reader, mapPath string) error {
 			path = "old.db"
 		}
 		c.note("the input is an SQLite database. Import one of its tables as CSV, with your names for the table (events) and for the column that orders it (rowid):")
-		// Errors and notes are wrapped on a terminal, which would break the command. It uses a file
-		// rather than a pipe, because a file is checked before anything is stored.
+		// Print the command directly: errors and notes are wrapped on a terminal, which would break
+		// it. The command uses a file rather than a pipe, because import checks a file before it
+		// stores anything.
 		fmt.Fprintf(c.stderr, "  sqlite3 -csv -header %s 'SELECT * FROM events ORDER BY rowid' > %[2]s && %s import %s %[2]s -map %[5]s\n",
 			shellWord(path), shellWord(path+".csv"), c.name, shellWord(c.arg(0)), shellWord(cmp.Or(mapPath, "mapping.json")))
 		return errors.New("nothing was imported")

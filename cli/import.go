@@ -209,7 +209,8 @@ type importedMachine struct {
 	page []existingRecord // a cached page of its existing records
 }
 
-// A existingRecord is an existing record in the database, with its payload as a document.
+// An existingRecord is a record that is already in the database, with its payload decoded as a
+// document.
 type existingRecord struct {
 	seq uint64
 	record.Envelope
@@ -253,8 +254,8 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 	return nil
 }
 
-// run imports lines into db, up to the end of the input or, with untilExport, up to the first line
-// of an export.
+// run imports lines into db until the input ends. If untilExport is set, it stops before the first
+// line that comes from an export.
 func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
 	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
 	i.paged, i.changed = nil, false
@@ -309,7 +310,8 @@ func (l *importedLine) failed(err error) error {
 	return fmt.Errorf("line %d: %w", l.number, err)
 }
 
-// settle waits until no more than most records are waiting to become durable.
+// settle waits for the oldest pending records to become durable, until the number of pending
+// records is no greater than the argument most.
 func (i *importer) settle(most int) error {
 	for len(i.waiting) > most {
 		if err := i.waiting[0].ack.Err(); err != nil {
@@ -360,8 +362,8 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 	return i.put(ctx, m, l)
 }
 
-// auxiliary reports whether a line is an untagged snapshot, which export prints only because the
-// importing application could not compute it.
+// auxiliary reports whether a line is an untagged snapshot from an export. Export prints such a
+// snapshot only because the importing application could not compute its state.
 func (l *importedLine) auxiliary() bool {
 	return l.History && l.Name == snapshotName && len(l.Tags) == 0
 }
@@ -387,7 +389,7 @@ func (i *importer) machine(ctx context.Context, l *importedLine) (*importedMachi
 	return m, nil
 }
 
-// kind returns the machines of a line's kind.
+// kind returns the store for a line's kind, and registers the kind on first use.
 func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err error) {
 	name := l.kind
 	if m = i.kinds[name]; m != nil {
@@ -442,7 +444,9 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	return nil
 }
 
-// marked returns the seq that an error mark refers to, adjusted for the line being stored at seq.
+// marked returns the seq of the record that the line marks as an error (see Store.Mark). If the
+// line is stored at a seq that differs from its seq in the input, the result is shifted by the same
+// amount.
 func (l *importedLine) marked(seq uint64) uint64 {
 	if moved := l.Seq - seq; l.Mark > moved {
 		return l.Mark - moved
@@ -450,9 +454,9 @@ func (l *importedLine) marked(seq uint64) uint64 {
 	return l.Mark
 }
 
-// explained improves the error for a rejected event. The advice for ErrBadEvent is to run the
-// binary that has the kind's types, which does not help if this is that binary, or if the name is
-// mistyped.
+// explained rewrites an error that matches ErrBadEvent if the usual advice for that error would
+// mislead. The usual advice is to run a binary that has the kind's types. That does not help if
+// this binary already has them, or if the event's name is mistyped.
 func (i *importer) explained(m *importedMachine, l *importedLine, err error) error {
 	if !errors.Is(err, savepoint.ErrBadEvent) {
 		return err
@@ -489,8 +493,9 @@ func (i *importer) print() {
 	}
 }
 
-// rehearse maps all lines of a file without storing any, and then rewinds it, so that a faulty
-// mapping leaves no machines behind. It does nothing for a pipe, which can be read only once.
+// rehearse is a dry run: it converts all lines of the input file without storing any, and then
+// rewinds the file. A faulty mapping therefore fails before any machine is created. rehearse does
+// nothing for a pipe, which can be read only once.
 func (i *importer) rehearse(ctx context.Context, in io.Reader, lines func() iter.Seq2[*importedLine, error]) error {
 	file, ok := in.(io.Seeker)
 	if !ok {

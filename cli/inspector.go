@@ -94,14 +94,19 @@ type inspector struct {
 	requests int
 	idle     *time.Timer
 	served   bool      // the latest open found a running server
-	turn     time.Time // when the streams' latest turn starts
+	turn     time.Time // when the latest turn of the streams starts; see turnsApart
 }
 
-// A file is closed after idleTime without a request. The polls and streams of all tabs take turns
-// together, and between turns the file is free for a starting server, which waits a second for it.
-// A stream of a file ends after streamTime, because nothing can change while the file is open here.
-// A connection to a server blocks no one, and is kept between polls, so that they can measure
-// rates.
+// These durations keep the inspector from locking out a server that is starting, which waits one
+// second for the file.
+//
+// The file is closed after idleTime without a request. The streams of live updates from all browser
+// tabs share the file in turns, which start turnsApart from each other. A turn ends after
+// streamTime, which leaves the file free until the next one. A longer stream would be useless
+// anyway, because nothing can change while the inspector has the file open.
+//
+// A connection to a running server locks no one out. It is kept for servedIdleTime, so that it
+// lasts from one poll to the next and the polls can measure rates.
 const (
 	idleTime       = 200 * time.Millisecond
 	servedIdleTime = 5 * time.Second
@@ -135,8 +140,8 @@ func (p *inspector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.handler.ServeHTTP(w, r)
 }
 
-// nextTurn returns when a stream may start. A stream joins the current turn during the turn's first
-// half.
+// nextTurn returns the start of the turn in which a new stream runs; see turnsApart. That is the
+// current turn if less than half of streamTime has passed, and otherwise the next turn.
 func (p *inspector) nextTurn() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()

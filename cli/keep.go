@@ -14,7 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 )
 
-// This file registers the kinds of package keep. Their patches apply without the game's types.
+// This file registers the kinds of package keep. Their records are patches, which can be applied
+// without the game's Go types.
 
 // keepRegistrar returns the registrar for a keep.Kind.
 func keepRegistrar(name string, kind any) registrar {
@@ -25,7 +26,8 @@ func keepRegistrar(name string, kind any) registrar {
 	return typedKind[keep.Document]{k.(savepoint.Kind[keep.Document])}
 }
 
-// invalidKind reports its error when a command needs the kind, as an invalid typedKind does.
+// An invalidKind is the registrar for a keep.Kind that failed validation. It returns the error only
+// when a command needs the kind, as a typedKind does.
 type invalidKind struct {
 	registrar
 	err error
@@ -42,9 +44,9 @@ func untypedKeep(name string, version savepoint.Version) registrar {
 	return typedKind[keep.Document]{k}
 }
 
-// keptVersion reports whether a stored kind belongs to package keep, and returns the latest version
-// that its games have. Deleted games count only if there are no others, because a rollback may have
-// left them with a version that the server no longer accepts.
+// keptVersion reports whether a stored kind belongs to package keep, and returns the highest
+// version among its games. It ignores deleted games unless there are no others. After a release has
+// been rolled back, deleted games may have a version that the server no longer accepts.
 func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (latest savepoint.Version, ok bool) {
 	note, _, err := kindnote.Read(ctx, bridge.Of(db).Engine(), k.Name)
 	shape := kindnote.ShapeOf(reflect.TypeFor[keep.Document]())

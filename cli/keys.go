@@ -99,8 +99,8 @@ key file before you start it.`,
 		}}
 }
 
-// nextKey returns the ID of the key to add, or 0 if some data is not yet encrypted with the latest
-// key.
+// nextKey returns the ID for a new key in the key file at path. It returns 0, meaning that no key
+// should be added, if some data is not yet encrypted with the latest existing key.
 func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		c.keys = ""

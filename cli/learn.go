@@ -58,9 +58,9 @@ document are built in.`,
 		}}
 }
 
-// withStates registers a kind and returns its name. An empty kind means the file's only kind.
-// Missing types are not an error, because a running server or the file may still provide every
-// state.
+// withStates registers a kind so that its states can be rebuilt, and returns the kind's name. If
+// kind is "", it uses the file's only kind. It is not an error if this binary lacks the kind's
+// types, because a running server or the file may still provide every state.
 func withStates(ctx context.Context, d *database, kind string) (string, error) {
 	if kind == "" {
 		kinds, err := d.Kinds(ctx)
@@ -106,7 +106,7 @@ func writeRules(c *call, path string, rules *invariant.Rules) error {
 		c.printJSON(rules)
 	} else {
 		report := *rules
-		report.Warning = "" // It follows on standard error, where a long list cannot hide it.
+		report.Warning = "" // The warning is printed on standard error instead, where a long list cannot hide it.
 		fmt.Fprintf(c.out, "%s\n\nwritten to %s\n", printableLines(report.String()), printable(path))
 	}
 	if rules.Warning != "" {
@@ -132,8 +132,9 @@ func readRules(path string) (*invariant.Rules, error) {
 	return rules, nil
 }
 
-// nameViolations makes recoveries report which rules in the given file the recovered state breaks,
-// and returns the kind of those rules. It does nothing if path is empty.
+// nameViolations loads the rules file at path, and installs a hook so that a recovery reports which
+// of those rules the recovered state violates. It returns the kind that the rules apply to. It does
+// nothing if path is empty.
 func nameViolations(c *call, path string) (kind string, err error) {
 	if path == "" {
 		return "", nil
@@ -163,8 +164,9 @@ func checkRules(ctx context.Context, c *call, path string) error {
 	})
 }
 
-// printViolations prints the first machines that break each rule, or all of them with -json. If any
-// does, it also repeats the warning in the rules.
+// printViolations prints, for each rule, the first ten machines that violate it, or all of them
+// with -json. If there are violations, it also prints rules.Warning, because they may be false
+// alarms.
 func printViolations(ctx context.Context, c *call, d *database, rules *invariant.Rules) (failed error) {
 	const shown = 10
 	list, byRule := jsonList{c: c}, map[string]int{}

@@ -247,7 +247,7 @@ func numberIn(v any) (uint64, error) {
 	return 0, fmt.Errorf("is %v: use a non-negative integer, without quotes", shortly(v))
 }
 
-// durationIn returns a number of microseconds.
+// durationIn parses the value of a duration field, which must be an integer number of microseconds.
 func durationIn(v any) (int64, error) {
 	if n, ok := v.(int64); ok {
 		return n, nil
@@ -287,7 +287,8 @@ func versionIn(v any) (uint64, error) {
 	return packVersion(savepoint.V(major, minor, patch)), nil
 }
 
-// snapshotField parses the metadata that export prints for a state that no record produces.
+// snapshotField parses the field "snapshot" of a line. The field holds the metadata of a snapshot
+// from the start of the log or earlier; see printer.state.
 func snapshotField(l *importedLine, v any) error {
 	s := &record.Snapshot{}
 	fields, _ := v.(map[string]any)
@@ -349,7 +350,8 @@ func snapshotField(l *importedLine, v any) error {
 	return err
 }
 
-// encode sets the payloads from the documents, and releases the documents, which may be large.
+// encode converts the line's event and initial state from documents to their stored form. It then
+// releases the documents, which may be large.
 func (l *importedLine) encode() (err error) {
 	if l.event == nil && l.Name[0] != '_' { // an event without fields
 		l.event = map[string]any{}

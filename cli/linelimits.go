@@ -25,8 +25,9 @@ func limitsOf(o *savepoint.Options) lineLimits {
 	return l
 }
 
-// JSON may be larger than the stored form by these factors. Small times, bytes and keys grow the
-// most.
+// The size limit of a line is the size limit of a stored event or state, times one of these
+// factors. JSON is larger than the stored form, especially for times, short byte slices and map
+// keys.
 const (
 	eventInJSON = 12
 	stateInJSON = 2
@@ -65,8 +66,8 @@ func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
 	}
 	r := jsonReader{dialect: d, left: l.eventValues(), perField: l.eventValues()}
 	if len(text) > l.event && fullState.Match(text[:min(len(text), 64<<10)]) {
-		// The line may have two states: its own and the machine's first. Unresolved marks count
-		// too.
+		// The line may contain two states: its own, and the machine's initial state. Type tags that
+		// are not resolved yet also count as values.
 		r.perField = codec.MaxElements + 4*maxDepth
 		r.left = max(2*r.perField+l.event/4, l.state/8, r.left)
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/timeparse"
 )
 
-// timeIn returns the time that a value of another program stands for; see timeparse.Logged for
-// format. The time is zero for no value, and for a date with question marks, which PGN allows.
+// timeIn parses a time from another program's log. format is passed to timeparse.Logged. The result
+// is the zero time if the value is missing, or if it contains question marks, as an unknown date
+// does in PGN.
 func timeIn(v any, format string) (time.Time, error) {
 	if v == nil {
 		return time.Time{}, nil
@@ -25,7 +26,8 @@ func timeIn(v any, format string) (time.Time, error) {
 	return timeparse.Logged(shorten(text, 200), format, time.Now())
 }
 
-// withFormatHelp adds the mapping's remedy to the error for an ambiguous time.
+// withFormatHelp adds the advice to set "time_format" in the mapping file if err reports an
+// ambiguous time. It returns other errors unchanged.
 func withFormatHelp(err error) error {
 	if e, ok := errors.AsType[*timeparse.AmbiguousError](err); ok {
 		return fmt.Errorf(`%w: in a mapping file, set "time_format" to %s`, err, e.Formats)

@@ -73,7 +73,7 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	return err
 }
 
-// headPrinter prints heads as a table or as an array.
+// headPrinter prints heads as a table or as a JSON array.
 type headPrinter struct {
 	c       *call
 	table   columns

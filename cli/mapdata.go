@@ -15,17 +15,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// This file builds the data of a mapped event, with values of the types that its fields have.
+// This file builds the data of an event from a row, and converts each value to the Go type of the
+// event's field.
 
-// A gap is a field that the mapping names and a line does not have.
+// A gap is a field that the mapping refers to but that is missing from the current row.
 type gap struct {
 	name string
-	zero bool // the event would get a zero that cannot be told from a real one
+	zero bool // the event would get a zero value that looks like real data
 }
 
-// filled returns a value of the mapping's data with the row's fields in place of their names. t
-// is the Go type that it will be decoded into, or nil. required is false where a value can be
-// omitted. The result is nil for a missing field, and for an object with only missing fields.
+// filled evaluates template, which is all or part of the "data" of a mapping entry, by replacing
+// each {name} with the row's value of that field. t is the Go type that the result will be decoded
+// into, or nil if that is unknown. required is false if the value may be omitted. The result is nil
+// if the template's field is missing, or if the template is an object and all of its fields are
+// missing.
 func (r *row) filled(template any, t reflect.Type, required bool) any {
 	required = required && t != nil && !canBeNil(t)
 	switch template := template.(type) {
@@ -74,8 +77,8 @@ func (r *row) filledText(template string, t reflect.Type, required bool) any {
 	if v != nil {
 		return r.converted(name, v, t)
 	}
-	// A null is acceptable for a string, where it means "". Otherwise, only JSON can state on
-	// purpose that a field is nil.
+	// A null is acceptable for a string, where it means "". For other types, it is acceptable only
+	// if the field can be nil and the input is JSON, because an empty CSV cell may be an accident.
 	isString := zeroOf(t).Kind() == reflect.String
 	if !present || !isString && (required || r.isTable) {
 		r.gaps = append(r.gaps, gap{name, required})
@@ -83,7 +86,9 @@ func (r *row) filledText(template string, t reflect.Type, required bool) any {
 	return nil
 }
 
-// reportGaps fails if a strict event would get a false zero, and counts the other gaps.
+// reportGaps handles the fields that are missing from the row, except for optional ones. If strict
+// is set and a missing field would leave a zero value in the event, the row fails. Other missing
+// fields are counted for a warning.
 func (r *row) reportGaps(strict bool) {
 	for i, g := range r.gaps {
 		switch {
@@ -98,7 +103,8 @@ func (r *row) reportGaps(strict bool) {
 	}
 }
 
-// converted returns a copy of v, the value of the named field, as a document for the type t.
+// converted converts v, the value of the named input field, to a document that can be decoded into
+// the Go type t. It does not modify v.
 func (r *row) converted(name string, v any, t reflect.Type) any {
 	size := 0
 	if isText(v) {
@@ -147,8 +153,8 @@ func (r *row) convertedJSON(name string, text any, t reflect.Type) any {
 	return r.converted(name, doc, t)
 }
 
-// findAbsentMembers records a gap for each field of a struct that an object lacks. They are not
-// errors, because many encoders omit zeros.
+// findAbsentMembers records a gap for each field of the struct type t that is missing from a JSON
+// object. These gaps cause only a warning, because many encoders omit zero values.
 func (r *row) findAbsentMembers(name string, object map[string]any, t reflect.Type) {
 	if t == nil || t.Kind() != reflect.Struct || codec.DocumentsOnly[t] {
 		return
@@ -160,7 +166,7 @@ func (r *row) findAbsentMembers(name string, object map[string]any, t reflect.Ty
 	}
 }
 
-// scalar converts a value other than an object or an array.
+// scalar converts v, which is neither an object nor an array, to a value for the Go type t.
 func (r *row) scalar(name string, v any, t reflect.Type) (any, error) {
 	c, isCell := v.(cell)
 	switch {
@@ -207,20 +213,23 @@ func (r *row) asNumber(v any) (any, error) {
 	return withPlainNumbers(v), nil
 }
 
-// An inferredField is a column as one entry of the mapping uses it.
+// An inferredField identifies a CSV column whose type is inferred from its values. Types are
+// inferred separately for each entry of the mapping.
 type inferredField struct {
 	entry *mappedEvent
 	name  string
 }
 
-// An inferredType is the type of the first value of an inferredField.
+// An inferredType records the type that was inferred from the first value of an inferredField, and
+// the line of that value.
 type inferredType struct {
 	name string
 	line int
 }
 
-// infer converts a cell for a field without a Go type. All values of the field must turn out to
-// have the same type: a column with 007 and 123 contains codes, and one with 5 and n/a an error.
+// infer converts a cell for a field whose Go type is unknown, by guessing the type from the text.
+// It returns an error if the guess differs from the type of the column's first value. For example,
+// a column with 007 and 123 probably contains text, and a column with 5 and n/a a mistake.
 func (r *row) infer(name string, c cell) (any, error) {
 	v, err := r.numbers.infer(c)
 	if err != nil {

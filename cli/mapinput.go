@@ -14,15 +14,17 @@ import (
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
-// This file reads the input of a mapping in each of its forms.
+// This file reads the input formats that a mapping supports: JSON lines, CSV and PGN.
 
-// An object is a JSON line, a CSV row or a part of a chess game.
+// An object is one parsed unit of the input: a JSON line, a CSV row, or the start, a move or the
+// result of a chess game.
 type object struct {
 	number int // of the line
 	fields map[string]any
 }
 
-// objects reads the input in the mapping's form, or else in the form that its start suggests.
+// objects parses the input in the format that the mapping specifies. If the mapping specifies none,
+// the first character determines whether the input is JSON lines or CSV.
 func (p *mapper) objects(in io.Reader) iter.Seq2[object, error] {
 	if p.Form == "pgn" {
 		return pgnObjects(in)
@@ -92,7 +94,8 @@ func (p *mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 	}
 }
 
-// readHeader finds the header of a table, which must have the columns that the mapping needs.
+// readHeader finds the header row of a CSV file, and checks that it has the columns that the
+// mapping needs.
 func (p *mapper) readHeader(table *csvfile.Reader) error {
 	var columns []string
 	for _, name := range p.names {

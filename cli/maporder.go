@@ -13,7 +13,7 @@ type orderChecker struct {
 	late      tally // lines that were accepted although their time went backwards
 }
 
-// gameOrder describes the lines of one machine so far.
+// gameOrder records the seqs and times that an orderChecker has seen so far for one machine.
 type gameOrder struct {
 	firstSeq, seq uint64
 	seqLine       int
@@ -21,7 +21,8 @@ type gameOrder struct {
 	latestLine    int   // 0 until a line has a time
 }
 
-// jitter is how far the clocks of a server's threads or hosts are assumed to disagree.
+// jitter is how far the time may go backward between two lines if the mapping sets no tolerance. It
+// allows for clock differences between a server's threads or hosts.
 const jitter = time.Second
 
 const toleranceHelp = `if the lines are in the right order, set "time_tolerance" in the mapping file, for example to "5s"`
@@ -55,7 +56,8 @@ func (c *orderChecker) check(l *importedLine) error {
 		g.latest, g.latestLine = l.Time, l.number
 	case c.tolerance != nil && back <= *c.tolerance:
 	case l.Seq > 0, c.tolerance == nil && back <= jitter && l.Time >= g.first:
-		// A reversed log goes back beyond its first line, however close its times are.
+		// The comparison with g.first detects a log in reverse order, even if its times differ by
+		// less than jitter.
 		c.late.add(l.number)
 	default:
 		return fmt.Errorf("its time is %v before line %d of %s/%s, so the lines of that machine are not in time order: sort the log, oldest line first; %s", back, g.latestLine, l.kind, l.id, toleranceHelp)

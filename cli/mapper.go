@@ -32,14 +32,14 @@ type mapper struct {
 
 	inferred map[inferredField]inferredType
 
-	// For warn.
+	// These fields collect the findings that the method warn prints.
 	unseen   []string                  // fields that no line has had so far
 	lacking  map[string]*tally         // lines without a field that their record would have included
 	unmapped map[*mappedEvent][]string // for each entry that was used, the fields that it leaves zero
 	titles   int                       // lines above the header of a table
 }
 
-// A tally counts lines and remembers the first.
+// A tally counts the lines that have some problem, and remembers the number of the first one.
 type tally struct{ lines, first int }
 
 func (t *tally) add(line int) { t.lines, t.first = t.lines+1, cmp.Or(t.first, line) }
@@ -65,7 +65,8 @@ func newMapper(m *mapping, kinds []registrar, limits lineLimits) *mapper {
 	return p
 }
 
-// lines returns the records for the input. A line that the mapping skips has no Name.
+// lines applies the mapping to the input, and yields one importedLine for each line. If the mapping
+// skips a line, its Name is empty.
 func (p *mapper) lines(in io.Reader) iter.Seq2[*importedLine, error] {
 	return func(yield func(*importedLine, error) bool) {
 		for o, err := range p.objects(in) {
@@ -134,7 +135,8 @@ func (r *row) matches() bool {
 	return true
 }
 
-// equal compares a value with a condition. A cell is read as the type of the condition.
+// equal reports whether the row's value have equals the value want from a condition of the mapping.
+// A CSV cell is first parsed as the type of want.
 func (r *row) equal(have, want any) bool {
 	if c, ok := have.(cell); ok {
 		switch want.(type) {
@@ -188,7 +190,7 @@ func (r *row) setTime(l *importedLine) {
 	l.Time, l.timed = t.UnixMicro(), !t.IsZero()
 }
 
-// warn reports what may have gone wrong in an import that succeeded.
+// warn prints warnings after a successful import, about signs that the mapping may be wrong.
 func (p *mapper) warn(c *call) {
 	if p.titles > 0 {
 		c.note("skipped %s above the CSV header", count(p.titles, "line"))

@@ -23,7 +23,7 @@ import (
 //
 // Its strings are templates with field names in braces, such as {payload.phase}.
 type mapping struct {
-	Form   string // "" to recognize JSON lines and CSV by their start
+	Form   string // the input format; "" to detect JSON lines or CSV
 	Kind   string
 	ID     string
 	Seq    string // "" to count the lines of each machine
@@ -39,24 +39,25 @@ type mapping struct {
 	TimeTolerance string `json:"time_tolerance"`
 
 	names      []string        // the fields that the mapping uses, sorted
-	containers map[string]bool // the fields that names lead into
+	containers map[string]bool // true for "a" if the mapping uses "a.b"
 	tolerance  *time.Duration
 }
 
-// A mappedEvent is an entry of a mapping. The first entry whose If matches a line is used.
+// A mappedEvent is an entry in the "events" list of a mapping. It turns the lines that match If
+// into one type of event. For each line, the first matching entry is used.
 type mappedEvent struct {
 	If    map[string]documentValue // required values by field name; "*" matches any value
 	Event string                   // "" to skip the line
 	Actor string                   // overrides the mapping's
 	Data  documentValue
 
-	conditions []string // the keys of If, those that lead into fewer fields first
+	conditions []string // the keys of If, the least deeply nested first
 }
 
 // maxMapping is the size limit of a mapping file.
 const maxMapping = 1 << 20
 
-// documentValue is a value of a mapping file.
+// A documentValue is any JSON value in a mapping file, decoded as a document.
 type documentValue struct{ any }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -138,7 +139,8 @@ func (m *mapping) prepare() error {
 		m.tolerance = &tolerance
 	}
 	for n := range m.Events {
-		// A line that fails a simple condition may hold something other than JSON in its payload.
+		// Test the conditions on top-level fields first. A line that fails such a condition may
+		// have a payload that is not JSON, so a nested field could not be looked up.
 		m.Events[n].conditions = slices.SortedFunc(maps.Keys(m.Events[n].If), func(a, b string) int {
 			return cmp.Or(strings.Count(a, ".")-strings.Count(b, "."), strings.Compare(a, b))
 		})
@@ -155,11 +157,12 @@ func (m *mapping) prepare() error {
 	return m.checkFieldLists()
 }
 
-// checkFieldLists validates optional and types, in which a mistyped name would have no effect.
+// checkFieldLists checks that "optional" and "types" list only fields that the mapping uses,
+// because a mistyped name would otherwise be ignored silently. It also validates the type names.
 func (m *mapping) checkFieldLists() error {
 	for _, name := range slices.Concat(m.Optional, slices.Sorted(maps.Keys(m.Types))) {
 		_, used := m.containers[name]
-		// An optional field may be a member of an object that is used as it is.
+		// An optional field may also be a member of an object that the mapping uses as a whole.
 		if dot := strings.LastIndex(name, "."); dot > 0 && m.Types[name] == "" {
 			used = used || slices.Contains(m.names, name[:dot])
 		}
@@ -181,7 +184,7 @@ func oneOf(setting, value string, allowed ...string) error {
 	return fmt.Errorf(`%s is %q: use one of "%s"`, setting, value, strings.Join(allowed, `", "`))
 }
 
-// isOptional reports whether lines are expected to lack a field.
+// isOptional reports whether a line may lack the named field without causing an error or a warning.
 func (m *mapping) isOptional(name string) bool {
 	for path := range prefixes(name) {
 		if slices.Contains(m.Optional, path) {

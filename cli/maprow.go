@@ -25,9 +25,9 @@ type row struct {
 	inside []string // the path within the field that is being converted
 
 	decoded    map[string]any // the JSON in text fields, by field name
-	valuesLeft int            // for all JSON in text fields
+	valuesLeft int            // how many more values may be parsed from text fields
 
-	values, bytes int // in the record, where a mapping may repeat a field many times
+	values, bytes int // the record's size so far; a mapping may repeat a field many times
 }
 
 func (p *mapper) newRow(o object) *row {
@@ -48,7 +48,9 @@ func (r *row) failValue(name string, v any, err error) {
 	r.fail(fmt.Errorf("{%s} is %s, which %w", name, shortly(textOf(v)), err))
 }
 
-// grow accounts for one more value or key in the record, and reports whether the row has no error.
+// grow adds one value or key of the given size to the size of the record that is being built, and
+// fails the row if the record becomes too large. It reports whether the row is still free of
+// errors.
 func (r *row) grow(bytes int) bool {
 	r.values, r.bytes = r.values+1, r.bytes+bytes
 	if r.err == nil && (r.values > codec.MaxElements || r.bytes > r.limits.longestState()) {
@@ -69,8 +71,9 @@ func prefixes(name string) iter.Seq[string] {
 	}
 }
 
-// field returns the value of a field, converted if the mapping lists its type. It returns nil
-// for a null, and also false if the line does not have the field.
+// field returns the value of the named field, converted to the type that the mapping's "types"
+// specifies, if any. v is nil if the field is null or missing. present is false only if it is
+// missing.
 func (r *row) field(name string) (v any, present bool) {
 	v, present, err := r.lookup(name)
 	if r.fail(err); v == nil {
@@ -89,8 +92,9 @@ func (r *row) field(name string) (v any, present bool) {
 	return converted, true
 }
 
-// lookup follows a name through objects, arrays, and text that contains JSON. The name of a
-// top-level field may itself contain dots.
+// lookup returns the value at a dotted path such as "payload.cards.0". The path may lead through
+// objects, arrays, and text that contains JSON. The name of a top-level field may itself contain
+// dots.
 func (r *row) lookup(name string) (v any, present bool, err error) {
 	from := 0
 	for path := range prefixes(name) {
@@ -123,7 +127,7 @@ func (r *row) lookup(name string) (v any, present bool, err error) {
 	return v, present, nil
 }
 
-// jsonStart does not match text such as "[admin] hello".
+// jsonStart matches the start of a JSON object or array, but not text such as "[admin] hello".
 var jsonStart = regexp.MustCompile(`^\s*(\{|\[\s*([-0-9"\[\]{]|true|false|null))`)
 
 func startsLikeJSON(v any) bool { return isText(v) && jsonStart.MatchString(textOf(v)) }
@@ -163,7 +167,7 @@ func (r *row) parse(name, text string) (any, error) {
 
 var fieldInText = regexp.MustCompile(`\{[^{}]+\}`)
 
-// soleField returns the name in a template that is nothing but one field, and otherwise "".
+// soleField returns "x" if the entire template is "{x}", and "" for any other template.
 func soleField(template string) string {
 	if template == "" || fieldInText.FindString(template) != template {
 		return ""
@@ -171,7 +175,8 @@ func soleField(template string) string {
 	return template[1 : len(template)-1]
 }
 
-// expand replaces the fields in a template. If one has no value, it returns that field's name.
+// expand replaces each {name} in a template with the value of that field, formatted by format. If a
+// field has no value, expand returns an empty text, and the field's name as missing.
 func (r *row) expand(template string, format func(any) (string, error)) (text, missing string) {
 	text = fieldInText.ReplaceAllStringFunc(template, func(name string) string {
 		name = name[1 : len(name)-1]

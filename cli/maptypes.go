@@ -7,17 +7,19 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// This file finds the Go types of the parts of an event. Everywhere, nil is an unknown type.
+// This file finds the Go types of the parts of an event. Throughout, a nil reflect.Type means that
+// the type is unknown.
 
-// pointedTo removes the pointers from a type.
+// pointedTo strips all pointers from a type: for **T, it returns T.
 func pointedTo(t reflect.Type) reflect.Type {
-	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < maxDepth; hops++ { // type p *p
+	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < maxDepth; hops++ { // the limit is for a type such as "type p *p"
 		t = t.Elem()
 	}
 	return t
 }
 
-// shapeOf is like pointedTo, but returns nil if the type does not determine the stored form.
+// shapeOf is like pointedTo, but returns nil for a type with a custom encoding, because the
+// structure of such a type does not show how it is stored.
 func shapeOf(t reflect.Type) reflect.Type {
 	if t = pointedTo(t); t == nil || codec.HasOwnEncoding(t) {
 		return nil
@@ -25,7 +27,8 @@ func shapeOf(t reflect.Type) reflect.Type {
 	return t
 }
 
-// memberType returns the type of a struct's field or a map's values, and whether it is a field.
+// memberType returns the type of the named field if t is a struct, or the element type if t is a
+// map. isField reports whether t is a struct. member is nil if there is no such field.
 func memberType(t reflect.Type, name string) (member reflect.Type, isField bool) {
 	switch t = shapeOf(t); zeroOf(t).Kind() {
 	case reflect.Struct:
@@ -36,8 +39,8 @@ func memberType(t reflect.Type, name string) (member reflect.Type, isField bool)
 	return nil, false
 }
 
-// unmappedFields returns the paths of the fields of t that a mapping's data omits, and that cannot
-// be nil.
+// unmappedFields returns the paths of the fields of the struct type t that template, the "data" of
+// a mapping entry, does not set. It omits fields that can be nil.
 func unmappedFields(template any, t reflect.Type) (paths []string) {
 	object, isObject := template.(map[string]any)
 	if t = shapeOf(t); !isObject && template != nil || zeroOf(t).Kind() != reflect.Struct || codec.DocumentsOnly[t] {

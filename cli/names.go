@@ -17,8 +17,9 @@ func headOf(ctx context.Context, db *savepoint.DB, kind, id string) (savepoint.H
 	return head.(savepoint.Head), base, err
 }
 
-// heads calls fn for each machine that o selects, in order of kind and ID. An empty kind means all
-// kinds. Hidden IDs come in no particular order. It stops when fn returns an error.
+// heads calls fn for each machine that o selects, and stops when fn returns an error. An empty kind
+// means all kinds. The machines are sorted by kind and ID, except that the order of IDs is
+// unspecified if the file uses HideIDs.
 func (d *database) heads(ctx context.Context, kind string, o savepoint.ListOptions, fn func(savepoint.Head, error) error) error {
 	kinds := []savepoint.KindInfo{{Name: kind}}
 	if kind == "" {
@@ -80,8 +81,8 @@ func (d *database) find(ctx context.Context, name string) (savepoint.Head, error
 	return savepoint.Head{}, usageErrorf("ambiguous machine name: use %s", strings.Join(names, " or "))
 }
 
-// named is like headOf, but ignores a corrupt head. The corruption is reported when the machine is
-// read.
+// named is like headOf, but returns no error for a corrupt head. The corruption is reported later,
+// when the machine is read.
 func (d *database) named(ctx context.Context, kind, id string) (savepoint.Head, error) {
 	head, _, err := headOf(ctx, d.DB, kind, id)
 	if head.Kind != "" {

@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// parseDocument parses JSON, including the marks that jsonform.Form writes when Exact is set.
+// parseDocument parses JSON into a document. It resolves the type tags, such as {"$time": ...},
+// that jsonform.Form writes when Exact is set.
 func parseDocument(text []byte) (any, error) {
 	r := jsonReader{dialect: exportJSON, left: math.MaxInt, perField: math.MaxInt}
 	v, err := r.parse(text)
@@ -32,11 +33,12 @@ const maxDepth = 200
 type dialect int
 
 const (
-	exportJSON  dialect = iota // objects such as {"$time": ...} are marks, and stand for other values
+	exportJSON  dialect = iota // objects such as {"$time": ...} are type tags
 	foreignJSON                // numbers with an exponent become exponentials
 )
 
-// An exponential is a JSON number with an exponent. Its text shows whether it has lost digits.
+// An exponential is a JSON number with an exponent. Its original text is kept so that isRounded can
+// detect a rounded number such as 1.23457E+11.
 type exponential struct {
 	text  string
 	value float64
@@ -63,8 +65,9 @@ func withPlainNumbers(v any) any {
 	return v
 }
 
-// A jsonReader parses JSON into a document. To bound its memory, it counts values as the codec
-// does: each key is one, and a mark is only the value that it stands for.
+// A jsonReader parses JSON into a document. To bound its memory, it limits the number of values. It
+// counts them as package codec does: a key counts as one value, and a type tag counts only as the
+// value that it stands for.
 type jsonReader struct {
 	dialect  dialect
 	left     int // values that may still be read
@@ -74,14 +77,16 @@ type jsonReader struct {
 	floor int // the value of left at which the current field is too large
 }
 
-// A markedValue is an object whose only key starts with $. Inside a mark such as $map, it is an
-// ordinary object, so only its parent can resolve it.
+// A markedValue is a JSON object whose only key starts with $. Usually that is a type tag, but
+// directly inside a type tag such as $map it is an ordinary object. The code that parses the
+// enclosing value therefore decides, by calling resolved or literal.
 type markedValue struct {
 	name  string
 	value any
 }
 
-// parse returns the value of text. In exportJSON it may be a markedValue.
+// parse parses text, which must be a single JSON value. In the dialect exportJSON, the result may
+// be a markedValue.
 func (r *jsonReader) parse(text []byte) (any, error) {
 	r.dec = json.NewDecoder(bytes.NewReader(text))
 	r.dec.UseNumber()
@@ -153,7 +158,7 @@ func (r *jsonReader) object(depth int) (any, error) {
 		name := key.(string)
 		if r.left--; depth == 0 {
 			r.floor = max(0, r.left-r.perField)
-		} else if depth == 1 && name == "_tail" { // a state and any number of events
+		} else if depth == 1 && name == "_tail" { // it holds a state and any number of events, so perField does not apply
 			r.floor = 0
 		}
 		v, err := r.value(depth + 1)
@@ -175,13 +180,14 @@ func (r *jsonReader) object(depth int) (any, error) {
 	return fields, err
 }
 
-// resolved returns the value that v stands for if it is a mark, and otherwise v.
+// resolved interprets a markedValue as a type tag, and returns the value that the tag stands for.
+// It returns any other v unchanged.
 func (r *jsonReader) resolved(v any) (any, error) {
 	m, ok := v.(markedValue)
 	if !ok {
 		return v, nil
 	}
-	r.left += 2 // the object and its key
+	r.left += 2 // the tag's object and key do not count as values
 	content, err := r.literal(m.value)
 	if err != nil {
 		return nil, err
@@ -189,7 +195,8 @@ func (r *jsonReader) resolved(v any) (any, error) {
 	return unmark(m.name, content)
 }
 
-// literal returns v as an ordinary object if it is a mark, and otherwise v.
+// literal interprets a markedValue as an ordinary object, and returns it as a map. It returns any
+// other v unchanged.
 func (r *jsonReader) literal(v any) (any, error) {
 	m, ok := v.(markedValue)
 	if !ok {

@@ -8,7 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// place determines which seq of the machine a line corresponds to.
+// place determines the seq that a line's record has, or will have, in the database, and stores it
+// in m.at.
 func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLine) (err error) {
 	counted := l.Seq == 0
 	if counted {
@@ -39,8 +40,8 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 	return err
 }
 
-// first returns the seq for a machine's first line. Lines from another program may start at any
-// number.
+// first returns the seq in the database for a machine's first line, if that line has a seq. The two
+// can differ, because another program's log may be numbered from any value.
 func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
 	if l.Seq == 1 || l.Snapshot != nil || l.AfterGap {
 		return l.Seq, nil
@@ -67,10 +68,11 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 		l.Seq, l.kind, l.id, m.had)
 }
 
-// counted returns the seq for a machine's first line if the lines have no seqs. A log may be
-// imported in parts, and the same part may be imported twice. The line's time shows whether it is
-// one of the existing records. If the time does not settle that, the line is assumed to be an
-// existing record with the same content.
+// counted returns the seq in the database for a machine's first line, if the lines have no seqs.
+// The line may be new, because a log may be imported in parts. It may also repeat an existing
+// record, because the same part may be imported twice. counted decides by the line's time. If the
+// time is inconclusive, it assumes that a line with the same content as an existing record repeats
+// that record.
 func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
 	if m.had == 0 || l.first != nil || l.Snapshot != nil {
 		return 1, nil
@@ -108,9 +110,10 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 	return 1, nil // the comparison with record 1 then reports the conflict
 }
 
-// unsure warns about machines whose lines were taken as already imported based only on their
-// content. It returns an error if those lines could equally be the next part of a log, because none
-// of them were stored.
+// unsure warns about machines whose lines were skipped as duplicates only because their content
+// equals existing records. It returns an error instead if a machine's lines end before its existing
+// records do. None of those lines was stored, and they could just as well be the next part of the
+// log.
 func (i *importer) unsure() error {
 	alike, short := 0, machineName{}
 	for name, m := range i.seen {

@@ -108,7 +108,7 @@ func reportTimes(c *call, f *flag.FlagSet, about string) error {
 			times[one.Name] = v.at
 		case *timeFlag:
 			if v.ahead && v.Before(times["since"]) { // flags are visited in lexical order, so since is already set
-				if next, ok := timeparse.Next(v.text, times["since"]); ok { // -since 08:00 -until 20:00 at noon
+				if next, ok := timeparse.Next(v.text, times["since"]); ok { // for example, -since 08:00 -until 20:00, run at noon
 					v.Time = next
 				}
 			}
@@ -134,7 +134,7 @@ func here(t time.Time) string {
 	return ", local time " + t.Local().Format("2006-01-02 15:04:05 -0700")
 }
 
-// stamp returns a time to the second, in UTC.
+// stamp formats t in UTC, to the second.
 func stamp(t time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -142,7 +142,7 @@ func stamp(t time.Time) string {
 	return t.UTC().Format(time.DateTime)
 }
 
-// exactly returns a time to the microsecond, and how long ago it was.
+// exactly formats t in UTC, to the microsecond, followed by how long ago it was.
 func exactly(t time.Time) string {
 	if t.IsZero() {
 		return "never"
@@ -150,7 +150,8 @@ func exactly(t time.Time) string {
 	return t.UTC().Format("2006-01-02 15:04:05.000000 UTC") + ago(time.Since(t))
 }
 
-// ago returns how long ago something was, in its largest unit.
+// ago formats an age in its largest unit, as in " (3 days ago)". It returns "" for less than a
+// second.
 func ago(d time.Duration) string {
 	for _, u := range []struct {
 		unit time.Duration

@@ -41,10 +41,11 @@ func (p *progress) set(done, total int64) {
 	p.total.Store(total)
 }
 
-// machines is like set, but takes the int counts of machines.
+// machines is like set, but takes ints, so that it can serve as the Progress callback of Migrate
+// and RecoverAll.
 func (p *progress) machines(done, total int) { p.set(int64(done), int64(total)) }
 
-// text returns a number with its noun.
+// text formats an amount of work with its unit, as in "12 machines" or "1.5 MiB".
 func (p *progress) text(n int64) string {
 	if p.noun == "" {
 		return size(n)
@@ -131,8 +132,9 @@ func used(db *savepoint.DB) int64 {
 	return s.FileBytes - s.FileFree
 }
 
-// newFile returns the progress of an operation that writes a new file at path. Every such operation
-// first writes a temporary file in the same directory, with ".savepoint-" in its name.
+// newFile returns a progress for an operation that writes a new file at path. Every such operation
+// first writes a temporary file in the same directory, with ".savepoint-" in its name, so the
+// progress is the size of those files.
 func newFile(path string, total int64) *progress {
 	dir := filepath.Dir(path)
 	return &progress{look: func() (done, of int64) {

@@ -37,7 +37,7 @@ func (l *jsonList) end() {
 	l.c.out.WriteString("\n]\n")
 }
 
-// recordPrinter prints records: as a table, as an array, or as JSON lines.
+// recordPrinter prints records as a table, as a JSON array, or as JSON lines.
 type recordPrinter struct {
 	c     *call
 	named bool // the rows name the machine
@@ -100,9 +100,9 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error) {
 	p.table.row(append(cells, r.Actor, data)...)
 }
 
-// shown returns the part of an event to print. Truncated lines omit empty fields to save space,
-// except in a patch of package keep, where an empty field has just been cleared. They also omit the
-// data that package keep derives from a game's fields.
+// shown returns the part of an event to print. If lines may be truncated, it saves space by
+// omitting empty fields and the metadata that package keep adds to a game. A patch from package
+// keep retains its empty fields, because they show that a field was cleared.
 func (p *recordPrinter) shown(r *savepoint.AnyRecord) any {
 	fields, ok := r.Event.(map[string]any)
 	if !ok || p.wide || p.table.fold {

@@ -68,8 +68,9 @@ type redaction struct {
 	actor  bool
 }
 
-// look describes the change. It is an error if a record lacks one of the fields: the name is
-// probably mistyped, and the data would stay.
+// look returns a description of the redaction, for the user to confirm. It returns an error if a
+// record lacks one of the fields to clear, because the field's name is probably mistyped and the
+// data would not be erased.
 func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, seqs []uint64) (string, error) {
 	what := fmt.Sprintf("These records of %s/%s will be redacted:\n", head.Kind, head.ID)
 	for _, seq := range seqs {

@@ -74,8 +74,9 @@ func (b *continuous) rehearse(ctx context.Context, c *call) error {
 	return err
 }
 
-// rehearseLive rehearses on a copy that the running server writes. The copy is next to the file,
-// because the server may have its own /tmp.
+// rehearseLive runs the rehearsal on a copy of the data, which it asks the running server to write.
+// The copy is placed next to the database file, because the server may not share this process's
+// /tmp.
 func (c *call) rehearseLive(ctx context.Context, d *database) error {
 	dir, err := atomicfile.NewTempDir(filepath.Dir(c.args[0]))
 	if err != nil {
@@ -144,7 +145,8 @@ func (c *call) rehearse(ctx context.Context, d *database, source string) error {
 	return nil
 }
 
-// A finding is a problem or a skipped machine, as it is printed.
+// A finding is the printable form of a problem that the rehearsal found, or of a machine that it
+// skipped.
 type finding struct {
 	Kind    string `json:"kind"`
 	ID      string `json:"id,omitempty"`

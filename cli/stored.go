@@ -28,8 +28,8 @@ func (d *database) records(ctx context.Context, h savepoint.Head, r savepoint.Ev
 	}
 }
 
-// asStored removes the reason that the library adds to a machine's first event, so that the record
-// is printed as it is stored.
+// asStored clears the Reason of a machine's first event, so that the record is printed as it is
+// stored. The library adds that reason only when it reads the record.
 func asStored(r *savepoint.AnyRecord) *savepoint.AnyRecord {
 	if r.Reason == record.Created && !strings.HasPrefix(r.Name, "_") {
 		r.Reason = ""
@@ -39,7 +39,7 @@ func asStored(r *savepoint.AnyRecord) *savepoint.AnyRecord {
 
 func timeOf(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
 
-// shown is the state of a machine at a point in time.
+// shown is the state of a machine at a point in time, as the show command prints it.
 type shown struct {
 	savepoint.Head
 	state readable.Document
@@ -101,7 +101,7 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *pointFla
 	return s, nil
 }
 
-// storedAt returns the state of a machine at a point as it is stored.
+// storedAt returns the head of a machine at point p, and its state in encoded form.
 func storedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoint.Point) (savepoint.Head, bridge.Stored, error) {
 	var stored bridge.Stored
 	for st, err := range db.States(bridge.WithStored(ctx, &stored), kind, id, p) {

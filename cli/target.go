@@ -36,7 +36,8 @@ func (b *continuous) flag(f *flag.FlagSet) {
 	f.StringVar(&b.from, "from", "", "`directory` or URL of the continuous backup; default: BACKUP_URL or BACKUP_DIRECTORY, or the setting in -config")
 }
 
-// open finds the continuous backup of the file that the first argument names. It takes no lease.
+// open finds the continuous backup of the file that the first argument names. It does not acquire
+// the backup's lease.
 func (b *continuous) open(c *call) (err error) {
 	if b.settings, err = c.settings(); err != nil {
 		return err
@@ -54,7 +55,7 @@ func (b *continuous) open(c *call) (err error) {
 		if err != nil {
 			return err
 		}
-		if t = backup.Dir(dir); o.Archive == nil && isDir(dir, "archive") { // It was written through a file URL.
+		if t = backup.Dir(dir); o.Archive == nil && isDir(dir, "archive") { // A backup at a file URL contains its archive.
 			o.Archive = archive.Dir(filepath.Join(dir, "archive"))
 		}
 	case t == nil:
@@ -73,8 +74,8 @@ func isDir(path ...string) bool {
 	return err == nil && info.IsDir()
 }
 
-// directory returns the backup of the database with a file name. The flag's directory contains one
-// backup for each database, or is one itself.
+// directory returns the directory that holds the backup of the database file with the given name.
+// The directory in -from either is a backup itself, or has one subdirectory for each database.
 func (b *continuous) directory(c *call, name string) (string, error) {
 	if isDir(b.from, "generations") {
 		return b.from, nil
@@ -136,13 +137,14 @@ func (b *continuous) errEmpty() error {
 	return fmt.Errorf("%w in %s", backup.ErrEmpty, where)
 }
 
-// restore is backup.Restore with the keys of the settings.
+// restore calls backup.Restore with the configured encryption keys.
 func (b *continuous) restore(ctx context.Context, path string, when backup.Moment) (backup.Restored, error) {
 	return backup.Restore(ctx, b.target, path, when, b.settings.Encryption)
 }
 
-// withLatest restores the latest state to a temporary file, and calls fn with its path. If there
-// are several histories, it uses the one that began last, and reports that to several.
+// withLatest restores the latest state to a temporary file, and calls fn with the file's path. If
+// the backup has several histories, withLatest restores the one that began last, after passing its
+// generation to the callback several. If that callback is nil, it fails instead.
 func (b *continuous) withLatest(ctx context.Context, several func(generation string), fn func(path string, r backup.Restored) error) error {
 	dir, err := os.MkdirTemp("", "savepoint-")
 	if err != nil {
@@ -162,8 +164,8 @@ func (b *continuous) withLatest(ctx context.Context, several func(generation str
 	return fn(path, restored)
 }
 
-// externalCheck returns a check against the backup's own archive or, if it has none, the archive
-// next to the file at path.
+// externalCheck returns an externalCheck that uses the backup's own archive. If the backup has
+// none, the check uses the archive next to the file at path.
 func (b *continuous) externalCheck(path string) (*externalCheck, error) {
 	a, err := namedArchive(b.settings)
 	if err != nil {
@@ -175,14 +177,15 @@ func (b *continuous) externalCheck(path string) (*externalCheck, error) {
 	return newExternalCheck(b.settings, a)
 }
 
-// A meteredTarget counts what is read from a backup, and marks the errors of an outage. Only the
-// number of objects is known in advance, so their total size is extrapolated.
+// A meteredTarget wraps a backup.Target. It counts the bytes and objects read, for the progress
+// bar, and passes errors through markOutage. Only the number of objects is known in advance, so
+// their total size is extrapolated.
 type meteredTarget struct {
 	backup.Target
 	bytes, objects, expected atomic.Int64
 }
 
-// Expect is called by backup.Restore and backup.Check.
+// Expect records how many more objects will be read. backup.Restore and backup.Check call it.
 func (t *meteredTarget) Expect(objects int) { t.expected.Store(t.objects.Load() + int64(objects)) }
 
 // progress returns how much has been read.
@@ -217,7 +220,7 @@ func (t *meteredTarget) Delete(ctx context.Context, name string) error {
 	return markOutage(t.Target.Delete(ctx, name))
 }
 
-// An objectReader marks the error of a download that breaks off.
+// An objectReader reads an object from a backup, and passes read errors through markOutage.
 type objectReader struct{ io.ReadCloser }
 
 func (r objectReader) Read(b []byte) (int, error) {
@@ -228,12 +231,12 @@ func (r objectReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// A pager is a backup.Target that lists in pages.
+// A pager is a backup.Target that has the optional method ListPage.
 type pager interface {
 	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 }
 
-// A pagedTarget is a meteredTarget around a pager.
+// A pagedTarget is a meteredTarget that also forwards ListPage to the underlying target.
 type pagedTarget struct {
 	*meteredTarget
 	pages pager

@@ -32,8 +32,8 @@ func (k typedKind[S]) typeOf(event string) reflect.Type {
 	return reflect.TypeOf(k.Events[event])
 }
 
-// withText replaces r.Event with its document, with UUIDs, decimals and the like as text, and
-// returns r.
+// withText replaces r.Event with a readable document, in which values such as UUIDs and decimals
+// appear as text. It returns r.
 func (d *database) withText(ctx context.Context, r *savepoint.AnyRecord) *savepoint.AnyRecord {
 	if doc, ok := r.Event.(savepoint.Doc); ok {
 		r.Event = d.texts.Event(ctx, r, doc)

@@ -26,10 +26,12 @@ type registrar interface {
 	// typeOf returns the type of an event, or of the state if event is empty. It may return nil.
 	typeOf(event string) reflect.Type
 	register(*savepoint.DB) (machines, error)
-	// importing returns the kind without Legal: a machine may begin in any phase.
+	// importing returns a copy of the kind without Kind.Legal, so that an imported machine may
+	// begin in any phase.
 	importing() registrar
-	// keepingRecords returns the kind with a strategy that stores records, and whether its own is
-	// SnapshotOnly. fallback is Options.Strategy.
+	// keepingRecords returns a copy of the kind that stores records even if its strategy is
+	// SnapshotOnly. It also reports whether the strategy was SnapshotOnly. fallback is
+	// Options.Strategy, which applies if the kind sets no strategy.
 	keepingRecords(fallback savepoint.Strategy) (registrar, bool)
 }
 
@@ -153,9 +155,9 @@ func (m typedMachines[S]) event(name string, doc any) (any, error) {
 	return codec.Normalize(ev)
 }
 
-// machines registers a kind with the application's types and returns its store. The error matches
-// errNoTypes if the application does not have the kind, and it is not a kind of package document or
-// keep either.
+// machines registers the named kind and returns its store. It uses the application's types if it
+// has them. Kinds of the packages document and keep can be registered without them. For any other
+// kind whose types are missing, the error matches errNoTypes.
 func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (machines, error) {
 	for _, k := range p.kinds {
 		if slices.Contains(k.names(), kind) {

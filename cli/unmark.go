@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// unmark returns the value that a mark such as {"$time": ...} stands for.
+// unmark returns the value that a type tag stands for. For {"$time": "..."}, mark is "$time" and v
+// is the string.
 func unmark(mark string, v any) (any, error) {
 	text, _ := v.(string)
 	fields, isMap := v.(map[string]any)

@@ -14,7 +14,8 @@ import (
 )
 
 var (
-	// urlStart also matches a URL whose slashes were cleaned like a path's, but no Windows drive.
+	// urlStart matches the start of a URL, even if path cleaning has reduced "://" to ":/". It does
+	// not match a Windows drive such as "C:/".
 	urlStart  = regexp.MustCompile(`^["' ]*[A-Za-z][A-Za-z0-9+.-]+:/`)
 	urlInText = regexp.MustCompile(`:/[^\s"]+`)
 	pathArg   = regexp.MustCompile(`\w\.\w|directory`)
@@ -42,7 +43,8 @@ func (c *call) rejectURLs(f *flag.FlagSet, about string) (err error) {
 	return err
 }
 
-// withoutSecrets hides the credentials in the URLs of a message, which may quote any argument.
+// withoutSecrets hides the credentials in all URLs that a message contains. Any message may contain
+// a URL, because messages quote the user's arguments.
 func withoutSecrets(text string) string {
 	return urlInText.ReplaceAllStringFunc(text, func(url string) string {
 		if strings.HasPrefix(url, ":///") {
@@ -72,8 +74,9 @@ func localArchive(path string) (a archive.Archive, exists bool) {
 	return archive.Dir(path + ".archive"), isDir(path + ".archive")
 }
 
-// archiveOf returns the archive of the file at path, or nil if there is none. A directory next to
-// the file takes precedence over the backup's URL until a server has moved it there.
+// archiveOf returns the archive of the file at path, or nil if there is none. If there is an
+// archive directory next to the file, it takes precedence over the archive under the backup's URL,
+// because a server has not yet moved the records there.
 func archiveOf(o *savepoint.Options, path string) (archive.Archive, error) {
 	if local, exists := localArchive(path); exists && o.Archive == nil {
 		return local, nil

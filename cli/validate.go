@@ -72,7 +72,8 @@ func (v *validation) run(ctx context.Context) error {
 	return nil
 }
 
-// compareWithFile checks whether the backup, however intact, would bring back the file.
+// compareWithFile checks that the backup belongs to the database file, and warns if the backup
+// lacks the file's latest records. Even an intact backup can fail these checks.
 func (v *validation) compareWithFile(ctx context.Context, generations []backup.Generation) error {
 	d, err := v.c.open(ctx, v.c.args[0])
 	if err != nil {
@@ -137,7 +138,8 @@ func (v *validation) checkLatest(ctx context.Context) error {
 	return err
 }
 
-// inFile calls fn with the store of the file, if that has reached a position of the backup.
+// inFile calls fn with the engine of the database file. It returns an error instead if the file has
+// not reached position pos, or if the backup belongs to another database.
 func (v *validation) inFile(ctx context.Context, pos uint64, fn func(engine.Engine) error) error {
 	return v.c.read(ctx, func(d *database) error {
 		if last, err := lastPosition(ctx, d); err != nil || last < pos || v.foreign {

@@ -47,7 +47,7 @@ type verifier interface {
 	Verify(ctx context.Context, id string) (*report.Verify, error)
 }
 
-// liveKind is a kind of a running server, which verifies its machines itself.
+// A liveKind is a verifier that asks a running server to verify the machines of a kind.
 type liveKind struct {
 	server *admin.Client
 	kind   string
