@@ -46,8 +46,9 @@ func (f keyFile) Key(id uint32) (Key, error) {
 	return f.find(fmt.Sprintf("the file contains no key %d", id), func(_, other uint32) bool { return other == id })
 }
 
-// find returns the last key for which better returns true. better receives the ID of the best key
-// so far, or 0, and the ID of the next key.
+// find reads the key file and selects one key. It calls better for each key in turn, with the ID of
+// the key selected so far (0 at first) and the ID of this key, and selects this key if the result
+// is true. none is the error message to use if no key is selected.
 func (f keyFile) find(none string, better func(have, id uint32) bool) (found Key, err error) {
 	file, err := f.read()
 	defer clear(file)

@@ -21,7 +21,7 @@ type Origin struct {
 	Store   [16]byte // the store's ID, which its copies share
 	Opening uint64   // a random ID for the period from this Open of the store to its Close
 	// Before, LSN and Repeated tell a Subscriber how the changes that it is about to receive
-	// connect to those of the previous opening (the previous time that the store was open).
+	// connect to the changes of the previous opening (the previous time that the store was open).
 	//
 	// Before is the ID of the previous opening. It is 0 if the new changes do not continue from
 	// that opening, because the store is new or was repaired.

@@ -166,7 +166,7 @@ func (a *applier) check() error {
 	return err
 }
 
-// apply makes the change in a transaction.
+// apply performs the update that v describes, on a note or on the history bucket, in tx.
 func (v *storedValue) apply(tx *txn) error {
 	t, prefix := &tx.meta, []byte(metaNote)
 	switch {
@@ -203,8 +203,8 @@ func (v *storedValue) apply(tx *txn) error {
 	return fmt.Errorf("%w: unknown change type %d", engine.ErrNewer, v.op)
 }
 
-// markCopied starts a new era and marks the file as a backup. It is the last write to a copy that
-// changes were applied to.
+// markCopied starts a new era and marks the file as a backup. It is the last write that [Apply]
+// makes to the copy.
 func markCopied(e *Engine, tx *txn) error {
 	if _, err := beginEra(tx, e.counters.pos); err != nil {
 		return err

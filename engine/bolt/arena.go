@@ -6,13 +6,15 @@ import (
 	"time"
 )
 
-// An arena holds groups in memory outside the Go heap. On the heap they would cost more: the
-// garbage collector lets the heap grow to twice the live data, and would free a group only some
-// time after a checkpoint has stored it.
+// An arena holds the memtable's groups in memory outside the Go heap. On the heap they would cost
+// more: the garbage collector lets the heap grow to twice the live data, and would free a group
+// only some time after a checkpoint has stored it.
 //
-// The bytes must not be read after free: they may belong to later groups, or the read may crash the
-// process. They are therefore read only under the memtable's lock, by a holder of the generation,
-// or under journalWriter.checkpointing, which must be held to free anything.
+// The bytes must not be read after free has been called: they may belong to later groups, or the
+// read may crash the process. A reader must therefore hold one of these:
+//   - the memtable's lock;
+//   - a reference to the memtable generation that owns the arena;
+//   - journalWriter.checkpointing, which a checkpoint must hold to drop a generation.
 type arena struct {
 	kept   *arenaPieces
 	pieces [][]byte
@@ -21,12 +23,14 @@ type arena struct {
 	long   [][]byte // large values, each in its own mapping
 }
 
-// arenaPiece is smaller than a Linux huge page. Pieces of 2 MiB cause fewer page faults, but the
-// kernel took up to 50 ms to find a huge page, which blocked the committer and all readers.
+// arenaPiece is the size of the pieces of memory that an arena allocates. It is deliberately
+// smaller than a Linux huge page. Pieces of 2 MiB cause fewer page faults, but the kernel took up
+// to 50 ms to find a huge page, which blocked the committer and all readers.
 const arenaPiece = 1 << 20
 
-// provideChunk is the number of bytes that are faulted in at a time. It is a fraction of a piece,
-// so that a small file does not use an entire one.
+// provideChunk is the number of bytes of an arena piece that are faulted in at a time. It is only a
+// fraction of a piece, so that a database with few writes does not use the memory of an entire
+// piece.
 const provideChunk = arenaPiece / 8
 
 // copy returns a copy of b that is valid until free. If b is longer than a piece, the copy is on

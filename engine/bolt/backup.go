@@ -100,8 +100,8 @@ func (b *backup) run(ctx context.Context) error {
 	return syncDirectory(dir, &e.opt)
 }
 
-// belong gives the copy the same owner as the file that it replaces or, if there is none, as the
-// database file.
+// belong sets the owner of the new backup at temp. It uses the owner of the file that the backup
+// replaces or, if there is no such file, the owner of the database file.
 func (b *backup) belong(temp string) {
 	if _, err := os.Stat(b.path); err == nil {
 		atomicfile.Belong(temp, b.path)
@@ -184,8 +184,9 @@ func (b *backup) copy(ctx context.Context) error {
 	return b.copyConsistent(ctx, w, first)
 }
 
-// findRing records the location of the journal's records, which changes when the journal grows. The
-// caller must prevent write transactions from running.
+// findRing records in b.rings which byte ranges of the file hold journal records, so that the
+// backup can skip them. The ranges change when the journal grows. The caller must prevent write
+// transactions from running.
 func (b *backup) findRing() {
 	if j := b.e.journal; j != nil {
 		b.rings = j.place.records()
@@ -200,8 +201,9 @@ func (b *backup) inRing(id uint64) bool {
 	return slices.ContainsFunc(b.rings, func(part [2]int64) bool { return at >= part[0] && at < part[1] })
 }
 
-// smallGap limits the gap, in pages, that is copied along with the wanted pages on either side of
-// it. Copying a small gap is cheaper than another system call.
+// smallGap is the number of consecutive unwanted pages at which copyChunk ends a read. A shorter
+// gap between wanted pages is copied along with them, because that is cheaper than another system
+// call.
 const smallGap = 16
 
 // copyChunk copies the next run of wanted pages, starting from page at, up to len(b.buf) bytes. It
@@ -235,8 +237,9 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 	return end, err
 }
 
-// copyConsistent brings the copy to one point in time. The first round copied the pages in use in
-// before, so only the pages written since then are copied again.
+// copyConsistent is the second round of the backup: it makes the copy consistent as of one point in
+// time. before describes the pages that were in use when the first round began. The first round
+// copied those, so this round copies only the pages that have been written or freed since.
 func (b *backup) copyConsistent(ctx context.Context, w *writtenPages, before pagecheck.Pages) error {
 	e := b.e
 	resume, err := b.storeAll(ctx)
@@ -279,8 +282,9 @@ func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
 	return meta, err
 }
 
-// storeAll stores everything that was committed in the buckets, and blocks write transactions until
-// resume is called. With a journal, writers can continue in the meantime; without one, they wait.
+// storeAll checkpoints the journal, so that all committed data is in the buckets. It then blocks
+// bbolt write transactions until resume is called. If the file has a journal, commits can continue
+// in the meantime. Otherwise they wait.
 func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
 	e := b.e
 	if e.journal == nil {
@@ -369,8 +373,9 @@ type writtenPages struct {
 	after   func()          // called after each transaction; may be nil
 }
 
-// followPages starts tracking written pages, and calls also at the same point in time. The caller
-// must call end or moment on the result.
+// followPages starts tracking the pages that transactions write. It calls the function also just
+// before that, while no write transaction can run. The caller must call end or finish on the
+// result.
 func followPages(e *Engine, also func()) (w *writtenPages, err error) {
 	err = withoutWrites(e, func() error {
 		also()
@@ -397,8 +402,8 @@ func (w *writtenPages) fileSize() int64 {
 	return info.Size()
 }
 
-// follow is called after each transaction, before the next one begins. w is nil if no backup is
-// running.
+// follow records the pages that the last transaction wrote. It is called after each transaction,
+// before the next one begins. w is nil if no backup is running.
 func (w *writtenPages) follow() {
 	if w == nil || w.unknown {
 		return
@@ -420,8 +425,8 @@ func (w *writtenPages) finish() (pagecheck.Pages, error) {
 	return w.pages.Now(), nil
 }
 
-// has reports whether a page was written before the call to moment and was still in use at that
-// call.
+// has reports whether a page was written during the tracking and was still in use when finish was
+// called.
 func (w *writtenPages) has(id uint64) bool { return w.unknown || w.pages.Has(id) }
 
 func (w *writtenPages) end() {

@@ -16,13 +16,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// An image is the file as it was at one point in time, marked as a backup. It is read in place and
-// holds no transaction, so the file does not grow however slowly it is read.
+// An image is a view of the database file at one point in time, from which a backup is streamed. It
+// reads the live file and holds no transaction, so the file does not grow even if the image is read
+// slowly.
 //
-// bbolt reuses a page only in a transaction after the one that freed it. In between, the image
-// saves the page to the overlay, a sparse file with the same offsets. The overlay also holds the
-// pages that the mark changes, and its holes supply zeros for free pages and for the journal's
-// records.
+// Pages that the live file is about to overwrite are saved in the overlay, a temporary sparse file
+// with the same offsets. There is time for that, because bbolt reuses a page only in a transaction
+// after the one that freed it. The overlay also holds the pages that change when the image is
+// marked as a backup. Free pages and journal records are read from the overlay's holes, as zeros.
 type image struct {
 	b       *backup
 	overlay *os.File
@@ -64,8 +65,9 @@ func (b *backup) stream(ctx context.Context) error {
 	return m.check(ctx, &metas)
 }
 
-// begin fixes the image's point in time, saves the pages that bbolt needs to store the mark in the
-// overlay, and makes w save the pages that later transactions free.
+// begin fixes the image's point in time. It copies to the overlay the pages that bbolt will need in
+// order to mark the image as a backup. It also arranges for w to save the pages that later
+// transactions free.
 func (m *image) begin(ctx context.Context, w *writtenPages) error {
 	b, e := m.b, m.b.e
 	resume, err := b.storeAll(ctx)
@@ -97,8 +99,8 @@ func (m *image) begin(ctx context.Context, w *writtenPages) error {
 	})
 }
 
-// saveFreed saves the pages that the last transaction freed. A failure fails the backup, not the
-// transaction.
+// saveFreed copies the pages that the last transaction freed to the overlay. If that fails, the
+// backup fails, but the transaction does not.
 func (m *image) saveFreed(w *writtenPages) {
 	if m.lost.Load() != nil {
 		return
@@ -112,7 +114,8 @@ func (m *image) saveFreed(w *writtenPages) {
 	}
 }
 
-// save copies pages from the file to the overlay, unless they are in it. ids must be ascending.
+// save copies the given pages from the database file to the overlay, except for those that are
+// already there. ids must be in ascending order.
 func (m *image) save(ids iter.Seq[uint64]) error {
 	b := m.b
 	var first, end uint64 // a run of adjacent pages that have yet to be copied
@@ -152,8 +155,8 @@ func (m *image) inOverlay(id uint64) bool {
 	return m.pages.Free(id) || m.saved[id/64].Load()&(1<<(id%64)) != 0 || m.b.inRing(id)
 }
 
-// run returns how many of the n bytes at offset at are in the same file as the first one, and
-// whether that is the overlay.
+// run reports whether the byte at offset at must be read from the overlay rather than from the
+// database file. length is the number of consecutive bytes, up to n, that come from the same file.
 func (m *image) run(at int64, n int) (length int, inOverlay bool) {
 	size := m.b.size
 	inOverlay = m.inOverlay(uint64(at / size))
@@ -172,7 +175,8 @@ func (m *image) ReadAt(p []byte, off int64) (n int, err error) {
 		if inOverlay {
 			_, err = m.overlay.ReadAt(p[n:n+length], at)
 		} else if err = m.readFile(p[n:n+length], at); err == nil {
-			// A page that was saved during the read may also have been overwritten.
+			// If a page was saved to the overlay during the read, the file's page may have been
+			// overwritten, so read it again from the overlay.
 			if length, inOverlay = m.run(at, length); inOverlay {
 				length = 0
 			}
@@ -255,8 +259,9 @@ func (m *image) check(ctx context.Context, metas *pagecheck.Metas) error {
 	})
 }
 
-// checkPages checks all pages of the image, and returns a pass that has seen every value that a
-// checksum covers. If one is too long for the buffer, it starts again with a larger buffer.
+// checkPages checks all pages of the image, and feeds every value that a bucket checksum covers to
+// the contentPass that it returns. If a value is too long for the read buffer, it starts again with
+// a larger buffer.
 func (m *image) checkPages(ctx context.Context, metas *pagecheck.Metas) (*contentPass, error) {
 	pages, err := pagecheck.New(cancelableReader{ctx, m}, m.b.report.Bytes, metas)
 	if err != nil {

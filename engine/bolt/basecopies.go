@@ -11,10 +11,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// corruptBases tracks the snapshots that had to be read from their copies. A log cannot be replayed
-// without its base, so the bases bucket holds a copy of each pinned snapshot, which has the same
-// key and is stored and removed with it. A corrupt snapshot is read from its copy, and rewritten by
-// its machine's next write.
+// corruptBases lists the base snapshots that were found corrupt and have not been repaired yet.
+//
+// A log cannot be replayed without its base snapshot, which the engine calls pinned. So the bucket
+// "bases" holds a spare copy of each, under the same key. The copy is stored and removed together
+// with the snapshot. A corrupt base is read from its copy, and is repaired by the machine's next
+// write.
 type corruptBases struct {
 	mu    sync.Mutex
 	found map[uint64][]uint64 // seqs by machine number
@@ -42,7 +44,7 @@ func (d *corruptBases) take(number uint64) []uint64 {
 	return seqs
 }
 
-// readBase reads the copy of a pinned snapshot. The caller owns the result.
+// readBase reads the spare copy of a base snapshot. The caller owns the result.
 func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h format.Header, text []byte, err error) {
 	if !tx.bases.there() {
 		return h, nil, fmt.Errorf("the spare copy of the base snapshot is missing")
@@ -68,8 +70,8 @@ func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h forma
 	return h, text, err
 }
 
-// copyOfBase returns the copy of a corrupt snapshot, provided that the machine's snapshots have not
-// changed since the load began.
+// copyOfBase returns the spare copy of a corrupt base snapshot. It fails with engine.ErrChanged if
+// the machine's snapshots have changed since the load began.
 func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
 	e := l.e
 	err = e.view(func(tx *txn) error {
@@ -86,7 +88,8 @@ func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
 	return text, err
 }
 
-// noteCopy reports a base that was read from its copy, so that it is repaired.
+// noteCopy records that a base snapshot had to be read from its spare copy, so that the machine's
+// next write repairs it. It logs a warning the first time.
 func (l *loader) noteCopy(seq uint64) {
 	if l.e.checks.bases.add(l.number, seq) {
 		l.e.opt.logger.Warn("a machine's base snapshot is corrupt or missing; using its copy, so nothing is lost; the machine's next write will store the snapshot again", "file", l.e.path, "machine", l.key, "seq", seq)
@@ -114,12 +117,13 @@ func repairBases(b *batch, m *machineState) error {
 	return nil
 }
 
-// copiedBases limits the total size of the copies that a format upgrade creates, so that the
-// upgrade does not take much longer than reading the file. The remaining machines get a copy with
-// their next base.
+// copiedBases limits the total size of the spare copies of base snapshots that an upgrade of the
+// file format creates. This keeps the upgrade from taking much longer than reading the file. The
+// remaining machines get a copy when their next base is stored.
 const copiedBases = 64 << 20
 
-// copyBases stores copies of the pinned snapshots in a file that has none yet.
+// copyBases creates the spare copies of the base snapshots in an older file that has none yet, up
+// to the limit copiedBases.
 func copyBases(b *batch, tx *txn) error {
 	type key struct{ number, seq uint64 }
 	var pinned []key

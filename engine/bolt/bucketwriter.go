@@ -7,9 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// A bucketWriter puts values into the buckets of one write transaction. bbolt references each value
-// until the transaction ends, so values are built in an arena that the next transaction reuses.
-// bbolt copies the keys.
+// A bucketWriter puts values into the buckets of one write transaction. bbolt copies each key, but
+// keeps a reference to each value until the transaction ends. Values are therefore built in one
+// shared buffer, the arena, which the next transaction reuses.
 type bucketWriter struct {
 	opt *config
 	tx  *txn

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// partMachines limits the number of pages that one part modifies, and thus how long it keeps
-	// the disk busy.
+	// partMachines is the default number of machines in one part, or transaction, of a checkpoint.
+	// It limits how many pages the part modifies, and thus how long it keeps the disk busy.
 	partMachines = 256
 	partBytes    = 4 << 20 // likewise, in uncompressed bytes of events and snapshots
 	// partPause is the delay between two parts. Programs that copy the file also depend on it; see
@@ -26,9 +26,10 @@ const (
 	yieldEvery = 16
 )
 
-// checkpointParts stores the events and new snapshots of a checkpoint, machine by machine, and
-// leaves everything else to storeRest. It looks up a machine's events in the groups only when it
-// stores them, so a checkpoint needs little memory beyond the groups themselves.
+// checkpointParts splits a large checkpoint into several transactions, called parts. Each part
+// stores the events and new snapshots of some of the machines, and storeRest stores everything else
+// at the end. A machine's events are looked up in the groups only when they are stored, so a
+// checkpoint needs little memory beyond the groups themselves.
 type checkpointParts struct {
 	j         *journalWriter
 	frozen    []*generation     // the groups
@@ -65,9 +66,9 @@ func (p *checkpointParts) begin(entries []journalEntry) error {
 	return nil
 }
 
-// store stores the events and snapshots, in one transaction per part. If they fit in a single part,
-// it leaves them to storeLast. After an error, the file contains some of them, as recorded in
-// ahead.
+// store stores the events and snapshots, in one transaction per part. If they all fit in one part,
+// it does nothing and leaves them to storeLast. After an error, some parts may have been stored;
+// journalWriter.ahead records how far store got.
 func (p *checkpointParts) store() error {
 	bytes := int64(0)
 	for _, gen := range p.frozen {
@@ -87,9 +88,9 @@ func (p *checkpointParts) store() error {
 	return nil
 }
 
-// machines returns the number of machines to store in the next part. bbolt writes the free list
-// with every part, so a longer list calls for fewer parts, to keep it a small share of what is
-// written. The list grows while copyHold preserves pages.
+// machines returns the number of machines to store in the next part. bbolt writes its entire free
+// list in every transaction. If the list is long, parts are therefore made larger, so that the list
+// stays a small share of what is written. The list grows while copyHold preserves pages.
 func (p *checkpointParts) machines() int {
 	e := p.j.e
 	return max(e.opt.partMachines, 4*e.handle.db.Stats().FreelistInuse/int(e.handle.pageSize()))
@@ -144,7 +145,7 @@ func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapsho
 	return machines, snapshots, b.storeSnapshots(p.snapshots[:snapshots])
 }
 
-// find sets pending to the events of a machine.
+// find collects the events of machine m from the checkpoint's groups into p.pending, oldest first.
 func (p *checkpointParts) find(m *machineState) error {
 	p.refs, p.pending = p.refs[:0], p.pending[:0]
 	for _, gen := range slices.Backward(p.frozen) {
@@ -166,30 +167,33 @@ func (p *checkpointParts) find(m *machineState) error {
 	return nil
 }
 
-// pause sleeps between two parts, leaving the disk free to write groups. It does not sleep if the
-// journal is so small that it will soon be full, or if the checkpoint is falling behind.
+// pause sleeps between two parts, so that commits can use the disk. It does not sleep if the
+// journal is still so small that it will soon be full, or if the checkpoint is falling behind the
+// writers.
 func (p *checkpointParts) pause() {
 	if !p.j.grows() && p.j.throttle.lag(p.j) < 0 {
 		p.j.pause(1)
 	}
 }
 
-// ahead records which data from groups after the checkpointed LSN is already in the buckets: the
-// events and new snapshots of all groups up to lsn, for the machines with numbers up to number. The
-// heads and the index do not refer to that data yet, so readers still find it in the memtable.
+// ahead records the progress of an unfinished checkpoint that is stored in parts. For the machines
+// with numbers up to number, the buckets already contain the events and new snapshots of all groups
+// up to lsn. The heads and the index do not refer to that data yet, so readers still get it from
+// the memtable.
 type ahead struct{ lsn, number uint64 }
 
 const (
-	// The journal's state has at most one of these fields. All numbers in them are 8 bytes,
-	// big-endian. fieldAhead contains lsn and number. fieldOlderSalt contains the same, followed by
-	// the salt of the older records and the LSN of the last record with that salt.
+	// The tags and lengths of the optional fields in the stored journal state, which has at most
+	// one of these fields. fieldAhead contains the lsn and number of an ahead. fieldOlderSalt
+	// contains the same, followed by the salt of the older journal records and the LSN of the last
+	// record with that salt. All numbers are 8 bytes, big-endian.
 	fieldAhead     = 6
 	fieldOlderSalt = 8
 	aheadLen       = 16
 	olderSaltLen   = 16
 )
 
-// append appends the fields of the journal's state.
+// append appends a to b, encoded as the optional fields of a journal state.
 func (a ahead) append(b []byte) []byte {
 	if a.lsn == 0 {
 		return format.AppendNoFields(b)
@@ -201,7 +205,8 @@ func (a ahead) numbers() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.lsn), a.number)
 }
 
-// parseAhead reads an ahead from a journal state that parseJournalState accepts.
+// parseAhead returns the progress of an unfinished checkpoint, as stored in the file's journal
+// state. The caller must have validated that state with parseJournalState.
 func parseAhead(tx *txn) (a ahead, err error) {
 	stored := tx.counters.get(countersJournal)
 	if stored == nil {
@@ -214,7 +219,7 @@ func parseAhead(tx *txn) (a ahead, err error) {
 	return aheadIn(payload)
 }
 
-// aheadIn reads an ahead from the payload of a journal state, which must be at least
+// aheadIn is like parseAhead, but takes the payload of the journal state, which must be at least
 // journalStateLen bytes long.
 func aheadIn(payload []byte) (a ahead, err error) {
 	b, err := format.Field(payload[journalStateLen:], fieldAhead, fieldOlderSalt)

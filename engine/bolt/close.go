@@ -69,8 +69,8 @@ func (e *Engine) markClosed() (err error) {
 	return nil
 }
 
-// letGo releases the resources that Open acquired. If the handle is dead, it unlocks and closes the
-// file without calling bbolt.
+// letGo releases the resources that Open acquired. If bbolt is no longer usable (see Engine.dead),
+// it unlocks and closes the file without calling bbolt.
 func (e *Engine) letGo() error {
 	e.copies.end()
 	if e.disk != nil {

@@ -53,26 +53,29 @@ type holdLimits struct {
 	bytes int64         // total size of the pages; 0 = 1 GiB
 }
 
-// heldTree is a tree whose pages are preserved.
+// A heldTree is one version of the file's B+tree. Its open read transaction keeps bbolt from
+// reusing its pages.
 type heldTree struct {
 	tx      *txn
 	id      uint64
 	wanted  time.Time        // when the file was last opened by a program that may be copying this tree
-	journal *journal.Journal // contains the data that is not in the tree; nil in direct mode
+	journal *journal.Journal // contains the data that is not in the tree; nil if there is no journal
 	root    uint64           // that journal's root page; set only in copyHold.latest
 	after   uint64           // this tree, or the previous one, needs the journal's records after this LSN
 }
 
 const (
-	// settleTime is how long after a program opens the file each new tree is held as well, because
-	// the program may not read the meta pages until then. settleTrees limits the number of these
-	// trees, with or without a journal.
+	// A program that opens the file may not read the meta pages immediately, and may then copy a
+	// later tree. So for settleTime after the file is opened, the tree of each new transaction is
+	// held too. settleTrees limits the number of these trees, whether or not the file has a
+	// journal.
 	settleTime  = time.Second
 	settleTrees = 8
-	// recountAfter is the interval between checks of who has the file open. Each check reads the
-	// descriptors of all processes.
+	// recountAfter is the interval at which recount checks whether another program still has the
+	// file open. Each check reads the file descriptors of all processes.
 	recountAfter = 10 * time.Second
-	// remapRoom is the space in the memory map that a transaction may need.
+	// remapRoom is the free space in bbolt's memory map that one transaction may need. With less,
+	// no tree is held, because remapping the file would have to wait for the hold to end.
 	remapRoom = 256 << 20
 )
 
@@ -116,9 +119,10 @@ func (h *copyHold) changed(opened, closed int) {
 	h.endIfClosed()
 }
 
-// recount is called when events were lost, possibly including closes. It resets the count as soon
-// as no other program has the file open. Late events cannot make the count wrong for long, whether
-// or not their descriptors were seen here, because a close never takes it below 0.
+// recount is called when the operating system has dropped notifications of opens and closes, so
+// that h.open may be too high. It polls until no other program has the file open, and then resets
+// h.open to 0. Notifications that arrive after the reset cannot make h.open wrong for long, because
+// a close never takes it below 0.
 func (h *copyHold) recount() {
 	h.mu.Lock()
 	watch := h.watch
@@ -136,7 +140,8 @@ func (h *copyHold) recount() {
 	h.endIfClosed()
 }
 
-// keepLatest holds the latest tree. It must be called inside guarded, with Engine.open held.
+// keepLatest begins a read transaction that preserves the latest tree. It must be called from a
+// function that guarded runs, with Engine.open held.
 func (h *copyHold) keepLatest() error {
 	e := h.e()
 	if err := e.latest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
@@ -162,7 +167,8 @@ func (h *copyHold) keepLatest() error {
 	return h.keep(t, last)
 }
 
-// keep holds a tree. last is the last LSN of its journal.
+// keep adds t to the held trees, or ends its transaction if that tree is already held. last is the
+// LSN of the latest record in the tree's journal.
 func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -184,9 +190,10 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 	return err
 }
 
-// findJournal corrects the journal recorded for the latest tree. The tree of a transaction that
-// installed a new journal can be held before journalReplaced is called, and its journal was looked
-// up even earlier. The caller must hold mu.
+// findJournal corrects t.journal and t.after if the journal has just been replaced. The correction
+// is needed because keepLatest looks up the journal before it begins its transaction. It can
+// therefore pair the old journal with a tree that already contains the new one. The caller must
+// hold mu.
 func (h *copyHold) findJournal(t *heldTree) {
 	if h.latest.journal == nil || t.journal == h.latest.journal {
 		return
@@ -199,7 +206,8 @@ func (h *copyHold) findJournal(t *heldTree) {
 	})
 }
 
-// reserve makes the journal preserve the records that the trees need. The caller must hold mu.
+// reserve tells the journal not to overwrite the records that a copy of any held tree needs. The
+// caller must hold mu.
 func (h *copyHold) reserve() {
 	if h.e().journal == nil {
 		return
@@ -217,8 +225,8 @@ func (h *copyHold) reserve() {
 	j.Keep(k)
 }
 
-// endIfClosed releases everything if no other program has the file open. If the events indicate
-// that the file is closed but the operating system still reports it as open, it checks again later.
+// endIfClosed releases all trees if no other program has the file open. If h.open is 0 but the
+// operating system still reports the file as open elsewhere, it checks again later.
 func (h *copyHold) endIfClosed() {
 	if h.held.Load() == 0 {
 		return
@@ -238,7 +246,9 @@ func (h *copyHold) endIfClosed() {
 	}
 }
 
-// follow is called after each transaction, inside guarded.
+// follow updates the hold after each transaction. It gives up the oldest tree if the held pages use
+// too much space, and holds the new tree if the file was opened recently (see settleTime). It must
+// be called from a function that guarded runs.
 func (h *copyHold) follow() {
 	now := time.Now()
 	h.committed.Store(now.UnixNano())
@@ -263,7 +273,8 @@ func (h *copyHold) follow() {
 	}
 }
 
-// journalReplaced is called when the last transaction has installed a new journal.
+// journalReplaced records that the last transaction has installed the new journal j, so that j
+// preserves the records that held trees need.
 func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -340,9 +351,9 @@ func (h *copyHold) state() engine.CopyHolds {
 	return c
 }
 
-// moveTo transfers the hold to another engine, and adds the totals from before to it. A vacuum
-// calls it after swapping the files of two engines. The holds on the old file end with its handle;
-// its pages no longer change, so a copy of it stays intact.
+// moveTo makes e the owner of h, and adds the statistics of the copyHold before to h. A vacuum
+// calls it after swapping the files of two engines. The trees of the old file are released when its
+// handle is closed. That file no longer changes, so a copy of it is still intact.
 func (h *copyHold) moveTo(e *Engine, before *copyHold) {
 	counts := before.state()
 	h.owner.Store(e)
@@ -370,13 +381,14 @@ func (h *copyHold) end() {
 // to were preserved until they were copied (see copyHold), the buckets reflect a single
 // transaction, which their checksums confirm. The copy's journal contains the records up to some
 // LSN, and possibly later ones after a gap. The buckets and the records before the gap together
-// form a state that the file once had. The original never has such a gap (R9), so a file with one
-// is opened only if the user declares it to be a copy.
+// form a state that the file once had. In the original, such a gap means corruption (rule R9 in
+// docs/DESIGN.md), so a file with a gap is opened only if the user declares it to be a copy.
 type copyOpening struct{ *opening }
 
 const adoptAdvice = "if the file was copied while the original was being written, open it with AdoptCopy"
 
-// scan is journal.Scan for a copy.
+// scan replaces journal.Scan for a file that is a copy. Unless AdoptCopy is set, it rejects a
+// journal that has a gap or may be incomplete.
 func (o copyOpening) scan(f io.ReaderAt, r journal.Range, id journal.ID, salt journal.Salt, checkpointed uint64) (*journal.Scanned, error) {
 	s, end, err := journal.ScanCopy(f, r, id, salt, checkpointed)
 	o.copyEnd = end

@@ -21,8 +21,8 @@ type fileCounters struct {
 	machines uint64 // number of machines that exist
 }
 
-// countersLen is the encoded length of the counters, excluding the list of fields that follows
-// them.
+// countersLen is the encoded length of a fileCounters, not including the list of optional fields
+// that follows it.
 const countersLen = 24
 
 func (c *fileCounters) append(dst []byte) []byte {
@@ -47,14 +47,15 @@ func parseCounters(b []byte) (c fileCounters, err error) {
 	return fileCounters{binary.BigEndian.Uint64(payload), binary.BigEndian.Uint64(payload[8:]), binary.BigEndian.Uint64(payload[16:])}, nil
 }
 
-// headCounts holds the number of heads in each group. A group is identified by an engine.Count
-// whose Machines is 0. The counts are stored in the same transactions as the heads. A corrupt head
-// is counted under kind 0.
+// headCounts holds the number of machines for each combination of kind, schema version, phase and
+// deleted flag. This file calls such a combination a group. Its map key is an engine.Count whose
+// Machines field is 0. The counts are stored in the same transactions as the heads. A machine with
+// a corrupt head is counted under kind 0.
 //
-// An application may use an unbounded number of phases, so a schema version has at most maxPhases+1
-// counts. Once the limit is reached, new phases are counted under engine.OtherPhases. From then on,
-// no count is added or removed until that count drops to zero. This ensures that a phase's own
-// count always includes all of its heads.
+// An application may use any number of phases, so each schema version is limited to maxPhases+1
+// counts. Once the limit is reached, new phases share one count, under engine.OtherPhases. No phase
+// gains or loses its own count until that shared count drops to zero. This ensures that a phase's
+// own count always includes all machines in that phase.
 type headCounts map[engine.Count]int64
 
 const (
@@ -101,7 +102,8 @@ func (c headCounts) full(g engine.Count) bool {
 	return n >= maxPhases
 }
 
-// othersOf returns the group for the phases of g's schema version that are not counted separately.
+// othersOf returns the key of the shared count, engine.OtherPhases, for the kind and schema version
+// of g.
 func othersOf(g engine.Count) engine.Count {
 	return engine.Count{Kind: g.Kind, Schema: g.Schema, Phase: engine.OtherPhases}
 }
@@ -168,8 +170,8 @@ func readCounts(tx *txn) (headCounts, error) {
 	return c, nil
 }
 
-// foundCounts returns the stored counts plus change. If the stored counts are corrupt, or do not
-// add up to the number of machines, it recounts all heads.
+// foundCounts reads the stored counts and returns them with change added. If the stored counts are
+// corrupt, or the result does not add up to machines, it counts all heads again instead.
 func foundCounts(tx *txn, change headCounts, machines uint64) headCounts {
 	c, err := readCounts(tx)
 	if err == nil {
@@ -196,7 +198,8 @@ func recountHeads(tx *txn) headCounts {
 	return c
 }
 
-// liveCounts holds the combined counts of the buckets and the journal.
+// liveCounts holds the current machine counts in memory. Unlike the stored counts, they include the
+// writes that are only in the journal.
 type liveCounts struct {
 	machines atomic.Int64  // number of heads
 	last     atomic.Uint64 // upper bound on the positions of all readable records
@@ -212,7 +215,8 @@ func (l *liveCounts) set(c headCounts) {
 	l.counts = c
 }
 
-// willReach is called before the records up to pos become readable.
+// willReach sets the upper bound on readable positions to pos. It must be called before the records
+// up to pos become readable.
 func (l *liveCounts) willReach(pos uint64) { l.last.Store(pos) }
 
 // setCounters updates the values that change with every transaction.
@@ -243,9 +247,9 @@ func (l *liveCounts) all() []engine.Count {
 	return out
 }
 
-// countChanges returns how the writes in t change the number of heads per group. t must be a new
-// memtable with a single generation. If follows is not nil, it is called with the oldest write of
-// each machine.
+// countChanges returns how the writes in the memtable t change the stored headCounts. t must be a
+// new memtable with a single generation. If follows is not nil, it is called with the oldest write
+// of each machine.
 func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, error) {
 	change, names := headCounts{}, phaseNames{}
 	var w format.StepWrite
@@ -283,14 +287,15 @@ func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, err
 	return change, err
 }
 
-// A followCheck compares a machine's oldest write in the journal with its head in the buckets,
-// which is the zero value if it has none.
+// A followCheck verifies that w, a machine's oldest write in the journal, continues from before,
+// the machine's head in the buckets. before is the zero value if the buckets have no head for the
+// machine.
 type followCheck func(w *format.StepWrite, before *storedHead) error
 
 // phaseNames interns recently read phases, so that the heads of many machines can share one string.
 type phaseNames map[string]string
 
-// set sets h.phase and h.deleted from b, the caller's part of a head.
+// set sets h.phase and h.deleted by decoding b, which is the Write.Head that is stored in the head.
 func (p phaseNames) set(h *storedHead, b []byte) {
 	phase, deleted, _ := record.PeekPhase(b)
 	h.deleted = deleted

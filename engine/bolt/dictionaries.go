@@ -18,7 +18,7 @@ import (
 //     that no data unique to a purged machine stays in the file.
 //  2. It is stored in the same transaction as the first snapshots that use it, and is never changed
 //     or removed. Every transaction that reads such a snapshot can therefore read its dictionary,
-//     and the cache known, whose keys are computed from the dictionaries' bytes, is never stale.
+//     and the cache in the field known, which is keyed by a checksum of the bytes, is never stale.
 //  3. It is stored twice, in two buckets, because one wrong byte in it would corrupt many machines.
 //     Open repairs one copy from the other.
 //  4. A pinned snapshot is stored without a dictionary, so that machines with events can be rebuilt
@@ -65,8 +65,8 @@ func (b *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map
 	return chosen, nil
 }
 
-// samplesOf returns the samples of a kind. If the kind has none yet, its first dictionary is built
-// after due snapshots.
+// samplesOf returns the samples of a kind, and creates an empty set if the kind has none. due is
+// the number of snapshots after which a new set is first used to build a dictionary.
 func (b *dictionaries) samplesOf(kind uint32, due int) *samples {
 	if b.samples == nil {
 		b.samples = map[uint32]*samples{}
@@ -100,7 +100,7 @@ func (b *dictionaries) latest(tx *txn, kind uint32) (d *format.Dictionary, gener
 	return nil, generations
 }
 
-// get reads a dictionary or its copy.
+// get reads the dictionary stored under k. If that is corrupt or missing, it reads the spare copy.
 func (b *dictionaries) get(tx *txn, k []byte) (*format.Dictionary, error) {
 	d, err := b.parse(k, tx.dictionaries.get(k))
 	if err != nil && tx.copies.there() {
@@ -111,7 +111,7 @@ func (b *dictionaries) get(tx *txn, k []byte) (*format.Dictionary, error) {
 	return d, err
 }
 
-// parse parses v, the dictionary stored under k, and adds it to the known ones. v is nil if the
+// parse parses v, the dictionary stored under k, and adds it to the cache b.known. v is nil if the
 // dictionary is missing.
 func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	if v == nil {
@@ -145,14 +145,14 @@ func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	return d, nil
 }
 
-// learn adds a dictionary to the known ones. It returns false if a different dictionary has the
-// same ID.
+// learn adds a dictionary to the cache b.known. It returns false if the cache has a different
+// dictionary with the same ID.
 func (b *dictionaries) learn(d *format.Dictionary) (ok bool) {
 	have, _ := b.known.LoadOrStore(d.ID(), d)
 	return bytes.Equal(have.(*format.Dictionary).Bytes(), d.Bytes())
 }
 
-// put stores a dictionary in both buckets.
+// put stores a dictionary in the bucket dictionaries, and a spare copy in the bucket copies.
 func (b *dictionaries) put(w *bucketWriter, kind, generation uint32, d *format.Dictionary) error {
 	key := dictionaryKey(kind, generation)
 	h := format.Header{Type: format.TypeDictionary, Kind: kind, Number: uint64(d.ID()), Seq: uint64(generation)}
@@ -172,7 +172,8 @@ func dictionaryKey(kind, generation uint32) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, kind), generation)
 }
 
-// forget removes the sample of a machine that is purged.
+// forget discards the sampled snapshot of a purged machine, so that its data cannot end up in a
+// dictionary.
 func (b *dictionaries) forget(number uint64) {
 	for _, s := range b.samples {
 		s.of = slices.DeleteFunc(s.of, func(have machineSample) bool { return have.number == number })
@@ -198,7 +199,7 @@ func (b *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, new
 	return d.(*format.Dictionary).Decode(scratch, payload, raw)
 }
 
-// readAll adds all intact dictionaries of the file to the known ones.
+// readAll adds all intact dictionaries of the file to the cache b.known.
 func (b *dictionaries) readAll(tx *txn) {
 	for _, t := range []*tree{&tx.dictionaries, &tx.copies} {
 		if !t.there() {
@@ -258,9 +259,9 @@ const (
 	maxDictionaries = 32      // of a kind
 )
 
-// sample samples the snapshots of a kind at intervals of each, and retains only the latest sample
-// per machine. It skips snapshots at seq 0, because the state of a new machine is not
-// representative.
+// sample adds some of the given kind's snapshots in all to the samples: one out of every n, where n
+// is the argument each. It retains only the latest sample per machine. It skips snapshots at seq 0,
+// because the state of a new machine is not representative.
 func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
 	n := 0
 	for i := range all {
@@ -289,8 +290,9 @@ func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
 
 func (s *samples) ready() bool { return s.seen >= s.due && len(s.of) >= fewestMachines }
 
-// better returns a dictionary built from the samples, or nil if it does not make them at least 10%
-// smaller than the dictionary than does. than may be nil.
+// better builds a dictionary from the samples. It returns the dictionary only if the samples
+// compress at least 10% smaller with it than with the current dictionary, and otherwise nil. The
+// argument than is the current dictionary, or nil if there is none.
 func (s *samples) better(than *format.Dictionary) *format.Dictionary {
 	s.due = s.seen * laterDue
 	var payloads [][]byte
