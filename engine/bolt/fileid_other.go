@@ -26,10 +26,12 @@ func (id *fileID) isAt(path string, size int64) bool {
 	return err == nil && info.Size() >= size && os.SameFile(info, id.info)
 }
 
-// linked reports whether the file still has a name, as far as the system reports it.
+// linked reports whether the file still has a name in some directory. It always returns true,
+// because this system provides no link count.
 func (id fileID) linked(*fileID) bool { return true }
 
-// names returns 0. It is only needed on systems where an open file can be replaced.
+// names returns 0, which means that the number of hard links is unknown. The number is needed only
+// on systems where an open file can be replaced.
 func (id fileID) names() uint64 { return 0 }
 
 // leadsNowhere reports whether err, from a stat of a path, means that no file can be opened there.

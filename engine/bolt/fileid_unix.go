@@ -26,7 +26,7 @@ func idOf(info os.FileInfo) fileID {
 // replaceable reports whether a file can be replaced while it is open.
 const replaceable = true
 
-// keepOwner sets the owner and the permissions of f to those of another file.
+// keepOwner gives f the same owner and permissions as the file that other describes.
 func keepOwner(f *os.File, other os.FileInfo) error {
 	info, err := f.Stat()
 	if err != nil {
@@ -46,8 +46,9 @@ func (id *fileID) isAt(path string, size int64) bool {
 	return err == nil && at.dev == id.dev && at.ino == id.ino && (at.links > 0 || id.links == 0) && has >= size
 }
 
-// linked reports whether the file still has a name. before is its fileID when it was opened, which
-// is needed because some file systems do not count links.
+// linked reports whether the file still has a name in some directory. before is the fileID from
+// when the file was opened. If before has no links either, the file system does not count links,
+// and linked returns true.
 func (id fileID) linked(before *fileID) bool { return id.links > 0 || before.links == 0 }
 
 // names returns the file's number of hard links, or 0 if the file system does not count them.

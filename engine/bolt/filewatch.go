@@ -53,9 +53,10 @@ func (n *fileName) check() error {
 	return n.lost()
 }
 
-// lost is the slow path of check. A path that cannot be examined, because a directory's permissions
-// have changed or a network is down, says nothing about the file. The file then counts as found as
-// long as it has any name.
+// lost is the slow path of check. It works out what happened to the file, and returns an error that
+// describes it. Sometimes the path cannot be examined, for example because a directory's
+// permissions have changed or a network is down. That does not show that the file is gone, so lost
+// returns nil as long as the file still has a hard link.
 func (n *fileName) lost() error {
 	least := n.size.Load()
 	open, err := n.file.Stat()
@@ -85,7 +86,8 @@ func (n *fileName) lost() error {
 	return nil
 }
 
-// now returns the path of the open file, as far as the system reports it.
+// now returns the current path of the open file for an error message, or "another path" if the
+// system does not report it.
 func (n *fileName) now() string {
 	at, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", n.file.Fd()))
 	if err == nil && !strings.HasSuffix(at, " (deleted)") {
@@ -106,10 +108,12 @@ type latestPage struct {
 	have [pagecheck.MetaEnd]byte
 }
 
-// follow records the meta page after a transaction. The next transaction writes the other meta
-// page, so this one stays in the file until follow is called again. If the previous page is gone,
-// the file was overwritten during the transaction; follow then changes nothing, and check reports
-// the problem from then on.
+// follow remembers the meta page that a transaction has just written. The next transaction writes
+// the other meta page, so this one stays in the file until follow is called again.
+//
+// If the previously remembered page is no longer in the file, another program overwrote the file
+// during the transaction. In that case follow keeps the previous page, so that every later check
+// fails.
 func (p *latestPage) follow(f *os.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +125,8 @@ func (p *latestPage) follow(f *os.File) {
 	}
 }
 
-// check returns an error if the file no longer contains the page. It costs one system call.
+// check returns an error if the file no longer contains the remembered meta page. It costs one
+// system call.
 func (p *latestPage) check(f *os.File) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

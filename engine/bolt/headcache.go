@@ -4,16 +4,17 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// headCache caches recently written machines, with one memtableMachine per key. It has two halves:
-// when the active half is full, the frozen half is dropped and the active half becomes the frozen
-// one. Only the committer changes heads, so the cache is never stale.
+// headCache caches the heads of recently written machines, with one memtableMachine per machine
+// key. It consists of two maps, active and frozen. When the active map is full, it replaces the
+// frozen map, whose entries are evicted. Only the committer changes heads, so the cache is never
+// stale.
 type headCache struct {
 	active, frozen map[string]*memtableMachine
 	epoch          uint64 // increases whenever machines are dropped
 	group          uint64 // the number of the group being committed
 }
 
-// memtableMachine is what the committer knows about a machine: its head without the caller's bytes,
+// memtableMachine is what the committer caches about a machine: its head, without storedHead.bytes,
 // and its index in a generation of the memtable.
 type memtableMachine struct {
 	head       storedHead
@@ -22,14 +23,15 @@ type memtableMachine struct {
 
 	cache *headCache
 	epoch uint64        // the epoch in which it was put into the active half; 0 = never
-	group uint64        // the last group that it was part of
+	group uint64        // the last group that wrote to the machine
 	state *machineState // its state in that group
 }
 
 const headsKept = 16 << 10 // in each half
 
-// known returns the machine that an earlier group saved in memo. It returns nil if that entry has
-// been evicted, because the cache may now have a different entry for the same key.
+// known returns the cache entry that an earlier group saved in memo, which avoids a lookup by key.
+// It returns nil if there is none. It also returns nil if that entry has been evicted, because the
+// cache may now have a different entry for the same key.
 func (c *headCache) known(memo *engine.Memo) *memtableMachine {
 	if memo == nil {
 		return nil
@@ -41,10 +43,10 @@ func (c *headCache) known(memo *engine.Memo) *memtableMachine {
 	return m
 }
 
-// has reports whether the machine is in one of the halves.
+// has reports whether m is still cached, in either the active or the frozen map.
 func (c *headCache) has(m *memtableMachine) bool { return m.epoch > 0 && m.epoch+1 >= c.epoch }
 
-// get returns a machine, or nil.
+// get returns the cache entry for a machine key, or nil if there is none.
 func (c *headCache) get(machine string) *memtableMachine {
 	if m := c.active[machine]; m != nil {
 		return m
@@ -52,7 +54,7 @@ func (c *headCache) get(machine string) *memtableMachine {
 	return c.frozen[machine]
 }
 
-// put adds a machine, or keeps it from being dropped.
+// put adds m to the active map. If m was in the frozen map, this saves it from the next eviction.
 func (c *headCache) put(machine string, m *memtableMachine) {
 	if m.epoch == c.epoch && c.active != nil {
 		return

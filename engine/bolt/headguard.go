@@ -51,7 +51,8 @@ func hasRecentHeads(tx *txn) bool {
 	return true
 }
 
-// headGuard checks heads on first use, until they have been verified against their checksum. A nil
+// headGuard detects stale heads when Open has not verified all heads against the checksum of their
+// bucket. Until that checksum is verified, the guard checks each head when it is first used. A nil
 // guard accepts every head.
 type headGuard struct {
 	e        *Engine
@@ -63,7 +64,7 @@ type headGuard struct {
 
 	comparing sync.Mutex
 	matched   atomic.Bool           // the heads match their checksum
-	lost      atomic.Pointer[error] // they do not
+	lost      atomic.Pointer[error] // the error, if the heads do not match
 }
 
 func newHeadGuard(e *Engine) *headGuard {
@@ -73,8 +74,9 @@ func newHeadGuard(e *Engine) *headGuard {
 // active reports whether the heads have yet to be verified against their checksum.
 func (g *headGuard) active() bool { return g != nil && !g.matched.Load() }
 
-// confirm returns an error that matches engine.ErrCorrupt if h, the head that tx has for a machine,
-// is stale.
+// confirm checks h, the machine's head as read in tx. If the buckets contain events or snapshots
+// beyond h, it verifies all heads, and returns an error that matches engine.ErrCorrupt if they do
+// not match their checksum.
 func (g *headGuard) confirm(tx *txn, machine string, h *storedHead) error {
 	if !g.active() || h.number > g.last {
 		return nil
@@ -95,8 +97,10 @@ func (g *headGuard) confirm(tx *txn, machine string, h *storedHead) error {
 	return nil
 }
 
-// inMemtable reports whether the journal has writes of a machine. They were checked against its
-// head, and a checkpoint may have stored their events ahead of the new head.
+// inMemtable reports whether the memtable contains writes to a machine. If so, confirm need not
+// check the machine's head, because those writes were already checked against it. Such a machine
+// may also legitimately have events beyond its head, because a checkpoint stores events before
+// heads.
 func (g *headGuard) inMemtable(machine string) bool {
 	if g.e.memtable == nil {
 		return false
@@ -105,7 +109,8 @@ func (g *headGuard) inMemtable(machine string) bool {
 	return ok
 }
 
-// hasItemsAfter reports whether the buckets contain an event or a snapshot beyond a head.
+// hasItemsAfter reports whether the buckets contain an event or a snapshot of h's machine with a
+// seq greater than h.seq.
 func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
 	end := appendValueAfter(nil, h.number, engine.All)
 	latest := func(t *tree) (seq uint64, ok bool) {
@@ -125,7 +130,8 @@ func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
 	return first > h.seq || err == nil && block.Last > h.seq
 }
 
-// compare verifies all heads against their checksum, once. A mismatch stops all writing.
+// compare verifies all heads against the checksum of their bucket. Later calls return the same
+// verdict without repeating the work. A mismatch stops all writing.
 func (g *headGuard) compare(tx *txn) error {
 	g.comparing.Lock()
 	defer g.comparing.Unlock()
@@ -152,8 +158,10 @@ func (g *headGuard) compare(tx *txn) error {
 	return err
 }
 
-// scrubbed handles the result of a scrub of all heads. A scrub reads the disk, so a mismatch stops
-// writing only if the heads in use, which may come from the page cache, differ too.
+// scrubbed is called when a scrub has compared all heads with their checksum; differs reports a
+// mismatch. A scrub reads the disk, whereas the engine may be using an intact copy in the page
+// cache. After a mismatch, scrubbed therefore also compares the heads that the engine sees, and
+// writing stops only if they differ too.
 func (g *headGuard) scrubbed(differs bool) {
 	switch {
 	case g == nil:
@@ -171,7 +179,8 @@ func (g *headGuard) compareAll() {
 	}
 }
 
-// err returns why a machine that was not found may nevertheless exist, or nil.
+// err returns an error if the heads are known not to match their checksum, and nil otherwise.
+// Readers report this error instead of "not found", because the machine's head may have been lost.
 func (g *headGuard) err() error {
 	if g == nil || g.lost.Load() == nil {
 		return nil

@@ -54,8 +54,8 @@ func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	return &HiddenIDs{Engine: e, cipher: c, stored: map[string]string{}}, nil
 }
 
-// noteIDs is the name of the note that contains the secret. The engine's callers never use this
-// name.
+// noteIDs is the name of the note that contains the secret with which machine IDs are encrypted.
+// The engine's callers never use this name.
 const noteIDs = record.NoteIDs
 
 func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
@@ -175,14 +175,14 @@ func (h *HiddenIDs) known(key string) string {
 // maxStoredKeys bounds HiddenIDs.stored.
 const maxStoredKeys = 1 << 15
 
-// hide returns the key under which a machine is stored.
+// hide encrypts the ID in a machine key, and returns the key under which the machine is stored.
 func (h *HiddenIDs) hide(key string) string {
 	kind, id := split(key)
 	return string(h.cipher.Seal([]byte(kind), []byte(id), []byte(kind)))
 }
 
-// split splits a key into its encoded kind and its ID. If the key has no kind, the entire key is
-// the ID and the kind has length 0.
+// split splits a machine key into its encoded kind and its ID. If the key has no kind, the entire
+// key is the ID, and kind is the encoding of an empty name.
 func split(key string) (kind, id string) {
 	if name, id, ok := record.SplitMachineKey(key); ok && name != "" {
 		return key[:len(key)-len(id)], id
@@ -203,7 +203,8 @@ func (h *HiddenIDs) shown(fn func(engine.Record) error) func(engine.Record) erro
 	}
 }
 
-// show reverses hide. It returns a corrupt stored key unchanged.
+// show reverses hide: it decrypts the ID in a stored machine key. A corrupt key is returned
+// unchanged.
 func (h *HiddenIDs) show(stored string) string {
 	kind, id, ok := record.SplitMachineKey(stored)
 	if !ok {
@@ -220,7 +221,8 @@ func (h *HiddenIDs) show(stored string) string {
 	return prefix + string(text)
 }
 
-// showError returns err with the stored key that it names replaced by the machine's real key.
+// showError returns a copy of an *engine.Damage or an *engine.Conflict in which the machine key is
+// decrypted. It returns other errors unchanged.
 func (h *HiddenIDs) showError(err error) error {
 	switch e := err.(type) {
 	case *engine.Damage:

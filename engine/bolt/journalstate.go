@@ -17,7 +17,7 @@ import (
 // journalState describes the journal of an open file: its location, and the LSN up to which it is
 // checkpointed.
 type journalState struct {
-	id           journal.ID // of the file
+	id           journal.ID // the file's ID
 	there        bool       // the file has a journal
 	root         uint64     // the page that holds it
 	checkpointed uint64     // LSN of the latest group in the buckets
@@ -83,8 +83,8 @@ func parseJournalState(tx *txn) (checkpointed uint64, salt journal.Salt, err err
 	return binary.BigEndian.Uint64(payload), salt, nil
 }
 
-// putJournalState stores the checkpointed LSN and the salt. The buckets must contain no part of a
-// later group.
+// putJournalState stores the checkpointed LSN and the salt. If the buckets already contain part of
+// a group after that LSN, use putJournalStateAhead instead.
 func putJournalState(tx *txn, checkpointed uint64, salt journal.Salt) error {
 	return putJournalStateAhead(tx, checkpointed, salt, ahead{})
 }
@@ -100,7 +100,8 @@ func putJournalStateAhead(tx *txn, checkpointed uint64, salt journal.Salt, a ahe
 	return tx.counters.put(countersJournal, format.AppendValue(nil, &format.Header{Type: format.TypeJournal, Raw: uint32(len(b))}, b, nil))
 }
 
-// checkpointedAfter returns the checkpointed LSN once all entries are stored.
+// checkpointedAfter returns what the checkpointed LSN will be after entries have been stored in the
+// buckets.
 func (s *journalState) checkpointedAfter(entries []journalEntry) uint64 {
 	if n := len(entries); n > 0 {
 		return entries[n-1].lsn
@@ -108,11 +109,12 @@ func (s *journalState) checkpointedAfter(entries []journalEntry) uint64 {
 	return s.checkpointed
 }
 
-// journalStateLen is the length of the stored state without its fields: checkpointed LSN 8,
-// salt 8, big-endian.
+// journalStateLen is the length of the fixed part of the stored journal state: the checkpointed LSN
+// (8 bytes, big-endian) and the salt (8 bytes).
 const journalStateLen = 16
 
-// locate sets place, head and pieces of the journal whose page is root.
+// locate finds the journal in the file, starting from the page s.root, and reads its header. It
+// sets s.place, s.head and s.pieces.
 func (s *journalState) locate(e *Engine) error {
 	info, err := e.file.Stat()
 	if err != nil {
@@ -147,7 +149,8 @@ func (s *journalState) file(f journal.File) journal.File {
 	return piecesFile{f, &pieces}
 }
 
-// find sets root, place and head of the journal that the last transaction stored.
+// find looks up the root page of the journal's bucket as of the last transaction, and then calls
+// locate.
 func (s *journalState) find(e *Engine) error {
 	if err := e.view(func(tx *txn) error { s.root, s.there = tx.journalRoot(); return nil }); err != nil {
 		return err
@@ -155,15 +158,15 @@ func (s *journalState) find(e *Engine) error {
 	return s.locate(e)
 }
 
-// lay lays out s as a new journal of the given size, in one piece, without writing it to the file.
-// The caller must call free.
+// lay sets s to describe a new journal of the given size, in one piece, and allocates a buffer for
+// it. It does not write to the file. The caller must call free.
 func (s *journalState) lay(e *Engine, size int64) error {
 	segment, segments := e.opt.segmentSize(size)
 	return s.layPieces(e, segment, segments, 1)
 }
 
-// layPieces is like lay for a journal of n pieces, each with the given size and number of segments.
-// The caller must call free.
+// layPieces is like lay for a journal of n pieces. segment is the size of a segment, and segments
+// is the number of segments in each piece. The caller must call free.
 func (s *journalState) layPieces(e *Engine, segment, segments, n int64) (err error) {
 	page := max(e.handle.pageSize(), journal.Align)
 	r := journal.Range{Offset: pagecheck.SingleAt(string(journalValue)), Page: page}
@@ -231,8 +234,8 @@ func (s *journalState) putPieces(e *Engine, checkpointed uint64) error {
 	return nil
 }
 
-// aligned reports whether the file has a journal whose location (R2) and format allow writing to
-// it.
+// aligned reports whether the file has a journal that can be written: each of its pieces starts on
+// a page boundary (R2), and its format supports writing.
 func (s *journalState) aligned() bool {
 	return s.there && s.head.Writable() &&
 		!slices.ContainsFunc(s.pieces.values, func(at int64) bool { return (at+s.head.Start)%s.place.Page != 0 })
@@ -262,16 +265,16 @@ func journalError(path string, err error) error {
 	return err
 }
 
-// pieces maps a journal that is spread over several ranges of the file to one contiguous range, as
-// package journal expects. Offsets before the first record are file offsets, as are all offsets of
-// a journal in one piece.
+// pieces maps a journal that is spread over several ranges of the file, called pieces, to the
+// single contiguous range that package journal expects. Offsets before the first record are not
+// translated, nor are the offsets of a journal that has only one piece.
 //
 // A journal grows in pieces because commits wait while the disk is busy: up to 0.2 s for a
 // transaction that writes 40 MiB, but only a few milliseconds for one that writes a piece.
 type pieces struct {
 	values []int64 // where the value of each piece begins in the file
-	start  int64   // of the records in each value
-	length int64   // of the records in each value
+	start  int64   // offset of the records within each value
+	length int64   // length of the records in each value
 }
 
 // each splits b at piece boundaries, and calls fn with each part and its file offset.
@@ -292,7 +295,7 @@ func (p *pieces) each(b []byte, off int64, fn func(b []byte, off int64) (int, er
 	return done, nil
 }
 
-// piecesReader reads a journal in pieces.
+// piecesReader reads a journal that has several pieces as if it were contiguous.
 type piecesReader struct {
 	io.ReaderAt
 	*pieces
@@ -302,7 +305,7 @@ func (r piecesReader) ReadAt(b []byte, off int64) (int, error) {
 	return r.each(b, off, r.ReaderAt.ReadAt)
 }
 
-// piecesFile reads and writes a journal in pieces.
+// piecesFile reads and writes a journal that has several pieces as if it were contiguous.
 type piecesFile struct {
 	journal.File
 	*pieces
@@ -312,8 +315,9 @@ func (f piecesFile) ReadAt(b []byte, off int64) (int, error) { return f.each(b, 
 
 func (f piecesFile) WriteAt(b []byte, off int64) (int, error) { return f.each(b, off, f.File.WriteAt) }
 
-// findJournal locates the values that hold the journal by reading their leaf pages directly. Each
-// of these pages has only one key (R3).
+// findJournal locates the bbolt values that hold the journal, one for each piece, and returns their
+// file offsets. It reads their leaf pages directly, not through bbolt. Each of these pages has only
+// one key (R3).
 func findJournal(f io.ReaderAt, size int64, root uint64, page int64) (place journal.Range, values []int64, err error) {
 	defer func() {
 		if errors.Is(err, pagecheck.ErrDamaged) {

@@ -13,8 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// keyCheck identifies a key that may encrypt values in the file. It is stored before the first such
-// value is written, and removed after the last one is gone.
+// keyCheck identifies an encryption key that values in the file may be encrypted with. The file's
+// identity holds a list of them. A key is listed before the first value is encrypted with it, and
+// is removed from the list after the last such value is gone.
 type keyCheck struct {
 	id  uint32
 	sum [8]byte // of encryption.Key.Check
@@ -29,7 +30,8 @@ const (
 	maxKeys     = 64 // the value has at most longestMeta bytes
 )
 
-// appendKeys appends the fields of a file whose values are encrypted with keys.
+// appendKeys appends the list of fields that ends the file's identity. It contains one field with
+// all of keys, or no field if keys is empty.
 func appendKeys(b []byte, keys []keyCheck) []byte {
 	if len(keys) == 0 {
 		return format.AppendNoFields(b)
@@ -56,8 +58,9 @@ func parseKeys(b []byte) (keys []keyCheck, err error) {
 	return keys, nil
 }
 
-// useCurrentKey selects the key source's current key for new values, unless another engine has
-// already done so for the same keyring. It is called before the file is touched.
+// useCurrentKey makes the keyring encrypt new values with the current key of Options.Keys. It does
+// nothing if another engine that shares the keyring has already selected a key. It is called before
+// the file is touched.
 func (o *config) useCurrentKey() error {
 	if o.keys.Used() > 0 || o.keys == nil {
 		return nil
@@ -90,7 +93,8 @@ func (o *config) checkKeys(keys []keyCheck) error {
 	return nil
 }
 
-// nameKey adds the key that encrypts new values, if there is one.
+// nameKey adds the key that encrypts new values, if there is one, to the identity's list of keys.
+// added reports whether the list changed.
 func (f *fileIdentity) nameKey(keys *format.Keyring) (added bool, err error) {
 	if keys.Used() == 0 {
 		return false, nil
@@ -120,8 +124,8 @@ func (f *fileIdentity) addKey(key encryption.Key) (added bool, err error) {
 
 var _ engine.Rekeyer = (*Engine)(nil)
 
-// rekeying is one call of [Engine.Rekey]. After the switch to the current key, no value is written
-// with another key, so one pass over the buckets is enough.
+// rekeying holds the state of one call of [Engine.Rekey]. The call first switches all new writes to
+// the current key, so one pass over the buckets finds every value that uses another key.
 type rekeying struct {
 	e       *Engine
 	buckets bucketWriter
@@ -129,7 +133,7 @@ type rekeying struct {
 	due     [][]byte // bucket keys of the values that this round must re-encrypt
 }
 
-// run is [Engine.Rekey].
+// run implements [Engine.Rekey].
 func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 	e, keys := r.e, r.e.opt.keys
 	if err := e.writableErr(); err != nil {
@@ -143,7 +147,7 @@ func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 	if err := changeKey(e); err != nil {
 		return nil, err
 	}
-	if e.journal != nil { // its groups may need an older key
+	if e.journal != nil { // groups in the journal may be encrypted with an older key
 		if err := e.journal.checkpoint(nil); err != nil {
 			return nil, err
 		}
@@ -169,8 +173,9 @@ func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 	return use, err
 }
 
-// announceRewrite publishes a change without values. It tells a continuous backup of an otherwise
-// idle database that its full copies no longer match the file.
+// announceRewrite publishes an empty change to the subscriber, after values have been re-encrypted.
+// Without it, the continuous backup of an idle database would not notice that its full copies no
+// longer match the file.
 func announceRewrite(e *Engine) {
 	if e.changes.to == nil {
 		return
@@ -181,9 +186,9 @@ func announceRewrite(e *Engine) {
 	})
 }
 
-// changeKey switches to the source's current key for all new values. The key is listed in the file
-// before the first such value is written, and no group that uses the previous key is still in
-// flight to the journal.
+// changeKey switches to the current key of Options.Keys for all new values. It first lists the key
+// in the file's identity. Commits are blocked during the switch, so no group that uses the previous
+// key can reach the journal afterwards.
 func changeKey(e *Engine) error {
 	key, err := e.opt.keys.Current()
 	if err != nil {
@@ -274,7 +279,8 @@ func encryptedAgain(tx *txn, v []byte) ([]byte, error) {
 	return tx.cipher().AppendValue(nil, h, payload, nil), nil
 }
 
-// storePieces is storeAgain for a value that may be split into pieces.
+// storePieces re-encrypts a value that may be split into pieces, such as a block or a snapshot.
+// Like storeAgain, it skips a corrupt or missing value.
 func (r *rekeying) storePieces(bucket, k []byte) error {
 	tx := r.buckets.tx
 	t := tx.summed()[slices.IndexFunc(tx.summed(), func(t *tree) bool { return bytes.Equal(t.name, bucket) })]
@@ -292,7 +298,8 @@ func (r *rekeying) storePieces(bucket, k []byte) error {
 	return r.buckets.putEncoded(t, h, payload)
 }
 
-// forgetUnusedKeys removes the keys that no value needs from the file's list.
+// forgetUnusedKeys removes from the file's identity the encryption keys that, according to use, no
+// value needs. The current key is always kept.
 func forgetUnusedKeys(e *Engine, use []engine.KeyUse) error {
 	unused := func(k keyCheck) bool {
 		return k.id != e.opt.keys.Used() && !slices.ContainsFunc(use, func(u engine.KeyUse) bool { return u.Key == k.id })
@@ -306,7 +313,7 @@ func forgetUnusedKeys(e *Engine, use []engine.KeyUse) error {
 	})
 }
 
-// keyUse is [Engine.KeyUse].
+// keyUse implements [Engine.KeyUse].
 func keyUse(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 	use := map[uint32]*engine.KeyUse{}
 	for _, bucket := range encryptedBuckets {
@@ -340,7 +347,8 @@ func keyUse(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 const roundBytes = 1 << 20
 
 // eachValue calls see for each entry of a bucket; see must not retain its arguments. It works in
-// rounds of one short read transaction each, and calls then, if not nil, after each round.
+// rounds of one short read transaction each. If the callback named then is not nil, it is called
+// after each round, outside the transaction.
 func eachValue(ctx context.Context, e *Engine, bucket []byte, see func(k, v []byte), then func() error) error {
 	for from, more := []byte(nil), true; more; {
 		if err := ctx.Err(); err != nil {

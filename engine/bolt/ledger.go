@@ -26,7 +26,7 @@ type ledger struct {
 	dirty    bool         // at least one step was accepted
 	edit     bool         // see engine.Change.Edit
 	damaged  bool         // the group uses a machine whose head is corrupt
-	full     error        // why only steps that free space are accepted; nil if all are
+	full     error        // if not nil, the error for every step that frees no space
 
 	machines map[string]*machineState // the machines that were looked up, by key
 	prepared []*machineState          // the machine of each write of the group; if empty, they are looked up
@@ -40,7 +40,7 @@ type ledger struct {
 	key      []byte // scratch
 }
 
-// machineState is a machine that a group reads or changes.
+// machineState is the ledger's view of one machine that a group reads or changes.
 type machineState struct {
 	key    string
 	head   storedHead // after the steps accepted so far; number 0 if nothing of the machine can be found
@@ -69,7 +69,8 @@ func (l *ledger) begin(c fileCounters) {
 	}
 }
 
-// end drops everything that belongs to the caller or to the transaction.
+// end finishes the group. It clears all references to the caller's data and to the transaction, and
+// keeps the ledger's memory for the next group.
 func (l *ledger) end() {
 	if len(l.machines) > 0 {
 		clear(l.machines)
@@ -119,7 +120,8 @@ func (l *ledger) take(s *engine.Step) error {
 	return nil
 }
 
-// positions returns the positions of the step that was taken last; the caller may keep them.
+// positions returns, for each write of s, the position of its machine's head after the write. s
+// must be the step that take accepted last. The caller may retain the result.
 func (l *ledger) positions(s *engine.Step) []uint64 {
 	n := len(s.Writes)
 	p := l.pos[:n:n]
@@ -127,8 +129,9 @@ func (l *ledger) positions(s *engine.Step) []uint64 {
 	return p
 }
 
-// check returns an error if a step cannot be accepted. It sets l.owners to the prepared machines,
-// or looks them up if there are none.
+// check returns an error if a step cannot be accepted. It sets l.owners to the state of each
+// write's machine. Those states are taken from prepared, or are looked up by key if prepared is
+// empty.
 func (l *ledger) check(s *engine.Step, prepared []*machineState) error {
 	if err := s.Check(); err != nil {
 		return err
@@ -163,8 +166,8 @@ func (l *ledger) check(s *engine.Step, prepared []*machineState) error {
 	return nil
 }
 
-// checkSizes runs the checks that need no head: the step must be within the engine's limits, and
-// enough positions must be left.
+// checkSizes runs the checks that do not depend on a machine's head: the step must be within the
+// engine's size limits, and must not overflow the position counter.
 func (l *ledger) checkSizes(s *engine.Step) error {
 	if err := l.opt.limits().Check(s); err != nil {
 		return err
@@ -195,8 +198,8 @@ func (l *ledger) machine(key string) *machineState {
 	return m
 }
 
-// newMachine adds the state of a machine that, as far as the group knows, does not exist yet. It
-// does not add it to l.machines.
+// newMachine returns an empty state for a machine, which describes a machine that does not exist.
+// It adds the state to l.touched, but not to l.machines.
 func (l *ledger) newMachine(key string) *machineState {
 	var m *machineState
 	if n := len(l.spare); n > 0 {
@@ -231,8 +234,9 @@ func (l *ledger) read(m *machineState) {
 	m.before = m.head
 }
 
-// lost replaces a corrupt head with one at the seq of the latest item stored under the machine's
-// number. number is 0 if it could not be read from the head.
+// lost gives m a substitute for its corrupt head, so that a recovery can write to the machine. The
+// substitute has the seq of the latest event or snapshot stored under the machine number. number is
+// 0 if it could not be read from the corrupt head, and the substitute is then empty.
 func (l *ledger) lost(m *machineState, number uint64) {
 	m.lost, l.damaged = true, true
 	if number == 0 || number > l.counters.number {
@@ -259,7 +263,7 @@ func (l *ledger) lost(m *machineState, number uint64) {
 	}
 }
 
-// purge removes a machine.
+// purge updates m and the counters for an accepted write that purges the machine.
 func (l *ledger) purge(m *machineState) {
 	if m.exists {
 		l.counters.machines--
@@ -289,8 +293,9 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 	l.phases.set(h, w.Head)
 }
 
-// adoptHead replaces a corrupt head with the one implied by the journaled write w. This is safe
-// because the head was valid when the write was accepted, and the write replaces it.
+// adoptHead is used during a replay of the journal. If m's head in the file is corrupt, adoptHead
+// substitutes the head that the journaled write w expects to find. This is safe because the head
+// was valid when w was accepted, and w replaces it anyway.
 func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
 	damaged := m.rejection == nil && m.lost || m.rejection != nil && !errors.Is(m.rejection, format.ErrNewer)
 	if !damaged || w.Expect == 0 {
@@ -301,8 +306,8 @@ func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
 	m.before, m.lost, m.rejection = m.head, false, nil
 }
 
-// countChanges returns how the accepted steps change the head counts. The result is valid until the
-// next call.
+// countChanges returns how the accepted steps change the numbers of machines by kind, version and
+// phase. The result is valid until the next call.
 func (l *ledger) countChanges() headCounts {
 	clear(l.change)
 	count := func(h *storedHead, by int64) {
@@ -325,22 +330,24 @@ func (l *ledger) countChanges() headCounts {
 	return l.change
 }
 
-// changes collects everything except heads that the accepted steps of a group store. The byte
-// slices are borrowed until end is called: from the callers of Commit, from journal entries, or
-// from the blocks that a trim rewrites.
+// changes collects the events, snapshots and index entries that a group's accepted steps will
+// store; the ledger holds the heads. The byte slices are not copied, and must stay valid until end
+// is called. They belong to the callers of Commit, to journal entries, or to the blocks that a trim
+// rewrites.
 type changes struct {
 	events       []pendingEvent
 	snapshots    []pendingSnapshot
 	indexEntries []format.IndexEntry // of new events, in the order of their positions
 	restored     []format.IndexEntry // of restored events, whose positions are older
 
-	// If groups is set, the new events are parsed from it again when they are stored, because
-	// events and indexEntries would take as much memory as the groups themselves. See
-	// checkpointParts.
+	// If groups is set, new events are not added to the fields events and indexEntries, which would
+	// take as much memory as the groups themselves. They are instead parsed from groups again when
+	// they are stored. See checkpointParts.
 	groups []journalEntry
 }
 
-// newEntries yields indexEntries, or the index entries of c.groups.
+// newEntries yields the index entries of the new events. They come from c.indexEntries or, if
+// c.groups is set, are parsed from those groups.
 func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 	return func(yield func(format.IndexEntry, error) bool) {
 		for _, e := range c.indexEntries {
@@ -392,8 +399,9 @@ func eachWrite(payload []byte, fn func(w *format.StepWrite) bool) error {
 	return err
 }
 
-// pendingEvent is an event to be stored under number. It is dropped if the machine is purged later
-// in the group, in which case m has a different number.
+// pendingEvent is an event that is waiting to be stored under the machine number in its number
+// field. If a later step of the group purges the machine, m.head.number no longer equals that
+// number, and the event is dropped.
 type pendingEvent struct {
 	m      *machineState
 	number uint64
@@ -413,8 +421,9 @@ type pendingSnapshot struct {
 	drop   bool
 }
 
-// unread reports whether the snapshot is invisible to readers until its machine's head is stored,
-// because the head in the file is older or missing.
+// unread reports whether the snapshot can be stored before its machine's new head without becoming
+// visible to readers. That is so if the head in the file is missing, has another machine number, or
+// has a lower seq than the snapshot.
 func (s *pendingSnapshot) unread() bool {
 	return s.number != s.m.before.number || s.seq > s.m.before.seq
 }
@@ -455,8 +464,8 @@ func (c *changes) add(w *engine.Write, m *machineState) {
 	}
 }
 
-// trim removes a machine's events up to seq to. Events collected so far are removed immediately,
-// and events in the file when the group is stored.
+// trim removes a machine's events up to and including the seq to. It discards the matching events
+// in c immediately. The events in the file are removed later, when the group is stored.
 func (c *changes) trim(m *machineState, to uint64) {
 	if to == 0 {
 		return
@@ -477,8 +486,9 @@ func (c *changes) end() {
 	c.indexEntries, c.restored, c.groups = c.indexEntries[:0], c.restored[:0], nil
 }
 
-// keptChanges is the number of changes for which a batch retains memory. A checkpoint of a busy
-// file has hundreds of thousands, but runs only every few seconds.
+// keptChanges is the largest number of events, or of snapshots, for which changes.end keeps memory
+// for reuse. A checkpoint of a busy file has hundreds of thousands, but runs only every few
+// seconds, so that much memory is not worth keeping.
 const keptChanges = 8 << 10
 
 // maxSpare is how many machineStates are kept for the next group.

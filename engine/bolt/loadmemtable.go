@@ -9,12 +9,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// journalView is a load's view of the memtable. The file contains the machine up to the seq at
-// which its first write in the memtable starts, so the load delivers:
+// journalView gives a load access to a machine's writes in the memtable. Below, "the writes" are
+// those that the load's transaction does not yet see in the buckets. The buckets contain the
+// machine up to the seq at which the first of the writes starts, so the load delivers:
 //
 //	head       the head of the latest write
-//	snapshots  the file's, except those that a write drops or replaces, merged with those of the writes
-//	events     the file's up to that seq, then those of the writes
+//	snapshots  the file's snapshots that no write drops or replaces, merged with the writes' snapshots
+//	events     the file's events up to that seq, then the writes' events
 //
 // Only writes that have something to deliver are read. The cost of a load thus depends on what it
 // delivers, not on how many writes the machine has.
@@ -44,8 +45,8 @@ type memtableSnapshot struct {
 	skip bool   // it is dropped, or not wanted
 }
 
-// take pins the writes of a machine. A load calls it before its first transaction, and calls reset
-// when it ends.
+// take pins the machine's writes in the memtable, so that a checkpoint cannot free their memory. A
+// load calls take before its first transaction, and calls reset when it ends.
 func (v *journalView) take(t *memtable, machine string) { v.held = t.hold(machine, v.held[:0]) }
 
 // reset releases the writes, and returns an empty view that reuses the buffers of v.
@@ -65,8 +66,9 @@ func (v *journalView) reset() journalView {
 	return journalView{held: v.held[:0], snaps: v.snaps[:0], write: *w, page: v.page[:0], head: v.head[:0], item: v.item[:0]}
 }
 
-// begin finds the writes that the transaction does not see (R10). If only the latest snapshot is
-// wanted and a write has one, it advances want.After to that snapshot.
+// begin selects the pinned writes that are not yet checkpointed as of tx (R10). If only the latest
+// snapshot is wanted and one of those writes stores a snapshot, begin advances want.After to that
+// snapshot's seq.
 func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 	v.newer, v.snaps, v.next, v.events, v.latestAt = nil, v.snaps[:0], 0, false, 0
 	v.latest = want.Newest
@@ -98,9 +100,10 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 	return v.collectSnapshots(want)
 }
 
-// collectSnapshots fills v.snaps, going backward from the latest write, so that the latest write to
-// a snapshot wins. If only the latest snapshot is wanted, it stops once neither an older write nor
-// the file can contain it.
+// collectSnapshots fills v.snaps with the snapshots that the writes store or drop. It goes backward
+// from the latest write, so that the latest change to each snapshot wins. If only the latest
+// snapshot is wanted, it stops as soon as no older write can have a later snapshot than the one
+// already found.
 func (v *journalView) collectSnapshots(want *engine.LoadRange) error {
 	only := want.Snapshot == engine.NewestSnapshot
 	found, latest := false, uint64(0)
@@ -139,8 +142,8 @@ search:
 	return nil
 }
 
-// mention adds a snapshot to v.snaps, which is sorted latest first at this point, and returns true.
-// It returns false if a newer write has already stored or dropped that snapshot.
+// mention adds s to v.snaps, and reports whether it did so. It does not add s if a newer write has
+// already stored or dropped the snapshot at that seq. v.snaps must be sorted latest first.
 func (v *journalView) mention(s memtableSnapshot) bool {
 	at, known := slices.BinarySearchFunc(v.snaps, s.seq, func(s memtableSnapshot, seq uint64) int { return cmp.Compare(seq, s.seq) })
 	if !known {
@@ -163,14 +166,15 @@ func (v *journalView) hides(seq uint64) bool {
 	return found
 }
 
-// snapshotsFrom returns the seq from which snapshots of the file are wanted.
+// snapshotsFrom returns the lowest seq at which the load should look for snapshots in the file. It
+// is 0, unless only the latest snapshot is wanted and the memtable already has a candidate.
 func (v *journalView) snapshotsFrom() uint64 { return v.latestAt }
 
-// skipSnapshots skips all snapshots of the writes. It is called when only the latest snapshot is
-// wanted and the file has a newer one.
+// skipSnapshots prevents the memtable's snapshots from being delivered. It is called when only the
+// latest snapshot is wanted and the file has a newer one.
 func (v *journalView) skipSnapshots() { v.next = len(v.snaps) }
 
-// snapshotsBefore emits the snapshots of the writes that precede the file's snapshot at seq.
+// snapshotsBefore emits the memtable's snapshots that come before seq in the order of delivery.
 func (v *journalView) snapshotsBefore(seq uint64, emit emitFunc) error {
 	for ; v.next < len(v.snaps) && v.order(v.snaps[v.next].seq, seq) < 0; v.next++ {
 		if err := v.emitSnapshot(emit); err != nil {
@@ -190,8 +194,8 @@ func (v *journalView) emitSnapshot(emit emitFunc) error {
 	return emit(engine.Item{Part: engine.PartSnapshot, Seq: s.seq, Last: s.seq, Bytes: v.item})
 }
 
-// beforeEvents emits what precedes the file's events: the remaining snapshots and, if the order is
-// latest first, the events of the writes.
+// beforeEvents emits the memtable's items that must precede the events from the file. These are the
+// remaining snapshots and, if the order is latest first, the memtable's events.
 func (v *journalView) beforeEvents(want *engine.LoadRange, emit emitFunc) error {
 	for ; v.next < len(v.snaps); v.next++ {
 		if err := v.emitSnapshot(emit); err != nil {
@@ -204,7 +208,8 @@ func (v *journalView) beforeEvents(want *engine.LoadRange, emit emitFunc) error 
 	return v.emitEvents(want, emit)
 }
 
-// rest emits what remains after all items from the file have been delivered.
+// rest emits the memtable's items that have not been emitted yet. It is called after all items from
+// the file have been delivered.
 func (v *journalView) rest(want *engine.LoadRange, emit emitFunc) error {
 	if err := v.beforeEvents(want, emit); err != nil || v.events {
 		return err
@@ -243,8 +248,9 @@ func (v *journalView) emitDown(h *heldWrites, want *engine.LoadRange, emit emitF
 	return nil
 }
 
-// seqsPerRound is the number of seqs for which emitUp collects writes in one round. Writes can only
-// be searched backward, and the caller may want just a few.
+// seqsPerRound is the number of seqs for which emitUp collects writes at a time. A machine's writes
+// are linked only backward, so emitUp must collect them before it can emit them oldest first. The
+// limit avoids collecting all of them for a caller that stops early.
 const seqsPerRound = 256
 
 // emitUp emits the wanted events of a generation, oldest first.
@@ -297,5 +303,5 @@ func (v *journalView) emitWrite(b []byte, want *engine.LoadRange, emit emitFunc)
 	return nil
 }
 
-// any reports whether the memtable has writes of the machine that the file does not.
+// any reports whether the memtable has writes to the machine that are not yet in the buckets.
 func (v *journalView) any() bool { return len(v.newer) > 0 }

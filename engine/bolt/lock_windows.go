@@ -11,9 +11,10 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// Locks on these bytes, far beyond the end of the file, stand for locks on the entire file. bbolt
-// locks the last byte, and locking a byte twice fails even on the same descriptor. This package
-// therefore has its own byte, which stays locked while the file is open.
+// A lock on one of these byte offsets, far beyond the end of the file, represents a lock on the
+// entire file. bbolt locks bboltByte. This package cannot keep that byte locked, because locking a
+// byte twice fails even on the same descriptor. It therefore also locks ownByte, which stays locked
+// while the file is open.
 const (
 	bboltByte = 1<<64 - 1
 	ownByte   = 1<<64 - 2
@@ -32,8 +33,8 @@ func lockFile(f *os.File, exclusive bool) error {
 	return err
 }
 
-// handOver releases bbolt's lock so that bbolt can take it immediately afterwards. Only a program
-// that does not use this package can take it in between.
+// handOver unlocks bboltByte, so that bbolt can lock it immediately afterwards. ownByte stays
+// locked, so only a program that does not use this package could take the lock in between.
 func handOver(f *os.File) { unlockByte(f, bboltByte) }
 
 func unlockFile(f *os.File) {
@@ -61,9 +62,9 @@ func place(at uint64) *windows.Overlapped {
 	return &windows.Overlapped{Offset: uint32(at), OffsetHigh: uint32(at >> 32)}
 }
 
-// lockDirectory prevents other processes from creating the file base. Directories cannot be locked,
-// so it opens a lock file exclusively. The system removes that file when it is closed, even after a
-// crash.
+// lockDirectory prevents other processes from creating the file named base in the directory name.
+// Windows cannot lock directories, so it opens a lock file exclusively instead. The system removes
+// the lock file when it is closed, even after a crash.
 func lockDirectory(name, base string, deadline time.Time) (unlock func(), err error) {
 	path, err := windows.UTF16PtrFromString(filepath.Join(name, siblingName(base, ".savepoint-lock")))
 	if err != nil {
