@@ -53,7 +53,8 @@ type keyOrder struct {
 	sorted int     // number of keys in runs
 }
 
-// update returns runs that contain all of keys, a list that only grows between calls.
+// update sorts the keys that were added since the last call, and returns sorted runs that together
+// contain all of keys. Between calls, keys may only be appended to.
 func (o *keyOrder) update(keys []string) keyRuns {
 	o.mu.Lock()
 	defer o.mu.Unlock()

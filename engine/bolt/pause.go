@@ -50,8 +50,9 @@ func quiesce(ctx context.Context, e *Engine) (since time.Time, resume func(), er
 	}, nil
 }
 
-// errInMemory returns an error if part of the store is served from memory. It is for operations
-// that need the entire store in the file.
+// errInMemory returns an error if the engine is read-only and serves the journal's groups from
+// memory. Operations that need all data in the buckets call it, because such an engine cannot
+// checkpoint.
 func errInMemory(e *Engine) error {
 	if e.journal == nil && e.memtable != nil {
 		return fmt.Errorf("%w: the file was not closed cleanly, so its latest writes are only in the journal: open it for writing once to recover them", engine.ErrReadOnly)
@@ -59,8 +60,9 @@ func errInMemory(e *Engine) error {
 	return nil
 }
 
-// settle stores everything in the buckets, and returns holding all the locks under which writes
-// happen. since is the time at which it acquired the first of them.
+// settle checkpoints the entire journal and blocks further writes. On success it returns with
+// Engine.writing held and, if there is a journal, journalWriter.checkpointing too. since is the
+// time at which it acquired Engine.writing.
 func settle(ctx context.Context, e *Engine) (since time.Time, err error) {
 	for range 3 { // each round leaves less in the journal, which shortens the wait for writers
 		if e.journal == nil {

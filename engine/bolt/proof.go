@@ -9,15 +9,16 @@ import (
 )
 
 // proof tracks which pages are known to be valid in a file that was opened without a full check.
-// Given a corrupt leaf page, bbolt may return wrong keys or free pages that are in use. So each
-// page is checked once, before bbolt first reaches it. The neighbors of a leaf are checked with it,
-// because bbolt reads them when it moves a cursor or merges pages.
+// Given a corrupt leaf page, bbolt may return wrong keys, or it may free pages that are still in
+// use. So each page is checked once, before bbolt first reaches it. The neighbors of a leaf are
+// checked with it, because bbolt reads them when it moves a cursor or merges pages.
 type proof struct {
 	file             *openedFile
 	branches, leaves *validPages
 }
 
-// unproven is the panic value of an access to a corrupt page; see proved.
+// unproven is the value with which proof.around panics when it finds a corrupt page. The function
+// proved recovers it and returns err.
 type unproven struct{ err error }
 
 func newProof(f *openedFile) *proof {
@@ -44,8 +45,9 @@ func (v *validPages) Has(id uint64) bool {
 // Add records that a page is valid.
 func (v *validPages) Add(id uint64) { v.bits[id/64].Or(1 << (id % 64)) }
 
-// around checks the pages around a key of a bucket, unless the key is in the same leaf as the last
-// one. It panics with an *unproven if a page is corrupt.
+// around checks the pages that bbolt may read when it accesses key in the bucket t: the path to the
+// key's leaf, and that leaf's neighbors. It does nothing if key is in the leaf that it checked
+// last. It panics with an *unproven if a page is corrupt.
 func (p *proof) around(t *tree, key []byte) {
 	if l := t.proven; l != nil && bytes.Compare(key, l.Lo) >= 0 && (l.Hi == nil || bytes.Compare(key, l.Hi) < 0) {
 		return
@@ -70,8 +72,9 @@ func (p *proof) around(t *tree, key []byte) {
 
 var provers = sync.Pool{New: func() any { return new(pagecheck.Prover) }}
 
-// proved runs fn in a transaction, and returns an ordinary error for a corrupt page that bbolt has
-// not reached.
+// proved calls fn with tx. If proof.around finds a corrupt page in the meantime, proved returns
+// that as an ordinary error. Unlike a panic in bbolt, this leaves bbolt usable, because it has not
+// read the page.
 func proved(tx *txn, fn func(tx *txn) error) (err error) {
 	if tx.proof == nil {
 		return fn(tx)

@@ -17,7 +17,7 @@ import (
 // madeBackup is the metadata of an existing backup file.
 type madeBackup struct {
 	id      journal.ID
-	made    uint64 // differs across a salvage
+	made    uint64 // the creation time, which a salvage changes
 	history engine.History
 }
 
@@ -45,7 +45,7 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 		return old, errNoBackup
 	}
 	old.id, old.made = id.id, id.made
-	old.history.Last = engine.MaxSeq // if it cannot be read
+	old.history.Last = engine.MaxSeq // assumed if the last position cannot be read
 	pages, err := pagecheck.New(f, info.Size(), &metas)
 	if err == nil {
 		err = pages.Top(old.see, string(bucketHistory), string(bucketCounters))
@@ -58,7 +58,8 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 
 var errNoBackup = errors.New("the destination exists and is not a backup of this database: choose another path, or remove the file")
 
-// see collects the eras and the last position.
+// see is called for each entry of the backup's history and counters buckets. It collects the eras
+// and the last position in m.history.
 func (m *madeBackup) see(bucket string, key, value []byte) {
 	switch bucket {
 	case string(bucketHistory):
@@ -72,7 +73,8 @@ func (m *madeBackup) see(bucket string, key, value []byte) {
 	}
 }
 
-// hasAll reports whether store contains all records of other. Both must have the same origin.
+// hasAll reports whether the database with the history store contains every record of the database
+// with the history other. Both must be copies of the same database.
 func hasAll(store, other *engine.History) bool {
 	end := func(h *engine.History, i int) uint64 {
 		if i+1 < len(h.Eras) {
@@ -136,8 +138,9 @@ func (b *backup) mayReplace() error {
 // database lacks.
 const keptSuffix = ".kept"
 
-// keepUnsalvaged chooses an unused name for a backup from before a salvage. Such a backup is always
-// kept, because positions do not show which records the salvage lost.
+// keepUnsalvaged sets b.kept to an unused name for an existing backup that was made before the
+// database was salvaged. Such a backup is always kept, because comparing positions cannot show
+// whether it has records that the salvage lost.
 func (b *backup) keepUnsalvaged() error {
 	b.kept = b.path + keptSuffix
 	for n := 2; ; n++ {
@@ -150,8 +153,8 @@ func (b *backup) keepUnsalvaged() error {
 	}
 }
 
-// mayKeep returns an error if keeping old would overwrite a previously kept backup that has records
-// which old lacks.
+// mayKeep checks whether the backup old may be renamed to b.kept. It returns an error if a file
+// with that name exists, unless that file is a backup whose records are all in old too.
 func (b *backup) mayKeep(old *madeBackup) error {
 	f, err := os.Open(b.kept)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -200,8 +203,9 @@ func (b *backup) identity() (id fileIdentity, err error) {
 	return id, err
 }
 
-// keepReplaced holds the file at path open until release is called. Release closes it in the
-// background, because the system takes a long time to remove a large file.
+// keepReplaced holds the file at path open while it is being replaced, until release is called. The
+// system frees a replaced file's space when the file is last closed, which is slow for a large
+// file. release therefore closes it in the background.
 func keepReplaced(path string) (release func()) {
 	if runtime.GOOS == "windows" { // an open file cannot be replaced on Windows
 		return func() {}

@@ -10,12 +10,13 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-// reserve is disk space that only deletes and checkpoints may use. It consists of the file's free
-// pages, and of space that is preallocated after the last page, where bbolt puts new pages. It is
-// large enough to checkpoint the journal and then run deletes, so that on a full disk both have the
-// space that they need before they can free any. While the reserve is too small, all other steps
-// are rejected. Space that deletes free counts toward the reserve, so deleting ends that state
-// automatically.
+// reserve is disk space that only deletes and checkpoints may use. Both need some space before they
+// can free any, so without a reserve they would fail on a full disk. The reserve consists of the
+// file's free pages, and of space that is preallocated after the last page, where bbolt puts new
+// pages. It is large enough to checkpoint the journal and then run deletes.
+//
+// While the reserve is too small, all other steps are rejected. Space that deletes free counts
+// toward the reserve, so those steps are accepted again once enough has been deleted.
 //
 // On a file system that cannot preallocate there is no reserve, and a transaction simply fails when
 // the disk is full.
@@ -24,7 +25,7 @@ type reserve struct {
 	allocate func(f *os.File, from, to int64) error // seams.allocate
 
 	mu   sync.Mutex
-	end  int64 // of the pages
+	end  int64 // offset at which the pages end
 	free int64 // bytes of the free pages
 	page int64 // bytes of a page
 	ring int64 // bytes of the journals, whose pages no transaction copies
@@ -33,8 +34,8 @@ type reserve struct {
 }
 
 const (
-	// In addition to the bytes that are still to be stored, the reserve is at least an eighth of
-	// the pages, clamped to these limits.
+	// The reserve covers the data that is still to be stored, plus at least an eighth of the size
+	// of the file's pages. That eighth is clamped to these limits.
 	minReserve = 256 << 10
 	maxReserve = 8 << 20
 	// tailReserve is the part of the reserve that always lies after the last page. Each transaction
@@ -49,8 +50,8 @@ const (
 	bytesOfMachine = 512
 )
 
-// follow records, after a transaction, where the pages end, the total size of the free pages, and
-// the page size.
+// follow is called after each write transaction. It records the offset at which the pages end, the
+// total size of the free pages, and the page size, and then tries to replenish the reserve.
 func (r *reserve) follow(end, free, page int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,7 +59,7 @@ func (r *reserve) follow(end, free, page int64) {
 	r.lacks(unstored{})
 }
 
-// holds records the total size of the journals' pages.
+// holds records how many bytes of the file the journal occupies, including any spare journal.
 func (r *reserve) holds(journals int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -80,8 +81,9 @@ func (r *reserve) content() int64 {
 	return r.end - r.free - r.ring
 }
 
-// full returns the error for a step that frees no space if the reserve is too small, and nil
-// otherwise. u includes the step.
+// full returns an error that matches engine.ErrDiskFull if the disk has no space for both the
+// reserve and u, and nil otherwise. Steps that free no space are rejected with that error. u must
+// include those steps.
 func (r *reserve) full(u unstored) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -119,8 +121,9 @@ func (r *reserve) lacks(u unstored) bool {
 	return fullDisk(err)
 }
 
-// wants returns the offset up to which disk space should be allocated, and how much of that is for
-// deletes. bbolt leaves pages half full, so data can take twice its size. It also copies each page
+// wants returns end, the file offset up to which disk space should be allocated in order to store
+// u, and size, the part of that space that is meant for deletes. The estimate allows for two habits
+// of bbolt. It leaves pages half full, so data can take twice its size. It also copies each page
 // that a transaction changes, and frees the old page only afterwards. The caller holds mu.
 func (r *reserve) wants(u unstored) (end, size int64) {
 	size = min(max((r.end-r.ring)/8, minReserve), maxReserve)
@@ -129,8 +132,9 @@ func (r *reserve) wants(u unstored) (end, size int64) {
 	return r.end + tailReserve + list + max(0, max(size, copied)+2*u.bytes+u.born*bytesOfMachine-r.free), size
 }
 
-// releaseSpace truncates the file to the reserve needed for u, which is all the data not stored
-// yet. The caller must exclude commits and transactions.
+// releaseSpace truncates the file to give back preallocated space beyond what the reserve needs. u
+// must cover all data that is not yet in the buckets. The caller must block commits and
+// transactions.
 func (r *reserve) releaseSpace(u unstored) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -147,10 +151,10 @@ func (r *reserve) releaseSpace(u unstored) {
 type unstored struct {
 	bytes    int64
 	machines int64 // a machine may be counted more than once
-	born     int64 // those that are new
+	born     int64 // number of new machines
 }
 
-// add adds what the steps store.
+// add adds to u the data that steps will store.
 func (u *unstored) add(steps []engine.Step) {
 	for i := range steps {
 		u.machines += int64(len(steps[i].Writes))
@@ -170,7 +174,8 @@ func (u *unstored) add(steps []engine.Step) {
 	}
 }
 
-// freesSpace reports whether a step only removes data. A tombstone counts as a removal.
+// freesSpace reports whether a step may use the reserve. That is so if each of its writes purges,
+// deletes or trims a machine, or adds no events and no snapshots.
 func freesSpace(s *engine.Step) bool {
 	for i := range s.Writes {
 		if w := &s.Writes[i]; !w.Purge && !w.Deleted && w.TrimTo == 0 && (len(w.Events) > 0 || len(w.Snapshots) > 0) {
@@ -180,10 +185,12 @@ func freesSpace(s *engine.Step) bool {
 	return true
 }
 
-// shrinkJournal replaces a journal that has grown with one of the initial size, if it takes up at
-// least a fifth of the file. The next process may write less, and otherwise the journal grows
-// again. The journal is fully checkpointed and the file is marked as closed, so an error leaves the
-// file intact. The caller holds Engine.writing.
+// shrinkJournal is called by Close. If the journal has grown and takes up at least a fifth of the
+// file, it replaces the journal with one of the initial size. The next process may not need a large
+// journal, and if it does, the journal grows again.
+//
+// The journal is fully checkpointed and the file is already marked as closed, so an error leaves
+// the file intact. The caller holds Engine.writing.
 func shrinkJournal(e *Engine) {
 	j := e.journal
 	if j == nil || e.opt.journalMaxBytes == 0 || e.writableErr() != nil {
@@ -210,10 +217,10 @@ func shrinkJournal(e *Engine) {
 	}
 }
 
-// releaseSpace truncates the file after its last used page, first moving pages from the end into
-// free pages. The pages of a closed file are durable and are not overwritten, so an error leaves
-// the file intact, only longer. The caller holds Engine.open for writing, and afterwards uses bbolt
-// only to close it.
+// releaseSpace is called by Close to shrink the file. It moves pages from the end of the file into
+// free pages, and truncates the file after its last used page. It never overwrites a page that is
+// in use, and those pages are already durable, so an error leaves the file intact, only longer. The
+// caller holds Engine.open for writing, and afterwards uses bbolt only to close it.
 func releaseSpace(e *Engine) {
 	if err := cutOff(e); err != nil {
 		e.opt.logger.Warn("cannot release the free space at the end of the file; nothing is lost, but the file stays larger than necessary", "file", e.path, "error", err)

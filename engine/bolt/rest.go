@@ -10,10 +10,12 @@ import (
 )
 
 // idleAfter is how long the checkpointer must be idle before it releases the memory and disk space
-// that groups have used. If no group arrives for the same time again, the file is shrunk.
+// that recent groups have used (see rest). After a second idle period of this length, the file is
+// vacuumed if it is too large (see shortener).
 const idleAfter = 15 * time.Second
 
-// idle is called each time the checkpointer has been idle for idleAfter.
+// idle is called each time the checkpointer has been idle for idleAfter. The first call after a
+// write releases resources. Later calls start an automatic vacuum, if enabled.
 func (c *checkpointer) idle(j *journalWriter) {
 	switch next := j.journal.Load().Next(); {
 	case next == c.seen:
@@ -26,8 +28,8 @@ func (c *checkpointer) idle(j *journalWriter) {
 }
 
 // rest checkpoints the journal to free the memtable's memory, and releases the disk space that was
-// reserved for that checkpoint. The next group acquires both again. It returns false if a group is
-// being committed, or after an error, which the next checkpoint reports.
+// reserved for that checkpoint. The next group allocates both again. rest returns false if a group
+// is being committed, or after an error. It leaves reporting the error to the next checkpoint.
 func rest(j *journalWriter) bool {
 	e := j.e
 	if e.writableErr() != nil || j.checkpointInParts() != nil {
@@ -43,14 +45,16 @@ func rest(j *journalWriter) bool {
 	return true
 }
 
-// shortener vacuums an idle file that is larger than twice its keys and values plus restSlack,
-// because its journal has grown or deletes have freed pages. Such a vacuum never copies more than
-// it reclaims. Since it was not requested, it is skipped whenever the old file has something that
-// the new one would lack.
+// shortener runs the automatic vacuums of [Engine.VacuumAtRest]. It vacuums an idle file whose size
+// exceeds restSlack plus twice the size of its keys and values, as happens when the journal has
+// grown or deletes have freed pages. Such a vacuum never copies more than it reclaims.
+//
+// Because nobody asked for the vacuum, it is skipped if it would discard anything, such as extended
+// attributes, or free pages that may help to recover corrupt values.
 type shortener struct {
 	rate int64
 	done func()
-	busy atomic.Bool // its goroutine runs, or has failed; it guards fill
+	busy atomic.Bool // set while start's goroutine runs, and after it has failed; guards fill
 	fill float64     // fraction of the used pages taken by keys and values when last measured; 0 = never measured
 }
 
@@ -59,8 +63,9 @@ const restSlack = 8 << 20
 // errKeepFreePages aborts an automatic vacuum.
 var errKeepFreePages = errors.New("the file has corrupt values, and a vacuum would discard free pages that may contain intact copies of those values")
 
-// start checks and vacuums the file in a new goroutine, because a vacuum needs the checkpointer.
-// next is the LSN of the next group.
+// start vacuums the file if it is too large. It does so in a new goroutine, because its caller is
+// the checkpointer, which a vacuum depends on. next is the LSN that the next group will get; the
+// vacuum is skipped if that group arrives before it begins.
 func (s *shortener) start(e *Engine, next uint64) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return
@@ -80,7 +85,7 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 		return err
 	}
 	defer end()
-	if due, err := s.due(ctx, e); !due || e.journal.journal.Load().Next() != next { // it may have waited for a long backup
+	if due, err := s.due(ctx, e); !due || e.journal.journal.Load().Next() != next { // begin may have waited for a long backup
 		return err
 	}
 	if hasAttributes(e.file) {
@@ -94,8 +99,9 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 	return err
 }
 
-// due reports whether the file is too large and can be vacuumed without disturbing anything. It
-// reads the pages only if an estimate suggests that it is too large.
+// due reports whether the file should be vacuumed now: it is too large, the disk has enough free
+// space, and no other program is copying it. Measuring the keys and values reads the pages, so due
+// does that only if an estimate suggests that the file is too large.
 func (s *shortener) due(ctx context.Context, e *Engine) (bool, error) {
 	info, err := e.file.Stat()
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// fieldRestored is the field of an era that MarkRestored began. Older releases skip it, because its
-// number is odd. It contains three big-endian 8-byte numbers: the opening, the change, and the
-// file's creation time. Every Open for writing replaces that era, so the field does not survive a
-// write.
+// fieldRestored is the number of the field that MarkRestored stores in the era that it begins. The
+// number is odd, so older releases skip the field. The field contains three big-endian 8-byte
+// numbers: MarkRestored's arguments opening and change, and the file's creation time. The next Open
+// for writing replaces that era, so the field is gone before any new write.
 const (
 	fieldRestored = 1
 	restoredLen   = 24
@@ -23,7 +23,8 @@ const (
 // restoredLockWait is how long MarkRestored waits for the lock of the file.
 const restoredLockWait = 3 * time.Second
 
-// restoredFrom identifies the change whose state a restored file has. The zero value means unknown.
+// restoredFrom identifies the last change to the original database that a restored file contains;
+// see [MarkRestored] for the two fields. The zero value means unknown.
 type restoredFrom struct{ opening, change uint64 }
 
 // MarkRestored records in a restored backup which state of the original database it contains, so
@@ -45,8 +46,8 @@ func MarkRestored(path string, opening, change uint64) error {
 	}
 	o := config{}.withDefaults()
 	err = guarded(func() error {
-		// A child process that the application is starting holds the previous Open's lock until it
-		// executes.
+		// Retry, because a child process that is being started holds the previous Open's lock until
+		// it calls exec.
 		err := lockFile(f, true)
 		for deadline := time.Now().Add(restoredLockWait); errors.Is(err, engine.ErrLocked) && time.Now().Before(deadline); {
 			time.Sleep(lockPause)
@@ -92,8 +93,9 @@ func (r restoredFrom) put(tx *txn) error {
 	return err
 }
 
-// readRestored returns what MarkRestored has recorded, if the file is unchanged since then. A
-// salvage keeps the eras, but changes the creation time.
+// readRestored returns what MarkRestored has recorded, or the zero value if the file has changed
+// since then. It compares the file's creation time in order to detect a salvage, which keeps the
+// eras.
 func readRestored(tx *txn, found *fileState) restoredFrom {
 	if !tx.history.there() {
 		return restoredFrom{}

@@ -70,7 +70,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.Sa
 //
 //  1. The file is read once, sequentially (salvagescan.go). The location of each intact value is
 //     added to a sorter. The journal's records are converted to values too, which are written to
-//     the temporary file aside.
+//     a temporary file, salvage.aside.
 //  2. The root of the latest transaction is found. Values in pages that are reachable from it are
 //     live, and take precedence.
 //  3. The values are read in order, machine by machine (salvagemachine.go). Anything missing from
@@ -94,18 +94,18 @@ type salvage struct {
 	metas  pagecheck.Metas
 	roots  map[uint64]*foundRoot // by their page
 	root   *foundRoot            // the chosen root; empty if none is found
-	behind bool                  // a later transaction with intact values may exist
-	purged uint64                // machines up to here were purged: see foundGap
+	behind bool                  // a transaction later than root's may exist, with intact values
+	purged uint64                // end of the last seen range of purged machine numbers; see foundGap
 
 	aside       *os.File
 	asideWriter *bufio.Writer
 	asideEnd    int64
 
 	keys   sorter.Sorter // the machines' keys, with their numbers
-	values sorter.Sorter // of machines
-	pages  sorter.Sorter // of the index
+	values sorter.Sorter // the machines' values
+	pages  sorter.Sorter // index pages and their summaries
 	named  sorter.Sorter // notes, dictionaries and eras
-	heads  sorter.Sorter // of the new file
+	heads  sorter.Sorter // the heads for the new file
 
 	older        map[uint64]bool // numbers of machines that were purged and created again
 	lastNumber   uint64          // the highest number of a machine
@@ -123,7 +123,8 @@ type salvage struct {
 	out          bulkWriter
 }
 
-// salvageMark is in the names of temporary files of release 0.1.
+// salvageMark is part of the names of the temporary files that a salvage created in release 0.1. It
+// is used to remove such leftovers.
 const salvageMark = ".savepoint-salvage-"
 
 func (s *salvage) run(ctx context.Context) (err error) {
@@ -180,7 +181,7 @@ func (s *salvage) run(ctx context.Context) (err error) {
 	return s.rename(dir, temp)
 }
 
-// scan reads the file once.
+// scan reads the corrupt file once, sequentially, and records the location of every intact value.
 func (s *salvage) scan(ctx context.Context) error {
 	info, err := s.file.Stat()
 	if err != nil {
@@ -196,8 +197,8 @@ func (s *salvage) scan(ctx context.Context) error {
 	return errors.Join(err, scan.err, s.asideWriter.Flush())
 }
 
-// reached reports progress to the caller. Each byte of the corrupt file counts twice: when it is
-// read, and when its content is written.
+// reached reports progress to the caller of Salvage. The total is twice the size of the corrupt
+// file: one half for reading it, and the other for writing the new file.
 func (s *salvage) reached(done int64) {
 	if s.progress != nil && done > s.done {
 		s.done = done
@@ -205,7 +206,8 @@ func (s *salvage) reached(done int64) {
 	}
 }
 
-// watchedFile reports the offset of each read.
+// watchedFile is a reader that calls seen with the offset of each read, so that progress can be
+// reported.
 type watchedFile struct {
 	io.ReaderAt
 	seen func(at int64)
@@ -263,7 +265,8 @@ func (s *salvage) eachMachine(ctx context.Context) error {
 	})
 }
 
-// finish opens the new file as an application would, and closes it.
+// finish opens the new file with a full check and closes it again. This verifies the file and
+// completes its index.
 func (s *salvage) finish(temp string) error {
 	c := config{mustExist: true, fullCheckBytes: math.MaxInt64, keys: s.opt.keys}
 	if c.keys == nil && s.encrypted { // without keys it can be checked, but not written
@@ -312,7 +315,8 @@ func (s *salvage) read(f *foundValue) ([]byte, error) {
 	return b, nil
 }
 
-// foundRoot is a page that holds all or part of the list of buckets, as one transaction wrote it.
+// foundRoot describes a page of bbolt's root bucket, which lists the other buckets and contains the
+// small ones inline. It holds what one transaction wrote to that page.
 type foundRoot struct {
 	transaction uint64            // 0 = not known
 	buckets     map[string]uint64 // their root pages; inline buckets are omitted
@@ -326,11 +330,12 @@ type foundRoot struct {
 // because all buckets of a small file are inline.
 func (r *foundRoot) lost() bool { return len(r.buckets) == 0 && !r.intact }
 
-// maxRoots limits the number of roots that are tracked. A replaced root stays in the file until its
-// page is reused.
+// maxRoots limits the number of root pages that a salvage tracks. A file can contain many, because
+// an outdated root page stays in the file until it is reused.
 const maxRoots = 4096
 
-// rootAt returns what is known of the list of buckets in a page.
+// rootAt returns the foundRoot for a page, creating it if necessary. If maxRoots are already
+// tracked, it first evicts the one from the oldest transaction.
 func (s *salvage) rootAt(page uint64) *foundRoot {
 	r := s.roots[page]
 	if r != nil {
@@ -350,9 +355,10 @@ func (s *salvage) rootAt(page uint64) *foundRoot {
 	return r
 }
 
-// findRoot finds the latest transaction and marks the pages that are reachable from it. Normally
-// the latest meta page names its root. A corrupt meta page may have been the later one, so in that
-// case it also uses the transaction ID in each root page.
+// findRoot finds the root page of the latest transaction, and marks the pages that are reachable
+// from it as live. Normally the latest meta page points to that root. If a meta page is corrupt, it
+// may have been the later of the two, so findRoot also compares the transaction IDs stored in the
+// root pages that the scan found.
 func (s *salvage) findRoot() error {
 	s.root = &foundRoot{}
 	latest := s.metas.Newest()
@@ -371,7 +377,7 @@ func (s *salvage) findRoot() error {
 	if s.behind = behind; page != 0 {
 		s.reach(page)
 	}
-	if s.root.lost() { // its page is corrupt, but an older root reaches most of the pages
+	if s.root.lost() { // the root's page is corrupt, but an older root reaches most of the pages
 		s.behind = true
 		best := uint64(0)
 		for at, r := range s.roots {
@@ -397,7 +403,8 @@ func (s *salvage) findRoot() error {
 	return s.findOlder()
 }
 
-// reach marks the pages that are reachable from the list of buckets in page.
+// reach marks as live the pages that are reachable from the given root page, and sets s.root. For
+// each lost page, it records the range of keys that the page held.
 func (s *salvage) reach(page uint64) {
 	found := &foundRoot{buckets: map[string]uint64{}}
 	missing := false
@@ -444,7 +451,8 @@ func (s *salvage) reach(page uint64) {
 // numberRange is a range of machine numbers.
 type numberRange struct{ from, to uint64 }
 
-// rangeOf returns the machine numbers whose keys are in [lo, hi). A nil bound is open.
+// rangeOf returns the machine numbers whose keys in the numbers bucket are in [lo, hi). A nil bound
+// means no limit.
 func rangeOf(lo, hi []byte) numberRange {
 	r := numberRange{0, math.MaxUint64}
 	if len(lo) == 8 {
@@ -466,8 +474,9 @@ func (s *salvage) isLive(f *foundValue) bool {
 	return s.survey.Live(f.page)
 }
 
-// mayExist reports whether a machine may exist although no page of the latest transaction mentions
-// it. That is so if the pages for its head and for its entry in the numbers bucket are both lost.
+// mayExist reports whether a machine without any live value may nevertheless exist, rather than
+// having been purged. That is so if the pages that would hold its head and its entry in the numbers
+// bucket are both lost.
 func (s *salvage) mayExist(number uint64, key []byte) bool {
 	return number > s.purged &&
 		slices.ContainsFunc(s.lostNumbers, func(r numberRange) bool { return number >= r.from && number <= r.to }) &&
@@ -476,8 +485,9 @@ func (s *salvage) mayExist(number uint64, key []byte) bool {
 		})
 }
 
-// findOlder finds the obsolete numbers of machines that were purged and recreated. A machine's
-// current number is the one with a live value, or else the highest.
+// findOlder fills s.older with obsolete machine numbers. A machine that was purged and then
+// recreated has several numbers for one key. Its current number is the one with a live value, or
+// else the highest, and the others are obsolete.
 func (s *salvage) findOlder() error {
 	s.older = map[uint64]bool{}
 	var key []byte

@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// foundVersion is one version of a value, with its pieces.
+// foundVersion is one version of a value, with all of its pieces that were found. A file can
+// contain several versions of a value, because freed pages and the journal keep older ones.
 type foundVersion struct {
 	foundValue
 	pieces   []foundValue
@@ -21,7 +22,8 @@ type foundVersion struct {
 	live     bool
 }
 
-// versionsOf groups the pieces of values, which are sorted.
+// versionsOf groups values, which must be sorted, into versions. Pieces belong to the same version
+// if they have the same type, seq and checksum.
 func versionsOf(values []foundValue, live func(*foundValue) bool) (all []foundVersion) {
 	for i := 0; i < len(values); {
 		v := foundVersion{foundValue: values[i]}
@@ -52,7 +54,7 @@ type salvagedMachine struct {
 
 	head   storedHead
 	record record.Head
-	made   bool // the latest head was lost
+	made   bool // the latest head was lost, and must be rebuilt
 	change bool // the head differs from the stored one
 	opaque bool // the values cannot be read, and are copied unchanged
 
@@ -61,13 +63,14 @@ type salvagedMachine struct {
 	lost   []engine.LostRecords
 }
 
-// eventSpan is a range of events, and the block that contains them.
+// eventSpan is a range of seqs, and the block from which the salvage takes those events.
 type eventSpan struct {
 	from, to uint64
 	block    *foundVersion
 }
 
-// put puts the machine into the new file, unless it was purged.
+// put writes the machine to the new file, unless it was purged. values are all the values that were
+// found for its machine number.
 func (m *salvagedMachine) put(values []foundValue) error {
 	s, live, locked := m.s, false, false
 	for i := range values {
@@ -190,8 +193,8 @@ func (m *salvagedMachine) sortHeads() {
 	})
 }
 
-// chooseHead chooses the latest head. A head that is not live is used if no live one is intact, or
-// if there may be a later transaction than the one that was found.
+// chooseHead selects the machine's latest intact head. It uses a head that is not live only if no
+// live head is intact, or if the salvage may have missed the latest transaction (salvage.behind).
 func (m *salvagedMachine) chooseHead() error {
 	m.sortHeads()
 	m.made = true
@@ -210,7 +213,7 @@ func (m *salvagedMachine) chooseHead() error {
 			return err
 		}
 		if err := r.Parse(text, m.owner); err != nil {
-			return errLocked // it is intact, so another program or a newer version wrote it
+			return errLocked // the head is intact, so another program or a newer version wrote it
 		}
 		m.head, m.record = h, r
 		m.made = !m.heads[i].live && !m.s.behind
@@ -239,8 +242,8 @@ func (m *salvagedMachine) chooseEvents() error {
 	return nil
 }
 
-// cover fills the gaps in the sorted spans, within the seqs from through to, with events from
-// blocks.
+// cover returns spans, which must be sorted, with the gaps before, between and after them filled
+// from blocks. It fills only the seqs in the range [from, to].
 func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eventSpan) {
 	slices.SortStableFunc(blocks, func(a, b foundVersion) int { return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(b.last, a.last)) })
 	next, i := from, 0
@@ -273,7 +276,8 @@ func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eve
 	return out
 }
 
-// findLost records the ranges of records that no block contains.
+// findLost adds to m.lost the ranges of seqs that the chosen blocks do not cover. It omits the gaps
+// that the head already lists.
 func (m *salvagedMachine) findLost() {
 	next := m.record.Base + 1
 	add := func(to uint64) {
@@ -307,8 +311,9 @@ func (m *salvagedMachine) findLost() {
 	add(m.head.seq)
 }
 
-// carry copies unreadable values unchanged: the live ones or, where there is no live version, the
-// latest.
+// carry handles a machine whose data cannot be decrypted or parsed, by copying its values to the
+// new file unchanged. It copies the live values. If the machine has no live blocks, or no live
+// snapshots, it copies the latest versions of those instead.
 func (m *salvagedMachine) carry() error {
 	s := m.s
 	if len(m.heads) == 0 { // a head cannot be rebuilt
@@ -377,7 +382,8 @@ func (m *salvagedMachine) storeHead(value []byte) error {
 // maxDamaged is the maximum number of machines that a report lists.
 const maxDamaged = 10_000
 
-// report adds the machine's losses to the salvage report.
+// report adds the machine's losses to the salvage report. latest tells whether the machine's latest
+// state can still be rebuilt.
 func (m *salvagedMachine) report(latest bool) {
 	r := &m.s.report
 	r.Snapshots += int64(len(m.keep))

@@ -9,10 +9,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// salvageScan collects what is found while the file is read.
+// salvageScan receives the entries and bytes that are found while the corrupt file is read, and
+// records the locations of values in the salvage's sorters.
 type salvageScan struct {
 	s   *salvage
-	err error // of the sorters
+	err error // the first error from the sorters or from salvage.aside
 
 	page   []byte // copy of a page without a valid structure
 	before []byte // the start of the previous page, which ends at the offset end
@@ -23,12 +24,14 @@ type salvageScan struct {
 	scratch   []byte
 }
 
-// bucket records the root page of a bucket.
+// bucket records that the given page of bbolt's root bucket lists the bucket name, whose own root
+// page is root.
 func (c *salvageScan) bucket(page uint64, name []byte, root uint64) {
 	c.s.rootAt(page).buckets[string(name)] = root
 }
 
-// entry records an entry of a leaf page.
+// entry records an entry of a leaf page, and reports whether its value is intact. at is the value's
+// offset in the file.
 func (c *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 	if !bytes.HasPrefix(value, format.Magic()) && (len(value) < format.HeaderLen || len(key) != valueKeyLen && len(key) != pieceKeyLen) {
 		return false
@@ -47,7 +50,8 @@ func (c *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 	return true
 }
 
-// loose searches unstructured bytes for values and journal records.
+// loose searches the file range [from, to), which is not a valid bbolt page, for values and journal
+// records. It returns the offset at which the last one found ends, or from if it finds none.
 func (c *salvageScan) loose(from, to int64) int64 {
 	size := c.s.report.Bytes
 	c.page = append(c.page[:0], c.s.survey.Bytes(from, min(to-from+32, size-from))...)
@@ -79,7 +83,7 @@ func (c *salvageScan) loose(from, to int64) int64 {
 		}
 		found := at + int64(record)
 		at = found + 4
-		for _, start := range []int64{found - 16, found} { // the offsets in the two formats
+		for _, start := range []int64{found - 16, found} { // where the record starts in each of the two journal formats
 			if start < from || start >= to {
 				continue
 			}
@@ -122,8 +126,10 @@ func (c *salvageScan) looseValue(at int64) int64 {
 	return n
 }
 
-// keyBefore returns the key of a head or a note, which precedes the value in a leaf page. Other
-// values contain their own keys.
+// keyBefore recovers the bucket key of a head or a note that was found outside a valid page. In a
+// leaf page the key directly precedes the value, so keyBefore looks for a suffix of before that
+// matches the checksum stored in the value. It returns nil if there is none, and for other types of
+// values, whose headers determine their keys.
 func keyBefore(value, before []byte) []byte {
 	h := format.PeekHeader(value)
 	if h.Type != format.TypeHead && h.Type != format.TypeNote || len(value) < format.HeaderLen+4 {
@@ -197,7 +203,8 @@ func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 	}
 }
 
-// head records a head. It is useful even without its key, which the numbers bucket also has.
+// head records a found head. It does so even if the head's key is lost, because the numbers bucket
+// may still supply the key.
 func (c *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
 	if f.part = foundHead; len(payload) < headPartLen {
 		return
@@ -249,7 +256,7 @@ func (c *salvageScan) other(f *foundValue, h *format.Header, key, payload, value
 	}
 }
 
-// named records, under a name, a value that belongs to no machine.
+// named adds a value that belongs to no machine to the sorter salvage.named, under the given name.
 func (c *salvageScan) named(name []byte, f *foundValue) {
 	c.note(c.s.named.Add(f.append(appendSorted(nil, name))))
 }
@@ -261,11 +268,12 @@ const (
 )
 
 // group converts a journal record to the values that a checkpoint would store, and writes them to
-// the file aside. Checkpointed records are useful too, because their pages may be corrupt.
+// the temporary file salvage.aside. It converts checkpointed records too, because the pages that
+// their data was stored in may be corrupt.
 func (c *salvageScan) group(rec *journal.Record) {
 	payload, err := c.s.opt.keys.UnpackGroup(rec.Payload, journal.MaxSegment)
 	if err != nil {
-		return // it has a newer format, or its key is missing
+		return // the record has a newer format, or its encryption key is missing
 	}
 	var head format.GroupHeader
 	rest, err := head.Cut(payload)
@@ -288,7 +296,8 @@ func (c *salvageScan) group(rec *journal.Record) {
 	}
 }
 
-// write records the parts of a write.
+// write converts one write from the journal record lsn to values: the machine's number, its head,
+// its snapshots and its blocks of events.
 func (c *salvageScan) write(lsn uint64, w *format.StepWrite) {
 	f := foundValue{number: w.Number, lsn: lsn, count: 1}
 	c.aside(f, foundNumber, &format.Header{Type: format.TypeNumber}, w.Machine)
@@ -325,7 +334,8 @@ func (c *salvageScan) block(f foundValue, w *format.StepWrite, entries []format.
 	c.aside(f, foundBlock, &format.Header{Type: format.TypeBlock, Seq: entries[0].Seq, Kind: w.Kind, Schema: w.Schema}, format.AppendBlock(nil, entries))
 }
 
-// aside encodes a payload as stored values, and passes them to store.
+// aside encodes a payload from the journal as a stored value, in several pieces if it is long, and
+// writes it to salvage.aside.
 func (c *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payload []byte) {
 	f.part, f.seq = part, h.Seq
 	h.Number, h.Raw = f.number, uint32(len(payload))
@@ -347,7 +357,7 @@ func (c *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payl
 	}
 }
 
-// store writes a value to the file aside and records its location.
+// store appends a value to the temporary file salvage.aside, and records its location.
 func (c *salvageScan) store(f *foundValue, value []byte) {
 	f.sum = binary.BigEndian.Uint32(value[format.HeaderLen-4:])
 	if _, _, sum, ok := format.PieceOf(value[format.HeaderLen:]); ok && f.count > 1 {
@@ -360,7 +370,8 @@ func (c *salvageScan) store(f *foundValue, value []byte) {
 	c.add(f)
 }
 
-// key records the number of a machine's key.
+// key records that the machine key was found with the machine number of f, and where it was found.
+// salvage.findOlder uses these records.
 func (c *salvageScan) key(key []byte, f *foundValue) {
 	c.rec = appendSorted(c.rec[:0], key)
 	c.rec = binary.BigEndian.AppendUint64(c.rec, f.number)
@@ -375,7 +386,7 @@ func (c *salvageScan) add(f *foundValue) {
 	c.note(c.s.values.Add(c.rec))
 }
 
-// note keeps the first error.
+// note saves err in c.err, unless an earlier error is already saved.
 func (c *salvageScan) note(err error) {
 	if c.err == nil {
 		c.err = err
@@ -392,15 +403,15 @@ type foundValue struct {
 
 	count uint32 // of pieces
 	last  uint64 // of a block: the last seq; of a gap: the last number; of a head: trims and edits
-	lsn   uint64 // of the journal record that it came from, and then it is in the file aside; 0 = it is in a page
+	lsn   uint64 // LSN of its journal record, if the value is in salvage.aside; 0 = it is in a page
 	page  uint64
 	at    int64
 	size  uint32
 	flags uint8
-	key   []byte // of a head: the machine's
+	key   []byte // the machine key; set only for a head
 }
 
-// foundPart is the type of a found value. The values of a machine are sorted by it.
+// foundPart is the type of a found value. A machine's values are sorted by type first.
 type foundPart uint8
 
 const (
@@ -421,8 +432,8 @@ const (
 	isShared    = 1 << 2 // compressed with a dictionary
 )
 
-// sameValue is the length of the prefix that identifies an encoded foundValue. Copies of a value in
-// other pages have the same prefix.
+// sameValue is the number of leading bytes of an encoded foundValue that identify the value. Copies
+// of one value in different pages agree in these bytes.
 const sameValue = 25
 
 func (f *foundValue) append(b []byte) []byte {
@@ -449,8 +460,9 @@ func (f *foundValue) parse(b []byte) {
 	}
 }
 
-// eachNumber calls fn once for each number, with all values that have it. Duplicates are removed,
-// preferring the copy in a live page.
+// eachNumber reads the foundValues in the sorter from, and calls fn once for each machine number,
+// with all values that have that number. If there are several copies of a value, it passes only
+// one, preferring a live copy.
 func eachNumber(from *sorter.Sorter, live func(*foundValue) bool, fn func([]foundValue) error) error {
 	var all []foundValue
 	var before []byte

@@ -14,7 +14,8 @@ import (
 // version wrote it.
 var errLocked = errors.New("the machine cannot be read: its encryption key is missing, or a newer version wrote its data")
 
-// learnIDs finds the secret that hides the IDs of machines, if they are hidden.
+// learnIDs looks for the note with the secret that encrypts machine IDs (see [HiddenIDs]), and sets
+// s.ids if it finds one.
 func (s *salvage) learnIDs() error {
 	return s.named.Each(func(rec []byte) error {
 		name, rest := cutSorted(rec)
@@ -36,7 +37,8 @@ func (s *salvage) learnIDs() error {
 	})
 }
 
-// setKey sets the key under which the machine is stored.
+// setKey sets the key under which the machine is stored, and sets m.owner to the same key with its
+// ID decrypted.
 func (m *salvagedMachine) setKey(key []byte) {
 	m.key, m.owner = key, string(key)
 	if m.s.ids != nil {
@@ -44,8 +46,9 @@ func (m *salvagedMachine) setKey(key []byte) {
 	}
 }
 
-// opened looks up the machine's secret with the given ID, and calls open to decrypt with it. The
-// error matches errLocked if decryption is not possible.
+// opened looks up the machine's own encryption key with the given ID in the key store, and calls
+// open to decrypt data with it. The error matches errLocked if the key is missing or decryption
+// fails.
 func (m *salvagedMachine) opened(id record.SecretID, open func(*record.Secret) ([]byte, error)) ([]byte, error) {
 	if m.secret == nil || m.secret.ID() != id {
 		if m.s.secret == nil {
@@ -91,9 +94,10 @@ func (m *salvagedMachine) openEvent(seq uint64, b []byte) ([]byte, error) {
 	return m.opened(id, func(s *record.Secret) ([]byte, error) { return s.OpenEvent(m.owner, seq, b) })
 }
 
-// lostLocked returns the lost records of a machine that cannot be read. Its head cannot tell where
-// the log begins or what earlier recoveries discarded, but the tree shows which keys the lost pages
-// held. kept lists the blocks that go into the new file, sorted by seq.
+// lostLocked returns the lost records of a machine whose data cannot be decrypted or parsed. Its
+// head would normally tell where the log begins and what earlier recoveries discarded. Without
+// that, lostLocked relies on bbolt's tree, which shows the key ranges of the lost pages. kept lists
+// the blocks that go into the new file, sorted by seq, and last is the machine's latest seq.
 func (m *salvagedMachine) lostLocked(kept []*foundVersion, last uint64) (lost []engine.LostRecords) {
 	begin := m.lockedBase(kept, last) + 1
 	missing := slices.Clone(m.s.lostEvents)
@@ -136,7 +140,7 @@ func (m *salvagedMachine) lostLocked(kept []*foundVersion, last uint64) (lost []
 	return joinLost(lost)
 }
 
-// joinLost sorts ranges and joins those that touch.
+// joinLost sorts ranges of lost records, and merges those that overlap or are adjacent.
 func joinLost(lost []engine.LostRecords) (joined []engine.LostRecords) {
 	slices.SortFunc(lost, func(a, b engine.LostRecords) int { return cmp.Compare(a.From, b.From) })
 	for _, l := range lost {
@@ -149,7 +153,9 @@ func joinLost(lost []engine.LostRecords) (joined []engine.LostRecords) {
 	return joined
 }
 
-// lockedBase returns the base of an unreadable machine's log, as far as its snapshots show it.
+// lockedBase estimates the seq of the base snapshot, after which the log begins, for a machine
+// whose head cannot be decrypted or parsed. It infers the seq from the machine's snapshots, and
+// returns 0 if it finds no base.
 func (m *salvagedMachine) lockedBase(kept []*foundVersion, last uint64) (base uint64) {
 	for i := range m.snapshots {
 		v := &m.snapshots[i]
@@ -166,13 +172,14 @@ func (m *salvagedMachine) lockedBase(kept []*foundVersion, last uint64) (base ui
 // eventPlace is the location of an event in the events bucket.
 type eventPlace struct{ number, seq uint64 }
 
-// eventRange is the range of events that a lost page held.
+// eventRange is a range of events that were in a lost page or in a corrupt block.
 type eventRange struct {
 	first, last eventPlace
 	at          int64 // offset of a corrupt value; otherwise 0
 }
 
-// eventsOf returns the range of events whose keys are in [lo, hi). A nil bound is open.
+// eventsOf returns the range of events whose bucket keys are in [lo, hi). A nil bound means no
+// limit.
 func eventsOf(lo, hi []byte) eventRange {
 	r := eventRange{last: eventPlace{engine.MaxSeq, engine.MaxSeq}}
 	if number, seq, _, ok := splitValueKey(lo); ok {

@@ -9,14 +9,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// foundEvent is an event of a machine, with the header of its block.
+// foundEvent is an event of a machine, with the kind and the schema version from its block's
+// header.
 type foundEvent struct {
 	format.Entry
 	kind   uint32
 	schema uint64
 }
 
-// eachEvent calls fn with the chosen events after a seq. Their bytes are borrowed.
+// eachEvent calls fn for each event in m.events whose seq is greater than after. fn must not retain
+// the event's bytes.
 func (m *salvagedMachine) eachEvent(after uint64, fn func(e *foundEvent) error) error {
 	for _, sp := range m.events {
 		if sp.to <= after {
@@ -41,7 +43,7 @@ func (m *salvagedMachine) eachEvent(after uint64, fn func(e *foundEvent) error) 
 	return nil
 }
 
-// block reads a block.
+// block reads and parses the block of events v, and also returns its header.
 func (m *salvagedMachine) block(v *foundVersion) (h format.Header, b format.Block, err error) {
 	text, err := m.text(v)
 	if err == nil {
@@ -74,7 +76,7 @@ func (m *salvagedMachine) finishHead() error {
 		}
 	}
 	if n := len(m.events); n > 0 && m.events[n-1].to > m.head.seq || slices.ContainsFunc(m.snapshots, func(v foundVersion) bool { return v.live && v.seq > m.head.seq }) {
-		m.made = true // a checkpoint had stored them, but not yet the head
+		m.made = true // a checkpoint had stored later events or snapshots, but not yet their head
 	}
 	if m.made {
 		if err := m.makeHead(); err != nil {
@@ -86,13 +88,15 @@ func (m *salvagedMachine) finishHead() error {
 	return nil
 }
 
-// chained reports whether the digest of the events up to the head matches the head's digest.
+// chained recomputes the digest of the chosen events up to the head's seq, and reports whether it
+// equals the digest in the head. It also returns true if the base snapshot, from which the digest
+// starts, is lost.
 func (m *salvagedMachine) chained() (bool, error) {
 	var chain record.Chain
 	if base := m.record.Base; base > 0 {
 		s, err := m.snapshotAt(base)
 		if s == nil {
-			return true, err // it cannot be verified
+			return true, err // without the base, the digest cannot be verified
 		}
 		chain.Begin(s.Digest)
 	}
@@ -181,8 +185,9 @@ func (m *salvagedMachine) makeHead() error {
 	return err
 }
 
-// chooseSnapshots chooses the live snapshots. Others may have been removed deliberately, so it
-// keeps them only if they are needed to rebuild the machine.
+// chooseSnapshots selects the snapshots for the new file. It keeps the live ones. A snapshot that
+// is not live may have been removed deliberately, so it is kept only if it may be needed to rebuild
+// the machine.
 func (m *salvagedMachine) chooseSnapshots() error {
 	var others []*foundVersion
 	for i := range m.snapshots {
@@ -195,7 +200,7 @@ func (m *salvagedMachine) chooseSnapshots() error {
 			others = append(others, v)
 		}
 	}
-	const enough = 3 // for a machine without a live snapshot
+	const enough = 3 // snapshots to keep for a machine that has no live one
 	spared := len(m.keep) == 0
 	has := func(from, to uint64) bool {
 		return slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= from && v.seq <= to })
@@ -239,8 +244,9 @@ func (m *salvagedMachine) dropSnapshots() {
 	}
 }
 
-// latest reports whether the latest state can be rebuilt, from a snapshot or a full-state record
-// after which no record is lost.
+// latest reports whether the machine's latest state can be rebuilt. That requires a starting point
+// after which no record is lost: a snapshot, a record with a full state, or the beginning of the
+// log.
 func (m *salvagedMachine) latest() (bool, error) {
 	after := uint64(0)
 	for _, l := range m.lost {
@@ -263,7 +269,8 @@ func (m *salvagedMachine) latest() (bool, error) {
 	return false, err
 }
 
-// store puts the events, the snapshots and the head.
+// store writes the machine's chosen events and snapshots to the new file, queues its head, and adds
+// the machine to the report.
 func (m *salvagedMachine) store() error {
 	s := m.s
 	if m.head.seq == 0 { // No record, head or later snapshot is left, so there is no machine to store.
@@ -303,7 +310,8 @@ func (m *salvagedMachine) store() error {
 	return m.storeHead(m.head.append(nil, m.key, new([headPartLen]byte), s.opt.keys.Sealer()))
 }
 
-// putEvents writes a block, or only the events of it that are in the span.
+// putEvents writes the events of a span to the new file. If the span covers only part of its block,
+// it writes a new block with just those events.
 func (m *salvagedMachine) putEvents(sp *eventSpan) error {
 	s, v := m.s, sp.block
 	s.report.Records += int64(sp.to - sp.from + 1)
@@ -327,7 +335,8 @@ func (m *salvagedMachine) putEvents(sp *eventSpan) error {
 	return s.putPayload(inEvents, h, format.AppendBlock(nil, entries))
 }
 
-// putSnapshot writes a snapshot and, if it is a base, its copy.
+// putSnapshot writes a snapshot to the new file. For a base snapshot, it also writes the second
+// copy, in the bases bucket.
 func (m *salvagedMachine) putSnapshot(v *foundVersion) error {
 	s := m.s
 	first, err := s.read(&v.pieces[0])

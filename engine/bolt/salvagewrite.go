@@ -19,7 +19,7 @@ type bulkWriter struct {
 	arena []byte
 }
 
-// bulkBytes is how much is put in one transaction.
+// bulkBytes is the number of bytes after which a bulkWriter commits its transaction.
 const bulkBytes = 16 << 20
 
 func (w *bulkWriter) begin(h *handle, keys *format.Keyring) {
@@ -27,7 +27,8 @@ func (w *bulkWriter) begin(h *handle, keys *format.Keyring) {
 	h.db.NoSync = true
 }
 
-// put puts copies of key and value into the bucket that of returns.
+// put stores copies of key and value in the bucket that the function named of selects. It first
+// commits the open transaction if that has exceeded bulkBytes.
 func (w *bulkWriter) put(of func(tx *txn) *tree, key, value []byte) (err error) {
 	if w.tx != nil && w.bytes > bulkBytes {
 		if err := w.commit(); err != nil {
@@ -89,7 +90,7 @@ func inNumbers(tx *txn) *tree   { return &tx.numbers }
 func inMachines(tx *txn) *tree  { return &tx.machines }
 func inMeta(tx *txn) *tree      { return &tx.meta }
 
-// putHeads puts the heads of the machines, which are sorted by key.
+// putHeads writes the queued heads to the new file, in key order.
 func (s *salvage) putHeads(ctx context.Context) error {
 	return s.heads.Each(func(rec []byte) error {
 		key, value := cutSorted(rec)
@@ -98,7 +99,8 @@ func (s *salvage) putHeads(ctx context.Context) error {
 	})
 }
 
-// putPages puts the pages of the index that do not overlap, with their summaries.
+// putPages copies the index pages that were found, with their summaries, to the new file. It skips
+// a page that overlaps one already copied.
 func (s *salvage) putPages() error {
 	next := uint64(1)
 	put := func(from []foundValue) error {
@@ -125,7 +127,7 @@ func (s *salvage) putPages() error {
 	return eachNumber(&s.pages, s.isLive, put)
 }
 
-// putVersion puts the pieces of a value.
+// putVersion copies all pieces of v unchanged to the new file, under the given number and seq.
 func (s *salvage) putVersion(of func(tx *txn) *tree, v *foundVersion, number, seq uint64) error {
 	for i := range v.pieces {
 		b, err := s.read(&v.pieces[i])
@@ -142,9 +144,9 @@ func (s *salvage) putVersion(of func(tx *txn) *tree, v *foundVersion, number, se
 func inPositions(tx *txn) *tree { return &tx.positions }
 func inIndexes(tx *txn) *tree   { return &tx.indexes }
 
-// putNamed writes the notes, the dictionaries and the eras of positions. Among the versions of a
-// note it prefers the one in a live page, and otherwise the longest. Eras are written only if they
-// are live, because no others are known to be valid.
+// putNamed writes the notes, the dictionaries and the eras to the new file. Among the versions of a
+// note it prefers the one in a live page, and otherwise the longest. It writes only live eras,
+// because the others may no longer be valid.
 func (s *salvage) putNamed() error {
 	var name []byte
 	var best foundValue
@@ -214,8 +216,9 @@ func (s *salvage) putCounters() error {
 	return errors.Join(err, id.put(tx), markEmpty(tx, &s.opt), tx.counters.put(countersLast, s.counters.append(nil)), putCounts(tx, recountHeads(tx)))
 }
 
-// nextIdentity returns the identity of the new file. It keeps the ID, so that the database's
-// backups accept it, and has a later creation time, so that they can tell that it was salvaged.
+// nextIdentity returns the identity of the new file. It keeps the corrupt file's ID, so that the
+// existing backups still count as backups of this database. It has a later creation time, which
+// shows that those backups predate the salvage.
 func (s *salvage) nextIdentity() fileIdentity {
 	id := newIdentity(s.opt.version)
 	if old := s.identity; old != nil {
@@ -233,7 +236,8 @@ func (s *salvage) nextIdentity() fileIdentity {
 	return id
 }
 
-// putPayload encodes a payload and puts it.
+// putPayload compresses a payload, encrypts it if there is a key, and writes it to the new file as
+// a value with the header h.
 func (s *salvage) putPayload(of func(tx *txn) *tree, h format.Header, payload []byte) error {
 	h.Raw, h.Flags = uint32(len(payload)), 0
 	payload, h.Codec, _ = format.Encode(nil, payload)
@@ -284,7 +288,8 @@ func (s *salvage) decodeShared(payload []byte, raw uint32) ([]byte, error) {
 	return b, err
 }
 
-// appendSorted appends a key, escaped so that records sort by it regardless of what follows.
+// appendSorted appends key to b as the start of a sorter record. The key is escaped and terminated,
+// so that records sort by their keys regardless of the bytes that follow.
 func appendSorted(b, key []byte) []byte {
 	for _, c := range key {
 		if b = append(b, c); c == 0 {

@@ -14,8 +14,9 @@ import (
 )
 
 // scrub is one pass over all buckets, in rounds of a few pages. It reads from the disk, because the
-// page cache may hide corruption. Each round belongs to a bucketCheck, so each bucket is also
-// compared with its checksum, unless another check runs while the bucket is being read.
+// page cache may hide corruption. It also feeds the entries to a bucketCheck, and so compares each
+// bucket with its checksum. That comparison is skipped if another check runs while the bucket is
+// being read.
 //
 // The groups in the journal are not read, because they are also in memory until the next
 // checkpoint.
@@ -29,7 +30,7 @@ type scrub struct {
 	report engine.CheckReport
 }
 
-// scrubbed is a corrupt value or page.
+// scrubbed describes a corrupt value or page that a scrub has found.
 type scrubbed struct {
 	bucket int
 	key    []byte
@@ -59,7 +60,8 @@ func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 	return s.report, err
 }
 
-// bucket reads the i-th checksummed bucket. If from is not empty, an earlier scrub stopped there.
+// bucket scrubs the bucket with index i in txn.summed. If from is not empty, it is the key at which
+// an earlier scrub stopped, and this scrub resumes there.
 func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 	t := newTxn(nil).summed()[i]
 	c, name := &bucketCheck{number: t.number, scrub: s, scrubbed: true}, string(t.name)
@@ -90,13 +92,13 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 			if checks.current == c {
 				checks.current = nil
 			}
-			if err == nil && !c.some && !c.all { // Writes keep it up to date, even after the scrub ends.
+			if err == nil && !c.some && !c.all { // Writes keep c up to date, even after the scrub ends.
 				checks.current = c
 			}
 			return err
 		})
 		checks.running.Unlock()
-		if began = true; errors.Is(err, engine.ErrCorrupt) { // the root page of the bucket
+		if began = true; errors.Is(err, engine.ErrCorrupt) { // the bucket's root page is corrupt
 			s.found, err, c.all, c.some = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}}), nil, true, true
 		}
 		s.notify()
@@ -114,9 +116,10 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 	return err
 }
 
-// resume makes c continue the check that an earlier scrub left at the key from, or a little later.
-// Without its partial checksum the rest of the bucket is read but not compared. Heads that have not
-// been compared since Open are read from the start instead.
+// resume makes c continue where an earlier scrub stopped, at the key from or a little later. If
+// the earlier scrub's partial checksum is no longer available, the rest of the bucket is read but
+// cannot be compared with its checksum. The exception is the machines bucket while its heads are
+// still unverified (see headGuard): that bucket is read again from the start.
 func (s *scrub) resume(c *bucketCheck, from []byte) {
 	if left := s.e.checks.current; left.resumable() && left.number == c.number {
 		c.upTo, c.found = bytes.Clone(left.upTo), left.found
@@ -125,7 +128,9 @@ func (s *scrub) resume(c *bucketCheck, from []byte) {
 	}
 }
 
-// conclude acts on the comparison of a bucket with its checksum.
+// conclude is called when a bucket has been read to its end. If the bucket differs from its
+// checksum, conclude requests a full check at the next Open. It also passes the result for the
+// machines bucket to the headGuard.
 func (s *scrub) conclude(c *bucketCheck, differs bool) {
 	if differs {
 		s.e.requestFullCheck()
@@ -148,8 +153,8 @@ func placeAfter(i int, name string, c *bucketCheck) string {
 	return string(all[i+1].name) + "/"
 }
 
-// eachEntry is like the function of that name, but reads from the disk, and continues after a
-// corrupt page.
+// eachEntry is like the package-level function eachEntry, but bypasses the page cache. It records
+// a corrupt page in s.found and continues after it.
 func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) (next []byte, err error) {
 	if !t.there() || t.root() == 0 {
 		return eachEntry(s.e, tx, t, from, see)
@@ -175,7 +180,8 @@ func (s *scrub) page(lo []byte, err error) {
 	s.found = append(s.found, scrubbed{key: bytes.Clone(lo), why: pageError(err)})
 }
 
-// name determines which machines the corrupt values belong to.
+// name fills in the engine.Damage for each item in s.found: what type of data is corrupt and, if
+// known, its machine and seq.
 func (s *scrub) name(tx *txn) {
 	for i := range s.found {
 		f := &s.found[i]

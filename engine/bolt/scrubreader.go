@@ -10,9 +10,10 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-// scrubReader reads each block of the file from the disk once. Every round of a scrub descends
-// from the root of its bucket, so the reader keeps the blocks of the previous round for as long as
-// no transaction is committed.
+// scrubReader reads the file from the disk for a scrub, with a small cache of its own. Every round
+// of a scrub descends from the root of its bucket, and so needs some of the same disk blocks again.
+// The reader therefore keeps the blocks of the previous round, unless a transaction has been
+// committed since.
 type scrubReader struct {
 	disk *journal.DirectReader
 	read func(r io.ReaderAt, b []byte, at int64) (int, error)
@@ -27,7 +28,8 @@ func newScrubReader(e *Engine) *scrubReader {
 		current: map[int64][]byte{}, previous: map[int64][]byte{}}
 }
 
-// begin starts a round in a transaction.
+// begin starts a round that reads the file as of the transaction with the given ID. If that ID has
+// changed since the previous round, it empties the cache.
 func (r *scrubReader) begin(transaction uint64) {
 	r.rotate()
 	if transaction != r.transaction {
@@ -65,7 +67,8 @@ func (r *scrubReader) ReadAt(p []byte, at int64) (n int, err error) {
 	return n, nil
 }
 
-// block returns the block at an offset. It is short at the end of the file.
+// block returns the disk block at an offset, from the cache if possible. The last block of the file
+// may be shorter than the others.
 func (r *scrubReader) block(at int64) ([]byte, error) {
 	if b, ok := r.current[at]; ok {
 		return b, nil

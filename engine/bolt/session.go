@@ -13,7 +13,7 @@ import (
 // optional field of the counters, which older releases skip and may drop. The zero value stands for
 // a missing field, and makes Open run a full check on a file that was not closed.
 type session struct {
-	transaction uint64 // that stored it
+	transaction uint64 // ID of the transaction that stored the session
 	boot        uint64 // identifies the boot of the host; 0 if unknown
 	time        int64  // in microseconds since 1970
 	recheck     bool   // corruption was found: the next Open for writing checks everything
@@ -33,7 +33,8 @@ const (
 	fieldSession = 1  // number of the field
 	sessionLen   = 58 // without scrubProgress.upTo
 
-	// longestProgressKey keeps the counters below longestMeta, the limit of all releases.
+	// longestProgressKey is the maximum length of a stored scrubProgress.upTo. It keeps the value
+	// that holds the counters and the session below longestMeta, a limit that all releases enforce.
 	longestProgressKey = 900
 )
 
@@ -104,7 +105,8 @@ func (e *Engine) requestFullCheck() {
 	}
 }
 
-// resume returns the check that the progress belongs to, or nil if it is obsolete.
+// resume returns a bucketCheck that continues from p. It returns nil if there is no progress, or if
+// the bucket has changed since p was saved.
 func (p *scrubProgress) resume(tx *txn) *bucketCheck {
 	if p.bucket == 0 || tx.sums.read(&tx.counters) != nil || tx.sums.of[p.bucket] != p.total {
 		return nil
@@ -112,8 +114,9 @@ func (p *scrubProgress) resume(tx *txn) *bucketCheck {
 	return &bucketCheck{number: p.bucket, upTo: p.upTo, found: p.found, scrubbed: true}
 }
 
-// sameBoot reports whether the file's latest transaction stored s, and the host has not restarted
-// since. Every write of that process is then in the page cache or on the disk, however it ended.
+// sameBoot reports whether s was stored by the file's latest transaction, whose ID is latest, and
+// the host has not restarted since. If so, everything that the process wrote is in the page cache
+// or on the disk, however the process ended.
 func (s *session) sameBoot(latest uint64, o *config) bool {
 	return s.transaction == latest && s.boot != 0 && s.boot == o.seams.bootID()
 }
@@ -121,9 +124,10 @@ func (s *session) sameBoot(latest uint64, o *config) bool {
 // changeSlack is the default of config.changeSlack.
 const changeSlack = time.Minute
 
-// changedLast reports whether the file's change time is close to the session's latest transaction
-// or event. If not, the file may be a copy that was made during writes and then copied over the
-// original, which keeps the original's inode.
+// changedLast reports whether the process that stored s appears to be the last one that changed the
+// file. That is so if changed, the file's change time, is within slack of the session's transaction
+// or of the latest events in the journal. Otherwise the file may have been overwritten with a copy
+// that was made during writes. The inode would not reveal that, because overwriting keeps it.
 func (s *session) changedLast(changed time.Time, entries []journalEntry, slack time.Duration) bool {
 	near := func(micros int64) bool { return changed.Sub(time.UnixMicro(micros)).Abs() <= slack }
 	if near(s.time) {

@@ -8,7 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// storeSnapshots puts and removes snapshots, by machine number and seq. It sorts them.
+// storeSnapshots stores or removes each of the pending snapshots. It sorts the slice in place, by
+// machine number and seq.
 func (b *batch) storeSnapshots(all []pendingSnapshot) error {
 	slices.SortStableFunc(all, func(a, b pendingSnapshot) int {
 		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.seq, b.seq))
@@ -32,7 +33,8 @@ func (b *batch) storeSnapshots(all []pendingSnapshot) error {
 	return nil
 }
 
-// storeSnapshot replaces or removes one snapshot. d may be nil.
+// storeSnapshot stores or removes one snapshot, replacing any snapshot at the same seq. d is the
+// compression dictionary to use, and may be nil.
 func (b *batch) storeSnapshot(s *pendingSnapshot, d *format.Dictionary) error {
 	t := &b.buckets.tx.snapshots
 	if s.number == s.m.before.number || s.number <= b.ahead.number {

@@ -16,8 +16,8 @@ import (
 // changeStream numbers the committed changes and publishes them to the subscriber. Its methods do
 // nothing if there is no subscriber.
 //
-// The first byte of Change.Bytes specifies what follows: a group in the journal's encoding, or
-// values of the small buckets.
+// The first byte of Change.Bytes specifies what follows: a group in the journal's encoding, or a
+// list of changes to notes and eras (see storedValue).
 type changeStream struct {
 	to     engine.Subscriber
 	logged bool   // there is a journal; without one, lsn is meaningless
@@ -38,16 +38,16 @@ const (
 
 // lastOpening is what the file records about the previous time it was opened.
 type lastOpening struct {
-	id           uint64 // of its era
+	id           uint64 // the ID of the era that began then
 	checkpointed uint64 // the LSN up to which its groups are in the buckets
-	repaired     bool   // this Open has modified what it left
+	repaired     bool   // this Open has repaired or upgraded the file
 
 	restored restoredFrom // set if the file is unchanged since a restore
 }
 
-// subscribe starts publishing commits. It first publishes the groups that the previous process left
-// in the journal, so that a subscriber that received that process's changes can continue where they
-// end. Then it publishes all notes and eras, which are not journaled.
+// subscribe starts publishing commits to the subscriber. It first publishes again the groups that
+// the previous process left in the journal, because the subscriber may not have received all of
+// them from that process. Then it publishes all notes and eras, which are not journaled.
 func subscribe(o *opening) error {
 	e := o.e
 	if e.opt.subscriber == nil || e.opt.readOnly || e.report.ReadOnly != nil {
@@ -118,9 +118,10 @@ func (s *changeStream) group(r *journalRecord, lsn, pos uint64, edit bool) {
 	}
 }
 
-// direct publishes the steps that a transaction stored directly. If they involve a corrupt head, an
-// earlier copy of the file cannot apply them, because it would substitute a different head than the
-// file did.
+// direct publishes steps that were stored directly in the buckets, bypassing the journal. If a step
+// involved a corrupt head, the change is published without its bytes, so the subscriber needs a new
+// copy of the file. An older copy could not apply the step correctly, because its head for that
+// machine would differ from the substitute that this file used.
 func (s *changeStream) direct(b *batch, lsn uint64) {
 	if s.to == nil {
 		return
@@ -159,9 +160,9 @@ func (s *changeStream) pass(lsn uint64, c engine.Change) {
 	s.to.Committed(c)
 }
 
-// upTo returns the number of the latest change in the buckets, given that they contain the groups
-// up to lsn. The caller must block transactions, so that every later change is a group, one per
-// LSN.
+// upTo returns the number of the latest change that the buckets contain, given that they contain
+// the groups up to lsn. The caller must block write transactions. Every later change is then a
+// journaled group, so change numbers and LSNs advance together.
 func (s *changeStream) upTo(lsn uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,7 +172,7 @@ func (s *changeStream) upTo(lsn uint64) uint64 {
 	return s.number + lsn - s.lsn // the latest group may not have been published yet
 }
 
-// storedValue is a change to one of the small buckets.
+// storedValue is one change to a note or an era, in the form in which it is published.
 type storedValue struct {
 	op, bucket byte // bucket is numbered as for the checksums
 	key, value []byte

@@ -57,8 +57,8 @@ func (f successionFile) Prepare(ctx context.Context, leaving bool) error {
 	})
 }
 
-// checkpoint stores the journal's content in the buckets. Unless all is set, it skips an amount
-// that Close stores in a single transaction.
+// checkpoint stores the journal's content in the buckets. Unless all is set, it does nothing if
+// that content is small enough for Close to store in a single transaction.
 func (f successionFile) checkpoint(all bool) error {
 	j := f.e.journal
 	if j == nil {
@@ -73,8 +73,9 @@ func (f successionFile) checkpoint(all bool) error {
 	return j.checkpointNow(nil, true)
 }
 
-// openReleased opens a file that a server has just released. It defers the checks as for a large
-// file. Where Open would first compare the heads with their checksum, it does so in the background.
+// openReleased opens a file that another server has just handed over. To open quickly, it defers
+// the checks as it would for a large file. If a normal Open would compare the heads with their
+// checksum before returning, openReleased runs that comparison in the background.
 func openReleased(path string, c config) (*Engine, error) {
 	c.released, c.fullCheckBytes, c.maxHeadsAtOpen = true, 1, 1
 	e, err := openWith(path, c)

@@ -15,7 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// contentChecks runs the checks of an open file, one after the other.
+// contentChecks runs the checks that compare an open file's buckets with their checksums. Only one
+// check runs at a time.
 type contentChecks struct {
 	running pace.Mutex
 	current *bucketCheck // the check that is between two rounds; guarded like Engine.batch
@@ -24,7 +25,7 @@ type contentChecks struct {
 	bases   corruptBases
 }
 
-// run is [Engine.Check].
+// run implements [Engine.Check].
 func (s *contentChecks) run(ctx context.Context, e *Engine) (r engine.CheckReport, err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
@@ -49,7 +50,8 @@ func (s *contentChecks) machines(ctx context.Context, e *Engine) (r engine.Check
 	return r, err
 }
 
-// bucket checks the i-th checksummed bucket.
+// bucket compares the bucket with index i in txn.summed with its checksum, and adds the result to
+// r.
 func (s *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine.CheckReport) (err error) {
 	var c bucketCheck
 	var name string
@@ -94,24 +96,24 @@ func withoutWrites(e *Engine, fn func() error) error {
 }
 
 // bucketCheck compares the entries of one bucket with the bucket's checksum. It reads them in
-// rounds. No write transaction runs during a round, and one that commits between two rounds adds
-// its changes to the entries that were already read. So found is always the checksum of the entries
-// below upTo.
+// rounds, and accumulates their checksum in found. No write transaction runs during a round. If a
+// transaction between two rounds changes entries that were already read, it updates found
+// accordingly. So found is always the checksum of the current entries with keys below upTo.
 type bucketCheck struct {
 	number int
 	upTo   []byte // the next round starts here
 	all    bool   // all entries were read
 	found  bucketSum
 
-	// For each corrupt value or key, the amount by which the checksum would be higher if it were
-	// intact. This keeps a corrupt value, which its reader reports, from also counting as a
-	// mismatch.
+	// repairedKeys holds, for each corrupt value or key, the amount by which found.sum would be
+	// higher if the entry were intact. Corrupt values are reported separately, and these amounts
+	// keep them from also being reported as a mismatch of the bucket's checksum.
 	repairedKeys []uint64
 	entries      int64 // read
 	bytes        int64
 	damaged      int64
 
-	scrub    *scrub // that is running the check, or nil
+	scrub    *scrub // the scrub that is running the check, or nil
 	scrubbed bool   // a scrub began the check, and has found no corruption so far
 	some     bool   // found lacks some entries, so it cannot be compared
 }
@@ -119,12 +121,13 @@ type bucketCheck struct {
 // resumable reports whether a later scrub can continue the check. c may be nil.
 func (c *bucketCheck) resumable() bool { return c != nil && c.scrubbed && !c.some }
 
-// has reports whether the check is reading this bucket and has passed key. c may be nil.
+// has reports whether c is checking the given bucket and has already read past key. c may be nil.
 func (c *bucketCheck) has(bucket int, key []byte) bool {
 	return c != nil && c.number == bucket && bytes.Compare(key, c.upTo) < 0
 }
 
-// committed adds a transaction's changes to the entries that were already read. c may be nil.
+// committed updates c.found after a transaction. change is the transaction's effect on the checksum
+// of the entries that c has already read. c may be nil.
 func (c *bucketCheck) committed(change bucketSum) {
 	if c != nil {
 		c.found = c.found.plus(change)
@@ -150,7 +153,8 @@ func (c *bucketCheck) round(t *tree, limit int) {
 	c.all = true
 }
 
-// part runs one round on an open file.
+// part runs one round of the check while the file is in use. Unlike round, it reads the pages
+// without bbolt; see eachEntry.
 func (c *bucketCheck) part(e *Engine, tx *txn, t *tree) (err error) {
 	if c.scrub != nil {
 		c.upTo, err = c.scrub.eachEntry(tx, t, c.upTo, c.see)
@@ -201,8 +205,9 @@ func (c *bucketCheck) see(k, v []byte) {
 // maxRepairedKeys bounds bucketCheck.repairedKeys.
 const maxRepairedKeys = 1000
 
-// writtenHash returns the hash that an entry should have, as far as its remaining bytes show, and
-// whether the entry is intact and has that hash.
+// writtenHash returns the hash that an entry had when it was written, as far as that can be
+// inferred if the entry is now corrupt. sound reports whether both the key and the value are
+// intact.
 func writtenHash(bucket int, k, v []byte) (hash uint64, sound bool) {
 	if len(v) < format.HeaderLen {
 		return entryHash(bucket, k, v), false
@@ -239,11 +244,11 @@ func (c *bucketCheck) addTo(r *engine.CheckReport, name string, want bucketSum) 
 	}
 }
 
-// contentPass compares all buckets with their checksums. It reads the entries while the file's
-// pages are being checked.
+// contentPass compares all buckets with their checksums during Open's full check. It receives the
+// entries from the check of the pages, so that the file is read only once.
 type contentPass struct {
 	checks  map[string]*bucketCheck // by name of the bucket
-	bucket  string                  // that was read last
+	bucket  string                  // the bucket that was read last
 	current *bucketCheck            // of that bucket; nil if it has no checksum
 	began   time.Time
 }
@@ -256,7 +261,7 @@ func newContentPass() *contentPass {
 	return p
 }
 
-// see is a [pagecheck.Visit].
+// see is a [pagecheck.Visit] that adds an entry to the check of its bucket.
 func (p *contentPass) see(bucket string, key, value []byte) {
 	if bucket != p.bucket {
 		p.bucket, p.current = bucket, p.checks[bucket]

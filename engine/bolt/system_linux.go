@@ -57,8 +57,9 @@ func diskSpace(file *os.File) (free, size int64) {
 	return spaceOf(&fs)
 }
 
-// spaceOf counts in units of the fragment size. On some FUSE and NFS file systems the block size is
-// the optimal transfer size, which is much larger.
+// spaceOf returns the available and the total bytes of a file system. It multiplies the block
+// counts by the fragment size, not the block size. On some FUSE and NFS file systems the block size
+// is the optimal transfer size, which is much larger.
 func spaceOf(fs *syscall.Statfs_t) (free, size int64) {
 	unit := int64(fs.Frsize)
 	if unit == 0 { // before Linux 2.6
@@ -100,12 +101,12 @@ func readDisk(f *os.File, at int64, b []byte) (err error) {
 	return nil
 }
 
-// startWriting starts writeback of a range of f, and waits for writeback that is more than
-// mostUnwritten bytes before the end of that range. The journal's writes thus never queue behind
-// more than that amount.
+// startWriting asks the kernel to start writing a range of f to the disk. It then waits for any
+// such writes that lie more than mostUnwritten bytes before the end of that range. This limits the
+// data in flight, so the journal's writes never queue behind more than mostUnwritten bytes.
 //
-// The wait consumes the error of a failed write. The next sync of f then returns nil, and only a
-// sync of another descriptor, opened before the write, returns the error.
+// If a write fails, the wait consumes its error, and the next sync of f returns nil. To see the
+// error, the caller must sync another descriptor that was opened before the write.
 func startWriting(f *os.File, from, length int64) {
 	const write, wait = 2, 1 // SYNC_FILE_RANGE_WRITE, SYNC_FILE_RANGE_WAIT_BEFORE
 	_ = syscall.SyncFileRange(int(f.Fd()), from, length, write)
@@ -161,9 +162,9 @@ func lockHolder(path string) string {
 	return fmt.Sprintf("the process with pid %d", pid)
 }
 
-// flockOwner finds the file in the system's table of locks, whose lines have the
-// form "7: FLOCK  ADVISORY  WRITE 1234 00:2b:8675309 0 EOF", with the process that
-// took the lock, and the device and inode of the file. pid is 0 if it is not there.
+// flockOwner returns the process that holds the flock on the file at path, or 0 if it finds none.
+// It searches /proc/locks, whose lines have the form "7: FLOCK ADVISORY WRITE 1234 00:2b:8675309 0
+// EOF". Here 1234 is the process, and the next field is the file's device and inode.
 func flockOwner(path string) (pid int, err error) {
 	var st syscall.Stat_t
 	if err := syscall.Stat(path, &st); err != nil {
@@ -295,8 +296,9 @@ func unmapZeros(b []byte) {
 	}
 }
 
-// provide prefaults memory from mapZeros. b must start at a page boundary. This takes a tenth of
-// the time of faulting in each page on first use, which is all that Linux before 5.14 supports.
+// provide makes the kernel back all of b, which comes from mapZeros, with physical memory now. That
+// is ten times as fast as a page fault on the first use of each page. b must start at a page
+// boundary. Before Linux 5.14 the call has no effect.
 func provide(b []byte) { _ = unix.Madvise(b, unix.MADV_POPULATE_WRITE) }
 
 // hasAttributes reports whether a file has extended attributes or an ACL. It ignores the labels of

@@ -56,5 +56,6 @@ func unmapZeros([]byte) {}
 
 func provide([]byte) {}
 
-// hasAttributes reports that a file may have extended attributes.
+// hasAttributes always returns true. The check for extended attributes is not implemented on this
+// system, so every file is assumed to have some.
 func hasAttributes(*os.File) bool { return true }

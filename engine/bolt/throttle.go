@@ -6,11 +6,14 @@ import (
 	"time"
 )
 
-// throttle applies backpressure when the load is more than the buckets can absorb. Without it,
-// groups would be committed at full speed until the journal is full, and then all would wait for
-// the checkpoint to finish, which takes seconds if hundreds of thousands of machines have changed.
-// Instead, each group is delayed slightly as soon as the space for groups shrinks faster than the
-// checkpoint progresses, and the checkpoint pauses between its parts only while it is ahead.
+// throttle slows writers down when they write faster than checkpoints can store the data. Without
+// it, groups would be committed at full speed until the journal is full. All writers would then
+// wait for the checkpoint to finish, which takes seconds if hundreds of thousands of machines have
+// changed.
+//
+// Instead, each group is delayed slightly as soon as the space for new groups shrinks faster than
+// the checkpoint progresses. The checkpoint, in turn, pauses between its transactions only while it
+// is keeping up.
 type throttle struct {
 	running atomic.Bool   // a checkpoint is in progress
 	left    atomic.Uint64 // float64 bits: the fraction of the current checkpoint's parts not yet stored; 0 if there is none
@@ -26,8 +29,8 @@ const (
 
 func (t *throttle) setLeft(share float64) { t.left.Store(math.Float64bits(share)) }
 
-// lag returns how far the checkpoint has fallen behind the shrinking space for groups: 0 or less if
-// it is keeping up, and 1 if no space is left.
+// lag compares the progress of the running checkpoint with the space that is left for new groups.
+// It returns 0 or less if the checkpoint is keeping up, and rises to 1 as the space runs out.
 func (t *throttle) lag(j *journalWriter) float64 {
 	s := j.journal.Load().State()
 	_, all := j.filled()
@@ -36,8 +39,8 @@ func (t *throttle) lag(j *journalWriter) float64 {
 	return 1 - space/(throttleLast+(1-throttleSlack-throttleLast)*math.Float64frombits(t.left.Load()))
 }
 
-// delay blocks a group while the current checkpoint is behind, for at most a duration that grows
-// with the lag.
+// delay makes the next group wait while the running checkpoint is behind. The greater the lag, the
+// longer the maximum wait.
 func (t *throttle) delay(j *journalWriter) {
 	for waited := time.Duration(0); t.running.Load(); waited += delayStep {
 		lag := min(t.lag(j), 1)

@@ -79,7 +79,7 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 				return tx.seal()
 			})
 		}
-		if tx.unsound && errors.Is(err, engine.ErrCorrupt) { // no later checkpoint can store it either
+		if tx.unsound && errors.Is(err, engine.ErrCorrupt) { // later transactions would hit the same corrupt page
 			e.halt(err)
 		}
 		if err != nil {
@@ -128,8 +128,9 @@ func exclusively(e *Engine, fn func() error) error {
 	return fn()
 }
 
-// confirm is called when a write is durable, before it is acknowledged; see [Engine.findable]. Its
-// error matches ErrInDoubt, because the write is lost unless the file is put back.
+// confirm checks that the next Open will see a write that has just become durable; see
+// [Engine.findable]. It is called before the write is acknowledged. Its error matches ErrInDoubt,
+// because the write is lost unless the file is put back at its path.
 func (e *Engine) confirm() error {
 	if err := e.findable(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
@@ -137,8 +138,8 @@ func (e *Engine) confirm() error {
 	return nil
 }
 
-// findable stops all writing if the next Open would no longer find the file, or would find content
-// that another program wrote to it. Its error matches ErrStopped.
+// findable checks that the file is still at its path, and that no other program has overwritten it.
+// Otherwise it stops all writing, and returns an error that matches ErrStopped.
 func (e *Engine) findable() error {
 	err := e.name.check()
 	if err == nil {
@@ -152,9 +153,9 @@ func (e *Engine) findable() error {
 	return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 }
 
-// overwritten returns an error if the file must not be written now. It is called before each write,
-// so that content that another program has put into the file, such as a backup, is left untouched.
-// Its error matches ErrNothingStored. The caller holds open.
+// overwritten is like writable, but also checks whether another program has overwritten the file,
+// for example with a backup. It is called before each write, so that such content is left
+// untouched. Its error matches ErrNothingStored. The caller holds open.
 func (e *Engine) overwritten() error {
 	if err := e.writable(); err != nil {
 		return err
@@ -200,15 +201,15 @@ func (e *Engine) writable() error {
 	return nil
 }
 
-// writableErr is overwritten for a caller that does not hold open.
+// writableErr acquires open and calls overwritten. It returns nil if the file can be written.
 func (e *Engine) writableErr() error {
 	e.open.RLock()
 	defer e.open.RUnlock()
 	return e.overwritten()
 }
 
-// opaqueError has the message of an earlier error but does not wrap it, because the write that is
-// now rejected is not in doubt.
+// opaqueError has the message of an earlier error but does not wrap it. The earlier error may match
+// ErrInDoubt, and the error for a later write that is simply rejected must not.
 type opaqueError struct{ cause error }
 
 func (e opaqueError) Error() string { return e.cause.Error() }
@@ -227,7 +228,8 @@ func (e *Engine) die(doing string, cause error) error {
 	return *e.dead.Load()
 }
 
-// broken translates an error from guarded. After a panic, it marks the engine as unusable.
+// broken translates an error from guarded. If bbolt panicked, it marks the engine as unusable (see
+// die). doing names the operation for the error message.
 func (e *Engine) broken(doing string, err error) error {
 	if err == nil {
 		return nil
@@ -252,22 +254,23 @@ func (e *Engine) halt(err error) {
 	e.stopJournal(err)
 }
 
-// stopJournal ends the journal, if there is one.
+// stopJournal makes the journal, if there is one, reject all further writes because of cause.
 func (e *Engine) stopJournal(cause error) {
 	if e.journal != nil {
 		e.journal.journal.Load().Stop(cause)
 	}
 }
 
-// classifyCommitError classifies an error from the commit of a bbolt transaction. untouched reports
-// whether both meta pages are valid and neither belongs to that transaction. Without that proof, no
-// error guarantees that nothing was stored.
+// classifyCommitError decides whether a failed commit of a bbolt transaction stored nothing or is
+// in doubt. untouched reports whether both meta pages are valid and neither belongs to that
+// transaction. Without that proof, no error guarantees that nothing was stored.
 //
 //	disk full in a write or in growing, and untouched   nothing is stored; try again
 //	anything else, including every sync error           in doubt; writing stops permanently
 //
-// After a failed sync its pages count as clean, so a later successful sync proves nothing about
-// them. A full disk during a sync is therefore not reported as a full disk.
+// After a failed sync, the kernel treats the unwritten pages as clean, so a later successful sync
+// proves nothing about them. A full disk during a sync is therefore reported as in doubt, not as a
+// full disk.
 func classifyCommitError(err error, untouched func() bool) error {
 	if fullAtWrite(err) && untouched() {
 		return fmt.Errorf("%w: %w: %w", engine.ErrDiskFull, engine.ErrNothingStored, err)
@@ -275,10 +278,10 @@ func classifyCommitError(err error, untouched func() bool) error {
 	return fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
 }
 
-// fullAtWrite reports whether err is one of the two ways in which bbolt reports a
-// full disk outside of a sync: the error of a positioned write, as the os package
-// returns it (its syncs return a bare errno), and the error of growing the file,
-// flattened to text.
+// fullAtWrite reports whether err means that bbolt found the disk full outside of a sync. bbolt
+// reports that in two ways. A failed write returns an *fs.PathError from package os, whereas a
+// failed sync returns a bare errno. A failure to grow the file returns an error that contains its
+// cause only as text.
 func fullAtWrite(err error) bool {
 	if path := (*fs.PathError)(nil); errors.As(err, &path) {
 		return (path.Op == "write" || path.Op == "truncate") && fullDisk(path.Err)
@@ -295,7 +298,7 @@ func fullAtWrite(err error) bool {
 	return false
 }
 
-// fullDisk reports whether a disk, or a quota, is full.
+// fullDisk reports whether err means that the disk is full or a quota is exceeded.
 func fullDisk(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
@@ -314,9 +317,9 @@ func (e *panicError) Unwrap() error {
 	return err
 }
 
-// guarded runs fn, which calls bbolt, and returns a panic as a *panicError. The
-// fault of a mapped page that cannot be read (SIGBUS) becomes one too, if it occurs
-// in the calling goroutine and not in one that bbolt started.
+// guarded runs fn, which calls bbolt, and returns a panic as a *panicError. It does the same for
+// the memory fault (SIGBUS) that occurs when a mapped page cannot be read, unless the fault occurs
+// in a goroutine that bbolt started.
 func guarded(fn func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -356,13 +359,15 @@ func unlockAfterPanic(db any) {
 // transactions hold it for microseconds.
 const unlockTries = 100
 
-// noteGrowth tells bbolt that transaction tx appended the pages [from, to) to the file. While an
-// old read transaction is open, bbolt reuses a freed page only if it knows that a later transaction
-// allocated it, and it tracks that only for pages from its free list. Once that list is empty,
-// every transaction would grow the file for as long as it is being copied.
+// noteGrowth tells bbolt that transaction tx appended the pages [from, to) to the file, so that
+// bbolt can reuse them while an old read transaction is open, as during a copy.
 //
-// bbolt has no API for this either. If a later version has different fields, noteGrowth does
-// nothing. No write transaction may be running.
+// In that situation, bbolt reuses a freed page only if it knows that the page was allocated after
+// the read transaction began. It records that only for pages taken from its free list. Without
+// noteGrowth, every transaction would grow the file once that list is empty.
+//
+// bbolt has no API for this, so its fields are changed by reflection. If a later version has
+// different fields, noteGrowth does nothing. No write transaction may be running.
 func noteGrowth(db any, tx uint64, from, to int64) {
 	v := reflect.ValueOf(db)
 	for _, name := range []string{"freelist", "allocs"} {
