@@ -14,7 +14,7 @@ import (
 // machine up to the seq at which the first of the writes starts, so the load delivers:
 //
 //	head       the head of the latest write
-//	snapshots  the file's snapshots that no write drops or replaces, merged with the writes' snapshots
+//	snapshots  the file's snapshots that no write drops or replaces, and the writes' snapshots
 //	events     the file's events up to that seq, then the writes' events
 //
 // Only writes that have something to deliver are read. The cost of a load thus depends on what it

@@ -109,7 +109,7 @@ type bucketCheck struct {
 	// higher if the entry were intact. Corrupt values are reported separately, and these amounts
 	// keep them from also being reported as a mismatch of the bucket's checksum.
 	repairedKeys []uint64
-	entries      int64 // read
+	entries      int64 // number of entries read
 	bytes        int64
 	damaged      int64
 
