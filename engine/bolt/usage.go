@@ -31,11 +31,12 @@ func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) {
 	return u, nil
 }
 
-// errNewerMeta means that later commits have overwritten the transaction's meta page. The
-// measurement is then retried.
+// errNewerMeta means that later commits have overwritten the meta page of the read transaction that
+// is measuring the file. measureFile then retries with a new transaction.
 var errNewerMeta = errors.New("later commits overwrote the meta page while the file's space usage was being measured: retry the measurement")
 
-// measureFile fills in u except the buckets, whose names it returns.
+// measureFile fills in all fields of u except Buckets. It returns the names of the buckets, for the
+// caller to measure.
 func (e *Engine) measureFile(ctx context.Context, u *engine.Usage) (names []string, err error) {
 	for {
 		if err := ctx.Err(); err != nil {
@@ -63,7 +64,8 @@ func (e *Engine) measureFile(ctx context.Context, u *engine.Usage) (names []stri
 	}
 }
 
-// measureSystem counts the file's pages, and those that belong to no bucket.
+// measureSystem sets the file's size and page counts in u. The system pages are the pages that
+// belong to no bucket: the meta pages, the free list and the tree of bucket names.
 func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 	metas := pagecheck.ReadMetas(e.file)
 	meta := &metas[0]
@@ -91,13 +93,14 @@ func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 	return nil
 }
 
-// pages returns the file's pages as they are in the transaction.
+// pages returns a pagecheck.File for reading the pages that tx sees, without going through bbolt.
 func (f *openedFile) pages(tx *txn) pagecheck.File {
 	size := f.handle.pageSize()
 	return pagecheck.File{R: f.file, Page: size, Pages: uint64(tx.size() / size)}
 }
 
-// measureJournal counts the records and bytes in the entries after the checkpointed LSN.
+// measureJournal sets u.Journal to the number of records and bytes in the journal entries that are
+// not yet checkpointed, which are the entries with an LSN above checkpointed.
 func measureJournal(entries []journalEntry, checkpointed uint64, u *engine.Usage) error {
 	u.Journal = engine.JournalUsage{}
 	for i := range entries {
@@ -114,7 +117,7 @@ func measureJournal(entries []journalEntry, checkpointed uint64, u *engine.Usage
 	return nil
 }
 
-// all returns copies of all entries.
+// all returns copies of all journal entries in the memtable. t may be nil.
 func (t *memtable) all() (entries []journalEntry) {
 	if t == nil {
 		return nil
@@ -129,8 +132,8 @@ func (t *memtable) all() (entries []journalEntry) {
 	return entries
 }
 
-// measureBucket measures a bucket, reading readBytes of its pages per transaction. A bucket that
-// was removed in the meantime counts as empty.
+// measureBucket fills in the sizes of the bucket named b.Name. Each transaction reads about
+// readBytes bytes of the bucket's pages. A bucket that was removed in the meantime counts as empty.
 func (e *Engine) measureBucket(ctx context.Context, b *engine.Bucket) error {
 	var u pagecheck.Usage
 	for next, more := []byte(nil), true; more; {
@@ -159,7 +162,7 @@ func (e *Engine) measurePart(tx *txn, t *tree, from []byte, u *pagecheck.Usage) 
 	}
 	if root := t.root(); root != 0 {
 		f := e.pages(tx)
-		f.Nested = true // the journal may be in pieces
+		f.Nested = true // the journal may be split over nested buckets
 		return f.Measure(root, from, max(1, e.opt.readBytes/int(f.Page)), u)
 	}
 	cur := t.cursor() // the bucket is smaller than a page

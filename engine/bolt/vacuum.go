@@ -41,7 +41,7 @@ type vacuum struct {
 	rate    int64
 	unasked bool    // started automatically; see shortener
 	path    string  // the engine's path, with symbolic links resolved
-	next    *Engine // the new file; after the swap the old one
+	next    *Engine // the new file; after the swap, the old file
 	changed *changedKeys
 	entries entryBuffer
 	unequal [sumLen]bucketSum // allowed difference between the checksums, due to values that were already corrupt
@@ -54,19 +54,19 @@ const (
 	// changesPerRound is how many changed keys may accumulate in the first round before they are
 	// copied.
 	changesPerRound = 1 << 16
-	// After a round that takes less than shortRound, so little is left that writers can wait for
-	// the final one. After mostRounds they wait in any case.
+	// A round that takes less than shortRound leaves so few changes that writers can be paused for
+	// the final round. After mostRounds rounds, the final round starts in any case.
 	shortRound = 10 * time.Millisecond
 	mostRounds = 12
 	// If writes arrive as fast as they can be stored, rounds do not get shorter. From the third
-	// round on, writers are therefore paused repeatedly, for brakeStep longer in each round, and
-	// may write for brakeOff between pauses.
+	// round on, writers are therefore paused repeatedly. The pauses get longer by brakeStep with
+	// each round. Between two pauses, writers run for brakeOff.
 	brakeStep = 2 * time.Millisecond
 	brakeOff  = 4 * time.Millisecond
 )
 
-// vacuumName returns the path of the unfinished file. A fixed name suffices, because only the
-// process that holds the lock creates it.
+// vacuumName returns the path of the temporary file that a vacuum of the file at path writes. A
+// fixed name suffices, because only the process that has locked the database creates that file.
 func vacuumName(path string) string {
 	dir, base := filepath.Split(path)
 	return filepath.Join(dir, siblingName(base, vacuumMark))
@@ -208,8 +208,9 @@ func (v *vacuum) create(info os.FileInfo) error {
 	})
 }
 
-// journalSize returns the size of the new file's journal. That is the size of the old journal but,
-// if the journal may grow under load, no more than the rest of the file's content.
+// journalSize returns the size of the new file's journal, which is normally the size of the old
+// journal. A journal that can grow again under load is limited to the size of the file's other
+// content, or to the configured initial size if that is larger.
 func (v *vacuum) journalSize() (size int64) {
 	e := v.e
 	_ = withoutWrites(e, func() error { size = e.journal.place.size(); return nil })
@@ -222,13 +223,15 @@ func (v *vacuum) journalSize() (size int64) {
 	return min(size, max(e.opt.journalBytes, e.reserve.content()))
 }
 
-// note makes transactions record their changed keys in changed. A nil argument stops the tracking.
+// note makes the engine's transactions add the keys that they change to the given set, so that the
+// vacuum can copy those keys again. A nil argument stops the tracking.
 func (v *vacuum) note(changed *changedKeys) error {
 	v.changed = changed
 	return withoutWrites(v.e, func() error { v.e.vacuums.changed = changed; return nil })
 }
 
-// copyAll copies all buckets. The bucket that every write changes comes last.
+// copyAll runs the first round, which copies all buckets to the new file. It copies the bucket that
+// every write changes last, so that fewer keys have to be copied again.
 func (v *vacuum) copyAll(ctx context.Context) error {
 	began, copied := time.Now(), int64(0)
 	for number := sumLen - 1; number > 0; number-- {
@@ -262,7 +265,8 @@ func (v *vacuum) copyAll(ctx context.Context) error {
 	return nil
 }
 
-// putAll writes v.entries, which are in ascending order, to a bucket of the new file.
+// putAll writes v.entries, which are in ascending key order, to the new file's bucket with the
+// given number.
 func (v *vacuum) putAll(number int) error {
 	if v.entries.len() == 0 {
 		return nil
@@ -279,8 +283,8 @@ func (v *vacuum) putAll(number int) error {
 	})
 }
 
-// spaceLeft returns an error before the new file uses up the disk space that writes to the old file
-// need.
+// spaceLeft returns ErrDiskFull if the disk is nearly full. The vacuum then stops before it uses up
+// the space that writes to the old file need.
 func (v *vacuum) spaceLeft() error {
 	if free, size := diskSpace(v.e.file); size > 0 && free < maxReserve {
 		return fmt.Errorf("%w: the disk has %d MB left", engine.ErrDiskFull, free>>20)
@@ -288,8 +292,9 @@ func (v *vacuum) spaceLeft() error {
 	return nil
 }
 
-// copyChanged copies the changed keys in order, and removes those that the old file no longer has.
-// If also is not nil, it runs in the last transaction.
+// copyChanged brings the keys in v.changed up to date in the new file: it copies their current
+// values, and removes the keys that the old file no longer has. If the function also is not nil, it
+// is called in the last of the transactions on the new file.
 func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) error {
 	keys, err := v.changed.take()
 	for first := true; err == nil && (len(keys) > 0 || first && also != nil); first = false {
@@ -377,7 +382,8 @@ func (r endingReaderAt) ReadAt(b []byte, at int64) (int, error) {
 	return r.ReaderAt.ReadAt(b, at)
 }
 
-// settle copies changes in rounds, until a round is short enough.
+// settle copies the changed keys in repeated rounds, until a round takes less than shortRound or
+// mostRounds rounds have run.
 func (v *vacuum) settle(ctx context.Context) error {
 	for n := range mostRounds {
 		began := time.Now()
@@ -400,7 +406,8 @@ func (v *vacuum) round(ctx context.Context) error {
 	return v.copyChanged(ctx, nil)
 }
 
-// brake repeatedly pauses writers for the duration on, until release is called.
+// brake slows writers down until release is called. It repeatedly blocks them for the duration on,
+// and then lets them run for brakeOff.
 func (v *vacuum) brake(on time.Duration) (release func()) {
 	if on <= 0 {
 		return func() {}
@@ -427,8 +434,8 @@ func closedWithin(c chan struct{}, d time.Duration) bool {
 	}
 }
 
-// errSumsDiffer means that the new file's values differ from those that were written to the old
-// one.
+// errSumsDiffer means that the bucket checksums of the two files differ, so the new file does not
+// contain the values that were written to the old file.
 var errSumsDiffer = fmt.Errorf("%w: the data that the vacuum copied does not match the original file's checksums: nothing was changed", engine.ErrCorrupt)
 
 // swap replaces the old file with the new one.
@@ -479,8 +486,9 @@ func (v *vacuum) swap(ctx context.Context) error {
 	return nil
 }
 
-// finish copies the values that no checksum covers, compares the checksums of both files, and
-// stores the journal's entries.
+// finish completes the new file in tx, its last transaction before the swap. It copies the values
+// that no checksum covers, and compares the checksums of both files. It then stores entries, the
+// groups that are only in the old file's journal.
 func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	var sums sums
 	var rest entryBuffer // v.entries still holds values that tx has put
@@ -528,8 +536,9 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	return putJournalState(tx, j.journal.Load().State().Last, v.next.journal.place.salt)
 }
 
-// explain returns nil if the checksum mismatch is entirely due to corrupt values in the old file,
-// which were copied unchanged. Otherwise it returns an error.
+// explain checks the old file after errSumsDiffer. It returns nil if the mismatch is entirely due
+// to values that were already corrupt in the old file and were copied unchanged. The swap can then
+// be retried.
 func (v *vacuum) explain(ctx context.Context) error {
 	found, err := v.e.Check(ctx)
 	switch {
@@ -543,8 +552,8 @@ func (v *vacuum) explain(ctx context.Context) error {
 	return nil
 }
 
-// exchange switches the engine to the new file, and gives the old one to v.next. The caller holds
-// writing and journalWriter.checkpointing.
+// exchange swaps the open files of the two engines: v.e gets the new file, and v.next gets the old
+// one. The caller holds Engine.writing and journalWriter.checkpointing.
 func (v *vacuum) exchange() {
 	e, next := v.e, v.next
 	e.open.Lock()
@@ -640,7 +649,8 @@ var errChangesTooFast = errors.New("the file changes faster than it can be copie
 
 func newChangedKeys() *changedKeys { return &changedKeys{bucket: sumLen, keys: map[string]struct{}{}} }
 
-// noted returns a list in which a transaction records the keys that it changes. c may be nil.
+// noted returns an empty list in which a transaction records the keys that it changes, to pass to
+// committed later. It returns nil if c is nil, that is, if no vacuum is running.
 func (c *changedKeys) noted() *[]string {
 	if c == nil {
 		return nil
@@ -648,7 +658,8 @@ func (c *changedKeys) noted() *[]string {
 	return new([]string)
 }
 
-// committed adds the keys that a transaction has changed. c may be nil.
+// committed adds to the set the keys that a committed transaction has changed. It does nothing if c
+// is nil.
 func (c *changedKeys) committed(noted *[]string) {
 	if c == nil {
 		return
@@ -663,7 +674,8 @@ func (c *changedKeys) committed(noted *[]string) {
 	}
 }
 
-// begin records that the copy of a bucket starts. Buckets with higher numbers are already copied.
+// begin records that the vacuum starts to copy the given bucket, so that changes to the bucket are
+// tracked from now on. Buckets are copied in descending order of their numbers.
 func (c *changedKeys) begin(bucket int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -691,7 +703,7 @@ func (c *changedKeys) take() ([]string, error) {
 // entryBuffer holds copies of keys and values.
 type entryBuffer struct {
 	buf  []byte
-	ends []int // of each key and each value
+	ends []int // end offset in buf of each key and each value
 }
 
 func (b *entryBuffer) reset() { b.buf, b.ends = b.buf[:0], b.ends[:0] }
@@ -705,7 +717,7 @@ func (b *entryBuffer) add(key, value []byte) {
 	b.ends = append(b.ends, len(b.buf))
 }
 
-// at returns entry i. It is valid until reset.
+// at returns the key and value of entry i. They are valid until the next call to reset.
 func (b *entryBuffer) at(i int) (key, value []byte) {
 	from := 0
 	if i > 0 {

@@ -5,29 +5,35 @@ import (
 	"io"
 )
 
-// Kept specifies what is retained for programs that are copying the file. Records after the LSN
-// After are not overwritten, even if they are checkpointed. UpTo and Pin are written into the
-// headers of later records: UpTo is the last LSN when the latest such program started, and Pin is
-// the oldest transaction whose pages are retained. The zero Kept retains nothing.
+// Kept specifies what is retained so that other programs, such as cp, can copy the file while it is
+// being written. The zero Kept retains nothing.
+//
+// Records with an LSN above After are not overwritten, even if they are checkpointed. UpTo is the
+// LSN that the journal had reached when the latest of those programs started. Pin is the ID of the
+// oldest bbolt transaction whose pages the caller retains for them. UpTo and Pin are written into
+// the header of each new record.
 type Kept struct{ After, UpTo, Pin uint64 }
 
-// has reports whether a segment whose last LSN is end is retained.
+// has reports whether k forbids overwriting a segment whose last record has the LSN end.
 func (k *Kept) has(end uint64) bool { return k.Pin > 0 && end > k.After }
 
-// Keep sets what is retained. Append returns ErrKept when it reaches a retained segment.
+// Keep sets which records must not be overwritten because the file is being copied. Append returns
+// ErrKept when it reaches a segment with such a record.
 func (j *Journal) Keep(k Kept) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.kept = k
 }
 
-// blankPlace is the place in the stamp of a block that has never held a record. The LSN of such a
-// stamp is the last one that was assigned when the ring was created.
+// blankPlace marks a block that has never held a record: it is stored instead of the block number
+// in the block's stamp. The LSN in such a stamp is the last LSN that had been assigned when the
+// ring was created.
 const blankPlace = ^uint64(0)
 
-// Blank stamps all blocks of a new ring in value, which starts with the ring's head. A copy of the
-// file then shows where a new ring has replaced the one that the copy should contain. last is the
-// last LSN that was assigned.
+// Blank marks all blocks of a new ring as unused, by stamping them with last and blankPlace. value
+// holds the bytes of the ring, starting with its head, and last is the last LSN that was assigned.
+// If the ring replaces an older one while the file is being copied, the stamps reveal that in the
+// copy.
 func (h *Head) Blank(value []byte, last uint64) {
 	for at := h.Start; at+Align <= min(h.Start+h.Segment*h.Segments, int64(len(value))); at += Align {
 		binary.BigEndian.PutUint64(value[at:], last)
@@ -38,16 +44,17 @@ func (h *Head) Blank(value []byte, last uint64) {
 // CopyEnd describes where the records end in a copy that was taken while the ring was being
 // written.
 type CopyEnd struct {
-	// Complete reports that the copy contains every record that existed when copying began, because
-	// the location of the next record still has its old content.
+	// Complete reports that the copy contains every record that existed when copying began. That is
+	// certain if the blocks where the next record would be still have their old content.
 	Complete bool
 	Beyond   []Record // intact records after the first missing one, in LSN order
-	Pin      uint64   // of the latest record; see Kept
+	Pin      uint64   // the Kept.Pin stored in the latest record
 }
 
-// ScanCopy is like Scan, but for a copy that was taken while the ring was being written. Its
-// records may have gaps, because each block was copied at a different time. The result holds the
-// records before the first missing one, which is a state that the ring once had.
+// ScanCopy is like Scan, but for a copy of the file that was taken while the ring was being
+// written. Records may be missing from such a copy, because each block was copied at a different
+// time. The result holds only the records before the first missing one, so it is a state that the
+// ring really had at some time.
 func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*Scanned, CopyEnd, error) {
 	var end CopyEnd
 	rg, err := readRing(f, r, id, salt)
@@ -93,12 +100,13 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 	return s, end, err
 }
 
-// endsAfter reports whether the ring had no record after last when copying began. before is the
-// copy's last record, or the zero Place if it has none.
+// endsAfter reports whether the copy f is complete: whether the original ring had no record with an
+// LSN above last when copying began. The argument before locates the copy's last record, and is the
+// zero Place if the copy has no records.
 //
 // A record disappears only if it is overwritten, so it is enough to look at the two places where
-// the next record could be: directly after before, and at the start of the next segment. In
-// addition, all other blocks must look like ring blocks, because the ring's pages may have been
+// the next record could be: directly after the last record, and at the start of the next segment.
+// In addition, all other blocks must look like ring blocks, because the ring's pages may have been
 // freed and reused.
 func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) {
 	if r.Format != formatRing {
@@ -134,8 +142,13 @@ func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) 
 	return true, nil
 }
 
-// stillFree reports whether place did not hold the record after last when b, which starts there,
-// was copied. before is the LSN of the latest intact record up to last, or 0 if there is none.
+// stillFree examines one location in a copy where record last+1 could be. It reports whether that
+// record had not yet been completely written there when the location was copied. If the record may
+// have been there and been overwritten, the result is false.
+//
+// place is the block number that the record's stamp would have, and b holds the copied bytes from
+// that block on. before is the highest LSN of an intact record that is not above last, or 0 if
+// there is no such record.
 func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 	lsn := binary.BigEndian.Uint64(b)
 	p, ok := r.header(b, int64(place%uint64(r.Segments*r.Segment/Align))*Align)
@@ -148,9 +161,9 @@ func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 		return false
 	}
 	if lsn != last+1 || !ok {
-		return ok && p.LSN > last || lsn == last+1 // the record after last has bypassed the ring; or it was being written
+		return ok && p.LSN > last || lsn == last+1 // record last+1 has bypassed the ring, or was still being written
 	}
-	for at := Align; at < int(Span(p.Length)); at += Align { // or it was being overwritten
+	for at := Align; at < int(Span(p.Length)); at += Align { // check whether a later write has overwritten part of the record
 		later, own := binary.BigEndian.Uint64(b[at:]), binary.BigEndian.Uint64(b[at+8:]) == place+uint64(at/Align)
 		if later > lsn || later == lsn && !own {
 			return false

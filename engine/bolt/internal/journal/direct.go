@@ -28,16 +28,17 @@ type direct interface {
 	io.Closer
 }
 
-// window is the number of bytes per read. A buffer of this size is page-aligned in memory, as
-// direct I/O requires.
+// window is the number of bytes that a reader from NewDirectReader reads from the file at once. Go
+// allocates a buffer of this size at a page boundary, as direct I/O requires.
 const window = 1 << 20
 
-// NewDirectReader returns a reader of f. The caller must close both the reader and f.
+// NewDirectReader returns a DirectReader for sequential reads of f. The caller must close both the
+// reader and f.
 func NewDirectReader(f *os.File) *DirectReader { return newDirectReader(f, OpenDirect(f), window) }
 
 // NewScatteredReader is like NewDirectReader, but for random access: it reads only the requested
-// blocks. direct is the result of OpenDirect for f, and stays open. The error for a block that the
-// disk cannot read matches syscall.EIO.
+// blocks. direct must be the result of OpenDirect(f), and closing the reader does not close it. If
+// the disk cannot read a block, the reader returns an error that matches syscall.EIO.
 func NewScatteredReader(f, direct *os.File) *DirectReader {
 	r := newDirectReader(f, direct, scattered)
 	r.lent = true
@@ -60,7 +61,8 @@ func OpenDirect(f *os.File) *os.File {
 	return direct
 }
 
-// scattered is the maximum number of bytes that a scattered reader reads in one call.
+// scattered is the maximum number of bytes that a reader from NewScatteredReader reads from the
+// file at once.
 const scattered = 4 * Align
 
 func newDirectReader(f, direct *os.File, most int) *DirectReader {
@@ -72,7 +74,7 @@ func newDirectReader(f, direct *os.File, most int) *DirectReader {
 	return r
 }
 
-// Forget makes the next ReadAt read from the disk again.
+// Forget discards the buffered bytes, so that the next ReadAt reads from the disk again.
 func (r *DirectReader) Forget() { r.n = 0 }
 
 // ReadAt implements io.ReaderAt, but is not safe for concurrent use. After a direct read fails, it

@@ -14,12 +14,13 @@ var dsyncKept = map[int64]bool{
 	0xf2f52010: true, // f2fs
 }
 
-// directTaken lists the file systems on which the ring is written with direct I/O. Their direct
-// writes invalidate the page cache, and fall back to it when necessary.
+// directTaken lists the file systems on which the ring is written with direct I/O. On these, a
+// direct write invalidates the affected pages in the page cache, and the kernel falls back to a
+// buffered write when necessary.
 //
-// bbolt maps the same file, and a cached page that cannot be dropped keeps its old bytes. No record
-// is lost that way: only the journal writes its pages, readers use the records in memory, and
-// opening a file reads them with direct I/O.
+// bbolt maps the same file, so the kernel may be unable to drop a cached page, which then keeps its
+// old bytes. No record is lost that way: only the journal writes the ring's pages, readers use
+// copies of the records in memory, and the ring is read with direct I/O when the file is opened.
 var directTaken = map[int64]bool{
 	0xef53:     true, // ext2, ext3, ext4
 	0x58465342: true, // xfs

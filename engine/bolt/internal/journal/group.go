@@ -46,8 +46,8 @@ func (g *Group) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Build adds to the payload what fill appends to dst. fill must keep the bytes that
-// dst holds already.
+// Build extends the payload without an intermediate buffer. It calls fill, which must append the
+// new bytes to dst and return the result. fill must not change the bytes that dst already holds.
 func (g *Group) Build(fill func(dst []byte) []byte) {
 	g.init()
 	b := fill(g.b)

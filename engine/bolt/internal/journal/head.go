@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// Align is the unit of writing: records start at multiples of it, in the record
-// area and in the file, and are padded to it.
+// Align is the size of a block, the unit of writing. Each record is padded to a multiple of Align,
+// and starts at a multiple of Align, both within the record area and within the file.
 const Align = 4096
 
 // HeadSize is the number of bytes that Head.Append appends.
@@ -26,7 +26,8 @@ const (
 // it would produce files that older builds reject.
 const MaxSegment = 1 << 28
 
-// Further limits on the geometry. All of them limit the memory that a corrupt head can demand.
+// Upper limits on the page size and on the length of a ring. Like MaxSegment, they limit the memory
+// that a corrupt head can make this package allocate.
 const (
 	maxPage = 1 << 28
 	maxRing = 1 << 36
@@ -39,7 +40,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ID is the identity of the file that a ring belongs to.
 type ID [16]byte
 
-// Range is the location in the file of the value that holds the ring.
+// Range is the byte range of the file that holds the ring, including its head. The engine stores
+// those bytes as a bbolt value.
 type Range struct {
 	Offset, Length int64
 	Page           int64 // page size of the file, a multiple of Align; 0 = Align
@@ -62,20 +64,21 @@ func (r Range) validate() error {
 	return nil
 }
 
-// Head describes the geometry of a ring. It is stored rather than recomputed (R2), because the
-// start of the record area depends on the file's page size, which may differ in a copy of the file.
+// Head is the header at the start of a ring, and describes the ring's layout. The layout is stored
+// rather than recomputed (rule R2 in docs/DESIGN.md), because the start of the record area depends
+// on the file's page size, which may differ in a copy of the file.
 type Head struct {
 	Format   uint32 // 1 in older files: such a ring can only be read
 	ID       ID
-	Length   int64 // of the entire value
-	Start    int64 // of the record area within the value
+	Length   int64 // length of the entire ring, including the head
+	Start    int64 // offset of the record area from the start of the head
 	Segment  int64 // bytes of a segment, a multiple of Align
 	Segments int64
 }
 
-// NewHead returns the head of a ring in r with segments of the given size. Only the offset of
-// r.Offset within a page matters, so NewHead can be called before the value is written. The record
-// area starts at the first page boundary after the head.
+// NewHead returns the head for a new ring in r, with segments of the given size. The record area
+// starts at the first page boundary after the head. The result depends only on r.Offset modulo the
+// page size, so NewHead can be called before it is known which pages will hold the ring.
 func NewHead(r Range, segment int64, id ID) (Head, error) {
 	if err := r.validate(); err != nil {
 		return Head{}, err
@@ -91,7 +94,7 @@ func NewHead(r Range, segment int64, id ID) (Head, error) {
 	return h, nil
 }
 
-// validate returns an error if h is not possible for the range r.
+// validate returns an error if the layout in h is invalid or does not fit the range r.
 func (h *Head) validate(r Range) error {
 	switch {
 	case h.Length != r.Length:
@@ -106,11 +109,11 @@ func (h *Head) validate(r Range) error {
 	return nil
 }
 
-// aligned reports whether the record area starts at a page boundary of the file. Only then may it
-// be written, because otherwise it shares a page with the bytes before it.
+// aligned reports whether the record area starts at a page boundary of the file. An unaligned area
+// must not be written, because it shares a page with the bytes before it.
 func (h *Head) aligned(r Range) bool { return (r.Offset+h.Start)%r.page() == 0 }
 
-// Append appends the head to dst. It takes HeadSize bytes, and is big-endian:
+// Append appends the encoded head to dst. The encoding takes HeadSize bytes, and is big-endian:
 //
 //	0       8        12         16      24       32        40   56     60    64
 //	+-------+--------+----------+-------+--------+---------+----+------+-----+
@@ -132,8 +135,8 @@ func (h *Head) Append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[from:], castagnoli))
 }
 
-// ReadHead reads and checks the head of the ring in r. Its errors match ErrCorrupt
-// or ErrNewer, or are those of f.
+// ReadHead reads and checks the head of the ring in r. Its errors match ErrCorrupt or ErrNewer,
+// unless they come from reading f.
 func ReadHead(f io.ReaderAt, r Range) (Head, error) {
 	if err := r.validate(); err != nil { // r comes from the file
 		return Head{}, corruptf("%v", err)
@@ -183,14 +186,14 @@ func FindID(b []byte) (ID, bool) {
 // record area and the salt.
 type ring struct {
 	Head
-	base int64 // of the record area in the file
+	base int64 // offset of the record area in the file
 	seed uint32
 	lap  uint64 // number of times that the writer has wrapped around
 
-	older uint32 // seed of the records up to the LSN until
-	until uint64 // 0 = all have the same
+	older uint32 // checksum seed of the records with an LSN up to until
+	until uint64 // 0 = all records use seed
 
-	held, pin uint64 // of the next record
+	held, pin uint64 // header fields for the next record; see Kept
 
 	written uint64 // the highest LSN that walk has seen in a stamp
 }
@@ -206,7 +209,7 @@ func readRing(f io.ReaderAt, r Range, id ID, salt Salt) (ring, error) {
 	return ring{Head: h, base: r.Offset + h.Start, seed: seed(salt.Own), older: seed(salt.Older), until: salt.Until}, nil
 }
 
-// readFull fills b from off on. If the file ends before that, the error matches
+// readFull reads len(b) bytes at offset off into b. If the file is too short, the error matches
 // ErrCorrupt.
 func readFull(f io.ReaderAt, b []byte, off int64) error {
 	n, err := f.ReadAt(b, off)

@@ -5,16 +5,18 @@ import (
 	"hash/crc32"
 )
 
-// Lone reads a record from a ring whose head or salt is lost. bytes returns the first n bytes from
-// the start of the record, or nil if the file ends earlier. before is the stamp of the preceding
-// block, or nil at the start of the file.
+// Lone reads a single record without knowing the ring's head or salt, to salvage a corrupt file.
+// The function bytes must return the first n bytes from the start of the record, or nil if the file
+// ends earlier. before is the stamp of the preceding block, or nil at the start of the file. span
+// is the number of bytes that the record occupies in the file. rec.Offset is always 0.
 //
-// Lone computes the checksums' seed backward from the header checksum, and the body checksum must
-// agree with it. So any intact record is accepted, whichever Open wrote it. span is the number of
-// bytes that the record occupies in the file. The offset in its Place is 0.
+// Because the salt is unknown, Lone derives the checksum seed from the header checksum, and then
+// verifies the body checksum with that seed. So any intact record is accepted, whichever Open wrote
+// it.
 //
 // A block inside another record is rejected, even if the application stored bytes there that look
-// like a record, because its stamp continues the stamp of the preceding block.
+// like a record. Such a block is recognized by its stamp, which continues the stamp of the
+// preceding block.
 func Lone(bytes func(n int64) []byte, before []byte) (rec Record, span int64, ok bool) {
 	b := bytes(headerSize)
 	if b == nil {
@@ -65,19 +67,21 @@ func lonePlain(bytes func(n int64) []byte) (rec Record, span int64, ok bool) {
 	return Record{Place{LSN: binary.BigEndian.Uint64(b[8:]), Length: int(length)}, payload}, roundUp(plainHeaderSize+length, Align), true
 }
 
-// IsBlock reports whether b is the start of a ring block: either the first block of a record, or a
-// continuation of the preceding block, which starts with before.
+// IsBlock reports whether b looks like the start of a block of a ring: either the first block of a
+// record, or a later block of the same record as the preceding block. before holds the first bytes
+// of the preceding block.
 func IsBlock(b, before []byte) bool {
 	return len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic || continues(b, before)
 }
 
-// continues reports whether the stamp of b follows that of the block before it, in the same record.
+// continues reports whether the blocks that start with before and with b are consecutive blocks of
+// one record, judging by their stamps.
 func continues(b, before []byte) bool {
 	return len(b) >= stampSize && len(before) >= stampSize && binary.BigEndian.Uint64(b) != 0 &&
 		binary.BigEndian.Uint64(before) == binary.BigEndian.Uint64(b) && binary.BigEndian.Uint64(before[8:])+1 == binary.BigEndian.Uint64(b[8:])
 }
 
-// RecordMagic returns the bytes that a record has at offset 16.
+// RecordMagic returns the magic number that every record header contains at offset 16.
 func RecordMagic() []byte { return binary.BigEndian.AppendUint32(nil, recordMagic) }
 
 // topBytes maps the highest byte of each entry in the CRC-32C table to the entry's index.
@@ -88,7 +92,8 @@ var topBytes = func() (index [256]byte) {
 	return index
 }()
 
-// seedBefore returns the seed for which the checksum of b is sum.
+// seedBefore runs CRC-32C backward: it returns the initial value (seed) for which the checksum of b
+// equals sum.
 func seedBefore(sum uint32, b []byte) uint32 {
 	state := ^sum
 	for i := len(b) - 1; i >= 0; i-- {

@@ -2,14 +2,14 @@ package journal
 
 import "slices"
 
-// Read copies the payload of record lsn into buf, which grows if necessary, and returns it. It
-// verifies the LSN and the checksums after copying, so it needs no lock while it reads, and a
-// writer may overwrite the record concurrently.
+// Read copies the payload of record lsn into buf, which grows if necessary, and returns it. Read
+// holds no lock while it reads the file, so a writer may overwrite the record concurrently. Read
+// detects that by verifying the LSN and the checksums after copying.
 //
-// Read returns ErrCheckpointed if the record is checkpointed and has been overwritten; until then a
-// checkpointed record can still be read. A caller may read State, start a read transaction on the
-// checkpointed data, and then get ErrCheckpointed for a record that the transaction does not
-// contain. In that case it must start over.
+// A checkpointed record can be read until it is overwritten. After that, Read returns
+// ErrCheckpointed. A checkpoint can happen at any time, so the record may be missing from a read
+// transaction that the caller has already started on the checkpointed data. In that case the caller
+// must start over with a new transaction.
 //
 // ErrNoRecord is returned for an LSN that is not acknowledged. ErrCorrupt and errors from the file
 // do not stop the journal.

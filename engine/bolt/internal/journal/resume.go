@@ -5,16 +5,17 @@ import (
 	"fmt"
 )
 
-// Resume opens the ring that s was scanned from for writing, and continues after its records, which
-// stay in place.
+// Resume opens a scanned ring for writing without requiring a checkpoint. The records in s stay in
+// the ring, and new records are appended after them.
 //
-// All of them are durable, except possibly the latest. The process that wrote it may have exited
-// before its sync, or because the sync failed, and then no later sync of the same pages makes it
-// durable. Resume therefore appends that record again, under the new salt. None of the records may
-// be used until it returns.
+// All records in s are durable, except possibly the latest. The process that wrote that record may
+// have exited before its sync, or because the sync failed. A later sync of the same pages does not
+// necessarily make the record durable. Resume therefore appends it again, with the new salt. None
+// of the records may be used until Resume returns.
 //
-// s.CanResume must have returned true. salt must be the result of s.NextSalt, and must have been
-// committed together with the checkpointed LSN of s after s was read.
+// s.CanResume must have returned true. salt must be the result of s.NextSalt. After the scan and
+// before Resume, the caller must commit salt together with the checkpointed LSN that it passed to
+// Scan.
 func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	if !s.CanResume() || salt.Until != s.Last() || seed(salt.Older) != s.ring.seed {
 		return nil, fmt.Errorf("%w: the journal cannot be resumed with this salt", ErrSaltUsed)
@@ -47,7 +48,8 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	return j, err
 }
 
-// NextSalt returns the salt with which Resume continues.
+// NextSalt returns a new salt to pass to Resume. The result also includes the current salt, so that
+// the records in s remain valid.
 func (s *Scanned) NextSalt() Salt {
 	next := NewSalt()
 	next.Older, next.Until = s.salt.Own, s.Last()

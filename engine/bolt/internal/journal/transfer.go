@@ -4,10 +4,11 @@ package journal
 // I/O requires.
 const transferred = 1 << 20
 
-// transfer buffers consecutive records that are not written yet.
+// transfer is the write buffer of Journal.Transfer. It holds consecutive records that are not
+// written yet.
 type transfer struct {
 	j     *Journal
-	first Place // of the records in b
+	first Place // location of the first record in b
 	b     []byte
 }
 
@@ -38,7 +39,7 @@ func (t *transfer) add(g *Group) error {
 	return nil
 }
 
-// flush makes the records durable.
+// flush writes the buffered records to the file, and syncs them.
 func (t *transfer) flush() error {
 	if len(t.b) == 0 {
 		return nil

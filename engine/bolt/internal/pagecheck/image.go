@@ -7,7 +7,8 @@ import (
 
 // This file supports a backup that reads the pages of an open file in place.
 
-// FreedSince returns the pages that were in use in before and are free in p, in ascending order.
+// FreedSince returns the pages that are free in p but were in use in the earlier state before. They
+// are in ascending order.
 func (p Pages) FreedSince(before Pages) iter.Seq[uint64] { return p.free.except(before.Free) }
 
 // Reached returns the pages that the last walk reached, in ascending order. They include overflow
@@ -30,8 +31,9 @@ func (b *bitmap) except(skip func(uint64) bool) iter.Seq[uint64] {
 	}
 }
 
-// ReadUpTo makes later walks pass all values to their Visit, provided that a page and its overflow
-// pages take at most n bytes.
+// ReadUpTo enlarges the read buffer to n bytes. In later walks, Visit then receives the values of
+// every page that takes at most n bytes with its overflow pages. For a larger page, it may receive
+// nil instead of a value.
 func (c *Check) ReadUpTo(n int) {
 	if n > len(c.buf) {
 		c.buf = make([]byte, n)

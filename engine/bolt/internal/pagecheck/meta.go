@@ -8,7 +8,7 @@ import (
 
 // Meta is one of the two meta pages, as it was read.
 type Meta struct {
-	Magic    bool // the magic number is that of bbolt
+	Magic    bool // the page has bbolt's magic number
 	Sound    bool // magic number, checksum and page size are valid; the version is not checked
 	Version  uint32
 	PageSize uint32
@@ -25,9 +25,9 @@ type Meta struct {
 const (
 	metaStart    = headerSize
 	metaChecksum = metaStart + 56
-	// MetaEnd is the length of what is stored in a meta page.
+	// MetaEnd is the number of bytes that are used at the start of a meta page.
 	MetaEnd = metaChecksum + 8
-	// Version is the only format of bbolt that this package knows.
+	// Version is the only version of bbolt's file format that this package supports.
 	Version = 2
 	// NoFreeList is the value of Meta.FreeList if the file does not store a free list.
 	NoFreeList = ^uint64(0)
@@ -57,15 +57,15 @@ func readMeta(r io.ReaderAt, at int64) Meta {
 	return m
 }
 
-// With returns the content of a meta page that refers to the same tree as m, for page 0 or 1 and
-// transaction tx.
+// With returns an encoded copy of m in which the page number (0 or 1) and the transaction ID are
+// replaced by page and tx. The copy refers to the same tree as m.
 func (m *Meta) With(page, tx uint64) []byte {
 	other := *m
 	other.Tx = tx
 	return other.stored(page)
 }
 
-// stored encodes the current fields of m as the content of page 0 or 1.
+// stored encodes m as meta page number page (0 or 1), with a new checksum.
 func (m *Meta) stored(page uint64) []byte {
 	b := m.Raw
 	ne.PutUint64(b[:], page)
@@ -113,8 +113,9 @@ func (m *Metas) Newest() *Meta {
 	return best
 }
 
-// pick returns the latest meta page. It returns an error if bbolt might use the other one, or does
-// not support it.
+// pick returns the latest valid meta page. It returns an error if there is none, if its format
+// version is unsupported, or if the page sizes are inconsistent, so that bbolt might use the other
+// meta page.
 func (m *Metas) pick() (*Meta, error) {
 	best := m.Newest()
 	switch {

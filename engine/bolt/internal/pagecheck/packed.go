@@ -1,14 +1,15 @@
 package pagecheck
 
-// packing moves the pages of a tree that lie beyond a limit into free pages before it, and copies
-// the branch pages that point to them. It writes only to pages that are free according to the
-// latest meta page, so the file's current state stays intact.
+// packing is the state of one call to NewPacked. It copies the pages that lie beyond a limit into
+// free pages before that limit, and also copies the branch pages that point to them. It writes only
+// to pages that are free according to the latest meta page, so the file's current state stays
+// intact.
 type packing struct {
 	c     *Check
 	taken bitmap // pages that the packed file uses
-	next  uint64 // no single page before it is free
-	stay  uint64 // pages before it stay in place, unless a descendant has moved
-	end   uint64 // after the last page in use
+	next  uint64 // page at which the search for free pages starts
+	stay  uint64 // pages below this ID stay in place, unless a descendant has moved
+	end   uint64 // ID after the last page in use
 	used  uint64 // how many pages are taken
 	least int64  // minimum number of bytes by which the file must shrink
 	left  int64  // how many bytes may still be copied
@@ -18,11 +19,12 @@ type packing struct {
 }
 
 // NewPacked compacts the file of c by copying the pages near its end into free pages near its
-// start. It passes the copies to write one at a time, so the result's Tree is nil.
+// start. It calls write for each copied page. The result describes the remaining writes, and its
+// Tree field is nil.
 //
-// It returns nil if more than most bytes would have to be copied, if the file would shrink by less
-// than least bytes, if a page is corrupt, or if write fails. Anything already written is then
-// unreachable. c must come straight from New, and the file must not have changed since.
+// It returns nil if it would have to copy more bytes than most, if it would save fewer bytes than
+// least, if a page is corrupt, or if write fails. Anything already written is then unreachable, and
+// so harmless. c must come straight from New, and the file must not have changed since.
 func NewPacked(c *Check, least, most int64, write func(Part) error) *Shorter {
 	used := c.pages - c.rep.Free
 	p := packing{c: c, next: firstPage, least: least, left: most, write: write}
@@ -68,8 +70,8 @@ func (c *Check) usedFrom(id uint64) (n uint64) {
 	return n
 }
 
-// packedSlack is the number of spare pages that a packed file gets in addition to a share of the
-// used ones, for copies of branch pages and for the free list.
+// packedSlack is the number of spare pages that NewPacked allows for copies of branch pages and for
+// the free list. It allows another 1/32 of the number of used pages.
 const packedSlack = 16
 
 // shortens reports whether the file can still shrink by the required amount.
@@ -83,7 +85,8 @@ func (p *packing) keep(id, n uint64) {
 	p.end, p.used = max(p.end, id+n), p.used+n
 }
 
-// place allocates the first n consecutive free pages before page end.
+// place allocates the first run of n free pages with IDs below end, and returns the ID of its first
+// page.
 func (p *packing) place(n, end uint64) (at uint64, ok bool) {
 	run := uint64(0)
 	for id := p.next; id < end; id++ {
@@ -104,7 +107,8 @@ func (p *packing) place(n, end uint64) (at uint64, ok bool) {
 	return 0, false
 }
 
-// buffer returns the current level's buffer, resized to n bytes. It does not clear it.
+// buffer returns a scratch buffer of n bytes, which is not zeroed. Each level of the tree has its
+// own buffer, and p.depth selects it.
 func (p *packing) buffer(n int64) []byte {
 	for len(p.bufs) <= p.depth {
 		p.bufs = append(p.bufs, nil)
@@ -115,7 +119,9 @@ func (p *packing) buffer(n int64) []byte {
 	return p.bufs[p.depth][:n]
 }
 
-// move moves the subtree rooted at page id, and returns the root's new page number.
+// move packs the subtree rooted at page id, by copying the pages that lie beyond the limit and
+// their ancestors. It returns the ID that the root has afterward. ok is false if packing must be
+// abandoned.
 func (p *packing) move(id uint64) (at uint64, ok bool) {
 	c := p.c
 	if p.depth++; p.depth > deepest || id < firstPage || id >= c.pages {
@@ -181,8 +187,9 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 	return at, ok
 }
 
-// children returns the slices of page b that hold its children's page numbers. Children with
-// overflow pages come first, because long runs of free pages are rare.
+// children returns, for each child of page b, the slice of b that starts with the child's page ID,
+// so that the caller can update the ID. Children with overflow pages come first: they need long
+// runs of free pages, which are rare.
 func (p *packing) children(b []byte, h header) (all [][]byte, ok bool) {
 	long := 0
 	for i := range h.count {

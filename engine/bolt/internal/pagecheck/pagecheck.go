@@ -95,14 +95,14 @@ type Check struct {
 type Report struct {
 	Whole bool   // every page in use was reached
 	Pages uint64 // pages of the file, the meta pages included
-	Free  uint64 // those in the free list
-	Used  uint64 // those reached in the last walk, overflow pages included
+	Free  uint64 // pages in the free list
+	Used  uint64 // pages reached in the last walk, overflow pages included
 	Bytes int64  // read from the file
 }
 
-// New starts the check of a file of size bytes. It checks the latest meta page and the free list,
-// whose IDs must be in range, ascending, and exclude the list's own pages. If the file has no free
-// list, Whole finds the free pages.
+// New starts the check of a file of size bytes. It checks the latest meta page and the free list.
+// The page IDs in the free list must be in range and ascending, and must not include the pages that
+// store the list. If the file has no free list, [Check.Whole] finds the free pages.
 func New(r io.ReaderAt, size int64, metas *Metas) (*Check, error) {
 	meta, err := metas.pick()
 	if err != nil {
@@ -130,7 +130,8 @@ func New(r io.ReaderAt, size int64, metas *Metas) (*Check, error) {
 // Report returns the statistics so far.
 func (c *Check) Report() Report { return c.rep }
 
-// Top checks the tree of top-level buckets, and the named buckets; visit may be nil.
+// Top checks only the tree that lists the top-level buckets, and the buckets with the given names.
+// visit may be nil.
 func (c *Check) Top(visit Visit, buckets ...string) error {
 	c.only = map[string]bool{}
 	for _, name := range buckets {
@@ -139,9 +140,10 @@ func (c *Check) Top(visit Visit, buckets ...string) error {
 	return c.walk(visit)
 }
 
-// Branches checks the tree of top-level buckets and all branch pages below it, which proves that
-// there are no cycles and that no page is reached twice. Of the leaves below a branch page, it
-// looks at only one.
+// Branches is a quick check that skips most leaf pages. It checks the tree of top-level buckets and
+// all branch pages below it, which proves that there are no cycles and that no page is reached
+// twice. For each branch page whose children are leaves, it reads only the header of the first
+// leaf.
 func (c *Check) Branches() error {
 	c.only, c.shallow = nil, true
 	defer func() { c.shallow = false }()
@@ -226,8 +228,8 @@ func (c *Check) read(b []byte, at int64, id uint64) error {
 	return err
 }
 
-// readPage reads bytes at offset at of the file, which are in page id. If the file
-// ends before that, the error matches ErrDamaged.
+// readPage fills b from file offset at. id is the page that contains those bytes, and is used in
+// errors. If the file is too short, the error matches ErrDamaged.
 func readPage(r io.ReaderAt, b []byte, at int64, id uint64) (n int, err error) {
 	n, err = r.ReadAt(b, at)
 	switch {

@@ -19,9 +19,10 @@ type PageSet interface {
 	Add(id uint64)
 }
 
-// Prover checks the pages of a tree before they are used: those on the path to a key, and the
-// leaves next to the key's leaf. It checks a page with plain reads, and from then on uses the
-// page in Map. It is not safe for concurrent use, and may be reused for other files.
+// Prover checks the pages of a tree on demand, just before bbolt uses them. For a given key, it
+// checks the pages on the path to the key's leaf, and the two neighboring leaves. It reads an
+// unchecked page with ReadAt, and accesses the page through Map only after the check. A Prover is
+// not safe for concurrent use, and may be reused for other files.
 type Prover struct {
 	File
 	Map              []byte  // the pages of File in memory
@@ -37,8 +38,9 @@ type branchStep struct {
 	i    int
 }
 
-// Around checks the pages around a key, and returns the leaf that contains the key, or would
-// contain it. Its bounds point into Map.
+// Around checks the pages on the path from root to key, and the leaves before and after the key's
+// leaf. It returns the leaf that contains the key, or would contain it. The leaf's Lo and Hi are
+// slices of p.Map.
 func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
 	l := Leaf{ID: root}
 	for level := range p.steps {
@@ -56,7 +58,8 @@ func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
 	return l, damaged(l.ID, "nested below %d other pages", deepest)
 }
 
-// neighbor checks the leaf before (by is -1) or after (by is 1) the key's leaf, which is at level.
+// neighbor checks the leaf before (if by is -1) or after (if by is 1) the leaf that Around has
+// reached. level is the depth of that leaf in the tree.
 func (p *Prover) neighbor(level, by int) error {
 	for above := level - 1; above >= 0; above-- {
 		step := &p.steps[above]
@@ -71,7 +74,8 @@ func (p *Prover) neighbor(level, by int) error {
 	return nil
 }
 
-// edge checks the first (by is 1) or last (by is -1) leaf below a page.
+// edge checks the path from page l down to its first leaf (if by is 1) or its last leaf (if by is
+// -1).
 func (p *Prover) edge(l Leaf, by int) error {
 	for range deepest {
 		h, b, err := p.page(l)
@@ -87,7 +91,8 @@ func (p *Prover) edge(l Leaf, by int) error {
 	return damaged(l.ID, "nested below %d other pages", deepest)
 }
 
-// page checks a page unless it is known to be valid, and returns Map from that page on.
+// page checks page l unless it is already known to be valid. It returns the page's header, and the
+// part of p.Map that starts with the page.
 func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
 	if l.ID >= p.Pages || !p.Leaves.Has(l.ID) && !p.Branches.Has(l.ID) {
 		if h, err = p.header(l.ID); err != nil {
@@ -115,7 +120,8 @@ func branchKey(b []byte, i int) []byte {
 	return b[from:][:ne.Uint32(b[at+4:])]
 }
 
-// childOf returns child i of a valid branch page, whose own bounds are in above.
+// childOf returns the page ID and key range of child i of the valid branch page b. above holds the
+// key range of b itself.
 func childOf(b []byte, h header, above Leaf, i int) Leaf {
 	l := Leaf{ID: ne.Uint64(b[headerSize+i*elementSize+8:]), Lo: above.Lo, Hi: above.Hi}
 	if i > 0 {

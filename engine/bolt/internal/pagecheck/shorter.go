@@ -14,7 +14,7 @@ type Shorter struct {
 	Metas [2]Part
 }
 
-// Part is a part of a file.
+// Part is a range of bytes to be written to the file at offset At.
 type Part struct {
 	At    int64
 	Bytes []byte
@@ -56,7 +56,7 @@ func NewShorter(c *Check, least int64) *Shorter {
 	return s
 }
 
-// putMetas makes m the meta of the next two transactions.
+// putMetas fills s.Metas with two copies of m, which have the next two transaction IDs.
 func (s *Shorter) putMetas(m Meta) {
 	for i := range s.Metas {
 		m.Tx++
@@ -78,7 +78,8 @@ func freeRun(c *Check, n, from, end uint64) (at uint64, found bool) {
 	return 0, false
 }
 
-// putFreeList writes a list of free pages into the pages b, which start at page at.
+// putFreeList encodes a free list with the given page IDs into b. at is the ID of the page that b
+// will be written to, and overflow is the number of further pages that b covers.
 func putFreeList(b []byte, at, overflow uint64, ids []uint64) {
 	ne.PutUint64(b, at)
 	ne.PutUint16(b[8:], flagFree)

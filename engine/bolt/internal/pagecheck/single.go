@@ -2,9 +2,10 @@ package pagecheck
 
 import "io"
 
-// Single finds the value of the only key of a leaf page by plain reads of page id,
-// in a file of size bytes with pages of page bytes. It returns the offset of the
-// value in the file, and its length. It checks this page only, and not the value.
+// Single locates the value in leaf page id, which must contain the given key and no other. size and
+// page are the sizes of the file and of a page, in bytes. Single returns the offset of the value in
+// the file, and its length. It uses plain reads and checks only the structure of this page, not the
+// value.
 func Single(r io.ReaderAt, size, page int64, id uint64, key string) (at, length int64, err error) {
 	pages := uint64(size / page)
 	if id < firstPage || id >= pages {
@@ -66,5 +67,5 @@ func Buckets(r io.ReaderAt, size, page int64, id uint64) (roots []uint64, err er
 	return roots, nil
 }
 
-// SingleAt returns the offset within its page of the value that Single finds.
+// SingleAt returns the offset of the value within a leaf page that contains only the given key.
 func SingleAt(key string) int64 { return headerSize + elementSize + int64(len(key)) }

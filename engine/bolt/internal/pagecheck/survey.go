@@ -36,13 +36,14 @@ type Seen struct {
 	// its inline buckets. page is the ID in the page's header, and at is the offset of the value in
 	// the file. Entry reports whether the value is intact.
 	Entry func(page uint64, at int64, key, value []byte) bool
-	// Prefix is the prefix that a value of more than 64 KiB must have to be read.
+	// Prefix filters large values: a value of more than 64 KiB is skipped unless it starts with
+	// Prefix.
 	Prefix []byte
 	// Bucket is called with the name and the root page of each bucket that has pages of its own.
 	Bucket func(page uint64, name []byte, root uint64)
-	// Loose is called with the byte range of a page that is not a valid leaf or branch page. It
-	// returns the offset up to which it has consumed the file, which may be beyond the end of the
-	// page.
+	// Loose is called with the byte range of each page that is not a valid leaf or branch page, so
+	// that the caller can search those bytes itself. It returns the file offset up to which it has
+	// processed the bytes, which may be beyond the end of the page.
 	Loose func(from, to int64) int64
 }
 
@@ -72,8 +73,8 @@ func (s *Survey) Page() int64 { return s.page }
 // Unreadable returns the number of bytes that the disk could not read. They are treated as zeros.
 func (s *Survey) Unreadable() int64 { return s.unreadable }
 
-// likelyPage returns the page size at which the most page headers have an ID that matches their
-// location.
+// likelyPage guesses the page size of a file without a valid meta page. It tries each size, and
+// returns the one for which the most page headers contain the ID that their offset implies.
 func (s *Survey) likelyPage() (best int64) {
 	const sample = 16 << 20
 	most := 0
@@ -97,7 +98,8 @@ func (s *Survey) likelyPage() (best int64) {
 	return best
 }
 
-// Bytes returns n bytes of the file, nil if it ends before. They are valid until the next call.
+// Bytes returns the n bytes at offset at of the file, or nil if the file is too short. They are
+// valid until the next call.
 func (s *Survey) Bytes(at, n int64) []byte {
 	if at < 0 || n < 0 || at+n > s.size || at+n < at {
 		return nil
@@ -139,7 +141,8 @@ func (s *Survey) fill(b []byte, at int64) {
 	}
 }
 
-// Run reads the file. It fails only if ctx is done.
+// Run reads the entire file, and passes what it finds to the callbacks in Seen. It fails only if
+// ctx is done.
 func (s *Survey) Run(ctx context.Context) error {
 	for at := int64(0); at < s.size; at += s.page {
 		if at%(surveyed) == 0 && ctx.Err() != nil {
@@ -155,8 +158,8 @@ func (s *Survey) Run(ctx context.Context) error {
 	return nil
 }
 
-// tree records a branch or leaf page, and reports the entries of a leaf. It returns false for any
-// other page.
+// tree reports whether a valid branch or leaf page starts at offset at. If so, it remembers the
+// page for Reach, and passes the entries of a leaf to the callbacks.
 func (s *Survey) tree(at int64) bool {
 	b := s.Bytes(at, min(s.page, s.size-at))
 	if len(b) < headerSize {
@@ -185,7 +188,7 @@ func (s *Survey) tree(at int64) bool {
 	return false
 }
 
-// maxMoved bounds Survey.moved.
+// maxMoved is the maximum number of entries in Survey.moved.
 const maxMoved = 1 << 16
 
 func (s *Survey) note(pages *bitmap, id, place uint64) {
@@ -196,7 +199,8 @@ func (s *Survey) note(pages *bitmap, id, place uint64) {
 	}
 }
 
-// soundLeaf reports whether the elements of a leaf are as bbolt writes them.
+// soundLeaf reports whether the elements of a leaf page are valid: their keys and values follow one
+// another without gaps, and fit in the page.
 func (s *Survey) soundLeaf(h header) bool {
 	at := int64(headerSize + h.count*elementSize)
 	table := s.Bytes(h.at, at)
@@ -213,7 +217,7 @@ func (s *Survey) soundLeaf(h header) bool {
 	return true
 }
 
-// entries reports the entries of a valid leaf.
+// entries passes the entries of a valid leaf page to the callbacks in s.see.
 func (s *Survey) entries(h header) {
 	at := int64(headerSize + h.count*elementSize)
 	table := append([]byte(nil), s.Bytes(h.at, at)...)
@@ -237,7 +241,8 @@ func (s *Survey) entries(h header) {
 	}
 }
 
-// inline reports a bucket's root page or, if the bucket is inline, its entries.
+// inline handles a bucket with the value b in leaf page id. It passes the bucket's root page to
+// Seen.Bucket or, if the bucket is stored inline, passes its entries to Seen.Entry.
 func (s *Survey) inline(id uint64, at int64, name, b []byte) {
 	if root := ne.Uint64(b); root != 0 {
 		s.see.Bucket(id, name, root)
@@ -292,9 +297,9 @@ func (s *Survey) children(at int64, h header) (kids []kid, err error) {
 	return kids, nil
 }
 
-// Reach marks as live the leaf pages that are reachable from root through valid branch pages. It
-// must be called after Run. For each corrupt or missing page it calls lost with the range [lo, hi)
-// of the keys below that page. A nil bound is open.
+// Reach finds the leaf pages that are reachable from root through valid branch pages, so that Live
+// reports true for them. It must be called after Run. For each corrupt or missing page it calls
+// lost with the range [lo, hi) of the keys below that page. A nil bound is open.
 func (s *Survey) Reach(root uint64, lost func(lo, hi []byte)) {
 	stack := []kid{{id: root}}
 	for len(stack) > 0 {

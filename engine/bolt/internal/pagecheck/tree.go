@@ -5,16 +5,15 @@ import (
 	"fmt"
 )
 
-// frame is a branch page, or a leaf page with buckets, and the progress of the walk
-// below it.
+// frame is an entry in the stack of a walk. It holds the children of one page, and records how many
+// of them have been checked. The page is a branch page, or a leaf page that contains buckets.
 type frame struct {
 	kids []kid
 	next int    // index of the kid that is checked next
-	page []byte // of a branch: the keys of kids are part of it
+	page []byte // copy of a branch page; the bounds in kids point into it
 }
 
-// kid is a page to be checked: the child of a branch's element, or the root of a
-// bucket.
+// kid is a page that the walk has yet to check: a child of a branch page, or the root of a bucket.
 type kid struct {
 	id     uint64
 	lo, hi []byte // its keys are at least lo and less than hi; nil = no bound
@@ -24,7 +23,7 @@ type kid struct {
 
 const kidBytes = 80 // memory of a kid, approximately
 
-// walk checks the pages from the root on.
+// walk checks the tree from its root page down, depth first. visit may be nil.
 func (c *Check) walk(visit Visit) error {
 	c.visit = visit
 	c.used.clear()
@@ -51,7 +50,7 @@ func (c *Check) walk(visit Visit) error {
 	return err
 }
 
-// enter checks one page and pushes the pages below it.
+// enter checks one page, and pushes its children onto the walk's stack.
 func (c *Check) enter(k kid) error {
 	h, err := c.take(k.id)
 	if err != nil {
@@ -75,8 +74,8 @@ func where(k kid, err error) error {
 	return fmt.Errorf("bucket %.40q: %w", k.bucket, err)
 }
 
-// push adds a frame without kids and returns it. It reuses the memory of earlier
-// frames.
+// push pushes an empty frame for page id onto the walk's stack, and returns the frame. It reuses
+// the memory of earlier frames.
 func (c *Check) push(id uint64) (*frame, error) {
 	if len(c.stack) == deepest {
 		return nil, damaged(id, "nested below %d other pages", deepest)
@@ -91,7 +90,8 @@ func (c *Check) push(id uint64) (*frame, error) {
 	return f, nil
 }
 
-// pop removes the last frame. Its memory is kept unless it is large.
+// pop removes the top frame from the walk's stack. The frame's memory is kept for reuse unless it
+// is large.
 func (c *Check) pop() {
 	f := &c.stack[len(c.stack)-1]
 	c.held -= f.bytes()
@@ -101,7 +101,8 @@ func (c *Check) pop() {
 	c.stack = c.stack[:len(c.stack)-1]
 }
 
-// hold adds a frame's memory to that of all frames, which is bounded.
+// hold adds the memory that f uses to c.held. It reports page id as corrupt if the total exceeds
+// heldBytes.
 func (c *Check) hold(id uint64, f *frame) error {
 	if c.held += f.bytes(); c.held > heldBytes {
 		return damaged(id, "the page and its ancestors are too large: %d bytes", c.held)
@@ -111,7 +112,7 @@ func (c *Check) hold(id uint64, f *frame) error {
 
 func (f *frame) bytes() int { return len(f.page) + len(f.kids)*kidBytes }
 
-// branch checks the page in c.buf and pushes its children.
+// branch checks the branch page in c.buf, and pushes its children onto the walk's stack.
 func (c *Check) branch(k kid, h header) error {
 	array := int64(headerSize + h.count*elementSize)
 	if h.count == 0 || array > h.length {
@@ -170,8 +171,9 @@ func (c *Check) branch(k kid, h header) error {
 	return c.hold(h.id, f)
 }
 
-// skipLeaves marks the children of a branch page as used and skips them if they are leaves. It
-// checks only the first, because all children are at the same level.
+// skipLeaves makes the walk skip the children in f if they are leaves, and marks them as used. It
+// reads only the first child's header to find out, because all children are at the same level of
+// the tree.
 func (c *Check) skipLeaves(f *frame) error {
 	var b [headerSize]byte
 	first := f.kids[0].id
@@ -200,7 +202,8 @@ func (c *Check) skipLeaves(f *frame) error {
 	return nil
 }
 
-// inOrder checks key i of a page against the bounds of the page.
+// inOrder returns an error if key, which is key i of page id, is outside the page's key range [lo,
+// hi). Only the first key is compared with lo.
 func inOrder(id uint64, i int, key, lo, hi []byte) error {
 	if i == 0 && lo != nil && bytes.Compare(key, lo) < 0 || hi != nil && bytes.Compare(key, hi) >= 0 {
 		return damaged(id, "key %d belongs in another page", i)
@@ -226,7 +229,8 @@ func (c *Check) have(h header) int64 {
 	return c.page
 }
 
-// leafPage checks the page in c.buf and pushes the buckets in it.
+// leafPage checks the leaf page in c.buf, and pushes the roots of any buckets in it onto the walk's
+// stack.
 func (c *Check) leafPage(k kid, h header) error {
 	array := int64(headerSize + h.count*elementSize)
 	switch {
@@ -290,7 +294,8 @@ func (c *Check) leafPage(k kid, h header) error {
 }
 
 // bucket checks the bucket whose value is the range [from, to) of the page in c.buf. It returns the
-// bucket's root, with ID 0 if none of its pages is to be checked.
+// bucket's root page for the walk to visit. The root's ID is 0 if there is nothing to visit,
+// because the bucket is inline or was not selected.
 func (c *Check) bucket(k kid, h header, key []byte, from, to int64) (root kid, err error) {
 	if to-from < bucketSize || to-from > bucketSize+c.page {
 		return root, damaged(h.id, "bucket %.40q has %d bytes", key, to-from)
@@ -314,8 +319,8 @@ func (c *Check) bucket(k kid, h header, key []byte, from, to int64) (root kid, e
 	return root, nil
 }
 
-// inline checks a bucket that is stored in its element, as a leaf page without
-// buckets.
+// inline checks an inline bucket: a small bucket whose only leaf page is stored inside the bucket's
+// value. Such a page must not contain further buckets.
 func (c *Check) inline(k kid, h header, page []byte) error {
 	wrong := func(format string, args ...any) error {
 		return damaged(h.id, "inline bucket %.40q: %s", k.bucket, fmt.Sprintf(format, args...))
@@ -353,21 +358,23 @@ func (c *Check) inline(k kid, h header, page []byte) error {
 	return nil
 }
 
-// element is a leaf's element: the place and length of one key and its value.
+// element is a decoded element of a leaf page. It gives the location and length of one key and its
+// value.
 type element struct {
 	flags      uint32
-	pos        int64 // of the key in the page
+	pos        int64 // offset of the key in the page
 	key, value int64 // lengths
 }
 
-// readElement reads element i of a leaf; page must hold it.
+// readElement decodes element i of a leaf page. The slice page must be long enough to contain it.
 func readElement(page []byte, i int) element {
 	at := headerSize + i*elementSize
 	e := page[at : at+elementSize]
 	return element{ne.Uint32(e), int64(at) + int64(ne.Uint32(e[4:])), int64(ne.Uint32(e[8:])), int64(ne.Uint32(e[12:]))}
 }
 
-// check checks the element, whose key must be at offset at, in a page of length bytes.
+// check returns an error unless e has valid flags and lengths, its key starts at offset at, and its
+// key and value fit in a page of the given length.
 func (e element) check(at, length int64) error {
 	switch {
 	case e.flags > flagBucket:

@@ -12,11 +12,11 @@ type Written struct {
 
 // Pages describes the used and free pages of a file after a transaction.
 type Pages struct {
-	End  uint64 // their number
+	End  uint64 // number of pages in the file
 	free bitmap
 }
 
-// Free reports whether page id holds nothing.
+// Free reports whether page id is in the free list or beyond the end of the file.
 func (p Pages) Free(id uint64) bool { return id >= p.End || p.free.has(id) }
 
 // NewWritten starts tracking a file of size bytes. No transaction may be writing to it.
@@ -34,7 +34,8 @@ func readPages(r io.ReaderAt, size int64) (Pages, error) {
 	return Pages{c.pages, c.free}, nil
 }
 
-// Follow must be called after each transaction.
+// Follow reads the file's current free list, and marks the pages that have come into use as
+// written. It must be called after each write transaction.
 func (w *Written) Follow(r io.ReaderAt, size int64) error {
 	now, err := readPages(r, size)
 	if err != nil {
@@ -63,10 +64,11 @@ func (w *Written) Follow(r io.ReaderAt, size int64) error {
 	return nil
 }
 
-// Now returns the pages after the last transaction. Later transactions do not change the result.
+// Now returns the used and free pages as of the latest transaction. Later transactions do not
+// change the result.
 func (w *Written) Now() Pages { return w.free }
 
-// Has reports whether page id was written, and is in use.
+// Has reports whether page id was written since NewWritten, and is still in use.
 func (w *Written) Has(id uint64) bool {
 	return id/partBits < uint64(len(w.written.parts)) && w.written.has(id) && !w.free.Free(id)
 }

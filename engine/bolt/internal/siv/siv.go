@@ -10,7 +10,7 @@ import (
 	"fmt"
 )
 
-// KeyLen is the length of a key for AES-256.
+// KeyLen is the length in bytes of a key for AES-SIV with AES-256, which consists of two AES keys.
 const KeyLen = 64
 
 // Overhead is the number of bytes by which a ciphertext is longer than its plaintext.
@@ -41,7 +41,7 @@ func New(key []byte) (*Cipher, error) {
 	return c, nil
 }
 
-// double multiplies by x in the field of 2^128 elements.
+// double is the dbl operation of RFC 5297: it multiplies b by x in the finite field GF(2^128).
 func double(b block) block {
 	carry := byte(0)
 	for i := len(b) - 1; i >= 0; i-- {

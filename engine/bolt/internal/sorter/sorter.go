@@ -18,24 +18,24 @@ import (
 // Close.
 type Sorter struct {
 	Memory int    // bytes of records in memory; 0 = 32 MiB
-	Dir    string // of the temporary file
+	Dir    string // directory for the temporary file
 
 	arena []byte
 	spans []span
 	file  *os.File
 	runs  []run
-	end   int64 // of the file
+	end   int64 // length of the file
 }
 
-// span is the place of a record in the arena.
+// span is the byte range of one record in Sorter.arena.
 type span struct{ from, to uint32 }
 
-// run is a part of the file with records in order.
+// run is a byte range of the temporary file that holds sorted records.
 type run struct{ from, to int64 }
 
 const defaultMemory = 32 << 20
 
-// spanBytes is the memory of a span.
+// spanBytes is the size of a span in memory.
 const spanBytes = 8
 
 // Add adds a copy of a record.
@@ -55,7 +55,7 @@ func (s *Sorter) sort() {
 	slices.SortFunc(s.spans, func(a, b span) int { return bytes.Compare(s.arena[a.from:a.to], s.arena[b.from:b.to]) })
 }
 
-// flush writes what is in memory as a run.
+// flush sorts the records in memory, and moves them to the temporary file as a new run.
 func (s *Sorter) flush() (err error) {
 	if s.file == nil {
 		if s.file, err = os.CreateTemp(s.Dir, ".savepoint-sort-*"); err != nil {
@@ -82,8 +82,8 @@ func (s *Sorter) flush() (err error) {
 	return w.Flush()
 }
 
-// Each calls fn with all records in order; the bytes are valid until fn returns. It may be called
-// again.
+// Each calls fn for every record, in sorted order. rec is valid only until fn returns. Each may be
+// called more than once.
 func (s *Sorter) Each(fn func(rec []byte) error) error {
 	if len(s.runs) == 0 {
 		s.sort()
@@ -126,7 +126,7 @@ func (s *Sorter) Each(fn func(rec []byte) error) error {
 	return nil
 }
 
-// Close frees the memory and the file.
+// Close releases the memory and removes the temporary file.
 func (s *Sorter) Close() error {
 	s.arena, s.spans, s.runs = nil, nil, nil
 	if s.file == nil {
@@ -138,7 +138,7 @@ func (s *Sorter) Close() error {
 	return err
 }
 
-// cursor reads a run.
+// cursor reads the records of one run in order. rec is the current record.
 type cursor struct {
 	r   *bufio.Reader
 	rec []byte
@@ -154,7 +154,7 @@ func (c *cursor) next() error {
 	return err
 }
 
-// merge is a heap of runs by their next record.
+// merge is a min-heap of cursors, ordered by their current records. It is used to merge the runs.
 type merge []*cursor
 
 func (m merge) Len() int           { return len(m) }
