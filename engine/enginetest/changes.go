@@ -8,7 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// testChanges checks that a ChangeTracker reports every type of write, and no other machine.
+// testChanges checks that a ChangeTracker reports the machine after every type of write, and does
+// not report machines that were not written.
 func testChanges(s *subject) {
 	tracker, ok := s.e.(engine.ChangeTracker)
 	if !ok {

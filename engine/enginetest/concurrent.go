@@ -14,13 +14,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// testConcurrent reads while one committer writes. It checks that
-//  1. each Load is consistent: the head's seq is that of the last event, the
-//     events are consecutive, from the trim, a snapshot or the start on, and all
-//     bytes match their seq;
-//  2. every Load sees the writes whose Commit returned before it started;
-//  3. no Load returns an older state than an earlier one of the same reader;
-//  4. a Scan delivers heads in order, each of them consistent.
+// testConcurrent reads from several goroutines while one goroutine commits. It checks the
+// following:
+//   - Each Load is consistent. The head has the seq of the last event, and each item has the bytes
+//     that were written for its seq. The events are consecutive, and start at seq 1, after a
+//     snapshot, or after the trimmed events.
+//   - Every Load sees the writes whose Commit returned before the Load started.
+//   - No Load returns an older state than an earlier Load by the same reader.
+//   - A Scan delivers heads in key order, and each head is consistent.
 func testConcurrent(s *subject) {
 	const machines = 5
 	groups := long.N(s.t, 200, 800)
@@ -103,7 +104,8 @@ type reader struct {
 	seqs    map[string]uint64
 }
 
-// load reads one machine; n selects the range and the order.
+// load loads one machine and checks that the result is consistent. n is a counter that varies the
+// requested range and order between calls. acked is the seq that was acknowledged before the call.
 func (r *reader) load(machine string, n int, acked uint64) {
 	t := r.s.t
 	want := engine.LoadRange{Events: true, To: engine.All, Newest: n%2 == 0}
@@ -141,7 +143,7 @@ func (r *reader) load(machine string, n int, acked uint64) {
 	}
 }
 
-// snapshots reads every snapshot of a machine.
+// snapshots loads every snapshot of a machine, and checks their order and contents.
 func (r *reader) snapshots(machine string, acked uint64) {
 	t := r.s.t
 	h, items, err := load(r.ctx, r.s.e, machine, engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All})
@@ -156,7 +158,8 @@ func (r *reader) snapshots(machine string, acked uint64) {
 	}
 }
 
-// head compares one head with the earlier ones that this reader has seen.
+// head checks that h is valid, that its seq is at least acked, and that it is not older than a head
+// that this reader has seen before. It reports whether all checks passed.
 func (r *reader) head(machine string, h engine.Head, acked uint64) bool {
 	t := r.s.t
 	if h.Number == 0 {

@@ -9,7 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// requireCounts compares the result of Counts with want, whose keys have Machines set to 0.
+// requireCounts checks that the engine's Counts method reports exactly the counts in want. Each key
+// of want is an engine.Count with Machines set to 0, and its value is the expected number of
+// machines.
 func requireCounts(s *subject, want map[engine.Count]int64) {
 	s.t.Helper()
 	got, err := s.e.Counts(s.ctx())

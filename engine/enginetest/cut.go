@@ -10,8 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// testCut drops responses from the store. A write that is reported as stored must be stored exactly
-// once, and one that is reported as not stored must not be.
+// testCut commits while Config.Cut makes the engine lose responses from its store. A write that is
+// reported as stored must be stored exactly once. A write that is reported as not stored must be
+// absent.
 func testCut(s *subject) {
 	if s.config.Cut == nil {
 		s.t.Skip("the engine does not use a network (Config.Cut is nil)")

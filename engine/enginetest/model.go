@@ -50,8 +50,8 @@ func (m *model) token(machine string) (token [16]byte) {
 	return token
 }
 
-// take compares the result of a step with the expected one, and applies the step to the model
-// unless it should be rejected.
+// take checks that r, the engine's result for a step, is what the model expects. If the step is
+// valid, take also applies it to the model.
 func (m *model) take(step engine.Step, limits engine.Limits, r engine.Result) error {
 	if broken(step) || limits.Check(&step) != nil {
 		if r.Err == nil || r.Pos != nil {
@@ -80,7 +80,8 @@ func (m *model) take(step engine.Step, limits engine.Limits, r engine.Result) er
 	return nil
 }
 
-// conflict checks that the reported conflict really occurs in the step.
+// conflict returns an error unless r reports an engine.Conflict that one of the step's writes
+// really has.
 func (m *model) conflict(step engine.Step, r engine.Result) error {
 	var c *engine.Conflict
 	if !errors.As(r.Err, &c) || r.Pos != nil {
@@ -95,8 +96,8 @@ func (m *model) conflict(step engine.Step, r engine.Result) error {
 	return fmt.Errorf("the reported conflict does not occur in this step: %w", c)
 }
 
-// broken reports whether a step breaks a rule of the contract. It does not use
-// Step.Check.
+// broken reports whether a step is malformed according to the rules of package engine. It
+// implements those rules independently of Step.Check, which the engines use.
 func broken(step engine.Step) bool {
 	machines := map[string]int{}
 	for _, w := range step.Writes {
@@ -179,7 +180,7 @@ func (mm *modelMachine) trim(to uint64) {
 	}
 }
 
-// removed returns the removed events of a machine, for Write.Restore.
+// removed returns the events that were trimmed from a machine, for use in Write.Restore.
 func (m *model) removed(machine string) (out []engine.StoredEvent) {
 	mm := m.machines[machine]
 	for _, seq := range slices.Sorted(maps.Keys(mm.trimmed)) {
@@ -216,8 +217,9 @@ func (mm *modelMachine) items(want engine.LoadRange) []item {
 	return append(snapshots, events...)
 }
 
-// requireHead compares a head with the model. The first time that a machine is read, it records the
-// machine's number.
+// requireHead checks that h matches the model's head for the machine. The model cannot predict the
+// number that the engine assigns to a machine, so it records the number from the first head that it
+// sees.
 func (m *model) requireHead(s *subject, machine string, h engine.Head) {
 	s.t.Helper()
 	mm := m.machines[machine]
@@ -238,7 +240,7 @@ func (m *model) requireHead(s *subject, machine string, h engine.Head) {
 	}
 }
 
-// requireMachine compares one Load with the model.
+// requireMachine loads the range want of a machine, and checks that the result matches the model.
 func (m *model) requireMachine(s *subject, machine string, want engine.LoadRange) {
 	s.t.Helper()
 	h, items := s.load(machine, want)
@@ -252,7 +254,7 @@ func (m *model) requireMachine(s *subject, machine string, want engine.LoadRange
 	}
 }
 
-// requireScan compares one Scan and its heads with the model.
+// requireScan calls Scan, and checks that the delivered keys and heads match the model.
 func (m *model) requireScan(s *subject, prefix, after string, limit int) {
 	s.t.Helper()
 	got := s.scan(prefix, after, limit)
@@ -275,7 +277,8 @@ func (m *model) requireNote(s *subject, name string) {
 	require.Equal(s.t, want, string(got), "note %q", name)
 }
 
-// requireAll compares the entire store with the model. The given machines and notes need not exist.
+// requireAll checks that the entire store matches the model. machines and notes list the names to
+// read, and may include names that do not exist.
 func (m *model) requireAll(s *subject, machines, notes []string) {
 	s.t.Helper()
 	m.requireScan(s, "", "", 0)
@@ -292,8 +295,9 @@ func (m *model) requireAll(s *subject, machines, notes []string) {
 	m.requireCounts(s)
 }
 
-// requireCounts compares the machine counts with the model, by kind and schema version only. It
-// ignores phases, because an engine may parse one out of a head's random bytes.
+// requireCounts checks that the engine's machine counts by kind and schema version match the model.
+// It ignores phases, because some engines parse the phase from a head's bytes, which are random in
+// these tests.
 func (m *model) requireCounts(s *subject) {
 	s.t.Helper()
 	want, have := map[engine.Count]int64{}, map[engine.Count]int64{}

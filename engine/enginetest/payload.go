@@ -28,12 +28,13 @@ func tokenOf(machine string, seq uint64) [16]byte {
 	return [16]byte(sum[:16])
 }
 
-// grow returns a write of n events after seq expect.
+// grow returns a write that appends n events to a machine whose head has the seq expect.
 func grow(machine string, expect, n uint64) engine.Write {
 	return growTo(machine, expect, expect+n, n)
 }
 
-// growTo returns a write from seq expect to seq with events for the last n seqs.
+// growTo returns a write that advances a machine from the seq expect to seq. Only the last n of the
+// new seqs get an event, and the others are skipped.
 func growTo(machine string, expect, seq, n uint64) engine.Write {
 	w := engine.Write{
 		Machine: machine,
@@ -50,7 +51,8 @@ func growTo(machine string, expect, seq, n uint64) engine.Write {
 	return w
 }
 
-// terms cycles through empty, ordinary and hostile terms.
+// terms returns query terms for a test event. Depending on seq, they are empty, ordinary, or full
+// of edge cases such as zero bytes and a negative time.
 func terms(seq uint64) engine.Terms {
 	switch seq % 3 {
 	case 0:
@@ -62,7 +64,7 @@ func terms(seq uint64) engine.Terms {
 	}
 }
 
-// with adds a snapshot at each seq.
+// with returns w with a snapshot added at each of the given seqs.
 func with(w engine.Write, seqs ...uint64) engine.Write {
 	for _, seq := range seqs {
 		w.Snapshots = append(w.Snapshots, engine.Snapshot{Seq: seq, Bytes: snapshotBytes(w.Machine, seq)})
@@ -74,12 +76,14 @@ func purge(machine string, expect uint64) engine.Write {
 	return engine.Write{Machine: machine, Expect: expect, Purge: true}
 }
 
-// headAt returns the head after a write by grow.
+// headAt returns the head that a machine should have after a write from grow has advanced it to
+// seq.
 func headAt(machine string, number, seq, pos uint64) engine.Head {
 	return engine.Head{Number: number, Seq: seq, Pos: pos, Token: tokenOf(machine, seq), Bytes: headBytes(machine, seq)}
 }
 
-// eventItems returns the events first to last, where last has position pos.
+// eventItems returns the items that Load should deliver for the events that grow wrote, from seq
+// first through seq last. pos is the position of the last event.
 func eventItems(machine string, first, last, pos uint64) []item {
 	var items []item
 	for seq := first; seq <= last; seq++ {

@@ -31,7 +31,8 @@ var hostileKeys = func() []string {
 	return keys
 }()
 
-// scanned returns the elements of the sorted slice keys that Scan must deliver.
+// scanned returns the keys that Scan must deliver for the given prefix, after and limit. keys lists
+// all machines in the store, sorted.
 func scanned(keys []string, prefix, after string, limit int) []string {
 	var want []string
 	for _, key := range keys {

@@ -47,9 +47,9 @@ func testSecond(s *subject) {
 	}
 }
 
-// testSecondConcurrent has two engines write to one machine concurrently. A write may be accepted
-// only if the token that it is based on is current, so a counter in the head must equal the number
-// of accepted writes.
+// testSecondConcurrent has two engines increment a counter in one machine's head concurrently. A
+// write must be rejected if the head has changed since it was read, which the write detects by the
+// head's token. So the final counter must equal the number of accepted writes.
 func testSecondConcurrent(s *subject) {
 	o := s.shared()
 	const writes = 300
@@ -69,7 +69,7 @@ func testSecondConcurrent(s *subject) {
 				w := engine.Write{Machine: "m", Expect: h.Seq, Was: h.Token, Seq: h.Seq + 1, Token: [16]byte{byte(i + 1), 15: 1},
 					Head: binary.BigEndian.AppendUint64(nil, count+1), Events: []engine.Event{{Bytes: []byte{byte(i)}}}}
 				binary.BigEndian.PutUint64(w.Token[1:], n)
-				if n%5 == 4 && h.Seq > 0 { // in place
+				if n%5 == 4 && h.Seq > 0 { // change the head without adding a record
 					w.Seq, w.Events = h.Seq, nil
 				}
 				out, err := commit(context.Background(), x.e, []engine.Step{step(w)})
@@ -171,7 +171,8 @@ func testListen(s *subject) {
 	}
 }
 
-// testOwner has a second engine take over the store.
+// testOwner has a second engine take over the store, and checks that the first engine notices and
+// can no longer write.
 func testOwner(s *subject) {
 	first, ok := s.e.(engine.Owner)
 	if !ok {

@@ -44,7 +44,8 @@ func (s *subject) second() *subject {
 	return o
 }
 
-// shared is like second, but skips the test if only one engine at a time may write.
+// shared is like second, but for tests in which both engines write. It skips the test if the engine
+// is an Owner, which allows only one writer at a time.
 func (s *subject) shared() *subject {
 	if _, ok := s.e.(engine.Owner); ok {
 		s.t.Skip("only one engine at a time owns the store")
@@ -59,7 +60,7 @@ func (s *subject) across() {
 	}
 }
 
-// items returns n, or less if a write of n events would exceed the engine's limit.
+// items limits n to a number of events that fits into one write under the engine's Limits.MaxItems.
 func (s *subject) items(n uint64) uint64 {
 	if limit := s.e.Limits().MaxItems; limit > 0 {
 		n = min(n, uint64(limit)-4)
@@ -69,8 +70,9 @@ func (s *subject) items(n uint64) uint64 {
 
 func (s *subject) ctx() context.Context { return s.t.Context() }
 
-// commit passes a copy of the steps to the engine and overwrites the copy
-// afterwards, so that a slice that the engine kept becomes visible as a difference.
+// commit passes a copy of the steps to the engine's Commit, and overwrites the copy afterwards. If
+// the engine wrongly retains one of the slices, later reads then return wrong data and fail the
+// test.
 func (s *subject) commit(steps ...engine.Step) []engine.Result {
 	s.t.Helper()
 	out, err := commit(s.ctx(), s.e, steps)
@@ -174,8 +176,8 @@ type item struct {
 // everything selects all items of a machine.
 var everything = engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}
 
-// load returns the head and the items. It returns a copy of the head's bytes, and overwrites the
-// original, which the caller owns.
+// load calls the engine's Load, and returns the head and the items. It overwrites the head's Bytes
+// after copying them, to verify that the engine no longer uses that memory.
 func (s *subject) load(machine string, want engine.LoadRange) (engine.Head, []item) {
 	s.t.Helper()
 	h, items, err := load(s.ctx(), s.e, machine, want)

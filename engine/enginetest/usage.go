@@ -42,8 +42,9 @@ func testBuckets(s *subject) {
 	require.ErrorIs(s.t, err, engine.ErrClosed)
 }
 
-// storedBytes returns the number of bytes that the engine reports as stored. It also checks the
-// invariants of a Usage, which hold while there are no writes.
+// storedBytes returns the number of bytes that the engine's Buckets method reports as stored. It
+// also checks that the reported figures are consistent with each other, so no write may run
+// concurrently.
 func storedBytes(s *subject) (bytes int64) {
 	s.t.Helper()
 	u, err := s.e.(engine.Bucketer).Buckets(s.ctx())
