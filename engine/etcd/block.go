@@ -5,17 +5,19 @@ import (
 	"iter"
 )
 
-// event is a record of a machine.
+// event is one stored record of a machine, with its seq and position.
 type event struct {
 	seq, pos uint64
 	bytes    []byte
 }
 
-// blockBytes is the size limit of a block. The events that a transaction adds to a machine form one
-// block if they fit, so a write touches two keys: the block and the head.
+// blockBytes limits the size of the events in a block, which is an etcd value that holds
+// consecutive events of one machine. The events that a transaction adds to a machine form one block
+// if they fit. A write then touches only two keys: the block and the head.
 const blockBytes = 128 << 10
 
-// blocks splits events into encoded blocks, and yields each with the seq of its last event.
+// blocks splits the events of the machine with the given number into blocks. For each block, it
+// yields the seq of its last event and the encoded value.
 func blocks(number uint64, events []event) iter.Seq2[uint64, string] {
 	return func(yield func(uint64, string) bool) {
 		for len(events) > 0 {
@@ -46,8 +48,8 @@ func encodeBlock(number uint64, events []event, size int) string {
 	return seal(of(eventKey, number, seq), b)
 }
 
-// decodeBlock returns the events of a block, of which there is at least one. They share memory with
-// value.
+// decodeBlock decodes the block whose key has the given machine number and last seq. It returns at
+// least one event, or an error. The events share memory with value.
 func decodeBlock(number, last uint64, value []byte) ([]event, error) {
 	body, err := unseal(of(eventKey, number, last), value)
 	if err != nil {

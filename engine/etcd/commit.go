@@ -41,7 +41,8 @@ func refuse(out []engine.Result, err error) {
 	}
 }
 
-// write calls fn while holding the write lock, unless the engine cannot write.
+// write calls fn while holding s.mu, with a context that Close also cancels. If the engine is
+// closed, is read-only or has lost the shard, write returns an error instead.
 func (s *store) write(ctx context.Context, fn func(context.Context) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
@@ -59,8 +60,8 @@ func (s *store) write(ctx context.Context, fn func(context.Context) error) error
 	return fn(within)
 }
 
-// commitSome stores as many leading steps as fit into one transaction, and returns their number.
-// After an error, it returns the number of steps that the error applies to.
+// commitSome stores the first n steps in one transaction, where n is as many as fit, and writes
+// their results to out. If it returns an error, the error applies to the first n steps.
 func (s *store) commitSome(ctx context.Context, steps []engine.Step, out []engine.Result) (n int, err error) {
 	for p := (pause{}); ; {
 		if err := s.look(ctx, machinesOf(steps)); err != nil {
@@ -77,7 +78,7 @@ func (s *store) commitSome(ctx context.Context, steps []engine.Step, out []engin
 				break
 			}
 		}
-		// The cached state rejected every step. Check that it is still current.
+		// Every step was rejected, based on the cache. Check that the cache is still current.
 		if len(t.changes) == 0 {
 			if same, err := s.compare(ctx); same || err != nil {
 				return n, err

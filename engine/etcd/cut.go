@@ -9,7 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A cut describes what a write with TrimTo or Restore does to the stored events.
+// A cut holds the etcd operations that remove or replace a machine's oldest events, for a write
+// that sets TrimTo or Restore.
 type cut struct {
 	ops   []clientv3.Op
 	spans map[uint64]*span // modified spans by last position; shared by all writes of the step
@@ -25,7 +26,9 @@ func (s *store) remove(from, to string) clientv3.Op {
 	return clientv3.OpDelete(s.at(from), clientv3.WithRange(s.at(to)))
 }
 
-// cut fills in c. If the data that it reads changes before the commit, the transaction is rejected.
+// cut reads the blocks that w trims or restores, and adds the necessary operations to c. old is the
+// machine's head before the write. If the blocks change before t commits, t fails its conditions
+// and has no effect.
 func (t *txn) cut(ctx context.Context, w *engine.Write, old *head, c *cut) error {
 	to := w.TrimTo
 	if n := len(w.Restore); n > 0 {
@@ -85,8 +88,8 @@ func eventsAfter(events []event, seq uint64) []event {
 	return events
 }
 
-// place adds restored events back to the spans that cover their positions, unless they are still
-// listed there.
+// place makes the events in w.Restore visible to Feed and Query again. It adds each event to the
+// span that covers its position, unless the span still lists it.
 func (c *cut) place(ctx context.Context, t *txn, w *engine.Write, number uint64) error {
 	stored, err := t.s.spansOf(ctx, w.Restore)
 	if err != nil {
@@ -108,9 +111,10 @@ func (c *cut) place(ctx context.Context, t *txn, w *engine.Write, number uint64)
 	return nil
 }
 
-// spansOf maps each event's position to the first span that ends at or after it. It searches a
-// narrow range first, which finds nearly all of them, because etcd counts every key in a range
-// however few it returns.
+// spansOf looks up the spans for the given events. It maps each event's position to the first span
+// that ends at or after that position. It first searches a narrow range of keys, which nearly
+// always suffices. A wide range is slow, because etcd counts every key in a range even if it
+// returns only one.
 func (s *store) spansOf(ctx context.Context, events []engine.StoredEvent) (map[uint64]*span, error) {
 	found := map[uint64]*span{}
 	for _, width := range []uint64{spanWindow, engine.MaxSeq} {
@@ -139,8 +143,9 @@ func (s *store) spansOf(ctx context.Context, events []engine.StoredEvent) (map[u
 	return found, nil
 }
 
-// spanOf returns the span that covers pos: one that is already being modified, the stored one, or a
-// new one.
+// spanOf returns the span that covers pos. It first tries the spans that c or t has already
+// modified, and then the argument stored, which was read from etcd. If none of these covers pos, it
+// returns a new span.
 func (c *cut) spanOf(t *txn, pos uint64, stored *span) *span {
 	for _, spans := range []map[uint64]*span{c.spans, t.spans} {
 		for _, sp := range spans {

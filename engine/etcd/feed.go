@@ -113,8 +113,8 @@ func (s *store) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 	return after, nil
 }
 
-// spansAfter returns the next spans with positions greater than after. They are all the spans up to
-// position upTo, and more reports whether others may follow.
+// spansAfter reads the next batch of spans that end after the given position. The batch includes
+// all such spans up to position upTo. more reports whether further spans may follow.
 func (s *store) spansAfter(ctx context.Context, after uint64) (spans []*span, upTo uint64, more bool, err error) {
 	for width := uint64(spanWindow); ; width *= 16 {
 		to := min(after+width, engine.MaxSeq)
@@ -135,26 +135,29 @@ func (s *store) spansAfter(ctx context.Context, after uint64) (spans []*span, up
 	}
 }
 
-// wanted lists one machine's events in a span, together with the blocks that were read for them.
+// wanted lists the events of one machine that a span refers to, and that Feed or Query therefore
+// has to read. It also collects the blocks that were read for those events.
 type wanted struct {
 	machine  string
 	number   uint64
-	low, top uint64 // seqs
+	low, top uint64 // the lowest and highest seq in runs
 	runs     []run
 	blocks   []found
 	alive    bool // the machine has not been purged
 }
 
-// found is a block that was read. The blocks of a wanted contain all of its stored events up to the
-// end of the last block, and no others.
+// found is a block of events that was read from etcd, or the error from decoding it. wanted.blocks
+// has no gaps, so if an event up to the end of its last block is not in it, that event is not
+// stored.
 type found struct {
 	last   uint64
 	events []event
 	err    error
 }
 
-// records returns the events of the spans in position order. If a machine's events in a span were
-// trimmed, the latest of them is returned with ErrTrimmed.
+// records reads the events that the spans list, and returns them in position order. If some of a
+// machine's events in a span were trimmed, only the latest trimmed one is returned, with Err set to
+// ErrTrimmed.
 func (s *store) records(ctx context.Context, spans []*span) (records []engine.Record, err error) {
 	var all []*wanted
 	for _, sp := range spans {
@@ -197,8 +200,10 @@ func wantedOf(sp *span) (all []*wanted) {
 	return all
 }
 
-// readWanted runs the reads that ops returns for every element of all, in batches as large as the
-// cluster allows. each is the number of reads per element.
+// readWanted reads blocks for every element of all, and adds them to the element. ops returns the
+// reads for one element: a read of blocks, optionally followed by a read of the machine's head. The
+// argument each is the number of those reads, 1 or 2. The reads are sent in batches as large as the
+// cluster allows.
 func (s *store) readWanted(ctx context.Context, all []*wanted, each int, ops func(*wanted) []clientv3.Op) error {
 	for len(all) > 0 {
 		some := all[:min(len(all), s.opt.MaxTxnOps/each)]
@@ -228,8 +233,8 @@ func (s *store) readWanted(ctx context.Context, all []*wanted, each int, ops fun
 	return nil
 }
 
-// find returns the event with the given seq and position, or the error of its block. ok is false if
-// the event is missing.
+// find looks in w.blocks for the event with the given seq and position, and returns its bytes. If
+// the event's block is corrupt, it returns the block's error. ok is false if the event is missing.
 func (w *wanted) find(seq, pos uint64) (bytes []byte, ok bool, err error) {
 	for i := range w.blocks {
 		b := &w.blocks[i]
@@ -290,8 +295,9 @@ func (w *wanted) appendRecords(records []engine.Record) []engine.Record {
 	return records
 }
 
-// Query implements engine.Querier. Within the query's positions, it delivers all events of every
-// transaction whose times overlap the query's time range. The other terms are not indexed.
+// Query implements engine.Querier. It filters only by position and, roughly, by time: it delivers
+// all events of each transaction whose range of event times overlaps the query's time range. The
+// other terms are not indexed, so the caller has to filter by them.
 func (s *store) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
@@ -358,7 +364,8 @@ func (s *store) queryUp(ctx context.Context, low, high uint64, each func(spans [
 	return nil
 }
 
-// queryDown reads windows of positions in descending order, widening them where there are no spans.
+// queryDown calls each with batches of the spans for the positions low through high, starting with
+// the latest batch.
 func (s *store) queryDown(ctx context.Context, low, high uint64, each func(spans []*span, newest bool) error) error {
 	r, err := s.read(ctx, clientv3.OpGet(s.at(stateKey)), s.between(of(spanKey, high), after(spanKey), clientv3.WithLimit(1)))
 	if err != nil {
@@ -377,11 +384,13 @@ func (s *store) queryDown(ctx context.Context, low, high uint64, each func(spans
 	return err
 }
 
-// A window moves downward over the positions. It widens where there are no spans.
+// A window is the state of a backward iteration over the spans. The positions in [low, high) have
+// not been read yet. width is the number of positions to read next, and grows where there are few
+// spans.
 type window struct{ low, high, width uint64 }
 
-// spansBelow returns the next spans that end before w.high, and lowers w.high to the start of the
-// range that it has read.
+// spansBelow reads the next batch of a backward iteration: the latest spans that end before w.high,
+// in ascending order. It lowers w.high to the start of the range that it has read.
 func (s *store) spansBelow(ctx context.Context, w *window) ([]*span, error) {
 	for w.high > w.low {
 		w.width = max(w.width, spanBatch)

@@ -10,7 +10,7 @@ import (
 // head is everything that is stored for a machine other than its events and snapshots.
 type head struct {
 	engine.Head
-	counted   engine.Count // the machine's key in the tallies; Machines is 0
+	counted   engine.Count // the key under which the machine is counted; its Machines field is 0
 	snapshots []uint64     // the snapshots' seqs, ascending
 	floor     uint64       // all events up to this seq have been removed
 	changes   uint64       // the number of writes that removed or replaced something
@@ -74,7 +74,7 @@ func decodeHead(machine string, value []byte) *head {
 	return h
 }
 
-// addSnapshot records that a snapshot exists at seq, and reports whether one existed before.
+// addSnapshot adds seq to the head's list of snapshots, and reports whether it was already listed.
 func (h *head) addSnapshot(seq uint64) bool {
 	i, found := slices.BinarySearch(h.snapshots, seq)
 	if !found {
@@ -83,7 +83,7 @@ func (h *head) addSnapshot(seq uint64) bool {
 	return found
 }
 
-// dropSnapshot records that no snapshot exists at seq, and reports whether one existed before.
+// dropSnapshot removes seq from the head's list of snapshots, and reports whether it was listed.
 func (h *head) dropSnapshot(seq uint64) bool {
 	i, found := slices.BinarySearch(h.snapshots, seq)
 	if found {

@@ -2,8 +2,9 @@ package etcd
 
 import "encoding/binary"
 
-// The keys of a shard, which follow its name and a zero byte. Numbers are encoded as 8 bytes in
-// big-endian order, so that the keys sort numerically.
+// These letters start the keys of a shard, after the shard's name and a zero byte. The comments
+// show what follows the letter. Numbers are encoded as 8 bytes in big-endian order, so that the
+// keys sort numerically.
 const (
 	stateKey    = "c"
 	ownerKey    = "o" // expires with the owner's lease
@@ -16,7 +17,8 @@ const (
 	noteKey     = "n" // + the note's name
 )
 
-// of returns the key that consists of kind followed by numbers.
+// of builds a key, without the shard's prefix, from a key letter such as eventKey and the numbers
+// that follow it.
 func of(kind string, numbers ...uint64) string {
 	b := make([]byte, 0, len(kind)+8*len(numbers))
 	b = append(b, kind...)

@@ -7,10 +7,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// known is an engine's cache of its shard. It is valid as long as raw equals the value of the state
-// key. Every transaction checks that, and therefore does not have to read anything first.
+// known is what an engine has cached about its shard. The cache is valid as long as raw equals the
+// value of the state key in etcd. Every transaction has that equality as a condition, so the engine
+// can build a transaction from the cache without reading first.
 type known struct {
-	raw     string // "" if the shard does not exist
+	raw     string // the encoded state; "" if the shard does not exist
 	state   state
 	tallies tallies
 	heads   heads
@@ -41,7 +42,8 @@ func (c *heads) put(machine string, h *head) {
 	c.young[machine] = h
 }
 
-// stateReads returns the reads whose responses setKnown expects.
+// stateReads returns the operations that read the state key, the owner key, the machine counts and
+// the heads of the given machines. Pass their responses to setKnown.
 func (s *store) stateReads(machines []string) []clientv3.Op {
 	ops := append(make([]clientv3.Op, 0, 3+len(machines)), clientv3.OpGet(s.at(stateKey)), clientv3.OpGet(s.at(ownerKey)), s.allOf(countKey))
 	for _, machine := range machines {
@@ -88,8 +90,9 @@ func (s *store) setKnown(machines []string, responses []*etcdserverpb.ResponseOp
 	return nil
 }
 
-// learn is setKnown for a read that precedes a write. An owner checks its lease here, because a
-// transaction that expects the new state would not notice another owner that has come and gone.
+// learn is like setKnown, but is for a read that precedes a write. If the engine owns the shard,
+// learn also checks that it still does. The write itself could not detect that another process has
+// owned the shard in the meantime, because its conditions use the state that was just cached.
 func (s *store) learn(ctx context.Context, machines []string, responses []*etcdserverpb.ResponseOp) error {
 	before := s.known.raw
 	if err := s.setKnown(machines, responses); err != nil || s.lease == nil {
@@ -99,7 +102,8 @@ func (s *store) learn(ctx context.Context, machines []string, responses []*etcds
 	return err
 }
 
-// look reads the heads of the machines that are not cached.
+// look makes sure that the heads of the given machines are in the cache, by reading the missing
+// ones from etcd.
 func (s *store) look(ctx context.Context, machines []string) error {
 	for again := true; again; {
 		raw := s.known.raw
@@ -131,7 +135,7 @@ func (s *store) look(ctx context.Context, machines []string) error {
 	return nil
 }
 
-// refresh reads the state again.
+// refresh reads the state key, the owner key and the machine counts, and updates the cache.
 func (s *store) refresh(ctx context.Context) error {
 	r, err := s.read(ctx, s.stateReads(nil)...)
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 )
 
 // A lease is the exclusive right to write to the shard. The owner key is attached to an etcd lease,
-// and every transaction checks that key, so no write depends on this process's clock. Only reads
-// do: the in-memory state is current only as long as no other process writes.
+// and every transaction checks that key, so writes are safe whatever this process's clock shows.
+// Reads do depend on the clock. They are served from memory, which is current only until the lease
+// expires and another process can write.
 type lease struct {
 	value  string // the value of the owner key
 	began  time.Time
@@ -72,7 +73,7 @@ func (s *store) grant(ctx context.Context) (grant, error) {
 	return g, nil
 }
 
-// use records that the owner key is now attached to g.
+// use records that the owner key is now attached to the etcd lease g.
 func (l *lease) use(g grant) {
 	l.id.Store(int64(g.id))
 	l.length.Store(int64(g.length))
@@ -92,7 +93,8 @@ func (l *lease) isLost() bool {
 	}
 }
 
-// held implements Held of engine.Owner.
+// held implements the Held method of engine.Owner. It returns an error if the shard is lost, or if
+// the lease has not been renewed for three quarters of its duration.
 func (l *lease) held() error {
 	if l.isLost() {
 		return engine.ErrLost
@@ -122,7 +124,8 @@ func (s *store) keep(ctx context.Context) {
 	}
 }
 
-// renew renews the lease once. After an error, the next round retries.
+// renew makes one attempt to renew the lease, with the timeout within. If the lease has already
+// expired, it tries to regain the shard. Other errors are ignored, because keep calls renew again.
 func (s *store) renew(ctx context.Context, within time.Duration) {
 	id, sent := s.lease.id.Load(), time.Now()
 	short, cancel := context.WithTimeout(ctx, within)
@@ -164,7 +167,8 @@ func (s *store) regain(ctx context.Context) error {
 	return err
 }
 
-// taking returns the transaction that makes the engine the owner.
+// taking returns a transaction that makes this engine the shard's owner, by writing the owner key
+// and attaching it to the etcd lease g.
 func (s *store) taking(g grant) *txn {
 	t := s.begun()
 	t.ops = append(t.ops, clientv3.OpPut(s.at(ownerKey), s.lease.value, clientv3.WithLease(g.id)))

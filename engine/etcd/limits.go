@@ -13,9 +13,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// findLimits lowers the options to the limits of the client and the cluster. No request reports
-// those limits, so it probes them with transactions that have no effect and are rejected if they
-// are too large.
+// findLimits lowers MaxTxnOps and MaxRequestBytes in s.opt to what the client and the cluster
+// accept. etcd has no request that reports those limits, so findLimits probes them with
+// transactions of different sizes that have no effect.
 func (s *store) findLimits(ctx context.Context) (err error) {
 	s.opt.MaxTxnOps, err = most(defaultOps, s.opt.MaxTxnOps, 1, func(n int) (bool, error) {
 		return s.takes(ctx, slices.Repeat([]clientv3.Op{clientv3.OpGet(s.at(ownerKey), clientv3.WithKeysOnly())}, n))
@@ -38,8 +38,9 @@ func (s *store) findLimits(ctx context.Context) (err error) {
 // requestBytes is an upper bound on the overhead of a request with a single value.
 const requestBytes = 2048
 
-// takes reports whether a transaction with these operations is accepted. They are not executed,
-// because they are placed in the Else branch of a transaction that always succeeds.
+// takes reports whether the client and the cluster accept a transaction that is as large as ops.
+// The operations are not executed, because they are placed in the Else branch of a transaction that
+// always succeeds.
 func (s *store) takes(ctx context.Context, ops []clientv3.Op) (bool, error) {
 	_, err := s.ask(ctx, []clientv3.Op{clientv3.OpGet(s.at(ownerKey), clientv3.WithKeysOnly())}, ops)
 	if errors.Is(err, engine.ErrTooLarge) {
@@ -48,8 +49,9 @@ func (s *store) takes(ctx context.Context, ops []clientv3.Op) (bool, error) {
 	return err == nil, err
 }
 
-// most returns the largest number up to want for which works returns true, searching in increments
-// of step. It returns an error if even least does not work.
+// most returns the largest number from least through want for which works returns true. If want
+// itself does not work, it does a binary search over least, least+step, least+2*step and so on. It
+// returns an error if even least does not work.
 func most(least, want, step int, works func(n int) (bool, error)) (int, error) {
 	if ok, err := works(want); ok || err != nil {
 		return want, err
@@ -67,10 +69,13 @@ func most(least, want, step int, works func(n int) (bool, error)) (int, error) {
 	return least + (n-1)*step, failed
 }
 
-// refused handles a transaction that the cluster rejected as too large. out contains the results of
-// its steps. If it combined several steps, refused lowers the limit for the next transaction and
-// returns 0; this member may have lower limits than the one that was probed. Otherwise it fails the
-// step, and returns the number of steps that now have a result.
+// refused handles a transaction that the cluster rejected as too large. That can happen despite
+// findLimits, because members may have different limits. out contains the results of the
+// transaction's steps.
+//
+// If the transaction combined several steps, refused lowers the size limit for combining steps and
+// returns 0, so that the caller retries. Otherwise it sets why as the error of the only step, and
+// returns the number of steps that now have a result.
 func (s *store) refused(t *txn, out []engine.Result, why error) (n int) {
 	joined := 0
 	for i := range out {

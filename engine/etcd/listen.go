@@ -25,8 +25,9 @@ func (e shared) Listen(ctx context.Context, heard func(machine string)) error {
 	return over(within)
 }
 
-// watch calls heard until the watch ends, for example because a member has lost its leader. The
-// first call is heard("").
+// watch starts an etcd watch on the heads, and calls heard with the key of each machine that
+// changes. It first calls heard(""), which means that any machine may have changed before the watch
+// began. It returns when the watch ends, for example because a member has lost its leader.
 func (e shared) watch(ctx context.Context, heard func(machine string)) {
 	watching, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()

@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// loading is the state of a Load. All of its reads use the revision of the first, until the cluster
-// compacts that revision.
+// loading is the state of one call to Load. For a consistent view, all its reads use the same etcd
+// revision as its first read, unless the cluster compacts that revision.
 type loading struct {
 	s        *store
 	machine  string
@@ -67,7 +67,9 @@ func (s *store) Written(ctx context.Context, machine string) (kind uint32, schem
 	return l.head.counted.Kind, l.head.counted.Schema, l.head.Err
 }
 
-// readHead reads the latest head, and pins its revision for the remaining reads.
+// readHead reads the machine's head at the latest etcd revision, and makes later reads use that
+// revision. When called again during a Load, it returns ErrChanged if data of the machine was
+// removed or replaced in the meantime.
 func (l *loading) readHead(ctx context.Context) error {
 	r, err := l.s.read(ctx, clientv3.OpGet(l.s.at(headKey+l.machine)))
 	if err != nil {
@@ -87,8 +89,9 @@ func (l *loading) readHead(ctx context.Context) error {
 	return nil
 }
 
-// read reads at the Load's revision. If the cluster has compacted that revision, it switches to the
-// latest one, unless something has been removed from the machine since.
+// read runs ops at the Load's etcd revision. If the cluster has compacted that revision, read
+// switches to the latest one. It returns ErrChanged instead if data of the machine was removed or
+// replaced since the Load began.
 func (l *loading) read(ctx context.Context, ops func(at clientv3.OpOption) []clientv3.Op) (*clientv3.TxnResponse, error) {
 	for {
 		r, err := l.s.read(ctx, ops(clientv3.WithRev(l.revision))...)
@@ -119,8 +122,8 @@ func (l *loading) deliver(ctx context.Context, it engine.Item) error {
 
 const snapshotBatch = 8
 
-// items delivers the requested items. The first events are fetched in the same request as the last
-// snapshots.
+// items passes the requested snapshots and events to l.fn. To save a round trip, it can fetch the
+// first page of events in the same request as the last batch of snapshots.
 func (l *loading) items(ctx context.Context) error {
 	seqs := l.snapshots()
 	if l.want.Snapshot == engine.NewestSnapshot && len(seqs) > 0 {
@@ -196,7 +199,8 @@ func (l *loading) snapshot(seq uint64, kvs []*mvccpb.KeyValue) engine.Item {
 	return it
 }
 
-// A page is a run of event blocks with consecutive keys.
+// A page is one range read of a machine's event blocks. It holds the request and, in kvs, the
+// result.
 type page struct {
 	from  uint64 // the lowest seq
 	limit uint64
@@ -229,7 +233,8 @@ func (l *loading) readPage(ctx context.Context, p *page) error {
 	return err
 }
 
-// next returns the page after p, with a limit that allows many small blocks or a few large ones.
+// next returns the request for the page after p. It chooses the number of blocks from the average
+// size of the blocks in p, so that the page has about pageBytes bytes.
 func (p *page) next() *page {
 	size := uint64(1)
 	for _, kv := range p.kvs {
@@ -239,8 +244,8 @@ func (p *page) next() *page {
 	return &page{from: lastNumber(string(p.kvs[len(p.kvs)-1].Key)) + 1, limit: min(max(limit, 8), mostBlocks)}
 }
 
-// events returns a page's events up to the seq to, in order. A corrupt block becomes an item with
-// Err set.
+// events decodes the blocks of p, and returns their events in order, up to and including the seq
+// to. A corrupt block becomes an item with Err set.
 func (l *loading) events(p *page, to uint64) (items []engine.Item) {
 	from := p.from
 	for _, kv := range p.kvs {
@@ -291,7 +296,8 @@ func (l *loading) ascend(ctx context.Context, first *page) error {
 }
 
 // descend delivers the events in descending order. The cluster scans only in ascending order, so
-// descend reads windows of seqs, widening them where there are no events.
+// descend reads one range of seqs at a time, starting with the highest, and reverses each. After a
+// range without events, it reads a wider range.
 func (l *loading) descend(ctx context.Context) error {
 	low, width := l.want.After+1, uint64(firstBlocks)
 	for high := l.want.To; high >= low; {

@@ -26,7 +26,8 @@ func (s *store) Note(ctx context.Context, name string) ([]byte, error) {
 	return noteOf(key, r.Responses[0])
 }
 
-// noteOf returns the value of a note, or nil if it is not set.
+// noteOf extracts a note's value from the response to a read of its key. It returns nil if the note
+// is not set.
 func noteOf(key string, answer *etcdserverpb.ResponseOp) (value []byte, err error) {
 	for _, kv := range answer.GetResponseRange().Kvs {
 		if value, err = unseal(key, kv.Value); err != nil {
@@ -65,7 +66,8 @@ func (s *store) SwapNote(ctx context.Context, name string, old, value []byte) (s
 	return s.swap(ctx, name, value, func(have []byte) bool { return (have == nil) == (old == nil) && string(have) == string(old) })
 }
 
-// swap sets a note if may accepts its current value.
+// swap sets a note to value if the function may returns true for the note's current value. A nil
+// value removes the note.
 func (s *store) swap(ctx context.Context, name string, value []byte, may func(have []byte) bool) (swapped bool, err error) {
 	if most := s.Limits().MaxStep; len(value) > most {
 		return false, fmt.Errorf("%w: the note is %d bytes, but the limit is %d", engine.ErrTooLarge, len(value), most)

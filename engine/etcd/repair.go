@@ -8,8 +8,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// repair builds a replacement for a corrupt head, at the latest event or snapshot that can be found.
-// Finding them requires the machine's number.
+// repair builds, in memory, a replacement for a corrupt head. The new head gets the seq of the
+// machine's latest stored event or snapshot. Those are found by the machine's number, so the new
+// head is empty if the number is unreadable too.
 func (s *store) repair(ctx context.Context, damaged *head) (*head, error) {
 	h := &head{Head: engine.Head{Number: damaged.Number}, repaired: true}
 	if h.Number == 0 {
@@ -39,8 +40,8 @@ func (s *store) repair(ctx context.Context, damaged *head) (*head, error) {
 	return h, nil
 }
 
-// repairKnown repairs any corrupt cached heads of the given machines, so that a recovery can replace
-// them.
+// repairKnown replaces the corrupt cached heads of the given machines with the result of repair. A
+// write that recovers such a machine can then be accepted, and overwrites the corrupt head in etcd.
 func (s *store) repairKnown(ctx context.Context, machines []string) error {
 	for _, machine := range machines {
 		if h, _ := s.known.heads.get(machine); h != nil && h.Err != nil {
@@ -54,7 +55,8 @@ func (s *store) repairKnown(ctx context.Context, machines []string) error {
 	return nil
 }
 
-// recount counts all machines again if the counts are marked as wrong. The caller holds mu.
+// recount rebuilds the stored machine counts from all heads, if state.recount marks them as wrong.
+// The caller holds mu.
 func (s *store) recount(ctx context.Context) error {
 	for try := 0; s.known.state.recount && try < 5; try++ { // Concurrent writers may keep interfering.
 		var all tallies

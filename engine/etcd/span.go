@@ -8,7 +8,9 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// A span lists the events at the positions that one transaction assigned. Spans do not overlap.
+// A span lists the events that one transaction wrote, which lie in the range of positions from
+// first through last. Spans are the index through which Feed and Query find events by position.
+// Their ranges do not overlap.
 type span struct {
 	first, last    uint64
 	oldest, newest int64 // the range of the events' times
@@ -20,7 +22,7 @@ type span struct {
 type run struct {
 	machine  string
 	number   uint64
-	seq, pos uint64 // of the last event
+	seq, pos uint64 // seq and position of the last event
 	events   uint64
 }
 

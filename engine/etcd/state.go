@@ -11,8 +11,9 @@ import (
 // format is the version of a shard's storage format.
 const format = 1
 
-// state is the value that every transaction updates, on the condition that it still equals what the
-// engine last saw. This serializes all transactions on a shard, whichever process sends them.
+// state is the decoded value of the shard's state key. Every transaction updates that key, on the
+// condition that it still has the value that the engine last saw. This serializes all transactions
+// on a shard, whichever process sends them.
 type state struct {
 	number  uint64 // the last machine number assigned
 	pos     uint64 // the last position assigned
@@ -22,7 +23,8 @@ type state struct {
 	writers []writer
 }
 
-// garbage tracks whether the spans are worth sweeping.
+// garbage holds the counters from which sweepIfDue decides when to remove the entries for purged
+// and trimmed events from the spans.
 type garbage struct {
 	runs     uint64 // upper bound on the number of runs in all spans
 	swept    uint64 // the number of runs left by the latest sweep
@@ -36,7 +38,7 @@ type writer struct{ id, n uint64 }
 // maxWriters is the number of most recent writers that the state lists.
 const maxWriters = 16
 
-// by returns the state after transaction n of the engine id.
+// by returns a copy of s that lists n as the latest transaction of the engine with the given id.
 func (s state) by(id, n uint64) state {
 	writers := append(make([]writer, 0, maxWriters), writer{id, n})
 	for _, w := range s.writers {
@@ -48,8 +50,9 @@ func (s state) by(id, n uint64) state {
 	return s
 }
 
-// has reports whether transaction n of the engine id has committed. The result is valid only if no
-// later transaction of that engine has.
+// has reports whether transaction n of the engine with the given id has committed. The state lists
+// only each engine's latest committed transaction, so the result is valid only if that engine has
+// committed no later one.
 func (s *state) has(id, n uint64) bool { return slices.Contains(s.writers, writer{id, n}) }
 
 func (s *state) encode() string {

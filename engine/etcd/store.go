@@ -38,7 +38,7 @@ type store struct {
 	known      known
 	owner      string // the last seen value of the owner key
 	ownerLease int64
-	holder     string // the value that each transaction expects there; "" means no owner
+	holder     string // the value that each transaction expects the owner key to have; "" means no owner
 	lease      *lease // nil if the engine does not own the shard
 	sent       uint64 // the number of transactions sent
 	joined     cost   // the size limit of a transaction that combines several steps
@@ -56,7 +56,8 @@ func (s *store) between(from, to string, more ...clientv3.OpOption) clientv3.Op 
 	return clientv3.OpGet(s.at(from), append(more, clientv3.WithRange(s.at(to)))...)
 }
 
-// begin returns a context that Close also cancels. Call end to release it.
+// begin starts a call to the engine. It returns a context derived from parent that is also canceled
+// by Close. Call end to release the context.
 func (s *store) begin(parent context.Context) (within context.Context, end func(), err error) {
 	if s.closing.Err() != nil {
 		return nil, nil, engine.ErrClosed
@@ -69,7 +70,8 @@ func (s *store) begin(parent context.Context) (within context.Context, end func(
 	return within, func() { stop(); cancel(nil) }, nil
 }
 
-// over returns the reason why a context from begin is done.
+// over returns the error for a context from begin that is done: ErrClosed if Close canceled it, and
+// otherwise the context's own error.
 func over(within context.Context) error {
 	if errors.Is(context.Cause(within), engine.ErrClosed) {
 		return engine.ErrClosed
@@ -78,8 +80,8 @@ func over(within context.Context) error {
 }
 
 // attemptTime is how long the first attempt waits for a response before the request is resent, to
-// another member if there is one. Each later attempt waits twice as long, up to maxAttempt. A
-// member whose leader has died takes 7 seconds to respond.
+// another member if there is one. Each later attempt waits twice as long, up to maxAttempt.
+// maxAttempt allows for a member whose leader has died, which takes 7 seconds to respond.
 const (
 	attemptTime = time.Second
 	maxAttempt  = 8 * time.Second
@@ -87,7 +89,8 @@ const (
 
 var errClient = errors.New("the etcd client is closed: close the engine before its client")
 
-// attempt sends a transaction. n is the number of earlier attempts.
+// attempt sends a transaction once. n is the number of earlier attempts, and determines the
+// timeout.
 func (s *store) attempt(ctx context.Context, n int, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, error) {
 	if s.client.Ctx().Err() != nil {
 		return nil, errClient
@@ -103,7 +106,8 @@ func (s *store) read(ctx context.Context, ops ...clientv3.Op) (*clientv3.TxnResp
 	return s.ask(ctx, ops, nil)
 }
 
-// ask is like read, but also sends the operations in never, which are not executed.
+// ask is like read, but also puts the operations in never into the transaction's Else branch, where
+// they are not executed. They only add to the size of the request, for probing limits.
 func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.TxnResponse, error) {
 	var p pause
 	began := time.Now()
@@ -127,9 +131,9 @@ func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.Tx
 	}
 }
 
-// connected waits for a connection to the cluster. A transaction that times out is in doubt, even
-// if there was no connection. If connected fails instead, the transaction is known not to have been
-// sent.
+// connected waits until the client has a connection to the cluster. It is called before a write.
+// Without it, a write that times out would be in doubt even if it was never sent. If connected
+// fails, the write is known not to be stored.
 func (s *store) connected(ctx context.Context) error {
 	if s.client.ActiveConnection().GetState() == connectivity.Ready {
 		return nil
@@ -138,8 +142,9 @@ func (s *store) connected(ctx context.Context) error {
 	return err
 }
 
-// refusal returns an error if the cluster has definitively rejected a request, which then had no
-// effect. It returns nil if the request may have been executed, or can be retried.
+// refusal classifies err, the error from a request. If the cluster has definitively rejected the
+// request, so that it had no effect, refusal returns the error to report. It returns nil if the
+// request may have been executed, or can be retried.
 func refusal(err error) error {
 	if err == errClient {
 		return err

@@ -8,15 +8,16 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// sweepAfter is the minimum number of runs in the spans before they are swept.
+// sweepAfter is the minimum number of runs (see the type run) that the spans must contain before a
+// sweep starts.
 const sweepAfter = 10_000
 
 // spansSwept is the number of spans that are swept per batch. Writes wait during a batch.
 const spansSwept = 16
 
-// sweepIfDue starts a sweep if the number of runs has doubled since the last one. Garbage thus
-// takes at most as much space as live data, and sweeping costs about as much as the writes. The
-// caller holds mu.
+// sweepIfDue starts a sweep in the background if events have been removed, and the number of runs
+// in the spans has doubled, since the last sweep. Obsolete runs thus take at most as much space as
+// the others, and sweeping costs about as much as the writes. The caller holds mu.
 func (s *store) sweepIfDue() {
 	g := s.known.state.spans
 	if g.removals == 0 || g.runs < 2*g.swept+sweepAfter || s.closing.Err() != nil || s.sweeping.Swap(true) {
@@ -28,9 +29,9 @@ func (s *store) sweepIfDue() {
 	})
 }
 
-// sweep removes the events of purged machines, and the trimmed events of other machines, from the
-// spans. It keeps each machine's latest trimmed event, so that a Feed shows that events are
-// missing. If a sweep is interrupted, a later write restarts it.
+// sweep removes obsolete entries from the spans: the entries for trimmed events and for the events
+// of purged machines. It keeps the entry for each machine's latest trimmed event, so that Feed can
+// report that events are missing. If a sweep is interrupted, a later write restarts it.
 func (s *store) sweep(ctx context.Context, before garbage) {
 	w := window{low: 1, high: s.position() + 1}
 	lost := map[uint64]bool{} // machines whose latest trimmed event has been found
@@ -67,7 +68,9 @@ func (s *store) position() uint64 {
 	return s.known.state.pos
 }
 
-// sweepSome sweeps the next spans below w.high, and returns the number of runs that remain in them.
+// sweepSome sweeps the next batch of spans below w.high, and advances w. It returns the number of
+// runs that remain in those spans. If stored is false, w is unchanged and the batch must be
+// retried.
 func (s *store) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) (left uint64, stored bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,8 +120,9 @@ func (s *store) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) 
 	return left, true, nil
 }
 
-// useful returns the runs that are still needed. It adds to found the machines whose latest trimmed
-// event is among them.
+// useful returns the runs that a sweep must keep: runs with stored events, and the run with each
+// machine's latest trimmed event. lost holds the numbers of the machines whose latest trimmed event
+// was seen in an earlier batch. useful adds the machines for which it sees that event to found.
 func (s *store) useful(runs []run, lost, found map[uint64]bool) (some []run) {
 	for _, r := range slices.Backward(runs) {
 		h, _ := s.known.heads.get(r.machine)

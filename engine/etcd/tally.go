@@ -11,14 +11,16 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// tally counts machines. Machines is 0 in the keys.
+// tally holds the number of machines for each combination of kind, schema version, phase and
+// deleted flag. The Machines field of its keys is 0.
 type tally map[engine.Count]int64
 
-// tallies are the machine counts of a shard. Each tally is stored under its own key, and all phases
-// of a schema version are in the same tally.
+// tallies are the machine counts of a shard, split over eight etcd keys. tallyOf assigns all phases
+// of one kind and schema version to the same tally.
 type tallies [8]tally
 
-// namedPhases is the maximum number of phases per schema version that are counted by name.
+// namedPhases is the maximum number of phases that are counted separately for one kind and schema
+// version. Further phases are counted together as engine.OtherPhases.
 const namedPhases = 256
 
 // tallyOf returns the index of the tally in which a machine is counted.
@@ -26,8 +28,9 @@ func tallyOf(c engine.Count) int {
 	return int((c.Schema*0x9E3779B97F4A7C15 + uint64(c.Kind)*0xC2B2AE3D27D4EB4F) >> 61)
 }
 
-// counted returns the key under which to count an additional machine. It is c, with the phase
-// replaced by OtherPhases if there are too many phases.
+// counted returns the key of t under which to count a machine that c describes. That is c itself,
+// unless c has a new phase and the limit namedPhases is reached. In that case the phase is replaced
+// by OtherPhases.
 func (t tally) counted(c engine.Count) engine.Count {
 	if _, named := t[c]; named {
 		return c

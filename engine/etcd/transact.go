@@ -24,7 +24,8 @@ func (s *store) transact(ctx context.Context, t *txn) (stored bool, err error) {
 	}
 }
 
-// compare reads the state, and reports whether it matches the cached one.
+// compare refreshes the cache, and reports whether the shard's state was unchanged. It returns an
+// error if the shard has an unexpected owner.
 func (s *store) compare(ctx context.Context) (same bool, err error) {
 	before := s.known.raw
 	if err := s.refresh(ctx); err != nil {
@@ -34,8 +35,10 @@ func (s *store) compare(ctx context.Context) (same bool, err error) {
 	return err == nil && s.known.raw == before, err
 }
 
-// own returns an error if the shard has an unexpected owner. If the lease has merely expired, and
-// the state still equals before, the engine regains ownership and own returns true.
+// own checks the owner key that was last read, and returns an error if the shard has an unexpected
+// owner. before is the encoded state that the engine had cached before that read. If the engine's
+// lease has expired but no other process has written since, own takes the shard again and returns
+// true.
 func (s *store) own(ctx context.Context, before string) (regained bool, err error) {
 	switch {
 	case s.owner == s.holder:
@@ -61,10 +64,12 @@ func (s *store) expected() []clientv3.Cmp {
 	return []clientv3.Cmp{is(stateKey, s.known.raw), is(ownerKey, s.holder)}
 }
 
-// send is like transact, but does not handle a change of owner. If a response is lost, it resends
-// the same transaction. At most one of the two commits, because each expects the previous state and
-// changes it. If the second fails its conditions, the state lists this engine's latest transaction,
-// which shows whether the first committed. If it did not, it never can.
+// send is like transact, but does not handle a change of owner.
+//
+// If a response is lost, send resends the same transaction. At most one attempt can commit, because
+// each requires the previous state and changes it. If the second attempt fails its conditions, send
+// looks at state.writers to learn whether the first attempt committed. If the first has not
+// committed by then, it never can, because the state has changed.
 func (s *store) send(ctx context.Context, t *txn) (stored bool, err error) {
 	if err := s.connected(ctx); err != nil {
 		return false, nothingStored(err)

@@ -65,8 +65,9 @@ func (t *txn) head(machine string) *head {
 	return h
 }
 
-// add adds a step, or stores the reason for rejecting it in out. It returns false if the step does
-// not fit into this transaction.
+// add adds a step to the transaction, and stores the step's positions in out. If the step is
+// rejected, add stores the error in out instead. fits is false if the step must wait for the next
+// transaction.
 func (t *txn) add(ctx context.Context, step *engine.Step, out *engine.Result) (fits bool, err error) {
 	if out.Err = t.refuse(step); out.Err != nil {
 		return true, nil
@@ -140,7 +141,7 @@ func (t *txn) refuse(step *engine.Step) error {
 	return nil
 }
 
-// costOf returns an upper bound on the cost that a write adds.
+// costOf returns an upper bound on the operations and bytes that w adds to the transaction.
 func (t *txn) costOf(w *engine.Write, cut *cut) (c cost) {
 	machine := len(w.Machine)
 	if w.Purge {
@@ -172,8 +173,8 @@ func (t *txn) costOf(w *engine.Write, cut *cut) (c cost) {
 	return c
 }
 
-// write adds a write that refuse has accepted. It returns the position of record w.Seq, or 0 for a
-// purge.
+// write adds w, which must have passed the checks in refuse, to the transaction. It returns the
+// position of record w.Seq, or 0 for a purge.
 func (t *txn) write(w *engine.Write, cut *cut) uint64 {
 	old, c := t.head(w.Machine), t.changes[w.Machine]
 	if c == nil {
@@ -264,7 +265,8 @@ func (t *txn) writeSnapshots(w *engine.Write, c *change) {
 	}
 }
 
-// count adds by to the number of machines at c, and returns the key under which they are counted.
+// count changes the number of machines that c describes by the amount by. It returns the key under
+// which they are counted, in which the phase may be replaced by OtherPhases.
 func (t *txn) count(c engine.Count, by int64) engine.Count {
 	i := tallyOf(c)
 	if !t.counted[i] {

@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 )
 
-// Every value ends with a checksum of its key, without the shard's name, and its body. This also
-// detects a value that is stored under the wrong key.
+// Every stored value consists of a body and a checksum. The checksum covers the body and the key,
+// without the shard's name. So it also detects a value that is stored under the wrong key.
 
 var (
 	castagnoli  = crc32.MakeTable(crc32.Castagnoli)
@@ -15,7 +15,8 @@ var (
 	errForm     = errors.New("malformed value")
 )
 
-// seal returns body with its checksum appended. It may overwrite the spare capacity of body.
+// seal returns the value to store under key: body followed by its checksum. It may overwrite the
+// spare capacity of body.
 func seal(key string, body []byte) string {
 	return string(binary.BigEndian.AppendUint32(body, checksum(key, body)))
 }
