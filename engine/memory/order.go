@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// order holds machines sorted by key. They are split into short runs, so that an insert moves only
-// a few of them. No run is empty.
+// order holds machines sorted by key. They are split into short slices, called runs, so that an
+// insert moves only the machines of one run. No run is empty.
 type order struct{ runs [][]*machine }
 
 // longestRun is the maximum length of a run. A longer one is split in two.
